@@ -1,4 +1,12 @@
 //! The path of a command with a `Tx`. A message goes in; its recorded answer comes out.
+//!
+//! Read it in this order:
+//!
+//! 1. [`durable`] takes the call, and runs the handler again after each conflict.
+//! 2. [`admission`] gives it an id and a deadline, or sheds it.
+//! 3. `durable/routing.rs` chooses the node, and has the [`Forwarder`] send it there.
+//! 4. `durable/attempt.rs` runs the handler once, and makes an effect of its transaction.
+//! 5. [`commit`] proposes the effect, and waits for its verdict.
 
 pub(crate) mod admission;
 pub(crate) mod balance;
@@ -12,6 +20,7 @@ pub(crate) mod ids;
 pub(crate) mod payload_order;
 pub(crate) mod peer_effects;
 pub(crate) mod people;
+mod publish;
 pub(crate) mod releases;
 pub(crate) mod schemas;
 pub(crate) mod sends;
@@ -19,9 +28,114 @@ pub(crate) mod stored;
 pub(crate) mod streams;
 pub(crate) mod views;
 
-use self::commit::Committer;
+use std::sync::Arc;
+
+use catga_core::{Fault, PersonCipher, StagedSend};
+use catga_journal::FillLevel;
+
+use self::admission::Admission;
+use self::balance::{Announcement, Balancer};
+use self::clock_check::ClockCheck;
+use self::commit::{Committer, Writes};
+use self::forward::Forwarder;
+use self::ids::MessageIds;
+use self::people::keys::PersonKeys;
+use self::releases::{Release, ReleaseGate, Releases};
+use self::sends::{SendCount, SendOrigin, StageSends};
+use self::streams::Streams;
+use crate::base::context::NodeContext;
+
+/// The owners of the parts of the path. Each uses only those before it.
+#[derive(Debug)]
+pub(crate) struct Commands {
+    pub(crate) node: Arc<NodeContext>,
+    pub(crate) sends: Arc<SendCount>,
+    pub(crate) clock: ClockCheck,
+    pub(crate) balancer: Arc<Balancer>,
+    pub(crate) forwarder: Arc<Forwarder>,
+    pub(crate) ids: Arc<MessageIds>,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) people: Arc<PersonKeys>,
+    pub(crate) streams: Arc<Streams>,
+    pub(crate) releases: Arc<Releases>,
+    pub(crate) committer: Arc<Committer>,
+    pub(crate) gate: Arc<ReleaseGate>,
+    stage_sends: StageSends,
+}
 
 /// A node, as the layers below its type see it. A strong reference keeps the node running.
 pub(crate) trait Running: Send + Sync {
-    fn committer(&self) -> &Committer;
+    fn commands(&self) -> &Commands;
+}
+
+impl Commands {
+    /// Opens this node's session in the journal. A balanced node has an announcement.
+    pub(crate) async fn open(
+        node: Arc<NodeContext>,
+        (announcement, release): (Option<Announcement>, Release),
+        cipher: Option<Arc<dyn PersonCipher>>,
+        stage_sends: StageSends,
+    ) -> Result<Arc<Self>, Fault> {
+        let sends = Arc::<SendCount>::default();
+        let balancer = Arc::new(Balancer::new(node.clone(), announcement, sends.clone()));
+        let forwarder = Arc::new(Forwarder::new(node.clone(), balancer.clone()));
+        let ids = Arc::new(MessageIds::open(node.clone(), forwarder.clone()).await?);
+        let admission = Arc::new(Admission::new(node.clone(), ids.clone()));
+        let releases = Arc::new(Releases::new(node.clone(), release));
+        // The error is ignored here, since the first reader hits it again.
+        let _ = releases.read_registrations(&*node.journal).await;
+        let committer = Arc::new(Committer::new(
+            node.clone(),
+            ids.clone(),
+            forwarder.clone(),
+            releases.clone(),
+            cipher.is_some(),
+        ));
+        let people = Arc::new(PersonKeys { node: node.clone(), cipher });
+        Ok(Arc::new(Self {
+            clock: ClockCheck::new(node.clone()),
+            streams: Arc::new(Streams::new(node.clone(), people.clone())),
+            gate: Arc::new(ReleaseGate {
+                node: node.clone(),
+                releases: releases.clone(),
+                balancer: balancer.clone(),
+                admission: admission.clone(),
+                committer: committer.clone(),
+            }),
+            node,
+            sends,
+            balancer,
+            forwarder,
+            ids,
+            admission,
+            people,
+            releases,
+            committer,
+            stage_sends,
+        }))
+    }
+
+    /// The records for the sends of a transaction.
+    pub(crate) fn send_writes(
+        &self,
+        sends: &[StagedSend],
+        sender: &SendOrigin<'_>,
+    ) -> Result<Writes, Fault> {
+        (self.stage_sends)(self, sends, sender)
+    }
+
+    pub(crate) fn held(&self) -> Vec<FillLevel> {
+        let NodeContext { journal, limits, peers, .. } = &*self.node;
+        let mut held = Vec::from(self.admission.held());
+        held.extend([
+            FillLevel::within_others("streams in use", self.streams.queues.len()),
+            // Commands in flight may exceed the limit, since each was checked before the others were recorded.
+            FillLevel::new("keys", journal.keys().count, limits.keys + limits.in_flight),
+            FillLevel::within_others("requests gathered", self.forwarder.gathered()),
+        ]);
+        let sends = self.sends.get();
+        held.extend((sends > 0).then(|| FillLevel::new("sends", sends, limits.sends)));
+        held.extend(peers.iter().flat_map(|peers| peers.held()));
+        held
+    }
 }

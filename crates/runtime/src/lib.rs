@@ -4,8 +4,8 @@
 //! [`Builder`] assembles a [`Node`] from services and a [`Backend`], which opens the
 //! [`Journal`](catga_journal::Journal). This crate depends on no backend and no HTTP.
 //!
-//! A command passes the modules `call`, `forward` if another node leads, `durable`, which runs the handler, and
-//! `commit`; `docs/internals/command.md` describes each step.
+//! The crate has six layers, and each imports only those before it: `base`, `command`, `read`, `jobs`, `upkeep` and
+//! `node`. `docs/internals/runtime.md` says what each owns.
 
 mod base;
 mod command;
@@ -27,7 +27,7 @@ pub use catga_journal::{
     PeerError,
 };
 #[doc(hidden)]
-pub use command::commit::check_key_retention;
+pub use command::admission::check_key_retention;
 pub use command::people::People;
 pub use jobs::agenda::listing::Listing;
 pub use jobs::outside::{Breaker, Outside, OutsideError, Rate, Retry};

@@ -41,10 +41,10 @@ use crate::base::context::{NodeContext, check_incarnation, not_reached};
 use crate::base::lifecycle::shutting_down;
 use crate::base::metrics::Metrics;
 use crate::base::status::NodeState;
-use crate::command::Running;
-use crate::command::commit::Committer;
 use crate::command::forward::RemoteHandlers;
+use crate::command::peer_effects::PeerEffects;
 use crate::command::views::Views;
+use crate::command::{Commands, Running};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::outside::Dependencies;
 use crate::node::call::future::CallFuture;
@@ -72,7 +72,8 @@ pub(crate) struct NodeInner {
     pub(crate) remote_commands: Vec<&'static str>,
     /// The views that the service of each message reads.
     pub(crate) views: HashMap<TypeId, Views>,
-    pub(crate) committer: Arc<Committer>,
+    pub(crate) commands: Arc<Commands>,
+    pub(crate) peer_effects: PeerEffects,
     pub(crate) projections: Projections,
     pub(crate) tables: Tables,
     pub(crate) dependencies: Dependencies,
@@ -136,7 +137,7 @@ impl Node {
                 ))
             });
         }
-        self.0.committer.append(&event).await.inspect_err(|fault| {
+        self.0.commands.append(&event).await.inspect_err(|fault| {
             if fault.outcome() == catga_core::Outcome::NotExecuted {
                 catga_core::count_side_effects(-1);
             }
@@ -181,7 +182,7 @@ impl Node {
     /// Sets the URL of the node. Later calls are ignored.
     pub fn set_endpoint(&self, endpoint: impl Into<String>) {
         let endpoint = self.0.endpoint.get_or_init(|| endpoint.into());
-        if let Some(balance) = &self.0.committer.balance {
+        if let Some(balance) = &self.0.commands.balancer.balance {
             balance.directory.set_endpoint(endpoint);
         }
     }
@@ -219,7 +220,7 @@ impl Node {
     /// # Cancel safety
     /// Dropping the future loses nothing.
     pub async fn failed(&self) -> Fault {
-        let superseded = std::pin::pin!(self.0.committer.superseded.wait());
+        let superseded = std::pin::pin!(self.0.commands.ids.superseded.wait());
         match select(self.0.context.journal.failed(), superseded).await {
             Either::Left((fault, _)) => fault,
             Either::Right((fault, _)) => fault.clone(),
@@ -237,7 +238,7 @@ impl Node {
     /// # Cancel safety
     /// Dropping the future ends the connection.
     pub fn accept_peer(&self, connection: Connection) -> impl Future<Output = bool> + Send + use<> {
-        let served = self.0.committer.peers.as_ref().map(|peers| peers.accept(connection));
+        let served = self.0.commands.node.peers.as_ref().map(|peers| peers.accept(connection));
         async move {
             match served {
                 Some(served) => {
@@ -274,13 +275,13 @@ impl Node {
 
     /// True if the node accepts the connections of peers.
     pub fn has_peers(&self) -> bool {
-        self.0.committer.peers.is_some()
+        self.0.commands.node.peers.is_some()
     }
 }
 
 impl Running for NodeInner {
-    fn committer(&self) -> &Committer {
-        &self.committer
+    fn commands(&self) -> &Commands {
+        &self.commands
     }
 }
 

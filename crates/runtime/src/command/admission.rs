@@ -1,35 +1,63 @@
-//! Admits commands: bounds their number, and gives each its id, key and deadline.
+//! Admits commands: bounds their number, sheds load, and finds retries. An encoded command goes in; it comes out with
+//! its id, key and deadline, or with the answer that is recorded for it.
 
-pub(crate) mod admitted_command;
-pub(crate) mod backlog;
+mod admitted_command;
+mod backlog;
 pub(crate) mod call_context;
-pub(crate) mod in_flight;
-pub(crate) mod key_retention;
-pub(crate) mod lookup;
-pub(crate) mod overload;
-pub(crate) mod overload_detector;
-pub(crate) mod pace;
-pub(crate) mod payload_hashes;
+mod in_flight;
+mod key_retention;
+mod lookup;
+mod overload;
+mod overload_detector;
+mod pace;
+mod payload_hashes;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Context, Fault, FaultCode, MessageId, Timestamp};
 use catga_engine::{IdempotencyKey, Lookup, RecordedAnswer};
 use catga_host::timeout;
-use tokio::sync::SemaphorePermit;
+use catga_journal::FillLevel;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
+pub(crate) use self::admitted_command::{AdmittedCommand, ForwardedState};
+use self::backlog::Backlog;
+use self::in_flight::InFlightCommands;
+use self::key_retention::admit_key_retention;
+pub use self::key_retention::check_key_retention;
+pub(crate) use self::key_retention::key_retention_ms;
+pub(crate) use self::lookup::CommandLookup;
+pub(crate) use self::overload::is_of_backlog;
+pub(crate) use self::payload_hashes::{InspectPayload, PayloadHashes, PayloadShape, with_order};
+use crate::base::context::NodeContext;
 use crate::command::admission::backlog::BacklogEntry;
 use crate::command::admission::call_context::idempotency_key;
 use crate::command::admission::overload::identity;
-use crate::command::commit::{
-    AdmittedCommand, Committer, ForwardedState, PayloadHashes, SessionGuard,
-};
 use crate::command::forward::ForwardedCommand;
+use crate::command::ids::MessageIds;
 
 /// How many bytes of payload count as one more command against `limits.in_flight`.
 const PAYLOAD_PER_PERMIT: usize = 16 << 10;
 
-impl Committer {
+/// The commands that wait or run on this node.
+#[derive(Debug)]
+pub(crate) struct Admission {
+    node: Arc<NodeContext>,
+    ids: Arc<MessageIds>,
+    /// Bounds the commands in flight; a large command takes several permits.
+    permits: Arc<Semaphore>,
+    in_flight: Arc<InFlightCommands>,
+    backlog: Backlog,
+}
+
+impl Admission {
+    pub(super) fn new(node: Arc<NodeContext>, ids: Arc<MessageIds>) -> Self {
+        let permits = Arc::new(Semaphore::new(node.limits.in_flight));
+        let backlog = Backlog::new(node.limits.free_backlog);
+        Self { node, ids, permits, in_flight: Arc::default(), backlog }
+    }
+
     /// Admits a command: waits a bounded time for a permit and sets its id, key and deadline.
     pub(crate) async fn admit(
         &self,
@@ -38,7 +66,7 @@ impl Committer {
         hashes: PayloadHashes,
         context: &Context,
     ) -> Result<AdmittedCommand<'_>, Fault> {
-        let limits = &self.limits;
+        let limits = &self.node.limits;
         if payload.len() > limits.command_bytes {
             return Err(Fault::new(
                 FaultCode::CommandTooLarge,
@@ -51,13 +79,13 @@ impl Committer {
         }
         if let Some(time) = context.key_retention {
             let deadline = context.deadline.unwrap_or(limits.deadline);
-            Box::pin(self.admit_key_retention(name, time, deadline)).await?;
+            Box::pin(admit_key_retention(&self.node, name, time, deadline)).await?;
         }
         let key = idempotency_key(name, context);
-        if let Err(full) = self.check_session() {
+        if let Err(full) = self.ids.check_session() {
             // The retry of a recorded command still gets its answer.
             let id = context.message_id.unwrap_or_default();
-            if self.journal.lookup(id, key.as_ref(), hashes.exact) == Lookup::New {
+            if self.node.journal.lookup(id, key.as_ref(), hashes.exact) == Lookup::New {
                 return Err(full);
             }
         }
@@ -72,13 +100,12 @@ impl Committer {
             // Boxed, since it is rare and would enlarge the future of every command.
             Err(_) => Box::pin(self.wait_for_permit(name, &entry, weight, until)).await?,
         };
-        let id = context.message_id.unwrap_or_else(|| self.session.next_id());
-        let session_guard = SessionGuard { committer: self, id, is_local: true, in_doubt: false };
+        let session_guard = self.ids.take(context.message_id);
         Ok(AdmittedCommand {
-            id,
+            id: session_guard.id,
             key,
             hashes,
-            at: Timestamp::from_millis(self.host.wall_ms()),
+            at: Timestamp::from_millis(self.node.host.wall_ms()),
             until,
             forwarded: None,
             joined: None,
@@ -134,7 +161,7 @@ impl Committer {
             Ok(permit) => permit,
             Err(_) => Box::pin(self.wait_for_permit("a peer", &entry, weight, until)).await?,
         };
-        let session_guard = SessionGuard { committer: self, id, is_local: false, in_doubt: false };
+        let session_guard = self.ids.of_peer(id);
         Ok(AdmittedCommand {
             id,
             key,
@@ -153,6 +180,25 @@ impl Committer {
         })
     }
 
+    /// Ready once no command is in flight; no command is admitted afterwards.
+    pub(crate) fn idle(&self) -> impl Future<Output = ()> + Send + 'static {
+        let permits = self.permits.clone();
+        let all = u32::try_from(self.node.limits.in_flight).unwrap_or(u32::MAX);
+        async move {
+            if let Ok(_all) = permits.acquire_many(all).await {
+                permits.close();
+            }
+        }
+    }
+
+    pub(super) fn held(&self) -> [FillLevel; 2] {
+        let most = self.node.limits.in_flight;
+        [
+            FillLevel::new("commands", most.saturating_sub(self.permits.available_permits()), most),
+            FillLevel::within_others("keyed commands", self.in_flight.len()),
+        ]
+    }
+
     /// Adds a command to the backlog, and returns its deadline.
     fn arrive(
         &self,
@@ -160,10 +206,10 @@ impl Committer {
         id: Option<MessageId>,
         remaining: Duration,
     ) -> (Duration, BacklogEntry<'_>) {
-        let now = self.host.now();
+        let now = self.node.host.now();
         self.backlog.sample(now, || self.term_of_leader());
         let entry =
-            self.backlog.enter(&*self.host, remaining, &self.in_flight, || identity(key, id));
+            self.backlog.enter(&*self.node.host, remaining, &self.in_flight, || identity(key, id));
         (now.saturating_add(remaining), entry)
     }
 
@@ -176,12 +222,12 @@ impl Committer {
         until: Duration,
     ) -> Result<SemaphorePermit<'_>, Fault> {
         let _waiting = entry.wait();
-        let wait = self.limits.queue_wait.min(until.saturating_sub(self.host.now()));
-        let permit = timeout(&*self.host, wait, self.permits.acquire_many(weight)).await;
+        let wait = self.node.limits.queue_wait.min(until.saturating_sub(self.node.host.now()));
+        let permit = timeout(&*self.node.host, wait, self.permits.acquire_many(weight)).await;
         if permit.is_err() {
             entry.got_no_permit();
-            if self.backlog.is_warning_due(self.host.now()) {
-                let (node, in_flight) = (&self.name, self.limits.in_flight);
+            if self.backlog.is_warning_due(self.node.host.now()) {
+                let (node, in_flight) = (&self.node.name, self.node.limits.in_flight);
                 tracing::warn!(%node, in_flight, "overloaded: commands time out waiting at `limits.in_flight`");
             }
         }
@@ -194,7 +240,7 @@ impl Committer {
                 format!(
                     "`{name}` waited {wait:?} while {} commands were in flight \
                      (`limits.in_flight`); try again later",
-                    self.limits.in_flight
+                    self.node.limits.in_flight
                 ),
             )
             .with_retry_after(wait)),
@@ -204,6 +250,6 @@ impl Committer {
     /// The permits that a command with a payload of `bytes` takes.
     fn weight(&self, bytes: usize) -> u32 {
         let weight = 1 + bytes / PAYLOAD_PER_PERMIT;
-        u32::try_from(weight.min(self.limits.in_flight)).unwrap_or(u32::MAX)
+        u32::try_from(weight.min(self.node.limits.in_flight)).unwrap_or(u32::MAX)
     }
 }

@@ -12,14 +12,14 @@ pub(crate) use self::announcement::Announcement;
 pub(crate) use self::directory::Directory;
 pub(crate) use self::leader_head::LastHead;
 pub(crate) use self::ownership::Workload;
-pub(crate) use crate::command::peer_effects::reservations::Reservations;
 
 use std::sync::Arc;
 
-use catga_host::Host;
+use catga_core::NodeName;
 
-use crate::PeerCalls;
+use crate::base::context::NodeContext;
 use crate::command::forward::RequestBatcher;
+use crate::command::sends::SendCount;
 
 /// The additional state of a balanced node.
 #[derive(Debug)]
@@ -31,14 +31,38 @@ pub(crate) struct Balance {
     pub(crate) effects: Arc<RequestBatcher>,
 }
 
-impl Balance {
-    pub(crate) fn new(host: &Arc<dyn Host>, peers: &Arc<dyn PeerCalls>, own: Announcement) -> Self {
-        let batcher = || RequestBatcher::new(Arc::clone(host), Arc::clone(peers));
-        Self {
-            directory: Directory::new(own),
-            last_head: LastHead::default(),
-            heads: batcher(),
-            effects: batcher(),
-        }
+/// Knows which work this node owns, and what its peers can run. Unless the node is balanced, the leader owns all.
+#[derive(Debug)]
+pub(crate) struct Balancer {
+    pub(super) node: Arc<NodeContext>,
+    /// Some on a balanced node, which runs handlers even as a follower.
+    pub(crate) balance: Option<Balance>,
+    /// The leader tells this count to its followers.
+    sends: Arc<SendCount>,
+}
+
+impl Balancer {
+    /// A balanced node has an announcement.
+    pub(super) fn new(
+        node: Arc<NodeContext>,
+        own: Option<Announcement>,
+        sends: Arc<SendCount>,
+    ) -> Self {
+        let balance = node.peers.as_ref().zip(own).map(|(peers, own)| {
+            let batcher = || RequestBatcher::new(node.host.clone(), peers.clone());
+            let (directory, last_head) = (Directory::new(own), LastHead::default());
+            Balance { directory, last_head, heads: batcher(), effects: batcher() }
+        });
+        Self { node, balance, sends }
+    }
+
+    /// True if this node runs handlers and sends their effects to the leader.
+    pub(crate) fn is_balanced_follower(&self) -> bool {
+        self.balance.is_some() && !self.node.leads()
+    }
+
+    /// True if `peer` has announced that it also runs commands as a follower.
+    pub(crate) fn takes_commands(&self, peer: &NodeName) -> bool {
+        self.balance.as_ref().is_some_and(|balance| balance.directory.knows(peer))
     }
 }

@@ -16,7 +16,9 @@ use catga_host::BoxFuture;
 
 use super::schemas::{CommandSchemas, reply_since};
 use super::stored::StoredCommand;
-use crate::command::commit::{Committer, JoinedJob, PayloadHashes};
+use crate::command::Commands;
+use crate::command::admission::PayloadHashes;
+use crate::command::commit::JoinedJob;
 use crate::command::views::Views;
 
 /// The result of one attempt at a send or a step.
@@ -171,7 +173,7 @@ fn decode<M: Request>(payload: &[u8]) -> Result<M, String> {
 
 /// Runs the commands that come from the journal or from a broker.
 pub(crate) struct Handlers {
-    pub(crate) committer: Arc<Committer>,
+    pub(crate) commands: Arc<Commands>,
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) joined: Arc<JoinedHandlers>,
 }

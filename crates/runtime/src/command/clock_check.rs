@@ -1,14 +1,15 @@
 //! The leader fires wall-clock timers only after most members confirm its clock. Otherwise a clock that is years ahead
 //! would fire all of them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::PeerCalls;
-use crate::command::commit::Committer;
+use crate::base::context::NodeContext;
 use crate::command::forward::wall_clock_of;
 
 /// How far the clocks of two members may differ.
@@ -23,8 +24,9 @@ const RETRY_WAIT: Duration = Duration::from_secs(1);
 /// How long the health of the node reports a failed check.
 const WARNING_FOR: Duration = Duration::from_secs(5);
 
-#[derive(Debug, Default)]
-pub(super) struct ClockCheck {
+#[derive(Debug)]
+pub(crate) struct ClockCheck {
+    node: Arc<NodeContext>,
     last: Mutex<Option<Check>>,
     /// Lets one task query the members on behalf of all waiting tasks.
     turn: tokio::sync::Mutex<()>,
@@ -37,12 +39,16 @@ struct Check {
     problem: Option<String>,
 }
 
-impl Committer {
+impl ClockCheck {
+    pub(super) fn new(node: Arc<NodeContext>) -> Self {
+        Self { node, last: Mutex::default(), turn: ().into() }
+    }
+
     /// True if wall-clock timers may fire at `wall_ms`, the current reading of the wall clock.
     pub(crate) fn is_wall_confirmed(&self, wall_ms: u64) -> bool {
-        self.peers.is_none()
-            || self.last_check().as_ref().is_some_and(|check| {
-                let age = self.host.now().saturating_sub(check.at);
+        self.node.peers.is_none()
+            || self.last.lock().as_ref().is_some_and(|check| {
+                let age = self.node.host.now().saturating_sub(check.at);
                 let expected_ms = check.wall_ms + age.as_millis() as u64;
                 check.problem.is_none()
                     && age < VALID_FOR
@@ -52,26 +58,27 @@ impl Committer {
 
     /// Ready once the wall clock is confirmed.
     pub(crate) async fn confirm_wall(&self) {
-        let Some(peers) = &self.peers else { return };
-        let _turn = self.clock_check.turn.lock().await;
-        while !self.is_wall_confirmed(self.host.wall_ms()) {
-            let (at, wall_ms) = (self.host.now(), self.host.wall_ms());
+        let Some(peers) = &self.node.peers else { return };
+        let _turn = self.turn.lock().await;
+        while !self.is_wall_confirmed(self.node.host.wall_ms()) {
+            let (at, wall_ms) = (self.node.host.now(), self.node.host.wall_ms());
             let problem = self.compare_clocks(&**peers, wall_ms).await.err();
             if let Some(problem) = problem.as_ref().filter(|_| self.clock_warning().is_none()) {
                 tracing::warn!("{problem}");
             }
             let has_failed = problem.is_some();
-            *self.last_check() = Some(Check { at, wall_ms, problem });
+            *self.last.lock() = Some(Check { at, wall_ms, problem });
             if has_failed {
-                self.host.sleep(RETRY_WAIT).await;
+                self.node.host.sleep(RETRY_WAIT).await;
             }
         }
     }
 
     pub(crate) fn clock_warning(&self) -> Option<String> {
-        self.last_check()
+        self.last
+            .lock()
             .as_ref()
-            .filter(|check| self.host.now() < check.at + WARNING_FOR)?
+            .filter(|check| self.node.host.now() < check.at + WARNING_FOR)?
             .problem
             .clone()
     }
@@ -79,7 +86,7 @@ impl Committer {
     /// Succeeds if most of the voters that answer agree with `wall_ms`. This node is one of them.
     async fn compare_clocks(&self, peers: &dyn PeerCalls, wall_ms: u64) -> Result<(), String> {
         let mut others = peers.members();
-        others.retain(|member| member.has_vote && member.name != self.name);
+        others.retain(|member| member.has_vote && member.name != self.node.name);
         let mut answers = FuturesUnordered::new();
         for member in &others {
             answers.push(
@@ -110,9 +117,5 @@ impl Committer {
             }
         }
         Ok(())
-    }
-
-    fn last_check(&self) -> MutexGuard<'_, Option<Check>> {
-        self.clock_check.last.lock()
     }
 }

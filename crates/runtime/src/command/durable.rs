@@ -1,3 +1,6 @@
+//! Runs the handlers that take a `Tx`. A call goes in; it is admitted, routed, and attempted until its effect counts;
+//! its answer comes out.
+
 mod attempt;
 mod calls;
 pub(crate) mod command_log;
@@ -15,28 +18,29 @@ pub(crate) use self::versions::CommandVersions;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{self, Poll};
+use std::task;
+use std::task::Poll;
 
 use bytes::Bytes;
 use catga_core::{
     Answer, CatchPanic, Context, CurrentCall, Dispatch, Durable, Envelope, Failure, Fault,
-    FaultCode, Format, Handle, Layer, NO_CONTEXT, Offset, Outcome, Report, Request, Service, Slot,
-    check, handler_panicked,
+    FaultCode, Format, Handle, Layer, NO_CONTEXT, Offset, Report, Request, Service, Slot, check,
 };
 use catga_journal::RecordedOutcome;
 use catga_journal::failpoints::Failpoint;
 
 use self::attempt::Conflict;
 use self::calls::EdgeCall;
-use self::command_log::log;
+use self::command_log::{ObservedCall, layer_panicked};
 use self::encoding::{payload, shape_of};
 use self::outcome::{emitted_without_load, undecodable};
 use self::routing::Route;
 use self::stream_reader::StreamReader;
 use crate::base::context::check_incarnation;
 use crate::base::metrics::HandlerMetrics;
-use crate::base::telemetry::{CommandOrigin, CommandResult, Stage, Stopwatch};
-use crate::command::commit::{AdmittedCommand, CommandLookup, Committer};
+use crate::base::telemetry::{Stage, Stopwatch};
+use crate::command::Commands;
+use crate::command::admission::{AdmittedCommand, CommandLookup};
 use crate::command::forward::is_retried_at_leader;
 use crate::command::views::Views;
 
@@ -47,7 +51,7 @@ pub(crate) struct DurableDispatch<S, E, H> {
     pub(crate) edge: Arc<E>,
     /// The layers around each attempt.
     pub(crate) handlers: Arc<H>,
-    pub(crate) committer: Arc<Committer>,
+    pub(crate) commands: Arc<Commands>,
     pub(crate) views: Views,
     pub(crate) versions: CommandVersions,
     pub(crate) metrics: HandlerMetrics,
@@ -64,8 +68,8 @@ enum Execution<R, E> {
 }
 
 impl<R, E> Execution<R, E> {
-    async fn recorded(committer: &Committer, offset: Offset) -> Self {
-        match committer.outcome(offset).await {
+    async fn recorded(commands: &Commands, offset: Offset) -> Self {
+        match commands.node.outcome(offset).await {
             Ok(outcome) => Self::Recorded(offset, outcome),
             Err(fault) => Self::Failed(fault),
         }
@@ -93,15 +97,13 @@ where
     ) -> Poll<Answer<M::Reply, M::Error>> {
         let mut message = Some(message);
         slot.start(cx, || async move {
-            let stopwatch = self
-                .metrics
-                .stopwatch(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
+            let host = &*self.commands.node.host;
+            let observed = ObservedCall::begin(&self.metrics, host, &mut envelope);
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
-            let started = self.committer.host.now();
             let mut report = None;
             let message = &mut message;
             let answered = {
-                let (stopwatch, report) = (stopwatch.as_deref(), &mut report);
+                let (stopwatch, report) = (observed.stopwatch.as_deref(), &mut report);
                 let mut current =
                     stopwatch.map_or(CurrentCall::NONE, |it| it.current_call(context));
                 let call = EdgeCall { dispatch: self, message, context, report, stopwatch };
@@ -109,32 +111,11 @@ where
                 let mut call = pin!(CatchPanic::new(self.edge.around(call)));
                 poll_fn(|cx| current.enter(|| call.as_mut().poll(cx))).await
             };
-            let answer = match answered {
-                Ok(answer) => answer,
-                // A layer panicked. An admitted command may have been recorded.
-                Err(panic) => {
-                    handler_panicked::<M, _, _>(&panic).map_err(|failure| match failure {
-                        Failure::Fault(fault) if report.is_some() => {
-                            Failure::Fault(fault.with_outcome(Outcome::Unknown))
-                        }
-                        failure => failure,
-                    })
-                }
-            };
-            let took = self.committer.host.now().saturating_sub(started);
-            self.metrics.record(CommandResult::of(&answer), took);
-            log::<M>(&answer, report.as_ref(), took);
-            if let Some(stopwatch) = stopwatch {
-                stopwatch.finish(&answer, report.map(|report| report.message_id));
-            }
+            let answer =
+                answered.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
+            observed.finish::<M>((&self.metrics, host), &answer, report, envelope.as_deref());
             if let (Err(Failure::Fault(fault)), Some(report)) = (&answer, &report) {
-                self.committer.check_expired(report.message_id, fault);
-            }
-            if let (Some(report), Some(envelope)) = (report, &envelope)
-                && let Some(cell) = &envelope.report
-            {
-                // Never set before: a call is dispatched once.
-                let _ = cell.set(report);
+                self.commands.ids.check_expired(report.message_id, fault);
             }
             answer
         })
@@ -158,18 +139,18 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         E: Layer,
         H: Layer,
     {
-        let committer = &self.committer;
+        let commands = &self.commands;
         check(unhandled(message))?;
         if let Some(seen) = context.after {
-            check_incarnation(&*committer.journal, seen)?;
+            check_incarnation(&*commands.node.journal, seen)?;
         }
-        let (payload, hashes) = payload(message, committer.peers.is_some())?;
-        let mut call = committer.admit_call(M::NAME, &payload, hashes, context).await?;
+        let (payload, hashes) = payload(message, commands.node.peers.is_some())?;
+        let mut call = commands.admission.admit_call(M::NAME, &payload, hashes, context).await?;
         call.stopwatch = stopwatch;
         let report = report.insert(Report::new(call.id));
         let may_be_retry = !call.is_new(context.message_id.is_some());
         let mut failed = None;
-        if committer.runs_here() {
+        if commands.node.runs_here() {
             match self.run_locally(message, &payload, context, &mut call, may_be_retry).await {
                 Execution::Completed(answer, None) => return answer,
                 Execution::Completed(answer, Some(offset)) => {
@@ -181,7 +162,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     return Box::pin(answer).await;
                 }
                 Execution::Failed(fault)
-                    if committer.peers.is_none() || !is_retried_at_leader(&fault) =>
+                    if commands.node.peers.is_none() || !is_retried_at_leader(&fault) =>
                 {
                     return Err(Failure::Fault(fault));
                 }
@@ -206,15 +187,15 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         S: Service + Handle<M, Scope = Durable>,
         H: Layer,
     {
-        let committer = &self.committer;
+        let commands = &self.commands;
         call.enter(Stage::CatchUp);
         if call.joined.is_some()
-            && committer.is_balanced_follower()
-            && let Err(fault) = Box::pin(committer.find_orderer(call)).await
+            && commands.balancer.is_balanced_follower()
+            && let Err(fault) = Box::pin(commands.forwarder.find_orderer(call)).await
         {
             return Execution::Failed(fault);
         }
-        committer.bind_to_term(call);
+        commands.committer.bind_to_term(call);
         // Catch up before the lookup: the command may be recorded in entries that this node has not applied yet.
         if call.orderer.is_some()
             && let Err(fault) = Box::pin(self.catch_up(call, context, None)).await
@@ -223,16 +204,16 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         }
         let inspect = || shape_of::<M>(payload);
         let in_flight = if may_be_retry {
-            match Box::pin(committer.look_up(call, &inspect)).await {
+            match Box::pin(commands.admission.look_up(call, &inspect)).await {
                 Ok(CommandLookup::Recorded(offset, outcome)) => {
                     if call.orderer.is_some() {
-                        Box::pin(committer.wait_for_leader(offset)).await;
+                        Box::pin(commands.balancer.wait_for_leader(offset)).await;
                     }
                     return Execution::Recorded(offset, outcome);
                 }
                 Ok(CommandLookup::Run(in_flight)) => Some(in_flight),
                 Err(fault) => {
-                    let fault = Box::pin(self.versions.check_mismatch::<M>(committer, call, fault));
+                    let fault = Box::pin(self.versions.check_mismatch::<M>(commands, call, fault));
                     return Execution::Failed(fault.await);
                 }
             }
@@ -240,24 +221,26 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             None
         };
         let mut last_conflict: Option<Conflict> = None;
-        let mut is_current = committer.peers.is_none();
+        let mut is_current = commands.node.peers.is_none();
         let mut conflicts = 0;
-        while conflicts <= committer.limits.reruns {
+        while conflicts <= commands.node.limits.reruns {
             let reader = match &last_conflict {
-                None => StreamReader::new(committer.clone(), call),
+                None => StreamReader::new(commands.streams.clone(), call),
                 Some(conflict) => {
                     call.enter(Stage::CatchUp);
                     self.metrics.reruns.inc();
                     // Wait before reading the views, so that they include the changes of the previous command.
-                    let permit =
-                        committer.wait_for_stream(conflict.stream.as_ref(), call.until).await;
-                    StreamReader::after_conflict(committer.clone(), call.until, permit)
+                    let permit = commands
+                        .streams
+                        .wait_for_stream(conflict.stream.as_ref(), call.until)
+                        .await;
+                    StreamReader::after_conflict(commands.streams.clone(), call.until, permit)
                 }
             };
             if let Err(fault) = self.catch_up(call, context, last_conflict.as_ref()).await {
                 return Execution::Failed(fault);
             }
-            if let Err(fault) = committer.check_release() {
+            if let Err(fault) = commands.releases.check_release() {
                 return Execution::Failed(fault);
             }
             if message.is_none() {
@@ -269,7 +252,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             match self.attempt::<M>(message, context, call, reader, &inspect).await {
                 // An unrecorded rejection bypasses the log, so leadership must be confirmed separately.
                 Ok(Execution::Completed(Err(Failure::Domain(_)), None)) if !is_current => {
-                    if let Err(fault) = committer.confirm_leadership(call).await {
+                    if let Err(fault) = commands.forwarder.confirm_leadership(call).await {
                         return Execution::Failed(fault);
                     }
                     is_current = true;
@@ -292,8 +275,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                             .is_some_and(|last| !last.ran_ahead && last.at == conflict.at) =>
                 {
                     if let Some(stream) = &conflict.stream {
-                        committer.forget_state(stream);
-                        if let Err(fault) = Box::pin(committer.check_not_ended(stream)).await {
+                        commands.streams.forget_state(stream);
+                        if let Err(fault) = Box::pin(commands.streams.check_not_ended(stream)).await
+                        {
                             return Execution::Failed(fault);
                         }
                     }
@@ -311,7 +295,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 "`{}` conflicted with other commands {} times in a row and was not executed; try \
                  again",
                 M::NAME,
-                committer.limits.reruns + 1
+                commands.node.limits.reruns + 1
             ),
         ))
     }
@@ -325,8 +309,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         context: &Context,
         conflict: Option<&Conflict>,
     ) -> Result<(), Fault> {
-        let committer = &self.committer;
-        let mut wanted = committer.journal.applied().get();
+        let commands = &self.commands;
+        let mut wanted = commands.node.journal.applied().get();
         if let Some(seen) = context.after {
             wanted = wanted.max(seen.offset);
         }
@@ -335,7 +319,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         }
         wanted = wanted.max(conflict.map_or(Offset::ZERO, |conflict| conflict.at));
         let tagged = conflict.filter(|conflict| conflict.is_on_tag).map(|conflict| conflict.at);
-        let applied = committer.journal.applied();
+        let applied = commands.node.journal.applied();
         // The usual case, which reads no clock.
         if tagged.is_none()
             && applied.get() >= wanted
@@ -350,9 +334,10 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 Box::pin(self.views.guarded.reach(tagged)).await;
             }
         };
-        let until =
-            call.until.min(committer.host.now().saturating_add(committer.limits.visible_wait));
-        committer.deadlines.by(until, reached).await.map_err(|_| {
+        let until = call
+            .until
+            .min(commands.node.host.now().saturating_add(commands.node.limits.visible_wait));
+        commands.node.deadlines.by(until, reached).await.map_err(|_| {
             Fault::new(
                 FaultCode::PositionNotReached,
                 format!(
@@ -378,14 +363,14 @@ impl<S, E, H> DurableDispatch<S, E, H> {
 
     /// Waits a bounded time until the service's views have folded the effect, and reports its position.
     async fn wait_visible(&self, offset: Offset, report: &mut Report) {
-        let committer = &self.committer;
-        report.position = Some(committer.position(offset));
+        let commands = &self.commands;
+        report.position = Some(commands.node.position(offset));
         report.visible = self.views.are_at_after_yield(offset).await || {
-            let until = committer.host.now().saturating_add(committer.limits.visible_wait);
-            committer.deadlines.by(until, self.views.reach(offset)).await.is_ok()
+            let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
+            commands.node.deadlines.by(until, self.views.reach(offset)).await.is_ok()
         };
         // A balanced node may have the verdict of the leader before it has applied the effect.
-        report.visible &= committer.journal.applied().get() >= offset;
+        report.visible &= commands.node.journal.applied().get() >= offset;
     }
 }
 

@@ -1,3 +1,5 @@
+//! The faults that the parts of the path share.
+
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, MessageId, Outcome};
@@ -22,7 +24,7 @@ pub(crate) fn invalid_effect(
 }
 
 /// `next` is the time until the oldest key expires.
-pub(super) fn keys_exhausted(most: usize, next: Duration) -> Fault {
+pub(crate) fn keys_exhausted(most: usize, next: Duration) -> Fault {
     Fault::new(
         FaultCode::KeysExhausted,
         format!(
@@ -34,7 +36,7 @@ pub(super) fn keys_exhausted(most: usize, next: Duration) -> Fault {
     .with_retry_after(next)
 }
 
-pub(super) fn mismatch(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
+pub(crate) fn mismatch(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
     let what = named(id, key);
     Fault::new(
         FaultCode::PayloadMismatch,
@@ -44,7 +46,7 @@ pub(super) fn mismatch(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
 
 /// The fault for a retry that cannot be compared: no digest was recorded, and a `HashMap` has no stable encoding.
 #[cold]
-pub(super) fn ambiguous_payload(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
+pub(crate) fn ambiguous_payload(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
     let what = named(id, key);
     let message = format!(
         "{what} was used before with another payload, or with the same payload in another order; \
@@ -60,7 +62,7 @@ fn named(id: MessageId, key: Option<&IdempotencyKey>) -> String {
     }
 }
 
-pub(super) fn expired(id: MessageId) -> Fault {
+pub(crate) fn expired(id: MessageId) -> Fault {
     Fault::new(
         FaultCode::Expired,
         format!(
@@ -70,7 +72,7 @@ pub(super) fn expired(id: MessageId) -> Fault {
     )
 }
 
-pub(super) fn in_doubt(why: &str) -> Fault {
+pub(crate) fn in_doubt(why: &str) -> Fault {
     let message = format!("{why}; the command may have taken effect: retry it with the same id");
     Fault::new(FaultCode::DeadlineInDoubt, message)
 }

@@ -15,18 +15,20 @@ pub(crate) mod response;
 pub(crate) mod wall_clock;
 mod wire;
 
-pub(crate) mod forwarder;
+mod forwarder;
 #[cfg(test)]
 mod fuzz;
-pub(crate) mod ordering;
+mod ordering;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use forwarder::{CommandParts, Forwarder};
 pub(crate) use leader_call::{
-    ForwardContext, LeaderCall, Resolution, Target, is_retried_at_leader,
+    ForwardContext, LeaderCall, NextStep, Resolution, Target, is_retried_at_leader,
 };
 pub(crate) use open_session::{catch_up, open_session};
 pub(crate) use order::Order;
+pub(crate) use ordering::Orderer;
 pub(crate) use release::{ReleaseAnswer, release_of, subscribers_of};
 pub(crate) use remote_handler::{RemoteHandler, RemoteHandlers};
 pub(crate) use request::{

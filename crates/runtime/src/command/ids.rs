@@ -1,3 +1,5 @@
+//! Gives each command of this node its id, and keeps the session open in which the journal remembers these ids.
+
 pub(crate) mod session;
 
 use std::sync::Arc;
@@ -6,9 +8,11 @@ use std::time::Duration;
 use catga_core::{Fault, FaultCode, MessageId};
 use catga_engine::Lookup;
 use catga_host::timeout;
+use tokio::sync::SetOnce;
 
-use crate::command::commit::Committer;
-use crate::command::forward::open_session;
+use self::session::{Session, SessionAcks};
+use crate::base::context::NodeContext;
+use crate::command::forward::{Forwarder, catch_up, open_session};
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -16,7 +20,70 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// reveal that.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-impl Committer {
+/// The ids of one node.
+#[derive(Debug)]
+pub(crate) struct MessageIds {
+    node: Arc<NodeContext>,
+    forwarder: Arc<Forwarder>,
+    session: Session,
+    /// Set once another process has taken the name of this node.
+    pub(crate) superseded: SetOnce<Fault>,
+}
+
+/// Tells the session on drop whether the id can still be retried.
+#[derive(Debug)]
+pub(super) struct SessionGuard<'c> {
+    ids: &'c MessageIds,
+    pub(super) id: MessageId,
+    /// False for the id of a peer's session.
+    is_local: bool,
+    /// True while the outcome of a proposed effect is unknown.
+    pub(super) in_doubt: bool,
+}
+
+impl MessageIds {
+    /// Opens this node's session in the journal.
+    pub(super) async fn open(
+        node: Arc<NodeContext>,
+        forwarder: Arc<Forwarder>,
+    ) -> Result<Self, Fault> {
+        let (host, journal, wait) = (&*node.host, &*node.journal, node.limits.start_wait);
+        let session = match open_session(
+            host,
+            journal,
+            &node.name,
+            forwarder.forward_context(),
+            wait,
+        )
+        .await
+        {
+            Ok(session) => Session::new(session),
+            Err(fault) if fault.code() == FaultCode::StorageFull => {
+                catch_up(host, journal, wait).await?;
+                tracing::warn!(node = %node.name, %fault, "the journal is full: this node serves only reads until there is room");
+                Session::unopened()
+            }
+            Err(fault) => return Err(fault),
+        };
+        Ok(Self { node, forwarder, session, superseded: SetOnce::new() })
+    }
+
+    /// Takes a new id, or again the id that a caller of this node retries.
+    pub(super) fn take(&self, retried: Option<MessageId>) -> SessionGuard<'_> {
+        let id = retried.unwrap_or_else(|| self.session.next_id());
+        SessionGuard { ids: self, id, is_local: true, in_doubt: false }
+    }
+
+    /// An id of the session of a peer.
+    pub(super) fn of_peer(&self, id: MessageId) -> SessionGuard<'_> {
+        SessionGuard { ids: self, id, is_local: false, in_doubt: false }
+    }
+
+    /// Requests a new session, since the journal does not know `id`.
+    pub(super) fn note_unknown(&self, id: MessageId) {
+        self.session.id_unknown(id);
+    }
+
     /// # Errors
     /// While the node has no session, since the journal was full when it started, or another process
     /// has taken its name.
@@ -44,12 +111,12 @@ impl Committer {
     }
 
     async fn session_closed(&self) {
-        if self.balance.is_none() {
+        if self.forwarder.balancer.balance.is_none() {
             return self.session.closed().await;
         }
-        while timeout(&*self.host, CHECK_INTERVAL, self.session.closed()).await.is_err() {
+        while timeout(&*self.node.host, CHECK_INTERVAL, self.session.closed()).await.is_err() {
             let unused = MessageId::new(self.session.id(), u64::MAX);
-            if self.journal.lookup(unused, None, 0) == Lookup::Expired {
+            if self.node.journal.lookup(unused, None, 0) == Lookup::Expired {
                 self.session.id_unknown(unused);
             }
         }
@@ -64,36 +131,66 @@ impl Committer {
         loop {
             self.session_closed().await;
             if self.session.is_open() {
-                if let Some(peers) = &self.peers
+                if let Some(peers) = &self.node.peers
                     && peers.has_namesake().await
                 {
                     let message = format!(
                         "another process has started as {} while this one did not answer: stop one of them, or \
                          set NODE_ID to another name",
-                        self.name
+                        self.node.name
                     );
-                    tracing::error!(node = %self.name, "{message}");
+                    tracing::error!(node = %self.node.name, "{message}");
                     let _ = self.superseded.set(Fault::new(FaultCode::LogUnavailable, message));
                     return peers.hand_over().await;
                 }
                 tracing::warn!(
-                    node = %self.name, session = self.session.id().0,
+                    node = %self.node.name, session = self.session.id().0,
                     "the session was closed, since this node was removed, or the request of an earlier \
                      process of it was committed late; opening another"
                 );
             }
-            let (host, journal) = (&*self.host, &*self.journal);
-            let wait = self.limits.start_wait;
-            match open_session(host, journal, &self.name, self.forward_context(), wait).await {
+            let (host, journal) = (&*self.node.host, &*self.node.journal);
+            let wait = self.node.limits.start_wait;
+            match open_session(
+                host,
+                journal,
+                &self.node.name,
+                self.forwarder.forward_context(),
+                wait,
+            )
+            .await
+            {
                 Ok(session) => self.session.replace(session),
                 Err(fault) => {
                     // A full disk is logged where it is noticed.
                     if fault.code() != FaultCode::StorageFull {
-                        tracing::warn!(node = %self.name, %fault, "cannot open a session; trying again");
+                        tracing::warn!(node = %self.node.name, %fault, "cannot open a session; trying again");
                     }
                     host.sleep(RETRY_AFTER).await;
                 }
             }
+        }
+    }
+}
+
+impl SessionGuard<'_> {
+    /// The acknowledgements that an effect with this id carries.
+    pub(super) fn acks(&self) -> SessionAcks {
+        let MessageIds { node, session, .. } = self.ids;
+        session.acks(self.id, || (node.host.now(), node.journal.low_water(self.id.session)))
+    }
+}
+
+impl Drop for SessionGuard<'_> {
+    fn drop(&mut self) {
+        if !self.is_local {
+            return;
+        }
+        let session = &self.ids.session;
+        if self.in_doubt {
+            session.keep(self.id, self.ids.node.host.now());
+        } else {
+            session.finish(self.id);
         }
     }
 }

@@ -11,8 +11,7 @@ use catga_core::{
 
 use self::keys::{RecordedPerson, person_erased};
 use crate::base::late::Late;
-use crate::command::Running;
-use crate::command::commit::Committer;
+use crate::command::{Commands, Running};
 
 /// Decrypts personal data, and erases people.
 ///
@@ -32,7 +31,7 @@ impl People {
         &self,
         data: &Personal<T, F>,
     ) -> Result<Option<T>, Fault> {
-        let person = person(self.0.get()?.committer(), data.stored_person()).await?;
+        let person = person(self.0.get()?.commands(), data.stored_person()).await?;
         person.map(|person| person.decrypt(data)).transpose()
     }
 
@@ -49,7 +48,7 @@ impl People {
     /// After dropping the future, the person may or may not be erased.
     pub async fn erase(&self, id: &(impl StreamKey + ?Sized), reason: &str) -> Result<(), Fault> {
         let id = person_id(id);
-        erase(self.0.get()?.committer(), &id, reason).await
+        erase(self.0.get()?.commands(), &id, reason).await
     }
 }
 
@@ -59,26 +58,26 @@ impl fmt::Debug for People {
     }
 }
 
-pub(crate) async fn erase(committer: &Committer, id: &str, reason: &str) -> Result<(), Fault> {
-    committer.current_journal().await?;
-    match committer.recorded_person(id).await? {
+pub(crate) async fn erase(commands: &Commands, id: &str, reason: &str) -> Result<(), Fault> {
+    commands.node.current_journal().await?;
+    match commands.people.recorded_person(id).await? {
         RecordedPerson::Erased => return Ok(()),
         RecordedPerson::Unknown => return Err(no_data(&person_record(id).key())),
         RecordedPerson::Known { .. } => {}
     }
     let (event, record) = person_erased(id, reason.trim());
-    committer.append_with_records(event, vec![record]).await?;
+    commands.append_with_records(event, vec![record]).await?;
     tracing::info!(person = id, "erased the data of a person");
     Ok(())
 }
 
 /// The person `id`; none if erased.
-pub(crate) async fn person(committer: &Committer, id: &str) -> Result<Option<Person>, Fault> {
-    let mut recorded = committer.recorded_person(id).await?;
+pub(crate) async fn person(commands: &Commands, id: &str) -> Result<Option<Person>, Fault> {
+    let mut recorded = commands.people.recorded_person(id).await?;
     if matches!(recorded, RecordedPerson::Unknown) {
         // This node may not have applied the effect that recorded the data yet.
-        committer.confirmed_head(committer.limits.visible_wait).await?;
-        recorded = committer.recorded_person(id).await?;
+        commands.node.confirmed_head(commands.node.limits.visible_wait).await?;
+        recorded = commands.people.recorded_person(id).await?;
     }
     let key = match recorded {
         RecordedPerson::Known { key, .. } => key,
@@ -91,7 +90,7 @@ pub(crate) async fn person(committer: &Committer, id: &str) -> Result<Option<Per
             return Err(Fault::new(FaultCode::Unreadable, message));
         }
     };
-    let cipher = committer.person_cipher()?;
+    let cipher = commands.people.person_cipher()?;
     Ok(Some(Person::new(Arc::from(id), key, cipher.clone())))
 }
 

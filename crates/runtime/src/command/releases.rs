@@ -11,13 +11,14 @@ mod survey;
 #[cfg(test)]
 mod fuzz;
 
+pub(crate) use self::gate::ReleaseGate;
 pub(crate) use self::registrations::is_registration;
 pub(crate) use self::schema::{EventSchemas, Release};
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use catga_core::{Fault, Offset};
+use catga_core::{Fault, FaultCode, Offset};
 use catga_journal::{Filter, Journal, Page, Watermark};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
@@ -25,10 +26,12 @@ use tokio::sync::{Notify, SetOnce};
 use self::assessment::Assessment;
 use self::registrations::Registrations;
 use self::schema::Schema;
+use crate::base::context::NodeContext;
 
 /// What a node knows about its own event schemas and those of its peers.
 #[derive(Debug)]
 pub(crate) struct Releases {
+    node: Arc<NodeContext>,
     pub(crate) own: Release,
     /// None without peers.
     registrations: Option<Registrations>,
@@ -52,13 +55,15 @@ struct ReleasesState {
 }
 
 impl Releases {
-    pub(crate) fn new(own: Release, journal: &dyn Journal, has_peers: bool) -> Self {
+    pub(crate) fn new(node: Arc<NodeContext>, own: Release) -> Self {
+        let (journal, has_peers) = (&*node.journal, node.peers.is_some());
         // A journal without journal time does not support range reads of records.
         let registrations =
             (has_peers && journal.time_ms().is_some()).then(|| Registrations::new(journal));
         let has_unregistered =
             registrations.is_some() && own.schemas.iter().any(Schema::is_changed);
         Self {
+            node,
             own,
             registrations,
             has_unregistered: has_unregistered.into(),
@@ -103,6 +108,34 @@ impl Releases {
         // A registration is in an earlier entry than its events, so its watch has been notified.
         self.read_registrations(journal).await?;
         self.outdated().map_or(Ok(page), |fault| Err(fault.clone()))
+    }
+
+    /// As [`check_release`](Self::check_release), but reads new registrations first. Call it between the reads of a
+    /// decision and its commit.
+    pub(crate) async fn confirm_release(&self) -> Result<(), Fault> {
+        self.read_registrations(&*self.node.journal).await?;
+        self.check_release()
+    }
+
+    /// Rejects a command on an outdated node, which would decide from incomplete state.
+    pub(crate) fn check_release(&self) -> Result<(), Fault> {
+        let Some(fault) = self.outdated() else { return Ok(()) };
+        let assessment = self.assessment(self.node.journal.term());
+        match self.node.leads()
+            && assessment.is_some_and(|assessment| assessment.stand_ins.is_empty())
+        {
+            true => Err(fault.clone()),
+            false => Err(Fault::new(FaultCode::NotLeader, fault.message().to_owned())),
+        }
+    }
+
+    /// Why this node should transfer the leadership; none if it can keep it.
+    pub(crate) fn reason_to_yield(&self) -> Option<String> {
+        if let Some(fault) = self.outdated() {
+            return Some(fault.message().to_owned());
+        }
+        let assessment = self.assessment(self.node.journal.term())?;
+        assessment.held.iter().find(|it| !self.is_registered(&it.schema)).map(ToString::to_string)
     }
 
     /// The assessment, if the members were asked in `term`.

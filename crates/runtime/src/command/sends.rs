@@ -7,11 +7,11 @@ use catga_core::{Context, Fault, MessageId, StagedSend};
 
 pub(crate) use self::cause::Cause;
 pub(crate) use self::count::SendCount;
-use crate::command::commit::{Committer, Writes};
+use crate::command::Commands;
+use crate::command::commit::Writes;
 
 /// Makes the records for the sends of a transaction.
-pub(crate) type StageSends =
-    fn(&Committer, &[StagedSend], &SendOrigin<'_>) -> Result<Writes, Fault>;
+pub(crate) type StageSends = fn(&Commands, &[StagedSend], &SendOrigin<'_>) -> Result<Writes, Fault>;
 
 /// The command or delivery whose transaction has sends.
 pub(crate) struct SendOrigin<'a> {

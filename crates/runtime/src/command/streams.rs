@@ -1,21 +1,30 @@
+//! Loads aggregates for transactions, and queues the commands on each stream. The name of a stream goes in; its state
+//! comes out, from the cache, a snapshot or the history.
+
 pub(crate) mod aggregate_cache;
 pub(crate) mod boundaries;
 pub(crate) mod queues;
 pub(crate) mod retention_queue;
 pub(crate) mod snapshots;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{
-    AggregateSlice, AggregateState, AggregateType, Boundary, Fault, FaultCode, Offset, ReadLevel,
-    SnapshotCodec, Source, StagedPerson, StreamName, StreamSlice,
+    AggregateSlice, AggregateState, AggregateType, Boundary, Fault, Offset, SnapshotCodec, Source,
+    StagedPerson, StreamName, StreamSlice,
 };
 use catga_engine::Lookup;
 use catga_host::BoxFuture;
 
+use self::aggregate_cache::AggregateCache;
+use self::boundaries::ended_key;
+pub(crate) use self::boundaries::{boundary_writes, not_ended};
+use self::queues::StreamQueues;
+use self::snapshots::Snapshots;
+use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
-use crate::command::commit::{AdmittedCommand, Committer, too_late};
+use crate::command::people::keys::PersonKeys;
 use crate::command::streams::queues::{StreamPermit, UndecidedEffect};
 
 /// The number of events per read when an aggregate is loaded.
@@ -24,15 +33,31 @@ const PAGE: usize = 1000;
 /// The most events after a snapshot that are read at once. With more, the whole stream is read in pages.
 const AFTER_SNAPSHOT_MAX: u64 = 16 * PAGE as u64;
 
-impl Committer {
+/// The streams that the commands of this node use.
+#[derive(Debug)]
+pub(crate) struct Streams {
+    pub(super) node: Arc<NodeContext>,
+    people: Arc<PersonKeys>,
+    pub(super) queues: Arc<StreamQueues>,
+    aggregates: AggregateCache,
+    /// Set before the node serves, if it has a disk and knows its build.
+    pub(crate) snapshots: OnceLock<Arc<Snapshots>>,
+}
+
+impl Streams {
+    pub(super) fn new(node: Arc<NodeContext>, people: Arc<PersonKeys>) -> Self {
+        let (queues, snapshots) = Default::default();
+        Self { node, people, queues, aggregates: AggregateCache::new(), snapshots }
+    }
+
     /// Waits for the permit of `stream`, and for the decision on the last effect on it, until the deadline.
     pub(crate) async fn wait_for_stream(
         &self,
         stream: Option<&StreamName>,
         until: Duration,
     ) -> Option<StreamPermit> {
-        let waiting = self.streams.wait(stream?, &*self.host, &self.deadlines);
-        let permit = self.deadlines.by(until, waiting).await.ok()??;
+        let waiting = self.queues.wait(stream?, &*self.node.host, &self.node.deadlines);
+        let permit = self.node.deadlines.by(until, waiting).await.ok()??;
         if let Some(effect) = permit.undecided() {
             self.wait_for_decision(&effect, permit.stream(), until).await;
         }
@@ -46,16 +71,16 @@ impl Committer {
         stream: &StreamName,
         until: Duration,
     ) {
-        self.streams.set_awaits_decision(stream, true);
+        self.queues.set_awaits_decision(stream, true);
         self.has_counted(effect, until).await;
-        self.streams.set_awaits_decision(stream, false);
+        self.queues.set_awaits_decision(stream, false);
     }
 
     /// Waits for the decision on `effect`; true if it is known to have counted.
     pub(crate) async fn has_counted(&self, effect: &UndecidedEffect, until: Duration) -> bool {
         // Any hash works: the lookup of a recorded command returns `Known` or `PayloadMismatch`.
-        let is_recorded = |id| self.journal.lookup(id, None, 0) != Lookup::New;
-        effect.counted(&*self.host, &self.deadlines, until, is_recorded).await
+        let is_recorded = |id| self.node.journal.lookup(id, None, 0) != Lookup::New;
+        effect.counted(&*self.node.host, &self.node.deadlines, until, is_recorded).await
     }
 
     /// Evicts the cached state of a stream that conflicts although it has not changed. After any other conflict the
@@ -74,26 +99,18 @@ impl Committer {
         }
     }
 
-    /// Waits until a quorum confirms the leader, and until this node has applied everything that was committed
-    /// before.
-    ///
-    /// # Errors
-    /// When the leader of `call` does not lead any more, or there is no quorum until the deadline.
-    pub(crate) async fn confirm_leadership(&self, call: &AdmittedCommand<'_>) -> Result<(), Fault> {
-        let head = self.journal.head(ReadLevel::Linearizable);
-        match self.deadlines.by(call.until, head).await {
-            Ok(Ok(_)) if self.leads() || call.orderer.is_some() => Ok(()),
-            Ok(_) => Err(Fault::new(FaultCode::NotLeader, "the leader does not lead any more")),
-            Err(_) => Err(too_late()),
+    /// Fails if `stream` has ended.
+    pub(crate) async fn check_not_ended(&self, stream: &StreamName) -> Result<(), Fault> {
+        match self.node.journal.record(&ended_key(stream)).await? {
+            Some(_) => Err(Fault::stream_ended(stream)),
+            None => Ok(()),
         }
     }
-}
 
-impl Committer {
     /// Reads one page of the events of `stream` after the offset `after`.
     async fn read_page(&self, stream: &StreamName, after: Offset) -> Result<AggregateSlice, Fault> {
-        let applied = self.journal.applied().get();
-        let page = self.journal.stream_page(stream, after, PAGE).await?;
+        let applied = self.node.journal.applied().get();
+        let page = self.node.journal.stream_page(stream, after, PAGE).await?;
         let next = (page.upto < applied && page.upto > after).then_some(page.upto);
         Ok(AggregateSlice { state: None, later: StreamSlice { events: page.events }, next })
     }
@@ -105,7 +122,7 @@ impl Committer {
         codec: &SnapshotCodec,
     ) -> Result<Option<AggregateSlice>, Fault> {
         let Some(snapshots) = self.snapshots.get() else { return Ok(None) };
-        let newest = self.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
+        let newest = self.node.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
         let Some(newest) = newest.events.first() else {
             return Ok(Some(AggregateSlice::default()));
         };
@@ -119,19 +136,19 @@ impl Committer {
         let slice = if newest.meta.version - state.version > AFTER_SNAPSHOT_MAX {
             self.read_page(stream, Offset::ZERO).await?
         } else {
-            let later = self.journal.stream_after(stream, state.version).await?;
+            let later = self.node.journal.stream_after(stream, state.version).await?;
             AggregateSlice { later, ..AggregateSlice::default() }
         };
         Ok(Some(AggregateSlice { state: Some(state), ..slice }))
     }
 }
 
-impl Source for Committer {
+impl Source for Streams {
     fn read_stream<'a>(
         &'a self,
         stream: &'a StreamName,
     ) -> BoxFuture<'a, Result<StreamSlice, Fault>> {
-        self.journal.stream(stream)
+        self.node.journal.stream(stream)
     }
 
     fn read_aggregate<'a>(
@@ -141,7 +158,7 @@ impl Source for Committer {
     ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
         Box::pin(async move {
             if let Some(state) = self.aggregates.get(stream).filter(|it| it.is(aggregate.id)) {
-                let later = self.journal.stream_after(stream, state.version).await?;
+                let later = self.node.journal.stream_after(stream, state.version).await?;
                 return Ok(AggregateSlice { state: Some(state), later, next: None });
             }
             if let Some(codec) = aggregate.snapshots
@@ -180,6 +197,6 @@ impl Source for Committer {
     }
 
     fn person<'a>(&'a self, id: &'a Arc<str>) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
-        Box::pin(self.person_to_encrypt(id))
+        Box::pin(self.people.person_to_encrypt(id))
     }
 }

@@ -35,8 +35,8 @@ use self::downtime::LastReading;
 use self::metrics::AgendaMetrics;
 pub(crate) use self::supervision::NO_TIME_LIMIT;
 use crate::base::metrics::Metrics;
+use crate::command::Commands;
 use crate::command::catalog::{Catalog, Handlers, JoinedHandlers};
-use crate::command::commit::Committer;
 use crate::jobs::saga::Handovers;
 use crate::jobs::schedule::{CheckedSchedule, LATE_MAX_MS};
 use crate::{Finding, SagaHook};
@@ -46,7 +46,7 @@ const SIGNALLED: Offset = Offset(1);
 
 /// The shared state with which a node runs sends, schedules and sagas.
 pub(crate) struct Agenda {
-    pub(crate) committer: Arc<Committer>,
+    pub(crate) commands: Arc<Commands>,
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) joined_handlers: Arc<JoinedHandlers>,
     pub(crate) schedules: Vec<CheckedSchedule>,
@@ -79,7 +79,7 @@ pub(crate) struct Warnings {
 
 impl Agenda {
     pub(crate) fn new(
-        committer: Arc<Committer>,
+        commands: Arc<Commands>,
         catalog: Catalog,
         joined_handlers: JoinedHandlers,
         schedules: Vec<CheckedSchedule>,
@@ -87,7 +87,7 @@ impl Agenda {
         metrics: &Metrics,
     ) -> Arc<Self> {
         Arc::new(Self {
-            committer,
+            commands,
             catalog: Arc::new(catalog),
             joined_handlers: Arc::new(joined_handlers),
             schedules,
@@ -106,7 +106,7 @@ impl Agenda {
     /// The handlers, for others that run commands by their names.
     pub(crate) fn handlers(&self) -> Arc<Handlers> {
         let (catalog, joined) = (self.catalog.clone(), self.joined_handlers.clone());
-        Arc::new(Handlers { committer: self.committer.clone(), catalog, joined })
+        Arc::new(Handlers { commands: self.commands.clone(), catalog, joined })
     }
 
     /// Stops starting attempts, and waits until the results of running attempts are recorded.
@@ -136,7 +136,7 @@ impl Agenda {
 
     pub(crate) fn health_warnings(&self) -> Vec<Finding> {
         let warnings = self.warnings();
-        let now_ms = self.committer.host.wall_ms();
+        let now_ms = self.commands.node.host.wall_ms();
         let overdue =
             warnings.due_schedules.iter().filter(|(_, due_ms)| now_ms > **due_ms + LATE_MAX_MS);
         let overdue = overdue.map(|(name, due_ms)| {
@@ -161,6 +161,6 @@ impl Agenda {
 
 impl fmt::Debug for Agenda {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Agenda").field("node", &self.committer.name).finish_non_exhaustive()
+        f.debug_struct("Agenda").field("node", &self.commands.node.name).finish_non_exhaustive()
     }
 }

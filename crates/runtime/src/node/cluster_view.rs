@@ -36,9 +36,9 @@ impl ClusterView {
         let name = self.node.name();
         let is_leader = leadership.role == Role::Leader;
         let endpoint = self.node.endpoint().map(ToOwned::to_owned);
-        let peers = self.node.0.committer.peers.as_ref();
+        let peers = self.node.0.commands.node.peers.as_ref();
         let mut members = peers.map_or_else(Vec::new, |peers| peers.members());
-        if let Some(balance) = &self.node.0.committer.balance {
+        if let Some(balance) = &self.node.0.commands.balancer.balance {
             for member in members.iter_mut().filter(|member| member.endpoint.is_none()) {
                 member.endpoint = balance.directory.endpoint_of(&member.name);
             }
@@ -71,7 +71,7 @@ impl ClusterView {
 
     /// True if this node accepts peers at its port without authenticating them.
     pub fn trusts_network(&self) -> bool {
-        self.node.0.committer.peers.as_ref().is_some_and(|peers| peers.trusts_network())
+        self.node.0.commands.node.peers.as_ref().is_some_and(|peers| peers.trusts_network())
     }
 
     /// Reloads the TLS files at once, as the node does periodically. Returns true if they have changed, and
@@ -83,7 +83,7 @@ impl ClusterView {
     /// # Cancel safety
     /// After dropping the future, the new files may or may not be in use.
     pub async fn reload_certificate(&self) -> Result<bool, Fault> {
-        match &self.node.0.committer.peers {
+        match &self.node.0.commands.node.peers {
             Some(peers) => peers.reload_certificate().await.map_err(Fault::invalid),
             None => Ok(false),
         }
@@ -136,18 +136,18 @@ impl ClusterView {
     }
 
     async fn reason_to_yield(&self, member: &NodeName) -> Option<String> {
-        let committer = &self.node.0.committer;
-        if *member == committer.name {
-            return committer.reason_to_yield().filter(|_| !committer.leads());
+        let commands = &self.node.0.commands;
+        if *member == commands.node.name {
+            return commands.releases.reason_to_yield().filter(|_| !commands.node.leads());
         }
-        match release_of(&**committer.peers.as_ref()?, member).await {
+        match release_of(&**commands.node.peers.as_ref()?, member).await {
             ReleaseAnswer::Announced { reason_to_yield, .. } => reason_to_yield,
             _ => None,
         }
     }
 
     async fn change(&self, change: MembershipChange) -> Result<(), MembershipError> {
-        match &self.node.0.committer.peers {
+        match &self.node.0.commands.node.peers {
             Some(peers) => peers.change(change).await,
             None => {
                 let why = "this node runs alone and belongs to no cluster".to_owned();

@@ -120,7 +120,7 @@ impl Node {
     /// For `catga-testkit`: records an encoded event.
     #[doc(hidden)]
     pub async fn publish_encoded(&self, event: NewEvent) -> Result<(), Fault> {
-        self.0.committer.request_writes(Writes { events: vec![event], ..Writes::default() }).await
+        self.0.commands.request_writes(Writes { events: vec![event], ..Writes::default() }).await
     }
 
     /// Decrypts personal data, and erases people.
@@ -131,7 +131,7 @@ impl Node {
     /// Erases the person whose id an operator has typed.
     #[doc(hidden)]
     pub async fn erase_person(&self, id: &str, reason: &str) -> Result<(), Fault> {
-        erase(&self.0.committer, &find_person(&self.0.committer, id).await?, reason).await
+        erase(&self.0.commands, &find_person(&self.0.commands, id).await?, reason).await
     }
 
     /// Loads the people that `decryption` lacks. Returns false if it lacks none.
@@ -140,7 +140,7 @@ impl Node {
         let missing = decryption.missing();
         let is_needed = !missing.is_empty();
         for id in missing {
-            let person = person(&self.0.committer, &id).await?;
+            let person = person(&self.0.commands, &id).await?;
             decryption.add(id, person);
         }
         Ok(is_needed)
@@ -153,7 +153,7 @@ impl Node {
     /// Runs on the leader. After an error, call it again to continue.
     #[doc(hidden)]
     pub async fn rotate_person_keys(&self) -> Result<u64, Fault> {
-        rotate_keys(&self.0.committer).await
+        rotate_keys(&self.0.commands).await
     }
 
     /// Adds a backup of the journal to a directory, which is created if it is missing. The node continues to

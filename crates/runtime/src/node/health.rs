@@ -71,7 +71,7 @@ impl Node {
 
     /// The fill levels of all bounded tables and queues. Without load, they return to their idle level.
     pub fn held(&self) -> Vec<FillLevel> {
-        let mut held = self.0.committer.held();
+        let mut held = self.0.commands.held();
         held.extend(self.0.context.journal.held());
         held.extend(self.0.gauges.tables());
         held
@@ -102,7 +102,7 @@ impl Node {
     /// The tracer, if the node has started with telemetry.
     #[doc(hidden)]
     pub fn tracer(&self) -> Option<&Arc<NodeTracer>> {
-        self.0.committer.tracer.as_ref()
+        self.0.commands.node.tracer.as_ref()
     }
 
     /// As [`register_metrics`](Self::register_metrics), without the prefix `catga_` before their names.
@@ -113,7 +113,7 @@ impl Node {
 }
 
 fn unreadiness(node: &Node) -> impl Iterator<Item = Finding> {
-    let (journal, committer) = (&node.0.context.journal, &node.0.committer);
+    let (journal, commands) = (&node.0.context.journal, &node.0.commands);
     let state = match node.0.state() {
         NodeState::Draining => Some(Finding::new("draining", "the node is draining")),
         _ if journal.failure().is_some() => {
@@ -122,16 +122,16 @@ fn unreadiness(node: &Node) -> impl Iterator<Item = Finding> {
         // Commands wait for an election, so a node stays ready during one.
         _ => journal.unavailable().map(|why| Finding::new("journal-unavailable", why)),
     };
-    let superseded = committer.superseded.get();
+    let superseded = commands.ids.superseded.get();
     let superseded = superseded.map(|fault| Finding::new("node-superseded", fault.message()));
-    let outdated = committer.releases.outdated();
+    let outdated = commands.releases.outdated();
     let outdated = outdated.map(|fault| Finding::new("release-outdated", fault.message()));
     let behind = journal.behind().map(|why| Finding::new("node-behind", why));
     [state, behind, superseded, outdated].into_iter().flatten()
 }
 
 fn degradations(node: &Node) -> Vec<Finding> {
-    let (inner, committer) = (&node.0, &node.0.committer);
+    let (inner, commands) = (&node.0, &node.0.commands);
     let mut findings = Vec::from_iter(module_warnings(node));
     findings
         .extend(inner.context.journal.degraded().map(|why| Finding::new("journal-degraded", why)));
@@ -141,14 +141,14 @@ fn degradations(node: &Node) -> Vec<Finding> {
     findings.extend(inner.tables.warnings());
     findings.extend(inner.dependencies.warnings());
     findings.extend(inner.subscriptions.warnings());
-    findings.extend(inner.subscriptions.ownerless_findings(&inner.committer));
+    findings.extend(inner.subscriptions.ownerless_findings(&inner.commands));
     findings.extend(inner.agenda.health_warnings());
-    findings.extend(committer.supervisor.findings());
-    findings.extend(committer.clock_warning().map(|why| Finding::new("clock-differs", why)));
-    let held = committer.releases.warnings(inner.context.journal.term()).into_iter();
+    findings.extend(commands.node.supervisor.findings());
+    findings.extend(commands.clock.clock_warning().map(|why| Finding::new("clock-differs", why)));
+    let held = commands.releases.warnings(inner.context.journal.term()).into_iter();
     findings.extend(held.map(|why| Finding::new("event-schema-held", why)));
     findings.extend(balance_warnings(node));
-    let certificate = committer.peers.as_ref().and_then(|peers| peers.certificate());
+    let certificate = commands.node.peers.as_ref().and_then(|peers| peers.certificate());
     findings.extend(certificate.iter().flat_map(CertificateStatus::warnings));
     findings.extend(inner.checks.run());
     findings
@@ -156,7 +156,7 @@ fn degradations(node: &Node) -> Vec<Finding> {
 
 fn balance_warnings(node: &Node) -> Vec<Finding> {
     let (Some(balance), Some(leader)) =
-        (&node.0.committer.balance, node.0.context.journal.leadership().leader)
+        (&node.0.commands.balancer.balance, node.0.context.journal.leadership().leader)
     else {
         return Vec::new();
     };

@@ -114,7 +114,7 @@ impl Gauges {
     pub(crate) fn text(&self, node: &Node) -> String {
         let metrics = &node.0.metrics;
         self.applied.set(gauge_value(node.position().offset.0));
-        self.work.update(&node.0.committer.supervisor, &node.health().findings);
+        self.work.update(&node.0.commands.node.supervisor, &node.health().findings);
         for projection in node.projections() {
             let name = projection.name;
             self.behind.get_or_create(&NameLabel { name }).set(gauge_value(projection.behind));
@@ -155,7 +155,9 @@ impl Gauges {
             let threshold = ThresholdLabel { at_least: format!("{threshold:?}") };
             family.get_or_create(&threshold).inner().fetch_max(count, Ordering::Relaxed);
         }
-        if let Some(certificate) = node.0.committer.peers.as_ref().and_then(|it| it.certificate()) {
+        if let Some(certificate) =
+            node.0.commands.node.peers.as_ref().and_then(|it| it.certificate())
+        {
             let gauges = self.certificate.get_or_init(|| CertificateMetrics {
                 expires: metrics.add("certificate_expires_in", "Time until this node's certificate expires", Some(Unit::Seconds)),
                 refused: metrics.add(

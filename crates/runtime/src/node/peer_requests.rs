@@ -53,8 +53,8 @@ impl NodeInner {
             true => {
                 let subscribers = self.subscriptions.cluster_wide_names().map(Into::into).collect();
                 release_response(
-                    &self.committer.releases.own,
-                    self.committer.reason_to_yield(),
+                    &self.commands.releases.own,
+                    self.commands.releases.reason_to_yield(),
                     subscribers,
                 )
             }
@@ -95,7 +95,7 @@ impl NodeInner {
                 responses[index] = Some(response);
             }
         };
-        if self.committer.deadlines.by(until, all).await.is_err() {
+        if self.commands.node.deadlines.by(until, all).await.is_err() {
             let rest = async move { while running.next().await.is_some() {} };
             drop(self.context.host.spawn("forwarded", Box::pin(rest)));
         }
@@ -106,32 +106,36 @@ impl NodeInner {
     }
 
     async fn handle_request(&self, from: &NodeName, request: PeerRequest) -> ForwardResponse {
-        let committer = &self.committer;
+        let commands = &self.commands;
         // Answered even while the node drains, since it still runs its workloads.
         if let RequestBody::Announce(announcement) = request.body {
-            committer.note_announcement(from, announcement.map(|announcement| *announcement));
-            let own = committer.balance.as_ref().and_then(|balance| balance.directory.own());
-            let head = committer.own_head(false);
+            commands
+                .balancer
+                .note_announcement(from, announcement.map(|announcement| *announcement));
+            let own =
+                commands.balancer.balance.as_ref().and_then(|balance| balance.directory.own());
+            let head = commands.balancer.own_head(false);
             return ForwardResponse::Announced { announcement: own.map(Box::new), head };
         }
         if !self.context.lifecycle.is_running() {
             return ForwardResponse::retry(shutting_down());
         }
         let leadership = self.context.journal.leadership();
-        let runs_anywhere = committer.balance.is_some()
+        let runs_anywhere = commands.balancer.balance.is_some()
             && matches!(&request.body, RequestBody::Command(it) if it.placement != Placement::Leader);
         if leadership.role != catga_journal::Role::Leader && !runs_anywhere {
             return ForwardResponse::not_leader(leadership);
         }
         match request.body {
             RequestBody::Effect(effect) => {
-                Box::pin(self.committer.commit_forwarded(*effect, request.remaining)).await
+                Box::pin(self.peer_effects.commit_forwarded(*effect, request.remaining)).await
             }
             RequestBody::Order(order) => {
-                Box::pin(committer.order_for_peer(from, *order, request.remaining)).await
+                Box::pin(self.peer_effects.order_for_peer(from, *order, request.remaining)).await
             }
             RequestBody::Head(command) => {
-                let head = committer.own_head(self.remote_handlers.contains_key(command.as_str()));
+                let head =
+                    commands.balancer.own_head(self.remote_handlers.contains_key(command.as_str()));
                 head.map_or_else(|| ForwardResponse::not_leader(leadership), ForwardResponse::Head)
             }
             RequestBody::Announce(_) => unreachable!("it is answered above"),

@@ -2,18 +2,19 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{self, Poll};
+use std::task;
+use std::task::Poll;
 
 use catga_core::{
-    Answer, Call, CatchPanic, Context, Dispatch, Envelope, Fault, FaultCode, Layer, NO_CONTEXT,
-    Outcome, Report, Request, Slot, check,
+    Answer, Call, CatchPanic, Context, Dispatch, Envelope, Layer, NO_CONTEXT, Report, Request,
+    Slot, check,
 };
 
 use crate::base::context::check_incarnation;
 use crate::base::metrics::HandlerMetrics;
-use crate::base::telemetry::{CommandOrigin, CommandResult, Stage, Stopwatch};
+use crate::base::telemetry::{Stage, Stopwatch};
 use crate::command::durable::CommandVersions;
-use crate::command::durable::command_log::log;
+use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::payload;
 use crate::command::views::Views;
 use crate::jobs::agenda::Agenda;
@@ -37,37 +38,21 @@ impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let stopwatch = self
-                .metrics
-                .stopwatch(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
+            let host = &*self.agenda.commands.node.host;
+            let observed = ObservedCall::begin(&self.metrics, host, &mut envelope);
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
-            let (committer, mut report) = (&self.agenda.committer, None);
-            let started = committer.host.now();
+            let mut report = None;
             let call = RemoteCall {
                 dispatch: self,
                 message,
                 context,
                 report: &mut report,
-                stopwatch: stopwatch.as_deref(),
+                stopwatch: observed.stopwatch.as_deref(),
             };
             let answer = CatchPanic::new(self.edge.around(call)).await;
-            let answer = answer.unwrap_or_else(|panic| {
-                let message = format!("a layer of `{}` panicked: {panic}", M::NAME);
-                let fault = Fault::new(FaultCode::Panicked, message);
-                let outcome =
-                    if report.is_some() { Outcome::Unknown } else { Outcome::NotExecuted };
-                Err(fault.with_outcome(outcome).into())
-            });
-            let took = committer.host.now().saturating_sub(started);
-            self.metrics.record(CommandResult::of(&answer), took);
-            log::<M>(&answer, report.as_ref(), took);
-            if let Some(stopwatch) = stopwatch {
-                stopwatch.finish(&answer, report.map(|report| report.message_id));
-            }
-            if let Some((report, cell)) = report.zip(envelope.and_then(|envelope| envelope.report))
-            {
-                let _ = cell.set(report);
-            }
+            let answer =
+                answer.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
+            observed.finish::<M>((&self.metrics, host), &answer, report, envelope.as_deref());
             answer
         })
     }
@@ -102,25 +87,30 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
             report,
             stopwatch,
         } = self;
-        let committer = &agenda.committer;
-        if committer.balance.as_ref().is_some_and(|balance| balance.directory.is_saga(M::NAME)) {
+        let commands = &agenda.commands;
+        if commands
+            .balancer
+            .balance
+            .as_ref()
+            .is_some_and(|balance| balance.directory.is_saga(M::NAME))
+        {
             stopwatch.inspect(|stopwatch| stopwatch.set_saga());
             return call_saga(agenda, views, message, context, report).await;
         }
         check(&message)?;
         if let Some(seen) = context.after {
-            check_incarnation(&*committer.journal, seen)?;
+            check_incarnation(&*commands.node.journal, seen)?;
         }
         let (payload, hashes) = payload(&mut Some(message), true)?;
-        let mut call = committer.admit_call(M::NAME, &payload, hashes, context).await?;
+        let mut call = commands.admission.admit_call(M::NAME, &payload, hashes, context).await?;
         let report = report.insert(Report::new(call.id));
         call.stopwatch = stopwatch;
         call.enter(Stage::Forward);
         let command = (M::NAME, versions.sent::<M>(&payload), &payload, context);
-        let answer = Box::pin(committer.pass_on(&mut call, command)).await;
+        let answer = Box::pin(commands.forwarder.pass_on(&mut call, command)).await;
         call.enter(Stage::Show);
-        let answer = answer.inspect_err(|fault| committer.check_expired(call.id, fault))?;
-        committer.report_answer(&answer, views, report).await;
+        let answer = answer.inspect_err(|fault| commands.ids.check_expired(call.id, fault))?;
+        commands.forwarder.report_answer(&answer, views, report).await;
         versions
             .decode::<M>(&payload, &answer.outcome, answer.offset)
             .map_err(|failure| call.mark_if_in_doubt(failure))

@@ -42,12 +42,12 @@ impl Node {
         // Sends and steps are admitted like commands, so they end first.
         let commands = async {
             inner.agenda.stop().await;
-            inner.committer.idle().await;
+            inner.commands.admission.idle().await;
         };
         let idle = join(commands, inner.subscriptions.stop_owned());
         let drained =
             timeout(&*inner.context.host, inner.context.limits.drain_wait, idle).await.is_ok();
-        if let Some(peers) = &inner.committer.peers
+        if let Some(peers) = &inner.commands.node.peers
             && timeout(&*inner.context.host, LEADER_TRANSFER_WAIT, peers.hand_over()).await.is_err()
         {
             tracing::warn!(node = %inner.context.name, "leadership was not transferred within {LEADER_TRANSFER_WAIT:?}");
@@ -69,7 +69,7 @@ impl Node {
         inner.subscriptions.finish(&inner.context.host).await;
         inner.projections.finish(&inner.context.host).await;
         inner.tables.close(&inner.context.host).await;
-        inner.committer.supervisor.stop();
+        inner.commands.node.supervisor.stop();
         inner.context.journal.shutdown().await;
         inner.context.lifecycle.stop();
         tracing::info!(node = %inner.context.name, drained, "stopped");

@@ -16,7 +16,7 @@ impl Node {
     /// Resumes a paused subscriber. Returns false if none of that name is paused on this node, or if the jobs of this
     /// node are held.
     pub fn resume_subscriber(&self, name: &str) -> bool {
-        !self.0.committer.supervisor.is_held() && self.0.subscriptions.resume(name)
+        !self.0.commands.node.supervisor.is_held() && self.0.subscriptions.resume(name)
     }
 
     /// Resumes a subscriber that is paused at an event, without delivering that event. Returns false if none of that
@@ -132,7 +132,7 @@ impl Node {
     }
 
     fn subscriber_admin(&self) -> SubscriberAdmin<'_> {
-        SubscriberAdmin { committer: &self.0.committer, subscriptions: &self.0.subscriptions }
+        SubscriberAdmin { commands: &self.0.commands, subscriptions: &self.0.subscriptions }
     }
 
     /// The table `name`. A subscriber with that name comes first; `table:NAME` always means the table.
@@ -142,6 +142,6 @@ impl Node {
             stripped => stripped.unwrap_or(name),
         };
         let table = self.0.tables.0.iter().find(|table| table.definition.name == name)?;
-        Some(TableRequests { committer: &self.0.committer, table })
+        Some(TableRequests { commands: &self.0.commands, table })
     }
 }

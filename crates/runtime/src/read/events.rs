@@ -159,13 +159,14 @@ impl Events {
     /// # Errors
     /// When the history cannot be read, or a cursor belongs to another incarnation of the journal.
     pub async fn page(&self, limit: usize) -> Result<EventPage, Fault> {
-        let (journal, host) = (&*self.node.committer().journal, &self.node.committer().host);
+        let (journal, host) =
+            (&*self.node.commands().node.journal, &self.node.commands().node.host);
         let limit = limit.clamp(1, PAGE_EVENTS);
         let started = host.now();
         let (low, high) = self.range(journal)?;
         let mut at = if self.is_back { high.next() } else { low };
         let bound = if self.is_back { self.before } else { self.after };
-        let mut next = bound.unwrap_or_else(|| self.node.committer().position(at).into());
+        let mut next = bound.unwrap_or_else(|| self.node.commands().node.position(at).into());
         let is_end = |at: Offset| if self.is_back { at <= low.next() } else { at >= high };
         let (mut events, mut bytes, mut read) = (Vec::<RecordedEvent>::new(), 0, limit);
         let search = self.selection.search();
@@ -178,7 +179,7 @@ impl Events {
             };
             at = page.upto;
             skips |= search.since.is_some();
-            next = self.node.committer().position(at).into();
+            next = self.node.commands().node.position(at).into();
             for event in page.events.into_iter().filter(|event| self.has(event)) {
                 let would_be = bytes + event.payload.len();
                 if let Some(last) = events.last()
@@ -217,7 +218,7 @@ impl Events {
     pub fn check_places(&self) -> Result<(), Fault> {
         let mut places = [self.after, self.before].into_iter().flatten();
         places.try_for_each(|place| {
-            check_incarnation(&*self.node.committer().journal, place.position())
+            check_incarnation(&*self.node.commands().node.journal, place.position())
         })
     }
 
@@ -267,7 +268,7 @@ impl Events {
         if self.before.is_some_and(|before| before.offset_upto() < next) {
             return false;
         }
-        self.node.committer().journal.applied().reach(next).await
+        self.node.commands().node.journal.applied().reach(next).await
     }
 }
 

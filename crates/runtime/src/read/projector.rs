@@ -28,7 +28,7 @@ use self::erased::ErasedProjection;
 use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
 use crate::base::supervisor::{Work, WorkKind};
-use crate::command::commit::Committer;
+use crate::command::Commands;
 use crate::read::provenance::Provenance;
 use crate::{Finding, ProjectionStatus, ViewStore};
 
@@ -90,25 +90,25 @@ impl Projector {
     /// A fold that hangs keeps its thread. If such folds could take all workers of the runtime, each gets a thread of
     /// its own, so that the node can still report them. Otherwise commands are spared the switches between threads. A
     /// runtime without workers keeps its folds, since its clock may be paused.
-    pub(crate) fn spawn(self, committer: &Arc<Committer>, count: usize) -> Task {
+    pub(crate) fn spawn(self, commands: &Arc<Commands>, count: usize) -> Task {
         let is_crowded = Handle::try_current().is_ok_and(|runtime| {
             runtime.runtime_flavor() == RuntimeFlavor::MultiThread
                 && runtime.metrics().num_workers() <= count
         });
-        let task = Box::pin(self.run(committer.clone()));
+        let task = Box::pin(self.run(commands.clone()));
         match is_crowded {
-            true => committer.node.host.spawn_thread("projection", task),
-            false => committer.node.host.spawn("projection", task),
+            true => commands.node.host.spawn_thread("projection", task),
+            false => commands.node.host.spawn("projection", task),
         }
     }
 
     /// Folds all events until the projection is quarantined or the journal closes.
-    async fn run(self, committer: Arc<Committer>) {
-        let (NodeContext { host, journal, .. }, releases) = (&*committer.node, &committer.releases);
-        let work = committer.supervisor.work(WorkKind::Projection, self.name());
+    async fn run(self, commands: Arc<Commands>) {
+        let (NodeContext { host, journal, .. }, releases) = (&*commands.node, &commands.releases);
+        let work = commands.node.supervisor.work(WorkKind::Projection, self.name());
         let filter = self.cell.filter();
         let wants = |event: &RecordedEvent| filter.wants(&event.name);
-        let mut check = committer.misses.check_of("projection", self.name());
+        let mut check = commands.node.misses.check_of("projection", self.name());
         let mut has_failed = false;
         loop {
             let folded = self.folded.get();

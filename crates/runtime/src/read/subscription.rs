@@ -72,12 +72,11 @@ use self::owner::Owner;
 use self::ownerless::ForeignCursors;
 use self::ownerless_files::OwnerlessFiles;
 use self::pause::Skip;
-use crate::Finding;
 use crate::base::supervisor::{Work, WorkKind};
+use crate::command::Commands;
 use crate::command::balance::Workload;
-use crate::command::commit::Committer;
 use crate::command::views::Views;
-use crate::{SubscriberState, SubscriberStatus};
+use crate::{Finding, SubscriberState, SubscriberStatus};
 
 /// The maximum number of events in one read from the journal.
 const PAGE: usize = 128;
@@ -172,12 +171,12 @@ impl Subscription {
 
     /// Delivers events until the node drains or the journal closes. `now` is the head of the journal when
     /// the node started.
-    async fn run(self: Arc<Self>, committer: Arc<Committer>, now: Offset) {
+    async fn run(self: Arc<Self>, commands: Arc<Commands>, now: Offset) {
         let _ended = EndedGuard(&self);
         match self.each {
-            Each::Cluster => Owner::run(self.clone(), committer, now).await,
+            Each::Cluster => Owner::run(self.clone(), commands, now).await,
             // `Each` is non-exhaustive, but core and runtime have the same version.
-            _ => NodeSubscriber::run(&self, &committer, now).await,
+            _ => NodeSubscriber::run(&self, &commands, now).await,
         }
     }
 
@@ -211,12 +210,12 @@ impl Subscription {
     }
 
     /// The supervisor's handle. The intake of an inbox has its own, so that its dead letters hide no stall.
-    fn work(&self, committer: &Committer) -> Work {
+    fn work(&self, commands: &Commands) -> Work {
         let kind = match self.target {
             SubscriptionTarget::Outbox(_) => WorkKind::Outbox,
             _ => WorkKind::Subscriber,
         };
-        committer.supervisor.work(kind, self.name)
+        commands.node.supervisor.work(kind, self.name)
     }
 
     fn running(&self) {
@@ -270,15 +269,15 @@ impl Subscriptions {
     }
 
     /// Spawns the tasks that deliver events, with the journal at `now`.
-    pub(crate) fn start(&self, committer: &Arc<Committer>, now: Offset) -> Vec<Task> {
-        let host = &committer.host;
+    pub(crate) fn start(&self, commands: &Arc<Commands>, now: Offset) -> Vec<Task> {
+        let host = &commands.node.host;
         let run = |subscription: &Arc<Subscription>| {
-            let run = subscription.clone().run(committer.clone(), now);
+            let run = subscription.clone().run(commands.clone(), now);
             host.spawn("subscriber", Box::pin(run))
         };
         let mut tasks: Vec<_> = self.all.iter().map(run).collect();
         let own = self.cluster_wide_names().map(ToOwned::to_owned).collect();
-        let follow = self.foreign.clone().follow(committer.clone(), own);
+        let follow = self.foreign.clone().follow(commands.clone(), own);
         tasks.push(host.spawn("foreign-cursors", Box::pin(follow)));
         if !self.cursors.is_empty() {
             let run = self.cursors.clone().run(host.clone());
@@ -318,25 +317,30 @@ impl Subscriptions {
 
     /// Waits until the journal has a cursor of each cluster-wide subscriber that this node owns. So a new
     /// subscriber gets the events of all commands that are sent after the start, even if this node fails.
-    pub(crate) async fn wait_for_cursors(&self, committer: &Committer) {
-        let changes = committer.ownership_changes().get();
+    pub(crate) async fn wait_for_cursors(&self, commands: &Commands) {
+        let changes = commands.balancer.ownership_changes().get();
         // Without a session, the journal is full and accepts no commands.
-        if !committer.has_session() {
+        if !commands.ids.has_session() {
             return;
         }
         let recorded = async {
-            for subscription in
-                self.cluster_wide().filter(|it| committer.owns(Workload::Subscriber(it.name)))
+            for subscription in self
+                .cluster_wide()
+                .filter(|it| commands.balancer.owns(Workload::Subscriber(it.name)))
             {
                 subscription.cursor_recorded.reach(SIGNALLED).await;
             }
         };
-        let leader_changed = committer.ownership_changes().reach(changes.next());
+        let leader_changed = commands.balancer.ownership_changes().reach(changes.next());
         let recorded = pin!(recorded);
         let either = select(recorded, leader_changed);
-        if timeout(&*committer.host, committer.limits.start_wait.min(CURSOR_TIMEOUT), either)
-            .await
-            .is_err()
+        if timeout(
+            &*commands.node.host,
+            commands.node.limits.start_wait.min(CURSOR_TIMEOUT),
+            either,
+        )
+        .await
+        .is_err()
         {
             tracing::warn!("the cursors of new subscribers are not recorded yet");
         }

@@ -37,8 +37,8 @@ pub(crate) use self::opening::open;
 pub(crate) use self::projector::TableProjector;
 use self::queries::Queries;
 pub(crate) use self::requests::TableRequests;
-use crate::read::provenance::Provenance;
 use crate::command::views::Gaps;
+use crate::read::provenance::Provenance;
 use crate::{Finding, ProjectionStatus};
 
 /// How often a starting node logs the progress of its tables.

@@ -9,13 +9,13 @@ use prometheus_client::registry::Unit;
 use tokio::sync::oneshot;
 
 use crate::base::metrics::{Metrics, gauge_value};
-use crate::command::commit::Committer;
+use crate::command::Commands;
 use crate::upkeep::people::with_erased;
 use crate::{Backup, BackupError, Backups};
 
 /// The backups of one node.
 pub(crate) struct BackupMaker {
-    committer: Arc<Committer>,
+    commands: Arc<Commands>,
     metrics: Arc<Metrics>,
     failed: Counter,
     /// Registered with the first backup.
@@ -23,21 +23,21 @@ pub(crate) struct BackupMaker {
 }
 
 impl BackupMaker {
-    pub(crate) fn new(committer: Arc<Committer>, metrics: Arc<Metrics>) -> Arc<Self> {
+    pub(crate) fn new(commands: Arc<Commands>, metrics: Arc<Metrics>) -> Arc<Self> {
         let failed = metrics.add("backups_failed", "Backups that failed", None);
-        Arc::new(Self { committer, metrics, failed, last: OnceLock::new() })
+        Arc::new(Self { commands, metrics, failed, last: OnceLock::new() })
     }
 
     pub(crate) async fn make(self: &Arc<Self>, into: Backups) -> Result<Backup, BackupError> {
-        let committer = &self.committer;
-        committer.lifecycle.check()?;
+        let commands = &self.commands;
+        commands.node.lifecycle.check()?;
         let dir = into.dir().display().to_string();
         let prepared = async {
-            let head = committer.confirmed_head(committer.limits.deadline).await?;
-            Ok((with_erased(committer, into).await?, head.offset))
+            let head = commands.node.confirmed_head(commands.node.limits.deadline).await?;
+            Ok((with_erased(commands, into).await?, head.offset))
         };
         let backup = match prepared.await {
-            Ok((into, head)) => committer.journal.backup(into, head),
+            Ok((into, head)) => commands.node.journal.backup(into, head),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         };
         let (maker, (result, receiver)) = (Arc::downgrade(self), oneshot::channel());
@@ -52,7 +52,7 @@ impl BackupMaker {
             }
             let _ = result.send(made);
         };
-        drop(committer.host.spawn("backup", Box::pin(task)));
+        drop(commands.node.host.spawn("backup", Box::pin(task)));
         receiver
             .await
             .unwrap_or_else(|_| Err(Fault::internal("the backup task was aborted").into()))
@@ -65,6 +65,6 @@ impl BackupMaker {
         }
         let help = "Time of the last successful backup of this process";
         let add = || self.metrics.add("last_backup_timestamp", help, Some(Unit::Seconds));
-        self.last.get_or_init(add).set(gauge_value(self.committer.host.wall_ms() / 1000));
+        self.last.get_or_init(add).set(gauge_value(self.commands.node.host.wall_ms() / 1000));
     }
 }

@@ -7,7 +7,8 @@ use catga_core::{Condition, Context, Fault, Offset, Timestamp};
 use catga_engine::{RecordWrite, Verdict};
 use catga_journal::Compaction;
 
-use crate::command::commit::{Committer, InternalEffect};
+use crate::command::Commands;
+use crate::command::commit::InternalEffect;
 
 /// The time before the first pass over the history, and between two checks of the leadership.
 const FIRST_PASS: Duration = Duration::from_secs(60);
@@ -23,7 +24,7 @@ const REQUEST_PAUSE: Duration = Duration::from_secs(1);
 const CHECKPOINT_PAUSE: Duration = Duration::from_secs(30);
 
 /// The task that requests compactions.
-pub(crate) struct Compactions(pub(crate) Arc<Committer>);
+pub(crate) struct Compactions(pub(crate) Arc<Commands>);
 
 impl Compactions {
     /// Scans the history while this node leads. Runs until dropped.
@@ -31,9 +32,9 @@ impl Compactions {
         // The cursor survives leader changes, so that a leader with short terms reaches all segments.
         let (mut after, mut has_requested) = (Offset::ZERO, false);
         loop {
-            self.0.host.sleep(FIRST_PASS).await;
-            while self.0.leads() {
-                let pause = match self.0.journal.plan_compaction(after).await {
+            self.0.node.host.sleep(FIRST_PASS).await;
+            while self.0.node.leads() {
+                let pause = match self.0.node.journal.plan_compaction(after).await {
                     Ok(Some(compaction)) => {
                         after = compaction.last;
                         has_requested |= !compaction.records.is_empty();
@@ -51,7 +52,7 @@ impl Compactions {
                         PASS_INTERVAL
                     }
                 };
-                self.0.host.sleep(pause).await;
+                self.0.node.host.sleep(pause).await;
             }
         }
     }
@@ -77,7 +78,7 @@ impl Compactions {
     /// checkpoints, each at a new offset.
     async fn allow_checkpoints(&self) {
         for _ in 0..2 {
-            self.0.host.sleep(CHECKPOINT_PAUSE).await;
+            self.0.node.host.sleep(CHECKPOINT_PAUSE).await;
             // A failure is harmless, since any later effect advances the offset too.
             let _ = self.commit_records(Vec::new(), Vec::new()).await;
         }
@@ -88,7 +89,7 @@ impl Compactions {
         records: Vec<RecordWrite>,
         conditions: Vec<Condition>,
     ) -> Result<Verdict, Fault> {
-        let at = Timestamp::from_millis(self.0.host.wall_ms());
+        let at = Timestamp::from_millis(self.0.node.host.wall_ms());
         let (context, events) = (&Context::default(), Vec::new());
         let effect = InternalEffect {
             at,
@@ -99,7 +100,7 @@ impl Compactions {
             directive: None,
             cause: None,
         };
-        self.0.commit_internal(effect).await.1
+        self.0.committer.commit_internal(effect).await.1
     }
 }
 

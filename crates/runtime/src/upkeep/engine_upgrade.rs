@@ -8,7 +8,8 @@ use catga_journal::EngineVersions;
 use catga_journal::failpoints::Failpoint;
 
 use crate::MemberStatus;
-use crate::command::commit::{Committer, InternalEffect};
+use crate::command::Commands;
+use crate::command::commit::InternalEffect;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -20,20 +21,20 @@ const CLOSES_SESSIONS: u32 = 2;
 
 /// Activates a newer engine version once all members support it, and closes the sessions of removed
 /// nodes. Only the leader does so.
-pub(crate) struct EngineUpgrade(pub(crate) Arc<Committer>);
+pub(crate) struct EngineUpgrade(pub(crate) Arc<Commands>);
 
 impl EngineUpgrade {
     /// Runs until dropped.
     pub(crate) async fn run(self) {
-        let committer = &*self.0;
+        let commands = &*self.0;
         let mut absent = AbsentNodes::default();
         loop {
-            committer.host.sleep(CHECK_INTERVAL).await;
-            let Some(peers) = committer.peers.as_ref().filter(|_| committer.leads()) else {
+            commands.node.host.sleep(CHECK_INTERVAL).await;
+            let Some(peers) = commands.node.peers.as_ref().filter(|_| commands.node.leads()) else {
                 absent = AbsentNodes::default();
                 continue;
             };
-            let (members, engine) = (peers.members(), committer.journal.engine());
+            let (members, engine) = (peers.members(), commands.node.journal.engine());
             if let Some(to) = next_version(&members, engine) {
                 tracing::info!(
                     from = engine.active,
@@ -42,8 +43,11 @@ impl EngineUpgrade {
                 );
                 self.commit(Directive::RaiseEngine { to }).await;
             } else if engine.active >= CLOSES_SESSIONS
-                && let Some(node) =
-                    absent.expired(&committer.journal.nodes(), &members, committer.host.now())
+                && let Some(node) = absent.expired(
+                    &commands.node.journal.nodes(),
+                    &members,
+                    commands.node.host.now(),
+                )
             {
                 tracing::info!(%node, "the node is no longer a member: closing its session");
                 self.commit(Directive::CloseSession { node: node.to_string() }).await;
@@ -54,7 +58,7 @@ impl EngineUpgrade {
     /// Commits `directive` once; the next check tries again if that fails.
     async fn commit(&self, directive: Directive) {
         let effect = InternalEffect {
-            at: Timestamp::from_millis(self.0.host.wall_ms()),
+            at: Timestamp::from_millis(self.0.node.host.wall_ms()),
             context: &Context::default(),
             events: Vec::new(),
             records: Vec::new(),
@@ -62,7 +66,7 @@ impl EngineUpgrade {
             directive: Some(directive),
             cause: None,
         };
-        match self.0.commit_internal(effect).await {
+        match self.0.committer.commit_internal(effect).await {
             (_, Ok(Verdict::Counted { .. })) => {}
             (_, Ok(verdict)) => tracing::warn!(?verdict, "the engine rejected a directive"),
             (_, Err(fault)) => tracing::debug!(%fault, "cannot commit a directive; trying again"),

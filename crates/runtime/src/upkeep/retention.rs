@@ -61,7 +61,7 @@ impl Retention {
     /// Runs until the node drains.
     pub(crate) async fn run(self) {
         let agenda = &self.agenda;
-        if agenda.committer.journal.time_ms().is_some() {
+        if agenda.commands.node.journal.time_ms().is_some() {
             let task = (WorkKind::Task, "retention");
             unless(agenda.draining(), agenda.supervise(task, || self.run_rounds())).await;
         }
@@ -69,12 +69,12 @@ impl Retention {
 
     /// Runs until the journal fails.
     async fn run_rounds(&self) -> Result<(), Fault> {
-        let committer = &*self.agenda.committer;
-        let (host, journal) = (&committer.host, &committer.journal);
+        let commands = &*self.agenda.commands;
+        let (host, journal) = (&commands.node.host, &commands.node.journal);
         let (entries, reports) = (journal.watch_records(QUEUES), journal.watch_records(REPORTS));
         let mut queues = RetentionQueues::new(&**journal);
         loop {
-            let wait = queues.next_due(committer).await?;
+            let wait = queues.next_due(commands).await?;
             self.agenda.waits_to_forget.store(wait.is_some(), Ordering::Relaxed);
             if wait != Some(Duration::ZERO) {
                 self.agenda.warnings().retention = None;
@@ -88,20 +88,20 @@ impl Retention {
                 continue;
             }
             let demand = self.demand(&queues).await?;
-            let progress = self.readers.progress(committer, demand).await?;
-            let held = if committer.runs_here() {
+            let progress = self.readers.progress(commands, demand).await?;
+            let held = if commands.node.runs_here() {
                 let mut held = self.forget(&queues, &progress).await?;
                 // The other members begin their rounds at the same time.
                 let (mut has_time, until) =
-                    (committer.peers.is_some(), host.now() + ROUND_INTERVAL);
+                    (commands.node.peers.is_some(), host.now() + ROUND_INTERVAL);
                 while has_time && held > 0 {
-                    has_time = committer.deadlines.by(until, reports.changed()).await.is_ok();
+                    has_time = commands.node.deadlines.by(until, reports.changed()).await.is_ok();
                     held = self.forget(&queues, &progress).await?;
                 }
                 held
             } else {
                 self.agenda.warnings().retention = None;
-                progress.report(committer, demand).await?;
+                progress.report(commands, demand).await?;
                 demand.entries
             };
             host.sleep(ROUND_INTERVAL.max(PAUSE_PER_ENTRY * held)).await;
@@ -110,15 +110,15 @@ impl Retention {
 
     /// Reads the due entries, and evicts the cached states of their streams.
     async fn demand(&self, queues: &RetentionQueues) -> Result<Demand, Fault> {
-        let committer = &*self.agenda.committer;
-        let mut demand = Demand { at_ms: committer.journal_time_ms(), ..Demand::default() };
-        let mut entries = queues.due(committer, demand.at_ms);
+        let commands = &*self.agenda.commands;
+        let mut demand = Demand { at_ms: commands.balancer.journal_time_ms(), ..Demand::default() };
+        let mut entries = queues.due(commands, demand.at_ms);
         while let Some(entry) = entries.next().await? {
             demand.entries = demand.entries.saturating_add(1);
             demand.offset = demand.offset.max(entry.offset);
             demand.due_ms = demand.due_ms.max(entry.due_ms);
             if entry.queue == RetentionQueue::Streams {
-                committer.forget_states_before(&entry.stream, entry.version);
+                commands.streams.forget_states_before(&entry.stream, entry.version);
             }
         }
         Ok(demand)

@@ -6,7 +6,8 @@ use catga_core::{Context, Fault, StreamName, Timestamp};
 use catga_engine::{Directive, RecordWrite, Verdict};
 use prost::Message;
 
-use crate::command::commit::{Committer, InternalEffect};
+use crate::command::Commands;
+use crate::command::commit::InternalEffect;
 
 /// The rollback window after the upgrade of a single node, in which the former build can still open the data.
 const TRIAL: Duration = Duration::from_secs(24 * 3600);
@@ -31,14 +32,14 @@ struct TrialRecord {
 
 /// Activates the engine version that this build supports in a journal without peers: at once in a new
 /// journal, else after [`TRIAL`].
-pub(crate) struct SingleNodeUpgrade(Arc<Committer>);
+pub(crate) struct SingleNodeUpgrade(Arc<Commands>);
 
 impl SingleNodeUpgrade {
     /// None if the node has peers or the newest version is active.
-    pub(crate) fn of(committer: &Arc<Committer>) -> Option<Self> {
-        let engine = committer.journal.engine();
-        let is_due = committer.peers.is_none() && engine.supported > engine.active;
-        is_due.then(|| Self(Arc::clone(committer)))
+    pub(crate) fn of(commands: &Arc<Commands>) -> Option<Self> {
+        let engine = commands.node.journal.engine();
+        let is_due = commands.node.peers.is_none() && engine.supported > engine.active;
+        is_due.then(|| Self(Arc::clone(commands)))
     }
 
     /// Activates the version before the first command.
@@ -50,7 +51,7 @@ impl SingleNodeUpgrade {
 
     /// Runs until the version is active.
     pub(crate) async fn run(self) {
-        let host = Arc::clone(&self.0.host);
+        let host = Arc::clone(&self.0.node.host);
         loop {
             let remaining = match self.remaining().await {
                 Ok(Duration::ZERO) => self.activate().await.map(|()| Duration::ZERO),
@@ -69,11 +70,11 @@ impl SingleNodeUpgrade {
 
     /// The remaining time of the trial. Starts a new trial if there is none or it was interrupted.
     async fn remaining(&self) -> Result<Duration, Fault> {
-        let committer = &self.0;
-        let supported = committer.journal.engine().supported;
+        let commands = &self.0;
+        let supported = commands.node.journal.engine().supported;
         let key = StreamName::new("catga.engine", "trial");
-        let now_ms = committer.host.wall_ms();
-        let record = committer.journal.record(&key).await?;
+        let now_ms = commands.node.host.wall_ms();
+        let record = commands.node.journal.record(&key).await?;
         let trial = record.and_then(|head| TrialRecord::decode(head.value).ok());
         let since = |ms: u64| Duration::from_millis(now_ms.saturating_sub(ms));
         // A longer gap means that the node was rolled back to the former build, or that the clock was wrong.
@@ -99,7 +100,7 @@ impl SingleNodeUpgrade {
     }
 
     async fn activate(&self) -> Result<(), Fault> {
-        let engine = self.0.journal.engine();
+        let engine = self.0.node.journal.engine();
         self.commit(Vec::new(), Some(Directive::RaiseEngine { to: engine.supported })).await?;
         tracing::info!(
             from = engine.active,
@@ -115,7 +116,7 @@ impl SingleNodeUpgrade {
         directive: Option<Directive>,
     ) -> Result<(), Fault> {
         let effect = InternalEffect {
-            at: Timestamp::from_millis(self.0.host.wall_ms()),
+            at: Timestamp::from_millis(self.0.node.host.wall_ms()),
             context: &Context::default(),
             events: Vec::new(),
             records,
@@ -123,7 +124,7 @@ impl SingleNodeUpgrade {
             directive,
             cause: None,
         };
-        match self.0.commit_internal(effect).await.1? {
+        match self.0.committer.commit_internal(effect).await.1? {
             Verdict::Counted { .. } => Ok(()),
             verdict => Err(Fault::internal(format!("the engine rejected the effect: {verdict:?}"))),
         }

@@ -6,7 +6,10 @@ use tokio::sync::SemaphorePermit;
 
 use super::backlog::BacklogEntry;
 use crate::base::telemetry::{Stage, Stopwatch};
-use crate::command::commit::{Committer, JoinedJob, Orderer, PayloadHashes};
+use crate::command::admission::PayloadHashes;
+use crate::command::commit::JoinedJob;
+use crate::command::forward::Orderer;
+use crate::command::ids::SessionGuard;
 use crate::command::ids::session::SessionAcks;
 
 /// A durable command in flight.
@@ -30,8 +33,8 @@ pub(crate) struct AdmittedCommand<'c> {
     /// The term in which this node led when the handler began. If set, the effect is valid only in that term.
     pub(crate) term: Option<u64>,
     /// True if an overloaded peer may reject the command early.
-    pub(super) is_rejectable: bool,
-    pub(super) session_guard: SessionGuard<'c>,
+    pub(crate) is_rejectable: bool,
+    pub(in crate::command) session_guard: SessionGuard<'c>,
     pub(super) _permit: SemaphorePermit<'c>,
     pub(super) _backlog: BacklogEntry<'c>,
 }
@@ -45,17 +48,6 @@ pub(crate) struct ForwardedState {
     pub(crate) proposed: RecordedAnswer,
     /// The version of the command at the peer; zero if its build sends none.
     pub(crate) version: u32,
-}
-
-/// Tells the session on drop whether the id can still be retried.
-#[derive(Debug)]
-pub(super) struct SessionGuard<'c> {
-    pub(super) committer: &'c Committer,
-    pub(super) id: MessageId,
-    /// False for the id of a peer's session.
-    pub(super) is_local: bool,
-    /// True while the outcome of a proposed effect is unknown.
-    pub(super) in_doubt: bool,
 }
 
 impl AdmittedCommand<'_> {
@@ -74,6 +66,14 @@ impl AdmittedCommand<'_> {
         }
     }
 
+    /// The acknowledgements that an effect of the command carries.
+    pub(crate) fn acks(&self) -> SessionAcks {
+        match &self.forwarded {
+            Some(forwarded) => forwarded.acks.clone(),
+            None => self.session_guard.acks(),
+        }
+    }
+
     /// Starts `stage` on the stopwatch.
     #[inline]
     pub(crate) fn enter(&self, stage: Stage) {
@@ -85,19 +85,5 @@ impl AdmittedCommand<'_> {
     pub(crate) fn set_in_doubt(&mut self, in_doubt: bool) {
         // The id of a joined command is never retried: its conditions reject a duplicate effect.
         self.session_guard.in_doubt = in_doubt && self.joined.is_none();
-    }
-}
-
-impl Drop for SessionGuard<'_> {
-    fn drop(&mut self) {
-        if !self.is_local {
-            return;
-        }
-        let session = &self.committer.session;
-        if self.in_doubt {
-            session.keep(self.id, self.committer.host.now());
-        } else {
-            session.finish(self.id);
-        }
     }
 }

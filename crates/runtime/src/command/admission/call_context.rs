@@ -2,7 +2,7 @@ use catga_core::Context;
 use catga_engine::{IdempotencyKey, Metadata};
 
 /// The metadata of a call, as its effect records it.
-pub(super) fn metadata(context: &Context) -> Metadata {
+pub(crate) fn metadata(context: &Context) -> Metadata {
     Metadata {
         correlation: context.correlation.clone(),
         causation: context.causation,

@@ -1,14 +1,15 @@
 use std::time::Duration;
 
-use catga_core::{Fault, Offset};
+use catga_core::{Fault, Offset, Outcome};
 use catga_engine::Lookup;
 use catga_journal::RecordedOutcome;
 
 use crate::command::admission::in_flight::{
     CommandIdentity, FINISHED, InFlightGuard, Registration,
 };
-use crate::command::commit::{AdmittedCommand, Committer, InspectPayload};
-use crate::command::faults::{expired, in_doubt, keys_exhausted, mismatch};
+use crate::command::admission::payload_hashes::with_order;
+use crate::command::admission::{Admission, AdmittedCommand, InspectPayload};
+use crate::command::faults::{ambiguous_payload, expired, in_doubt, keys_exhausted, mismatch};
 
 /// The result of looking up a command that may be a retry.
 pub(crate) enum CommandLookup {
@@ -18,7 +19,7 @@ pub(crate) enum CommandLookup {
     Run(InFlightGuard),
 }
 
-impl Committer {
+impl Admission {
     /// Looks for a recorded answer to the command. Waits first while an earlier attempt runs.
     pub(crate) async fn look_up(
         &self,
@@ -34,17 +35,17 @@ impl Committer {
                 Registration::Registered(guard) => break guard,
                 Registration::Mismatch => return Err(mismatch(call.id, call.key.as_ref())),
                 Registration::Wait(finished) => {
-                    let wait = self.deadlines.by(call.until, finished.reach(FINISHED));
+                    let wait = self.node.deadlines.by(call.until, finished.reach(FINISHED));
                     if wait.await.is_err() {
                         return Err(in_doubt("an earlier attempt of the command has not ended"));
                     }
                 }
             }
         };
-        let offset = match self.journal.lookup(call.id, call.key.as_ref(), call.hashes.exact) {
+        let offset = match self.node.journal.lookup(call.id, call.key.as_ref(), call.hashes.exact) {
             Lookup::New => {
                 if call.key.is_some() {
-                    let (keys, most) = (self.journal.keys(), self.limits.keys);
+                    let (keys, most) = (self.node.journal.keys(), self.node.limits.keys);
                     if !keys.have_room(most) {
                         return Err(keys_exhausted(most, Duration::from_millis(keys.next_over_ms)));
                     }
@@ -55,6 +56,35 @@ impl Committer {
             Lookup::PayloadMismatch => self.same_command(call, inspect).await?,
             Lookup::Expired => return Err(expired(call.id)),
         };
-        Ok(CommandLookup::Recorded(offset, self.outcome(offset).await?))
+        Ok(CommandLookup::Recorded(offset, self.node.outcome(offset).await?))
+    }
+
+    /// The offset at which the command is recorded with a payload that differs only in the order of its sets and maps.
+    ///
+    /// # Errors
+    /// When another command is recorded under the id or key, or the record cannot be read.
+    pub(crate) async fn same_command(
+        &self,
+        call: &AdmittedCommand<'_>,
+        inspect: InspectPayload<'_>,
+    ) -> Result<Offset, Fault> {
+        let recorded = self.node.journal.recorded(call.id, call.key.as_ref()).await;
+        match recorded.map_err(|fault| fault.with_outcome(Outcome::Unknown))? {
+            // The command has no tuples and lists, or an earlier build has recorded it.
+            Some((offset, digest)) if digest == call.hashes.digest => Ok(offset),
+            // Recorded without a digest.
+            Some((_, 0)) if inspect().has_unordered_data => {
+                Err(ambiguous_payload(call.id, call.key.as_ref()))
+            }
+            Some((offset, digest))
+                if inspect()
+                    .orders
+                    .map(|it| with_order(call.hashes.digest, it))
+                    .contains(&digest) =>
+            {
+                Ok(offset)
+            }
+            _ => Err(mismatch(call.id, call.key.as_ref())),
+        }
     }
 }

@@ -8,9 +8,9 @@ use catga_engine::{IdempotencyKey, Lookup};
 use super::backlog::Overload;
 use super::call_context::idempotency_key;
 use crate::command::admission::in_flight::CommandIdentity;
-use crate::command::commit::{AdmittedCommand, Committer, PayloadHashes};
+use crate::command::admission::{Admission, AdmittedCommand, PayloadHashes};
 
-impl Committer {
+impl Admission {
     /// [Admits](Self::admit) the command of a caller of this node, unless the node is overloaded.
     pub(crate) async fn admit_call(
         &self,
@@ -34,7 +34,7 @@ impl Committer {
         hashes: PayloadHashes,
         context: &Context,
     ) -> Option<Overload> {
-        let remaining = context.deadline.unwrap_or(self.limits.deadline);
+        let remaining = context.deadline.unwrap_or(self.node.limits.deadline);
         is_call_rejectable().then(|| self.overload(name, hashes, context, remaining))?
     }
 
@@ -46,7 +46,7 @@ impl Committer {
         context: &Context,
         remaining: Duration,
     ) -> Option<Overload> {
-        let overload = self.backlog.overload(remaining, self.limits.queue_wait)?;
+        let overload = self.backlog.overload(remaining, self.node.limits.queue_wait)?;
         // During an election no command is rejected, however long the backlog is.
         (self.term_of_leader().is_some() && !self.is_retry(name, hashes, context))
             .then_some(overload)
@@ -55,12 +55,12 @@ impl Committer {
     /// Counts the early rejection of the command `name`, and returns its fault.
     pub(crate) fn reject(&self, name: &str, overload: Overload) -> Fault {
         self.backlog.count_rejection(overload);
-        let now = self.host.now();
+        let now = self.node.host.now();
         self.backlog.sample(now, || self.term_of_leader());
         let Overload { commands, wait, .. } = overload;
         let wait_ms = wait.as_millis() as u64;
         if self.backlog.is_warning_due(now) {
-            let node = &self.name;
+            let node = &self.node.name;
             tracing::warn!(%node, commands, wait_ms, "overloaded: rejecting new commands");
         }
         let message = format!(
@@ -71,8 +71,8 @@ impl Committer {
 
     /// None while this node knows no leader.
     pub(super) fn term_of_leader(&self) -> Option<u64> {
-        let leadership = self.journal.leadership();
-        (self.runs_here() || leadership.leader.is_some()).then_some(leadership.term)
+        let leadership = self.node.journal.leadership();
+        (self.node.runs_here() || leadership.leader.is_some()).then_some(leadership.term)
     }
 
     /// True if an earlier attempt waits, runs or is recorded. A retry adds no work. Peers resend each slow command to
@@ -83,7 +83,7 @@ impl Committer {
         // Checked in the order in which a command passes through these states, so that none is missed.
         self.backlog.contains(&identity)
             || self.in_flight.contains(&identity)
-            || self.journal.lookup(id.unwrap_or_default(), key.as_ref(), hashes.exact)
+            || self.node.journal.lookup(id.unwrap_or_default(), key.as_ref(), hashes.exact)
                 != Lookup::New
     }
 }

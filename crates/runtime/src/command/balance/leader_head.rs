@@ -3,7 +3,7 @@ use std::time::Duration;
 use catga_core::Offset;
 use parking_lot::Mutex;
 
-use crate::command::commit::Committer;
+use crate::command::balance::Balancer;
 use crate::command::forward::{ForwardResponse, LeaderHead, head_request};
 
 const RETRY_AFTER: Duration = Duration::from_millis(5);
@@ -12,25 +12,25 @@ const RETRY_AFTER: Duration = Duration::from_millis(5);
 #[derive(Debug, Default)]
 pub(crate) struct LastHead(Mutex<(LeaderHead, Duration)>);
 
-impl Committer {
+impl Balancer {
     /// The head of this node; none unless it leads.
     pub(crate) fn own_head(&self, has_handler: bool) -> Option<LeaderHead> {
-        let leadership = self.journal.leadership();
+        let leadership = self.node.journal.leadership();
         (leadership.role == catga_journal::Role::Leader).then(|| LeaderHead {
             term: leadership.term,
-            applied: self.journal.applied().get().0,
-            time_ms: self.journal.time_ms().unwrap_or_default(),
+            applied: self.node.journal.applied().get().0,
+            time_ms: self.node.journal.time_ms().unwrap_or_default(),
             sends: self.sends.get() as u64,
             has_handler,
         })
     }
 
     pub(crate) fn note_head(&self, head: &LeaderHead) {
-        let Some(balance) = self.balance.as_ref().filter(|_| !self.leads()) else { return };
+        let Some(balance) = self.balance.as_ref().filter(|_| !self.node.leads()) else { return };
         let mut last = balance.last_head.0.lock();
         if (head.term, head.applied, head.time_ms) >= (last.0.term, last.0.applied, last.0.time_ms)
         {
-            *last = (*head, self.host.now());
+            *last = (*head, self.node.host.now());
             self.sends.correct(self.sends.get(), head.sends.min(u32::MAX.into()) as usize);
         }
     }
@@ -38,13 +38,13 @@ impl Committer {
     /// The journal time. A follower's journal time lags by the replication delay, which is unbounded, so a balanced
     /// follower uses its leader's.
     pub(crate) fn journal_time_ms(&self) -> u64 {
-        let own = self.journal.time_ms().unwrap_or_default();
+        let own = self.node.journal.time_ms().unwrap_or_default();
         let Some(balance) = &self.balance else { return own };
         let (head, at) = *balance.last_head.0.lock();
-        if head.term != self.journal.term() || head.term == 0 || self.leads() {
+        if head.term != self.node.journal.term() || head.term == 0 || self.node.leads() {
             return own;
         }
-        let since = self.host.now().saturating_sub(at);
+        let since = self.node.host.now().saturating_sub(at);
         own.max(head.time_ms.saturating_add(since.as_millis() as u64))
     }
 
@@ -54,19 +54,19 @@ impl Committer {
     /// caller's next command starts from the leader's head, and must see this effect.
     pub(crate) async fn wait_for_leader(&self, offset: Offset) {
         let Some(balance) = &self.balance else { return };
-        let has_applied = || self.leads() || balance.last_head.0.lock().0.applied >= offset.0;
-        let until = self.host.now().saturating_add(self.limits.visible_wait);
+        let has_applied = || self.node.leads() || balance.last_head.0.lock().0.applied >= offset.0;
+        let until = self.node.host.now().saturating_add(self.node.limits.visible_wait);
         let ask = async {
             let mut is_first = true;
             while !has_applied() {
                 if !std::mem::take(&mut is_first) {
-                    self.host.sleep(RETRY_AFTER).await;
+                    self.node.host.sleep(RETRY_AFTER).await;
                 }
-                let Some(leader) = self.journal.leadership().leader.filter(|_| !has_applied())
+                let Some(leader) = self.node.journal.leadership().leader.filter(|_| !has_applied())
                 else {
                     continue;
                 };
-                let request = head_request("", self.limits.visible_wait);
+                let request = head_request("", self.node.limits.visible_wait);
                 match balance.heads.send(&leader, request, until).await.map(ForwardResponse::decode)
                 {
                     Ok(Ok(ForwardResponse::Head(head))) => self.note_head(&head),
@@ -77,6 +77,6 @@ impl Committer {
                 }
             }
         };
-        let _ = self.deadlines.by(until, ask).await;
+        let _ = self.node.deadlines.by(until, ask).await;
     }
 }

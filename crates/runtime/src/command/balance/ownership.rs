@@ -9,7 +9,7 @@ use catga_journal::{Leadership, Role, Watermark};
 
 use super::Announcement;
 use super::announcement::contains;
-use crate::command::commit::Committer;
+use crate::command::balance::Balancer;
 
 /// Work that runs on only one node of a cluster.
 #[derive(Clone, Copy, Debug)]
@@ -103,13 +103,13 @@ pub(super) fn saga_owner<'a>(
     owner.map(|(name, _)| name)
 }
 
-impl Committer {
+impl Balancer {
     /// True if this node owns `workload`. The result is valid until the next of the
     /// [`ownership_changes`](Self::ownership_changes).
     pub(crate) fn owns(&self, workload: Workload<'_>) -> bool {
         match &self.balance {
             Some(balance) => balance.directory.owns(workload),
-            None => self.runs_here(),
+            None => self.node.runs_here(),
         }
     }
 
@@ -117,7 +117,7 @@ impl Committer {
     pub(crate) fn ownership_changes(&self) -> &Watermark {
         match &self.balance {
             Some(balance) => &balance.directory.ownership_changes,
-            None => self.journal.leadership_changes(),
+            None => self.node.journal.leadership_changes(),
         }
     }
 
@@ -128,7 +128,7 @@ impl Committer {
                 let changes = balance.directory.ownership_changes.get();
                 balance.directory.owns_jobs().then_some(changes.0)
             }
-            None => self.runs_here().then(|| self.journal.term()),
+            None => self.node.runs_here().then(|| self.node.journal.term()),
         }
     }
 }

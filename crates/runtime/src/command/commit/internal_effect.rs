@@ -1,7 +1,7 @@
 use catga_core::{Condition, Context, Fault, MessageId, NewEvent, Timestamp};
 use catga_engine::{Directive, Effect, InvalidEffect, RecordWrite, Verdict};
 
-use super::{Committer, SessionGuard};
+use super::Committer;
 use crate::command::admission::call_context::metadata;
 use crate::command::faults::in_doubt;
 use crate::command::sends::Cause;
@@ -31,32 +31,33 @@ impl Committer {
     ) -> (MessageId, Result<Verdict, Fault>) {
         let InternalEffect { at, context, events, records, conditions, directive, cause } =
             internal;
-        if let Err(fault) = self.check_session() {
+        if let Err(fault) = self.ids.check_session() {
             return (MessageId::default(), Err(fault));
         }
-        let id = self.session.next_id();
         // The id is never retried, so it must not displace the ids in doubt that callers may retry.
-        let _session_guard = SessionGuard { committer: self, id, is_local: true, in_doubt: false };
+        let session_guard = self.ids.take(None);
+        let id = session_guard.id;
         let mut effect = Effect::new(id, self.next_attempt(id));
-        let acks = self.own_acks(id);
+        let acks = session_guard.acks();
         (effect.low_water, effect.kept) = (acks.low_water, acks.kept);
         (effect.at, effect.events) = (at, events);
         (effect.records, effect.conditions) = (records, conditions);
         effect.directive = directive;
         effect.answer = cause.as_ref().map(Cause::to_answer).unwrap_or_default();
         effect.metadata = metadata(context);
-        let until = self.host.now().saturating_add(self.limits.deadline);
-        let verdict = if self.is_balanced_follower() && effect.directive.is_none() {
-            Box::pin(self.order_internal(effect, until)).await
-        } else {
-            match self.deadlines.by(until, self.journal.commit(effect)).await {
-                Ok(Ok(committed)) => Ok(committed.verdict),
-                Ok(Err(fault)) => Err(fault),
-                Err(_) => Err(in_doubt("the journal did not answer in time")),
-            }
-        };
+        let until = self.node.host.now().saturating_add(self.node.limits.deadline);
+        let verdict =
+            if self.forwarder.balancer.is_balanced_follower() && effect.directive.is_none() {
+                Box::pin(self.forwarder.order_internal(effect, until)).await
+            } else {
+                match self.node.deadlines.by(until, self.node.journal.commit(effect)).await {
+                    Ok(Ok(committed)) => Ok(committed.verdict),
+                    Ok(Err(fault)) => Err(fault),
+                    Err(_) => Err(in_doubt("the journal did not answer in time")),
+                }
+            };
         if matches!(verdict, Ok(Verdict::Invalid(InvalidEffect::Expired))) {
-            self.session.id_unknown(id);
+            self.ids.note_unknown(id);
         }
         (id, verdict)
     }

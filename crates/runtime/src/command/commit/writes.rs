@@ -4,13 +4,12 @@ use std::fmt;
 
 use bytes::Bytes;
 use catga_core::saga::StepResult;
-use catga_core::{
-    Condition, Context, Fault, FaultCode, NO_CONTEXT, NewEvent, Offset, StreamName, Timestamp,
-};
+use catga_core::{Condition, Context, Fault, FaultCode, NewEvent, Offset, StreamName, Timestamp};
 use catga_engine::{Effect, RecordWrite, RecordedAnswer, Verdict};
 
-use super::{AdmittedCommand, Committer, InternalEffect, PayloadHashes, invalid_effect};
-use crate::base::context::Feature;
+use super::{Committer, InternalEffect};
+use crate::command::admission::AdmittedCommand;
+use crate::command::faults::invalid_effect;
 use crate::command::sends::Cause;
 
 /// The events, records and conditions of an effect.
@@ -75,10 +74,10 @@ impl Committer {
         context: &Context,
     ) -> Result<Option<Offset>, Fault> {
         if self.releases.may_be_outdated() {
-            Box::pin(self.confirm_release()).await?;
+            Box::pin(self.releases.confirm_release()).await?;
         }
         let Writes { events, records, conditions } = writes;
-        let at = Timestamp::from_millis(self.host.wall_ms());
+        let at = Timestamp::from_millis(self.node.host.wall_ms());
         let effect = InternalEffect {
             at,
             context,
@@ -96,14 +95,6 @@ impl Committer {
         }
     }
 
-    /// Commits the request of an operator from any node.
-    pub(crate) async fn request_writes(&self, writes: Writes) -> Result<(), Fault> {
-        let mut call = self.admit("a request", &[], PayloadHashes::default(), &NO_CONTEXT).await?;
-        self.wait_for(Feature::Agenda, call.until).await;
-        self.check_agenda()?;
-        self.append_writes(&mut call, writes, &NO_CONTEXT).await
-    }
-
     /// Commits `writes` from any node. The fault is `Contention` if a condition does not hold.
     pub(crate) async fn append_writes(
         &self,
@@ -114,12 +105,12 @@ impl Committer {
         let Writes { events, records, conditions } = writes;
         let mut effect = self.effect(call, context, RecordedAnswer::None, events, conditions);
         effect.records = records;
-        let appended = if self.peers.is_some() {
+        let appended = if self.node.peers.is_some() {
             Box::pin(self.append_at_leader(call, effect)).await
         } else {
             self.append_locally(call, effect).await.map(drop)
         };
-        appended.inspect_err(|fault| self.check_expired(call.id, fault))
+        appended.inspect_err(|fault| self.ids.check_expired(call.id, fault))
     }
 }
 

@@ -12,16 +12,16 @@ use super::calls::HandlerCall;
 use super::encoding::recorded;
 use super::stream_reader::StreamReader;
 use super::{DurableDispatch, Execution};
-use crate::base::context::Feature;
 use crate::base::telemetry::Stage;
-use crate::command::commit::{
-    AdmittedCommand, InspectPayload, Proposal, changed_meanwhile, check_begun, invalid_effect,
-    not_ended, too_late, with_order,
-};
+use crate::command::admission::with_order;
+use crate::command::admission::{AdmittedCommand, InspectPayload};
+use crate::command::commit::{Proposal, changed_meanwhile};
+use crate::command::faults::{invalid_effect, too_late};
 use crate::command::payload_order::list_order;
 use crate::command::people::keys::people_added;
 use crate::command::sends::SendOrigin;
 use crate::command::streams::queues::EffectDecision;
+use crate::command::streams::{boundary_writes, not_ended};
 use crate::command::views::Guard;
 
 /// An attempt that was not recorded, since another effect came first.
@@ -62,53 +62,25 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         S: Service + Handle<M, Scope = Durable>,
         H: Layer,
     {
-        let committer = &self.committer;
+        let commands = &self.commands;
         call.enter(Stage::Handler);
-        let has_digest = call.joined.is_none() && committer.records_digests();
+        let has_digest = call.joined.is_none() && commands.committer.records_digests();
         let order = message.as_ref().filter(|_| has_digest).map_or(0, list_order);
-        let guard = self.views.guarded.begin(committer.journal.applied().get());
+        let guard = self.views.guarded.begin(commands.node.journal.applied().get());
         let reader = Arc::new(reader);
         let source: Arc<dyn Source> = reader.clone();
-        let incarnation = committer.journal.incarnation();
+        let incarnation = commands.node.journal.incarnation();
         let mut tx = Tx::new(call.id, incarnation, call.at, guard.offset, context.clone(), source);
         let handled = HandlerCall { service: &*self.service, message, context, tx: &mut tx };
         let handled = ViewSet::read_by(CatchPanic::new(
             CallSite::Transaction.scope(self.handlers.around(handled)),
         ));
-        let (answer, read) = match committer.deadlines.by(call.until, handled).await {
+        let (answer, read) = match commands.node.deadlines.by(call.until, handled).await {
             Ok((Ok((answer, _)), read)) => (answer, read),
             Ok((Err(panic), read)) => (handler_panicked::<M, _, _>(&panic), read),
             Err(_) => return Ok(Execution::Failed(too_late())),
         };
-        if !committer.has(Feature::Agenda) && tx.has_sends() {
-            call.enter(Stage::Queue);
-            Box::pin(committer.wait_for(Feature::Agenda, call.until)).await;
-        }
-        if answer.is_ok() && tx.has_boundaries() && !committer.has(Feature::Forgetting) {
-            call.enter(Stage::Queue);
-            Box::pin(committer.wait_for(Feature::Forgetting, call.until)).await;
-        }
-        if committer.releases.has_unregistered() && answer.is_ok() {
-            let schemas = tx.filter_map_events(|event| committer.releases.unregistered(event));
-            if !schemas.is_empty()
-                && let Err(fault) = committer.admit_schemas(call, schemas).await
-            {
-                return Ok(Execution::Failed(fault));
-            }
-        }
-        if let continued @ [_, ..] = &tx.take_continued_streams()[..]
-            && answer.is_ok()
-        {
-            let begun =
-                committer.deadlines.by(call.until, check_begun(&*committer.journal, continued));
-            if let Err(fault) = Box::pin(begun).await.unwrap_or_else(|_| Err(too_late())) {
-                return Ok(Execution::Failed(fault));
-            }
-        }
-        // The handler may have loaded a stream without its renamed events.
-        if committer.releases.may_be_outdated()
-            && let Err(fault) = Box::pin(committer.confirm_release()).await
-        {
+        if let Err(fault) = commands.gate.admit_tx(call, &tx, answer.is_ok()).await {
             return Ok(Execution::Failed(fault));
         }
         // Not async, so that the large effect is not stored in this future.
@@ -133,20 +105,23 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 }
             };
         let ProposedEffect { pending, conditions, decision } = proposed;
-        let verdict =
-            committer.wait_for_verdict(call, pending).await.map(|committed| committed.verdict);
+        let verdict = commands
+            .committer
+            .wait_for_verdict(call, pending)
+            .await
+            .map(|committed| committed.verdict);
         if let Some(decision) = decision {
             // Cache only applied states: a follower may get the verdict before it applies the effect.
-            let applied = committer.journal.applied().get();
+            let applied = commands.node.journal.applied().get();
             let has_counted = matches!(verdict, Ok(Verdict::Counted { offset }) if offset <= applied)
                 || Failpoint::UncountedStateCached.is_active();
             for (stream, state) in decision.decided(has_counted) {
-                committer.cache_state(&stream, state);
+                commands.streams.cache_state(&stream, state);
             }
         }
         Ok(match verdict {
             Ok(Verdict::Counted { offset }) => Execution::Completed(answer, Some(offset)),
-            Ok(Verdict::Duplicate { of }) => Execution::recorded(committer, of).await,
+            Ok(Verdict::Duplicate { of }) => Execution::recorded(commands, of).await,
             Ok(Verdict::Conflict { condition, .. }) if condition as usize >= conditions.len() => {
                 Execution::Failed(changed_meanwhile())
             }
@@ -158,10 +133,10 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 return Err(Conflict { at, stream, ran_ahead: reader.ran_ahead(), is_on_tag });
             }
             Ok(Verdict::Invalid(InvalidEffect::PayloadMismatch)) => {
-                match committer.same_command(call, inspect).await {
-                    Ok(of) => Execution::recorded(committer, of).await,
+                match commands.admission.same_command(call, inspect).await {
+                    Ok(of) => Execution::recorded(commands, of).await,
                     Err(fault) => Execution::Failed(
-                        Box::pin(self.versions.check_mismatch::<M>(committer, call, fault)).await,
+                        Box::pin(self.versions.check_mismatch::<M>(commands, call, fault)).await,
                     ),
                 }
             }
@@ -182,7 +157,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         reader: &StreamReader,
         order: u64,
     ) -> Result<Option<ProposedEffect>, Fault> {
-        let committer = &self.committer;
+        let commands = &self.commands;
         let Some(recorded) = recorded::<M>(answer, call.joined.is_some())? else { return Ok(None) };
         let mut staged = tx.finish()?;
         self.views.guarded.finish(views, &mut staged.conditions)?;
@@ -192,7 +167,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             staged.sends.clear();
             staged.boundaries.clear();
         }
-        let limit = committer.limits.answer_bytes;
+        let limit = commands.node.limits.answer_bytes;
         let events = staged.events.iter().map(|event| event.payload.len());
         let largest = events.fold(recorded.bytes().len(), usize::max);
         if largest > limit {
@@ -220,20 +195,20 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let (added, records) = people_added(&staged.people);
         staged.events.extend(added);
         let mut effect =
-            committer.effect(call, context, recorded, staged.events, staged.conditions);
+            commands.committer.effect(call, context, recorded, staged.events, staged.conditions);
         effect.records = records;
         effect.digest = with_order(effect.digest, order);
         if !staged.boundaries.is_empty() {
-            committer.boundary_writes(&staged.boundaries)?.join(&mut effect);
+            boundary_writes(commands, &staged.boundaries)?.join(&mut effect);
         }
         if !staged.sends.is_empty() {
             let origin = match call.joined {
                 Some(job) => job.origin.to_owned(),
-                None => format!("{}/{}", committer.journal.incarnation(), call.id),
+                None => format!("{}/{}", commands.node.journal.incarnation(), call.id),
             };
             let (is_job, cause) = (call.joined.is_some(), call.joined.and_then(|job| job.cause));
             let sender = SendOrigin { context, origin, id: call.id, is_job, cause };
-            committer.send_writes(&staged.sends, &sender)?.join(&mut effect);
+            commands.send_writes(&staged.sends, &sender)?.join(&mut effect);
         }
         if let Some(joined) = call.joined {
             // No caller can ask for the answer.
@@ -252,7 +227,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             effect.records.push(version.to_write());
         }
         let attempt = effect.attempt;
-        let pending = committer.propose(call, effect)?;
+        let pending = commands.committer.propose(call, effect)?;
         let decision = reader.pass_on(attempt, changed, staged.states);
         Ok(Some(ProposedEffect { pending, conditions, decision }))
     }

@@ -6,7 +6,8 @@ use catga_core::{
 use catga_engine::RecordedAnswer;
 
 use super::unhandled;
-use crate::command::commit::{PayloadHashes, PayloadShape, unencodable};
+use crate::command::admission::{PayloadHashes, PayloadShape};
+use crate::command::faults::unencodable;
 use crate::command::payload_order::{list_order, tuple_order};
 
 /// Encodes the command and hashes it.

@@ -5,8 +5,9 @@ use catga_host::BoxFuture;
 
 use super::{Execution, UntypedDispatch};
 use crate::base::telemetry::{CommandOrigin, CommandResult};
+use crate::command::admission::PayloadHashes;
 use crate::command::catalog::{JoinedError, JoinedHandler};
-use crate::command::commit::{JoinedJob, PayloadHashes};
+use crate::command::commit::JoinedJob;
 
 impl<M, S, E, H> JoinedHandler for UntypedDispatch<M, S, E, H>
 where
@@ -23,21 +24,22 @@ where
         key: Option<(IdempotencyKey, PayloadHashes)>,
     ) -> BoxFuture<'a, Result<Offset, JoinedError>> {
         Box::pin(async move {
-            let (dispatch, committer) = (&self.dispatch, &self.dispatch.committer);
+            let (dispatch, commands) = (&self.dispatch, &self.dispatch.commands);
             let mut traced = None;
             let stopwatch = dispatch.metrics.stopwatch(CommandOrigin::Local, || {
                 &mut **traced.insert(Box::new(context.clone()))
             });
             let context = traced.as_deref().unwrap_or(context);
-            let started = committer.host.now();
-            let admitted = committer.admit(M::NAME, payload, PayloadHashes::default(), context);
+            let started = commands.node.host.now();
+            let admitted =
+                commands.admission.admit(M::NAME, payload, PayloadHashes::default(), context);
             let mut call = admitted.await?;
             if let Some((key, hashes)) = key {
                 (call.key, call.hashes) = (Some(key), hashes);
             }
             call.joined = Some(joined);
             call.stopwatch = stopwatch.as_deref();
-            let (mut message, watch) = (None, committer.error_texts.watch());
+            let (mut message, watch) = (None, commands.node.error_texts.watch());
             let execution =
                 dispatch.run_locally::<M>(&mut message, payload, context, &mut call, false);
             let (answer, offset) = match CurrentCall::of(context).scope(execution).await {
@@ -47,16 +49,16 @@ where
                     return Ok(offset);
                 }
                 Execution::Failed(fault) => {
-                    committer.check_expired(call.id, &fault);
+                    commands.ids.check_expired(call.id, &fault);
                     (Err(Failure::Fault(fault)), None)
                 }
             };
-            let took = committer.host.now().saturating_sub(started);
+            let took = commands.node.host.now().saturating_sub(started);
             dispatch.metrics.record(CommandResult::of(&answer), took);
             if let Some(stopwatch) = &stopwatch {
                 stopwatch.finish(&answer, Some(call.id));
             }
-            let texts = &committer.error_texts;
+            let texts = &commands.node.error_texts;
             offset.ok_or_else(|| match answer {
                 Err(Failure::Domain(rejection)) => Failure::Domain(texts.clean(watch, rejection)),
                 Err(Failure::Fault(fault)) => Failure::Fault(texts.clean_fault(watch, fault)),

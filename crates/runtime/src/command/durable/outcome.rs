@@ -1,7 +1,7 @@
 use catga_core::{DecodeError, Fault, FaultCode, Offset, Outcome, ReadBackError, Request};
 use catga_journal::RecordedOutcome;
 
-use crate::command::commit::AdmittedCommand;
+use crate::command::admission::AdmittedCommand;
 
 /// A recorded command never gets the outcome `NotExecuted`.
 #[cold]

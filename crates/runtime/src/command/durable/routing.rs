@@ -10,9 +10,11 @@ use catga_host::BoxFuture;
 use super::encoding::shape_of;
 use super::{DurableDispatch, Execution};
 use crate::base::telemetry::Stage;
-use crate::command::commit::{AdmittedCommand, CommandParts, Committer, Orderer};
+use crate::command::Commands;
+use crate::command::admission::AdmittedCommand;
 use crate::command::forward::{
-    EncodedAnswer, LeaderCall, OnConflict, Placement, Resolution, Target, is_retried_at_leader,
+    CommandParts, EncodedAnswer, NextStep, OnConflict, Orderer, Placement, Resolution, Target,
+    is_retried_at_leader,
 };
 
 /// The result of a command, by the node that ran it.
@@ -51,9 +53,10 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         // A leader of an earlier build cannot compare a digest that has the order of tuples and lists.
         if matches!(&routed, Routed::Here(Execution::Failed(it)) if it.code() == FaultCode::PayloadMismatch)
             && let Ok(of) =
-                Box::pin(self.committer.same_command(&call, &|| shape_of::<M>(payload))).await
+                Box::pin(self.commands.admission.same_command(&call, &|| shape_of::<M>(payload)))
+                    .await
         {
-            routed = Routed::Here(Box::pin(Execution::recorded(&self.committer, of)).await);
+            routed = Routed::Here(Box::pin(Execution::recorded(&self.commands, of)).await);
         }
         match routed {
             Routed::Here(Execution::Completed(answer, None)) => answer,
@@ -66,7 +69,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             }
             Routed::Here(Execution::Failed(fault)) => Err(Failure::Fault(fault)),
             Routed::Elsewhere(answer) => {
-                self.committer.report_answer(&answer, &self.views, report).await;
+                self.commands.forwarder.report_answer(&answer, &self.views, report).await;
                 let answer = self.versions.decode::<M>(payload, &answer.outcome, answer.offset);
                 answer.map_err(|failure| call.mark_if_in_doubt(failure))
             }
@@ -90,7 +93,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
     {
         let mut handler = TypedHandler { dispatch: self, message, payload, context, answer: None };
         let command = (M::NAME, self.versions.sent::<M>(payload), payload, context);
-        match Router(&self.committer).route(command, call, route, &mut handler).await {
+        match Router(&self.commands).route(command, call, route, &mut handler).await {
             Routed::Here(Execution::Completed(_, offset)) => {
                 let answer = handler.answer.expect("a completed handler has left its answer");
                 let answer = match offset {
@@ -157,7 +160,7 @@ where
 
 /// Chooses the node for each attempt at a command.
 #[derive(Clone, Copy)]
-struct Router<'a>(&'a Committer);
+struct Router<'a>(&'a Commands);
 
 impl<'a> Router<'a> {
     fn route(
@@ -179,8 +182,8 @@ impl<'a> Router<'a> {
         handler: &mut dyn LocalHandler,
     ) -> Routed<(), ()> {
         let (name, ..) = command;
-        let committer = self.0;
-        let mut leader_call = committer.leader_call(call);
+        let commands = self.0;
+        let mut leader_call = commands.forwarder.leader_call(call);
         if let Some(fault) = route.failed.take() {
             leader_call.failed_locally(&fault);
             route.may_be_retry = true;
@@ -197,7 +200,11 @@ impl<'a> Router<'a> {
             call.orderer = None;
             if let Some(leader) = remote_leader {
                 if let Some((to, placement)) = self.receiver(pass_to.take(), &leader, &mut route) {
-                    match committer.forward(&mut leader_call, call, command, &to, placement).await {
+                    match commands
+                        .forwarder
+                        .forward(&mut leader_call, call, command, &to, placement)
+                        .await
+                    {
                         Ok(Some(answer)) => break Routed::Elsewhere(answer),
                         Ok(None) if to == leader || leader_call.is_running() => {
                             pass_to = Some((to, placement));
@@ -208,10 +215,18 @@ impl<'a> Router<'a> {
                     route.may_be_retry = true;
                     continue;
                 }
-                match self.orderer(&mut leader_call, &leader, name, &route).await {
-                    Ok(Some(Some(orderer))) => call.orderer = Some(orderer),
-                    Ok(Some(None)) => pass_to = Some((leader, Placement::Leader)),
-                    Ok(None) => {}
+                match leader_call.head(&commands.balancer, &leader, name).await {
+                    Ok(NextStep::RunHere(head)) => {
+                        let on_conflict = match (head.has_handler, route.is_queued_here) {
+                            (true, _) => OnConflict::ToLeader,
+                            (false, false) => OnConflict::ToPeer,
+                            (false, true) => OnConflict::Stay,
+                        };
+                        call.orderer =
+                            Some(Box::new(Orderer { leader, head, on_conflict, queue_at: None }));
+                    }
+                    Ok(NextStep::ForwardToLeader) => pass_to = Some((leader, Placement::Leader)),
+                    Ok(NextStep::AskAgain) => {}
                     Err(resolution) => break self.resolved(resolution).await,
                 }
                 if call.orderer.is_none() {
@@ -235,10 +250,10 @@ impl<'a> Router<'a> {
                 }
                 Some(orderer)
                     if fault.code() == FaultCode::UpgradePending
-                        && let Some(older) = committer.older_handler(name, &orderer) =>
+                        && let Some(older) = commands.gate.older_handler(name, &orderer) =>
                 {
                     // Until that node has announced itself, the handler runs here again.
-                    if older.1 != Placement::Leader && !committer.takes_commands(&older.0) {
+                    if older.1 != Placement::Leader && !commands.balancer.takes_commands(&older.0) {
                         leader_call.postpone(fault.message().to_owned());
                     }
                     pass_to = Some(older);
@@ -278,7 +293,7 @@ impl<'a> Router<'a> {
         route: &mut Route,
     ) -> Option<(NodeName, Placement)> {
         let is_current = self.0.releases.outdated().is_none();
-        let Some(balance) = self.0.balance.as_ref().filter(|_| is_current) else {
+        let Some(balance) = self.0.balancer.balance.as_ref().filter(|_| is_current) else {
             return Some((leader.clone(), Placement::Leader));
         };
         match pass_to? {
@@ -289,26 +304,6 @@ impl<'a> Router<'a> {
                 None
             }
         }
-    }
-
-    /// Asks `leader` for its head; see [`LeaderCall::head`].
-    async fn orderer(
-        &self,
-        leader_call: &mut LeaderCall<'_>,
-        leader: &NodeName,
-        command: &str,
-        route: &Route,
-    ) -> Result<Option<Option<Box<Orderer>>>, Resolution> {
-        let head = leader_call.head(self.0, leader, command).await?;
-        Ok(head.map(|head| {
-            let head = head?;
-            let on_conflict = match (head.has_handler, route.is_queued_here) {
-                (true, _) => OnConflict::ToLeader,
-                (false, false) => OnConflict::ToPeer,
-                (false, true) => OnConflict::Stay,
-            };
-            Some(Box::new(Orderer { leader: leader.clone(), head, on_conflict, queue_at: None }))
-        }))
     }
 
     async fn resolved(&self, resolution: Resolution) -> Routed<(), ()> {

@@ -10,8 +10,9 @@ use catga_journal::failpoints::Failpoint;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::base::context::NodeContext;
-use crate::command::commit::{AdmittedCommand, Committer};
+use crate::command::admission::AdmittedCommand;
 use crate::command::forward::OnConflict;
+use crate::command::streams::Streams;
 use crate::command::streams::queues::{EffectDecision, StreamPermit, UndecidedEffect};
 
 /// Reads streams for one attempt at a command, in the order of the commands on each stream.
@@ -19,7 +20,7 @@ use crate::command::streams::queues::{EffectDecision, StreamPermit, UndecidedEff
 /// The attempt waits for one permit at most. For other streams it takes a permit only if that is free, so that
 /// commands cannot deadlock.
 pub(super) struct StreamReader {
-    committer: Arc<Committer>,
+    streams: Arc<Streams>,
     /// The deadline of the command.
     until: Duration,
     /// False if the attempt must start from recorded effects only.
@@ -38,10 +39,10 @@ struct UsedStreams {
 
 impl StreamReader {
     /// A reader for the first attempt at a command.
-    pub(super) fn new(committer: Arc<Committer>, call: &AdmittedCommand<'_>) -> Self {
+    pub(super) fn new(streams: Arc<Streams>, call: &AdmittedCommand<'_>) -> Self {
         let on_conflict = call.orderer.as_ref().map(|orderer| orderer.on_conflict);
         Self {
-            committer,
+            streams,
             until: call.until,
             // The leader gives each effect of another node a new attempt id, which no condition can name.
             may_run_ahead: on_conflict.is_none(),
@@ -52,13 +53,13 @@ impl StreamReader {
 
     /// A reader for an attempt after a conflict on the stream of `permit`.
     pub(super) fn after_conflict(
-        committer: Arc<Committer>,
+        streams: Arc<Streams>,
         until: Duration,
         permit: Option<StreamPermit>,
     ) -> Self {
         let permits = permit.into_iter().collect();
         let used = UsedStreams { permits, ..UsedStreams::default() };
-        Self { committer, until, may_run_ahead: false, queues_up: true, used: Mutex::new(used) }
+        Self { streams, until, may_run_ahead: false, queues_up: true, used: Mutex::new(used) }
     }
 
     /// True if the attempt started from undecided effects.
@@ -75,7 +76,7 @@ impl StreamReader {
             return true;
         }
         for effect in started_from {
-            if !self.committer.has_counted(&effect, self.until).await {
+            if !self.streams.has_counted(&effect, self.until).await {
                 return false;
             }
         }
@@ -99,7 +100,7 @@ impl StreamReader {
     ) -> Option<EffectDecision> {
         let permits = std::mem::take(&mut self.used().permits);
         let decision = (!changed.is_empty())
-            .then(|| EffectDecision::announce(&self.committer.streams, attempt, changed, states));
+            .then(|| EffectDecision::announce(&self.streams.queues, attempt, changed, states));
         drop(permits);
         decision
     }
@@ -110,8 +111,8 @@ impl StreamReader {
         if !self.queues_up {
             return None;
         }
-        let (streams, NodeContext { host, deadlines, .. }) =
-            (&self.committer.streams, &*self.committer.node);
+        let (queues, NodeContext { host, deadlines, .. }) =
+            (&self.streams.queues, &*self.streams.node);
         let has_permit = {
             let used = self.used();
             // A transaction reads each stream once, so only the permit from a conflict can be held already.
@@ -121,8 +122,8 @@ impl StreamReader {
             !used.permits.is_empty()
         };
         let permit = match has_permit {
-            true => streams.try_get(stream),
-            false => streams.wait(stream, &**host, deadlines).await,
+            true => queues.try_get(stream),
+            false => queues.wait(stream, &**host, deadlines).await,
         }?;
         let undecided = permit.undecided();
         self.used().permits.push(permit);
@@ -139,7 +140,7 @@ impl Source for StreamReader {
         &'a self,
         stream: &'a StreamName,
     ) -> Pin<Box<dyn Future<Output = Result<StreamSlice, Fault>> + Send + 'a>> {
-        self.committer.read_stream(stream)
+        self.streams.read_stream(stream)
     }
 
     fn read_aggregate<'a>(
@@ -158,10 +159,10 @@ impl Source for StreamReader {
                             ..AggregateSlice::default()
                         });
                     }
-                    _ => self.committer.wait_for_decision(&effect, stream, self.until).await,
+                    _ => self.streams.wait_for_decision(&effect, stream, self.until).await,
                 }
             }
-            self.committer.read_aggregate(stream, aggregate).await
+            self.streams.read_aggregate(stream, aggregate).await
         })
     }
 
@@ -170,21 +171,21 @@ impl Source for StreamReader {
         stream: &'a StreamName,
         after: Offset,
     ) -> Pin<Box<dyn Future<Output = Result<AggregateSlice, Fault>> + Send + 'a>> {
-        self.committer.read_next(stream, after)
+        self.streams.read_next(stream, after)
     }
 
     fn offer_snapshot(&self, stream: &StreamName, state: AggregateState, codec: SnapshotCodec) {
-        self.committer.offer_snapshot(stream, state, codec);
+        self.streams.offer_snapshot(stream, state, codec);
     }
 
     fn cache_state(&self, stream: &StreamName, state: AggregateState) {
-        self.committer.cache_state(stream, state);
+        self.streams.cache_state(stream, state);
     }
 
     fn person<'a>(
         &'a self,
         id: &'a Arc<str>,
     ) -> Pin<Box<dyn Future<Output = Result<StagedPerson, Fault>> + Send + 'a>> {
-        self.committer.person(id)
+        self.streams.person(id)
     }
 }

@@ -14,7 +14,7 @@ use super::routing::{Route, Routed};
 use super::{DurableDispatch, Execution};
 use crate::base::context::check_incarnation;
 use crate::base::telemetry::{CommandOrigin, CommandResult, Stopwatch};
-use crate::command::commit::{AdmittedCommand, PayloadHashes};
+use crate::command::admission::{AdmittedCommand, PayloadHashes};
 use crate::command::forward::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, RemoteHandler,
     journal_fault_response,
@@ -77,10 +77,10 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         E: Layer,
         H: Layer,
     {
-        let committer = &self.committer;
+        let commands = &self.commands;
         let context = &command.context;
         if let Some(seen) = context.after
-            && let Err(fault) = check_incarnation(&*committer.journal, seen)
+            && let Err(fault) = check_incarnation(&*commands.node.journal, seen)
         {
             return ForwardResponse::failed(fault);
         }
@@ -92,19 +92,20 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             }
             Err(fault) => return ForwardResponse::failed(fault),
         };
-        let remaining = context.deadline.unwrap_or(committer.limits.deadline);
+        let remaining = context.deadline.unwrap_or(commands.node.limits.deadline);
         let hashes = command.hashes;
         let hashes = hashes.unwrap_or_else(|| PayloadHashes::of::<M::Format>(&command.payload));
-        let mut call = match committer.admit_command(command, hashes, remaining).await {
+        let mut call = match commands.admission.admit_command(command, hashes, remaining).await {
             Ok(call) => call,
-            Err(fault) => return journal_fault_response(&*committer.journal, fault),
+            Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
         call.stopwatch = stopwatch;
         self.versions.infer_caller::<M>(&mut call, &command.payload);
         let mut message = None;
         // The peer may have sent it before, to this leader or an earlier one.
         let may_be_retry = true;
-        let is_routed = command.placement != Placement::Leader && committer.balance.is_some();
+        let is_routed =
+            command.placement != Placement::Leader && commands.balancer.balance.is_some();
         let execution = if is_routed {
             let is_queued_here = command.placement == Placement::Queue;
             let route = Route { may_be_retry, failed: None, is_queued_here };
@@ -136,7 +137,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             {
                 ForwardResponse::retry(fault)
             }
-            Execution::Failed(fault) => journal_fault_response(&*committer.journal, fault),
+            Execution::Failed(fault) => journal_fault_response(&*commands.node.journal, fault),
         }
     }
 }

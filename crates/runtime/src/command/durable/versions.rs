@@ -14,7 +14,8 @@ use catga_journal::{AnswerVersion, RecordedOutcome};
 
 use self::added_fields::has_added_field;
 use super::outcome::unreadable_outcome;
-use crate::command::commit::{AdmittedCommand, Committer};
+use crate::command::Commands;
+use crate::command::admission::AdmittedCommand;
 use crate::command::forward::SentVersion;
 use crate::command::schemas::{unversioned, upcast};
 
@@ -135,19 +136,21 @@ impl CommandVersions {
     /// key, which would execute the command twice if this call is a retry.
     pub(super) async fn check_mismatch<M: Request>(
         &self,
-        committer: &Committer,
+        commands: &Commands,
         call: &AdmittedCommand<'_>,
         fault: Fault,
     ) -> Fault {
         if fault.code() != FaultCode::PayloadMismatch || call.joined.is_some() {
             return fault;
         }
-        let Ok(Some((offset, _))) = committer.journal.recorded(call.id, call.key.as_ref()).await
+        let Ok(Some((offset, _))) =
+            commands.node.journal.recorded(call.id, call.key.as_ref()).await
         else {
             return fault;
         };
         let caller = caller_version::<M>(call);
-        let is_comparable = match committer.outcome(offset).await.map(|outcome| outcome.version) {
+        let is_comparable = match commands.node.outcome(offset).await.map(|outcome| outcome.version)
+        {
             Ok(Some(recorded)) => recorded.caller == caller,
             Ok(None) => !self.has_past::<M>() || caller == 1,
             Err(unread) => return unread,

@@ -1,18 +1,82 @@
 //! Forwards a command to another node.
 
-use bytes::Bytes;
-use catga_core::{Context, Fault, FaultCode, NodeName, Report};
+use std::sync::Arc;
 
-use crate::command::commit::{AdmittedCommand, Committer};
+use bytes::Bytes;
+use catga_core::{Context, Fault, FaultCode, NodeName, ReadLevel, Report};
+
+use crate::base::context::NodeContext;
+use crate::command::admission::AdmittedCommand;
+use crate::command::balance::Balancer;
+use crate::command::faults::too_late;
 use crate::command::forward::{
-    EncodedAnswer, LeaderCall, Placement, Resolution, SentVersion, Target, command_request,
+    EncodedAnswer, ForwardContext, LeaderCall, Placement, RequestBatcher, Resolution, SentVersion,
+    Target, command_request,
 };
 use crate::command::views::Views;
 
 /// The name, the version, the payload and the context of a command.
 pub(crate) type CommandParts<'a> = (&'a str, SentVersion, &'a Bytes, &'a Context);
 
-impl Committer {
+/// Sends commands and effects to the node that must handle them.
+#[derive(Debug)]
+pub(crate) struct Forwarder {
+    pub(super) node: Arc<NodeContext>,
+    pub(crate) balancer: Arc<Balancer>,
+    /// None without peers.
+    requests: Option<Arc<RequestBatcher>>,
+}
+
+impl Forwarder {
+    pub(crate) fn new(node: Arc<NodeContext>, balancer: Arc<Balancer>) -> Self {
+        let requests =
+            node.peers.clone().map(|peers| RequestBatcher::new(node.host.clone(), peers));
+        Self { node, balancer, requests }
+    }
+
+    /// The number of requests that wait for their batch.
+    pub(crate) fn gathered(&self) -> usize {
+        self.requests.as_ref().map_or(0, |requests| requests.len())
+    }
+
+    /// # Panics
+    /// Without peers.
+    pub(crate) fn leader_call(&self, command: &AdmittedCommand<'_>) -> LeaderCall<'_> {
+        let context = self.forward_context().expect("only a node with peers forwards commands");
+        let counted =
+            self.node.journal.counted(command.id, command.key.as_ref(), command.hashes.exact);
+        let leader_call = LeaderCall::new(context, counted, command.until);
+        match self.balancer.balance.is_some() && command.joined.is_none() {
+            true => leader_call.behind_leader(&self.balancer),
+            false => leader_call,
+        }
+    }
+
+    /// None without peers.
+    pub(crate) fn forward_context(&self) -> Option<ForwardContext<'_>> {
+        Some(ForwardContext {
+            node: &self.node.name,
+            host: &*self.node.host,
+            journal: &*self.node.journal,
+            requests: self.requests.as_ref()?,
+            deadlines: &self.node.deadlines,
+        })
+    }
+
+    /// Waits until a quorum confirms the leader, and until this node has applied everything that was committed
+    /// before.
+    ///
+    /// # Errors
+    /// When the leader of `call` does not lead any more, or there is no quorum until the deadline.
+    pub(crate) async fn confirm_leadership(&self, call: &AdmittedCommand<'_>) -> Result<(), Fault> {
+        let head = self.node.journal.head(ReadLevel::Linearizable);
+        match self.node.deadlines.by(call.until, head).await {
+            Ok(Ok(_)) if self.node.leads() || call.orderer.is_some() => Ok(()),
+            Ok(_) => Err(Fault::new(FaultCode::NotLeader, "the leader does not lead any more")),
+            Err(_) => Err(too_late()),
+        }
+    }
+
     /// Sends the command to the node `to` once; see [`LeaderCall::send`].
     pub(crate) async fn forward(
         &self,
@@ -22,18 +86,19 @@ impl Committer {
         to: &NodeName,
         placement: Placement,
     ) -> Result<Option<EncodedAnswer>, Resolution> {
-        let remaining = call.until.saturating_sub(self.host.now());
+        let remaining = call.until.saturating_sub(self.node.host.now());
         let (payload, command) = ((payload, Some(call.hashes)), (call.id, call.at));
         // A command in doubt must not be rejected early, since its outcome would stay unknown.
         let handling = (placement, call.is_rejectable && !leader_call.is_in_doubt());
-        let (name, acks) = ((name, version), self.acks(call));
+        let (name, acks) = ((name, version), call.acks());
         let request = command_request(name, payload, command, acks, context, handling, remaining);
         // Set before the await, since this future may be dropped during it.
         call.set_in_doubt(true);
-        let mut sent = match self.balance.as_ref().filter(|_| placement != Placement::Leader) {
-            Some(balance) => leader_call.pass(&balance.directory, to, request).await,
-            None => leader_call.send(to, request).await,
-        };
+        let mut sent =
+            match self.balancer.balance.as_ref().filter(|_| placement != Placement::Leader) {
+                Some(balance) => leader_call.pass(&balance.directory, to, request).await,
+                None => leader_call.send(to, request).await,
+            };
         if let (Some(stopwatch), Ok(Some(answer))) = (call.stopwatch, &mut sent) {
             stopwatch.answered_by(to, answer.stages.take());
         }
@@ -50,7 +115,8 @@ impl Committer {
         call: &mut AdmittedCommand<'_>,
         command: CommandParts<'_>,
     ) -> Result<EncodedAnswer, Fault> {
-        let balance = self.balance.as_ref().expect("only a balanced node has remote commands");
+        let balance =
+            self.balancer.balance.as_ref().expect("only a balanced node has remote commands");
         let (name, directory) = (command.0, &balance.directory);
         let mut leader_call = self.leader_call(call);
         let (mut next, mut refused_by) = (None, Vec::new());
@@ -93,7 +159,7 @@ impl Committer {
         let offset = resolution?;
         call.set_in_doubt(false);
         Ok(EncodedAnswer {
-            outcome: self.outcome(offset).await?,
+            outcome: self.node.outcome(offset).await?,
             offset: Some(offset),
             stages: None,
         })
@@ -109,13 +175,13 @@ impl Committer {
         // A retry by idempotency key reports the id of the first call.
         report.message_id = answer.outcome.message_id;
         let Some(offset) = answer.offset else { return };
-        report.position = Some(self.position(offset));
-        let until = self.host.now().saturating_add(self.limits.visible_wait);
+        report.position = Some(self.node.position(offset));
+        let until = self.node.host.now().saturating_add(self.node.limits.visible_wait);
         let visible = async {
-            self.journal.applied().reach(offset).await;
+            self.node.journal.applied().reach(offset).await;
             views.reach(offset).await;
         };
-        report.visible = self.deadlines.by(until, visible).await.is_ok();
+        report.visible = self.node.deadlines.by(until, visible).await.is_ok();
     }
 }
 

@@ -17,8 +17,8 @@ use super::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, OnConflict, Order, Placement, SentVersion,
     announce_request, command_request, effect_request, head_request,
 };
+use crate::command::admission::PayloadHashes;
 use crate::command::balance::Announcement;
-use crate::command::commit::PayloadHashes;
 use crate::command::forward::LeaderHead;
 use crate::command::ids::session::{KEPT_MAX, SessionAcks};
 

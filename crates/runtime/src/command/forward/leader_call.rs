@@ -16,6 +16,8 @@ use super::{EncodedAnswer, ForwardResponse, RequestBatcher};
 use crate::PeerError;
 use crate::base::context::leadership_changed;
 
+pub(crate) use self::balanced::NextStep;
+
 /// The delays between attempts at the same leader: short, so that a command continues soon after a failover.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
 

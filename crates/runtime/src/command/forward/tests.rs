@@ -15,7 +15,7 @@ use super::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, SentVersion, command_request,
     effect_request,
 };
-use crate::command::commit::PayloadHashes;
+use crate::command::admission::PayloadHashes;
 use crate::command::ids::session::SessionAcks;
 
 const ID: MessageId = MessageId::new(SessionId(3), 9);

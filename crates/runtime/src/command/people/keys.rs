@@ -9,7 +9,7 @@ use catga_core::{
 use catga_engine::RecordWrite;
 use prost::Message;
 
-use crate::command::commit::Committer;
+use crate::base::context::NodeContext;
 
 /// The event that records the creation of a person's key. Scanning for it lists all people.
 pub(crate) const ADDED: &str = "catga.person.added";
@@ -31,10 +31,18 @@ pub(crate) enum RecordedPerson {
     Known { key: Bytes, recorded: Offset },
 }
 
-impl Committer {
+/// Reads and creates the keys of people.
+#[derive(Debug)]
+pub(crate) struct PersonKeys {
+    pub(crate) node: Arc<NodeContext>,
+    /// None if the program has no root keys.
+    pub(crate) cipher: Option<Arc<dyn PersonCipher>>,
+}
+
+impl PersonKeys {
     /// Reads the record of the person `id`, as this node has applied it.
     pub(crate) async fn recorded_person(&self, id: &str) -> Result<RecordedPerson, Fault> {
-        let Some(head) = self.journal.record(&person_record(id)).await? else {
+        let Some(head) = self.node.journal.record(&person_record(id)).await? else {
             return Ok(RecordedPerson::Unknown);
         };
         let record = KeyRecord::decode(head.value).map_err(|error| {
@@ -73,7 +81,7 @@ impl Committer {
     /// # Errors
     /// When the program has no root keys.
     pub(crate) fn person_cipher(&self) -> Result<&Arc<dyn PersonCipher>, Fault> {
-        self.person_cipher.as_ref().ok_or_else(|| {
+        self.cipher.as_ref().ok_or_else(|| {
             Fault::internal(
                 "personal data needs root keys: call `.personal_data(RootKeys::read(…)?)` on the builder",
             )

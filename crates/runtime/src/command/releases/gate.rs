@@ -1,17 +1,21 @@
 //! Holds back the events of a changed schema while an older node cannot read them.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, NewEvent, NodeName, Outcome};
-use catga_host::BoxFuture;
+use catga_core::{Fault, FaultCode, NewEvent, NodeName, Outcome, Tx};
 
 use super::Releases;
 use super::assessment::HeldSchema;
 use super::schema::Schema;
+use crate::base::context::{Feature, NodeContext};
 use crate::base::race::unless;
-use crate::command::commit::{AdmittedCommand, Committer, Orderer};
-use crate::command::forward::Placement;
+use crate::base::telemetry::Stage;
+use crate::command::admission::{Admission, AdmittedCommand};
+use crate::command::balance::Balancer;
+use crate::command::commit::Committer;
+use crate::command::forward::{Orderer, Placement};
 
 /// A changed schema of this node that has no registration yet.
 #[derive(Debug)]
@@ -54,24 +58,50 @@ impl Releases {
     }
 }
 
-impl Committer {
-    /// Ready once the handler of `call` may record events of these schemas.
+/// Lets an effect pass once every member can apply and read it.
+#[derive(Debug)]
+pub(crate) struct ReleaseGate {
+    pub(crate) node: Arc<NodeContext>,
+    pub(crate) releases: Arc<Releases>,
+    pub(crate) balancer: Arc<Balancer>,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) committer: Arc<Committer>,
+}
+
+impl ReleaseGate {
+    /// Ready once the handler of `call` may record its transaction. A rejection records no events.
     ///
     /// # Errors
     /// `NotLeader` if the command runs again at the next leader, `UpgradePending` if it must run on an [older
     /// node](Self::older_handler). In both cases the command is not executed.
-    pub(crate) fn admit_schemas<'a>(
-        &'a self,
+    pub(crate) async fn admit_tx(
+        &self,
         call: &AdmittedCommand<'_>,
-        schemas: Vec<Unregistered<'a>>,
-    ) -> BoxFuture<'a, Result<(), Fault>> {
-        let writer = match &call.orderer {
-            _ if call.joined.is_some() => Writer::Job,
-            Some(orderer) if !orderer.head.has_handler => Writer::Caller,
-            _ => Writer::Command,
-        };
-        let (as_leader, until) = (call.orderer.is_none(), call.until);
-        Box::pin(async move { self.pass(&schemas, writer, as_leader, until).await })
+        tx: &Tx,
+        is_reply: bool,
+    ) -> Result<(), Fault> {
+        if !self.node.has(Feature::Agenda) && tx.has_sends() {
+            call.enter(Stage::Queue);
+            Box::pin(self.node.wait_for(Feature::Agenda, call.until)).await;
+        }
+        if is_reply && tx.has_boundaries() && !self.node.has(Feature::Forgetting) {
+            call.enter(Stage::Queue);
+            Box::pin(self.node.wait_for(Feature::Forgetting, call.until)).await;
+        }
+        if is_reply && self.releases.has_unregistered() {
+            let schemas = tx.filter_map_events(|event| self.releases.unregistered(event));
+            let writer = match &call.orderer {
+                _ if call.joined.is_some() => Writer::Job,
+                Some(orderer) if !orderer.head.has_handler => Writer::Caller,
+                _ => Writer::Command,
+            };
+            Box::pin(self.pass(&schemas, writer, call.orderer.is_none(), call.until)).await?;
+        }
+        // The handler may have loaded a stream without its renamed events.
+        if self.releases.may_be_outdated() {
+            Box::pin(self.releases.confirm_release()).await?;
+        }
+        Ok(())
     }
 
     /// Ready once a subscriber may record `events`.
@@ -81,8 +111,8 @@ impl Committer {
         }
         let schemas: Vec<_> =
             events.iter().filter_map(|it| self.releases.unregistered(it)).collect();
-        let until = self.host.now().saturating_add(self.limits.deadline);
-        Box::pin(self.pass(&schemas, Writer::Job, self.leads(), until)).await
+        let until = self.node.host.now().saturating_add(self.node.limits.deadline);
+        Box::pin(self.pass(&schemas, Writer::Job, self.node.leads(), until)).await
     }
 
     /// Ready once `event` may be published.
@@ -91,11 +121,13 @@ impl Committer {
             return Ok(());
         }
         let schemas = Vec::from_iter(self.releases.unregistered(event));
-        let until = self.host.now().saturating_add(self.limits.deadline);
+        let until = self.node.host.now().saturating_add(self.node.limits.deadline);
         loop {
             match Box::pin(self.pass(&schemas, Writer::Caller, false, until)).await {
-                Err(fault) if fault.code() == FaultCode::NotLeader && self.host.now() < until => {
-                    self.host.sleep(Duration::from_millis(10)).await;
+                Err(fault)
+                    if fault.code() == FaultCode::NotLeader && self.node.host.now() < until =>
+                {
+                    self.node.host.sleep(Duration::from_millis(10)).await;
                 }
                 passed => return passed,
             }
@@ -110,18 +142,18 @@ impl Committer {
         until: Duration,
     ) -> Result<(), Fault> {
         let releases = &self.releases;
-        let leadership_changes = self.journal.leadership_changes();
-        let (term, leadership) = (self.journal.term(), leadership_changes.get());
-        let since = self.host.now();
+        let leadership_changes = self.node.journal.leadership_changes();
+        let (term, leadership) = (self.node.journal.term(), leadership_changes.get());
+        let since = self.node.host.now();
         let may_register = loop {
             let seen = releases.changes.get();
             if schemas.iter().all(|it| releases.is_registered(it.0)) {
                 return Ok(());
             }
-            if as_leader && !self.leads() {
+            if as_leader && !self.node.leads() {
                 return Err(not_leader("this node no longer leads"));
             }
-            if let Some(why) = self.journal.unavailable() {
+            if let Some(why) = self.node.journal.unavailable() {
                 return Err(Fault::new(FaultCode::LogUnavailable, why));
             }
             let assessment = releases.assessment(term);
@@ -149,7 +181,7 @@ impl Committer {
             }
             let changed = releases.changes.reach(seen.next());
             let changed = unless(leadership_changes.reach(leadership.next()), changed);
-            match (self.deadlines.by(until, changed).await, held) {
+            match (self.node.deadlines.by(until, changed).await, held) {
                 (Ok(Some(_)), _) => {}
                 (Ok(None), _) => return Err(not_leader("the leadership has changed")),
                 (Err(_), Some(held)) => return Err(held_back(held)),
@@ -161,7 +193,7 @@ impl Committer {
         }
         for schema in schemas {
             // The events are not recorded, even if the outcome of the registration is unknown.
-            match self.deadlines.by(until, self.register(schema.0)).await {
+            match self.node.deadlines.by(until, self.register(schema.0)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(fault)) if fault.code() == FaultCode::InDoubt => {
                     return Err(not_leader(fault.message()));
@@ -187,30 +219,8 @@ impl Committer {
         let handlers = assessment.stand_ins.iter().filter(|peer| {
             peer.release.as_ref().is_some_and(|it| it.commands.iter().any(|it| it == command))
         });
-        let peer = handlers.min_by_key(|peer| !self.takes_commands(&peer.name))?;
+        let peer = handlers.min_by_key(|peer| !self.balancer.takes_commands(&peer.name))?;
         Some((peer.name.clone(), Placement::Any))
-    }
-
-    /// True if `peer` has announced that it also runs commands as a follower.
-    pub(crate) fn takes_commands(&self, peer: &NodeName) -> bool {
-        self.balance.as_ref().is_some_and(|balance| balance.directory.knows(peer))
-    }
-
-    /// As [`check_release`](Self::check_release), but reads new registrations first. Call it between the reads of a
-    /// decision and its commit.
-    pub(crate) async fn confirm_release(&self) -> Result<(), Fault> {
-        self.releases.read_registrations(&*self.journal).await?;
-        self.check_release()
-    }
-
-    /// Rejects a command on an outdated node, which would decide from incomplete state.
-    pub(crate) fn check_release(&self) -> Result<(), Fault> {
-        let Some(fault) = self.releases.outdated() else { return Ok(()) };
-        let assessment = self.releases.assessment(self.journal.term());
-        match self.leads() && assessment.is_some_and(|assessment| assessment.stand_ins.is_empty()) {
-            true => Err(fault.clone()),
-            false => Err(not_leader(fault.message())),
-        }
     }
 }
 

@@ -11,7 +11,9 @@ use prost::Message;
 
 use super::Releases;
 use super::schema::Schema;
-use crate::command::commit::{Committer, PayloadHashes, Writes};
+use crate::command::admission::PayloadHashes;
+use crate::command::commit::Writes;
+use crate::command::releases::ReleaseGate;
 
 const PREFIX: &str = "catga.schema/";
 
@@ -110,25 +112,27 @@ fn outdated(own: &Schema, newer: &Schema, at: Position) -> Fault {
     Fault::new(FaultCode::UpgradePending, message)
 }
 
-impl Committer {
+impl ReleaseGate {
     /// Records the registration of `schema`, unless it exists.
     pub(super) async fn register(&self, schema: &Schema) -> Result<(), Fault> {
         let releases = &self.releases;
         let Some(registrations) = &releases.registrations else { return Ok(()) };
         let _turn = registrations.turn.lock().await;
-        releases.read_registrations(&*self.journal).await?;
+        releases.read_registrations(&*self.node.journal).await?;
         if releases.is_registered(schema) {
             return Ok(());
         }
         let mut writes = Writes::default();
         let key = format!("{PREFIX}{}/{}", schema.name, schema.version);
         writes.put(StreamName::from_stored(key), schema.encode_to_vec().into());
-        if self.leads() || self.balance.is_some() {
-            self.commit_writes(writes, &NO_CONTEXT).await?;
+        if self.node.leads() || self.balancer.balance.is_some() {
+            self.committer.commit_writes(writes, &NO_CONTEXT).await?;
         } else {
-            let mut call =
-                self.admit("a registration", &[], PayloadHashes::default(), &NO_CONTEXT).await?;
-            self.append_writes(&mut call, writes, &NO_CONTEXT).await?;
+            let mut call = self
+                .admission
+                .admit("a registration", &[], PayloadHashes::default(), &NO_CONTEXT)
+                .await?;
+            self.committer.append_writes(&mut call, writes, &NO_CONTEXT).await?;
         }
         // The watch may be notified after the verdict.
         registrations.watch.written(PREFIX);

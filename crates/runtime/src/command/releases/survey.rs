@@ -13,8 +13,8 @@ use futures_util::future::join_all;
 use super::assessment::{Assessment, SurveyedPeer};
 use crate::base::context::NodeContext;
 use crate::base::race::unless;
-use crate::command::commit::Committer;
 use crate::command::forward::{ReleaseAnswer, release_of};
+use crate::command::releases::ReleaseGate;
 use crate::{MemberState, MembershipChange, PeerCalls};
 
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -39,7 +39,7 @@ struct FailedTransfer {
 }
 
 struct Survey<'a> {
-    committer: &'a Committer,
+    gate: &'a ReleaseGate,
     peers: &'a dyn PeerCalls,
     silent_since: BTreeMap<NodeName, Duration>,
     /// The stand-ins that have not taken the leadership in `term`. They still hold schemas back.
@@ -47,38 +47,28 @@ struct Survey<'a> {
     term: u64,
 }
 
-impl Committer {
-    /// Why this node should transfer the leadership; none if it can keep it.
-    pub(crate) fn reason_to_yield(&self) -> Option<String> {
-        if let Some(fault) = self.releases.outdated() {
-            return Some(fault.message().to_owned());
-        }
-        let assessment = self.releases.assessment(self.journal.term())?;
-        assessment
-            .held
-            .iter()
-            .find(|it| !self.releases.is_registered(&it.schema))
-            .map(ToString::to_string)
-    }
-
+impl ReleaseGate {
     /// Runs until the journal closes. It sends requests only while this node has an unregistered schema, or is
     /// outdated and leads.
     pub(crate) async fn compare_releases(self: Arc<Self>) {
-        let (Some(peers), Some(registrations)) = (&self.peers, &self.releases.registrations) else {
+        let (Some(peers), Some(registrations)) = (&self.node.peers, &self.releases.registrations)
+        else {
             return;
         };
         let (silent_since, failed) = Default::default();
-        let mut survey =
-            Survey { committer: &self, peers: &**peers, silent_since, failed, term: 0 };
-        let changes = self.journal.leadership_changes();
+        let mut survey = Survey { gate: &self, peers: &**peers, silent_since, failed, term: 0 };
+        let changes = self.node.journal.leadership_changes();
         while !changes.is_closed() {
             // Read before the leadership, so that no change in between is missed.
             let seen = changes.get();
             let round = async {
                 match survey.round().await {
                     Some(wait) => {
-                        _ = unless(self.releases.wants_assessment.notified(), self.host.sleep(wait))
-                            .await
+                        _ = unless(
+                            self.releases.wants_assessment.notified(),
+                            self.node.host.sleep(wait),
+                        )
+                        .await
                     }
                     None => pending().await,
                 }
@@ -91,7 +81,7 @@ impl Committer {
 impl Survey<'_> {
     /// Returns the time until the next round; none to wait for a new registration or a new leader.
     async fn round(&mut self) -> Option<Duration> {
-        let (releases, journal) = (&self.committer.releases, &self.committer.journal);
+        let (releases, journal) = (&self.gate.releases, &self.gate.node.journal);
         if let Err(fault) = releases.read_registrations(&**journal).await {
             tracing::debug!(%fault, "cannot read the registrations of schemas; trying again");
             return Some(INTERVAL);
@@ -100,7 +90,7 @@ impl Survey<'_> {
         let leads = leadership.role == Role::Leader;
         let has_question = match releases.outdated() {
             Some(_) => {
-                self.committer.withdraw();
+                self.gate.balancer.withdraw();
                 leads
             }
             None => releases.has_unregistered(),
@@ -127,7 +117,7 @@ impl Survey<'_> {
     /// None if the answer of a silent member may change the assessment.
     async fn ask(&mut self, leader: &NodeName) -> Option<Assessment> {
         let (releases, NodeContext { host, name: node, .. }) =
-            (&self.committer.releases, &*self.committer.node);
+            (&self.gate.releases, &*self.gate.node);
         let (asked_at, mut members) = (host.now(), self.peers.members());
         members.retain(|member| member.name != *node);
         let answers = join_all(members.iter().map(|it| release_of(self.peers, &it.name))).await;
@@ -157,7 +147,7 @@ impl Survey<'_> {
 
     /// The last failure, if each of `stand_ins` has been failing for [`TRANSFER_WAIT`].
     fn failed_transfer(&self, stand_ins: &[SurveyedPeer]) -> Option<String> {
-        let now = self.committer.host.now();
+        let now = self.gate.node.host.now();
         let is_overdue = |peer: &SurveyedPeer| {
             self.failed.get(&peer.name).is_some_and(|it| now >= it.since + TRANSFER_WAIT)
         };
@@ -172,24 +162,24 @@ impl Survey<'_> {
             self.failed.get(&peer.name).map_or(Duration::ZERO, |it| it.retry_at)
         };
         let next = stand_ins.iter().min_by_key(|peer| due(peer))?;
-        (due(next) <= self.committer.host.now()).then_some(next)
+        (due(next) <= self.gate.node.host.now()).then_some(next)
     }
 
     async fn transfer(&mut self, to: &NodeName) -> Duration {
-        let committer = self.committer;
-        let (why, began) = (committer.reason_to_yield(), committer.host.now());
+        let gate = self.gate;
+        let (why, began) = (gate.releases.reason_to_yield(), gate.node.host.now());
         tracing::info!(%to, why, "transferring the leadership");
         let transfer = self.peers.change(MembershipChange::Lead(to.clone()));
-        let error = match timeout(&*committer.host, TRANSFER_WAIT, transfer).await {
+        let error = match timeout(&*gate.node.host, TRANSFER_WAIT, transfer).await {
             Ok(Ok(())) => return INTERVAL,
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("it did not take over within {TRANSFER_WAIT:?}"),
         };
         tracing::warn!(%to, why, error, "cannot transfer the leadership");
-        let now = committer.host.now();
+        let now = gate.node.host.now();
         let since = self.failed.get(to).map_or(began, |failed| failed.since);
         // The backoff protects commands from delays, and an outdated leader runs no commands.
-        let pause = match committer.releases.outdated() {
+        let pause = match gate.releases.outdated() {
             Some(_) => INTERVAL,
             None => now.saturating_sub(since).clamp(INTERVAL, TRANSFER_PAUSE_MAX),
         };

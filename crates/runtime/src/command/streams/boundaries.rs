@@ -7,14 +7,15 @@ use catga_engine::FORGETS_EVENTS;
 use catga_journal::Journal;
 
 use crate::base::context::Feature;
-use crate::command::commit::{Committer, Writes};
+use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::command::stored::encode;
 use crate::command::streams::retention_queue::RetentionQueue;
 
 /// The key of the record with the last version of an ended stream. The record is never deleted.
 ///
 /// It uses the agenda's prefix, since a leader accepts forwarded conditions only on agenda records.
-fn ended_key(stream: &StreamName) -> StreamName {
+pub(super) fn ended_key(stream: &StreamName) -> StreamName {
     StreamName::from_stored(["catga.agenda/ended/", stream.as_str()].concat())
 }
 
@@ -46,36 +47,29 @@ pub(crate) async fn check_begun(
     Ok(())
 }
 
-impl Committer {
-    /// The records for the streams that a transaction ends or begins again.
-    pub(crate) fn boundary_writes(&self, boundaries: &[StagedBoundary]) -> Result<Writes, Fault> {
-        if !self.has(Feature::Forgetting) {
-            let message = format!(
-                "`end` and `begin_again` need engine version {FORGETS_EVENTS}, and the journal has {}; upgrade all \
+/// The records for the streams that a transaction ends or begins again.
+pub(crate) fn boundary_writes(
+    commands: &Commands,
+    boundaries: &[StagedBoundary],
+) -> Result<Writes, Fault> {
+    if !commands.node.has(Feature::Forgetting) {
+        let message = format!(
+            "`end` and `begin_again` need engine version {FORGETS_EVENTS}, and the journal has {}; upgrade all \
                  members and unset ENGINE_VERSION_MAX. A single process activates it a day after its upgrade",
-                self.journal.engine().active
-            );
-            return Err(Fault::new(FaultCode::UpgradePending, message));
-        }
-        let mut writes = Writes::default();
-        for StagedBoundary { stream, boundary, version, forget_after, .. } in boundaries {
-            if *boundary == Boundary::End {
-                writes.put(ended_key(stream), encode(version));
-            }
-            if let Some(time) = forget_after.filter(|_| *version > 1) {
-                let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-                let due_ms = self.journal_time_ms().saturating_add(ms);
-                RetentionQueue::Streams.push(due_ms, stream, *version, &mut writes);
-            }
-        }
-        Ok(writes)
+            commands.node.journal.engine().active
+        );
+        return Err(Fault::new(FaultCode::UpgradePending, message));
     }
-
-    /// Fails if `stream` has ended.
-    pub(crate) async fn check_not_ended(&self, stream: &StreamName) -> Result<(), Fault> {
-        match self.journal.record(&ended_key(stream)).await? {
-            Some(_) => Err(Fault::stream_ended(stream)),
-            None => Ok(()),
+    let mut writes = Writes::default();
+    for StagedBoundary { stream, boundary, version, forget_after, .. } in boundaries {
+        if *boundary == Boundary::End {
+            writes.put(ended_key(stream), encode(version));
+        }
+        if let Some(time) = forget_after.filter(|_| *version > 1) {
+            let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+            let due_ms = commands.balancer.journal_time_ms().saturating_add(ms);
+            RetentionQueue::Streams.push(due_ms, stream, *version, &mut writes);
         }
     }
+    Ok(writes)
 }

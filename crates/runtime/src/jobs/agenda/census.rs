@@ -44,23 +44,23 @@ struct Census {
 
 /// Recounts the jobs after each change, until a read fails.
 pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
-    let committer = &agenda.committer;
+    let commands = &agenda.commands;
     let watched = [saga::PREFIX, sends::PREFIX, FAILURES_PREFIX, schedule::PREFIX, RESUMED];
     let [sagas, sends, failures, schedules, resumed] =
-        watched.map(|key| committer.journal.watch_records(key));
-    if committer.owns(Workload::Sagas) && !committer.supervisor.is_held() {
+        watched.map(|key| commands.node.journal.watch_records(key));
+    if commands.balancer.owns(Workload::Sagas) && !commands.node.supervisor.is_held() {
         saga::retry_blocked_by_code(agenda).await?;
     }
     loop {
-        let estimate = committer.sends.get();
+        let estimate = commands.sends.get();
         let census = Census::take(agenda).await?;
-        committer.sends.correct(estimate, census.waiting_sends + census.dead_sends);
+        commands.sends.correct(estimate, census.waiting_sends + census.dead_sends);
         census.publish(agenda);
-        let next = committer.host.now() + PAUSE_MIN.max(PAUSE_PER_RECORD * census.records);
+        let next = commands.node.host.now() + PAUSE_MIN.max(PAUSE_PER_RECORD * census.records);
         let sends = unless(sends.changed(), failures.changed());
         let jobs = unless(sagas.changed(), unless(sends, schedules.changed()));
-        unless(jobs, unless(resumed.changed(), committer.sends.limit_reached())).await;
-        committer.host.sleep(next.saturating_sub(committer.host.now())).await;
+        unless(jobs, unless(resumed.changed(), commands.sends.limit_reached())).await;
+        commands.node.host.sleep(next.saturating_sub(commands.node.host.now())).await;
     }
 }
 
@@ -71,12 +71,12 @@ pub(super) fn clear(agenda: &Agenda) {
     agenda.warnings().census.clear();
     agenda.warnings().due_schedules.clear();
     agenda.warnings().skipped_schedules.clear();
-    agenda.committer.sends.correct(agenda.committer.sends.get(), 0);
+    agenda.commands.sends.correct(agenda.commands.sends.get(), 0);
 }
 
 impl Census {
     async fn take(agenda: &Agenda) -> Result<Self, Fault> {
-        let (journal, mut census) = (&*agenda.committer.journal, Self::default());
+        let (journal, mut census) = (&*agenda.commands.node.journal, Self::default());
         let is_resumed = agenda.is_resumed().await?;
         let is_held = |incarnation| !is_resumed && incarnation != journal.incarnation();
         let mut scan = RecordScan::new(journal, saga::PREFIX, "");

@@ -14,7 +14,8 @@ use prost::Message;
 
 use super::pointer::JobKind;
 use super::time::{Clock, Now, Time};
-use crate::command::commit::{Committer, Writes};
+use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 
 const READING: &str = "catga.agenda/clocks";
@@ -119,13 +120,16 @@ impl LastReading {
     }
 
     /// Records the downtime since the reading, if this node has led since its start. Otherwise another node was running.
-    pub(super) async fn count(self, committer: &Committer) -> Result<(), Fault> {
-        let journal = &*committer.journal;
-        let is_first_leader = committer.runs_here() && journal.term() == self.term;
-        if !is_first_leader || self.downtime_ms(committer).is_none() || !has_jobs(journal).await? {
+    pub(super) async fn count(self, commands: &Commands) -> Result<(), Fault> {
+        let journal = &*commands.node.journal;
+        let is_first_leader = commands.node.runs_here() && journal.term() == self.term;
+        if !is_first_leader || self.downtime_ms(commands).is_none() || !has_jobs(journal).await? {
             return Ok(());
         }
-        if timeout(&*committer.host, CONFIRMATION_WAIT, committer.confirm_wall()).await.is_err() {
+        if timeout(&*commands.node.host, CONFIRMATION_WAIT, commands.clock.confirm_wall())
+            .await
+            .is_err()
+        {
             tracing::warn!(
                 "timers do not count the downtime: the members do not confirm the wall clock"
             );
@@ -136,21 +140,21 @@ impl LastReading {
         let mut all = downtimes.unwrap_or_default().all;
         // A former try may have been recorded in spite of its fault.
         let is_new = all.last().is_none_or(|last| last.offset < self.offset.0);
-        let Some(ms) = self.downtime_ms(committer).filter(|_| is_new) else { return Ok(()) };
+        let Some(ms) = self.downtime_ms(commands).filter(|_| is_new) else { return Ok(()) };
         all.push(Downtime { offset: self.offset.0, ms });
         all.drain(..all.len().saturating_sub(DOWNTIMES_MAX));
         let mut writes = Writes::default();
         writes.require(key.clone(), written);
         writes.put(key, encode(&Downtimes { all }));
-        record_clocks(Now::of(committer), &mut writes);
-        if committer.commit_writes(writes, &NO_CONTEXT).await?.is_some() {
+        record_clocks(Now::of(commands), &mut writes);
+        if commands.committer.commit_writes(writes, &NO_CONTEXT).await?.is_some() {
             tracing::info!(seconds = ms / 1000, "timers count the time in which no node ran");
         }
         Ok(())
     }
 
-    fn downtime_ms(self, committer: &Committer) -> Option<u64> {
-        let now = Now::of(committer);
+    fn downtime_ms(self, commands: &Commands) -> Option<u64> {
+        let now = Now::of(commands);
         let passed = now.wall.as_millis().saturating_sub(self.reading.wall_ms);
         let counted = now.journal_ms.saturating_sub(self.reading.journal_ms);
         Some(passed.saturating_sub(counted + ROUNDING_MS)).filter(|ms| *ms >= DOWNTIME_MIN_MS)

@@ -5,7 +5,7 @@ use prost::Message;
 use super::time::{Now, Time};
 use crate::base::error_texts::shortened;
 use crate::base::supervisor::BACKOFF;
-use crate::command::commit::Committer;
+use crate::command::Commands;
 
 /// The number of failed attempts at which the leader's health warns about a send or a step.
 const WARN_ATTEMPTS: u32 = 10;
@@ -29,21 +29,21 @@ pub(crate) struct Failures {
 
 impl Failures {
     /// Adds a failed attempt. Returns false once the attempts have failed for `limits.retry_period`.
-    pub(crate) fn add(&mut self, error: &str, committer: &Committer) -> bool {
-        let now = Now::of(committer);
+    pub(crate) fn add(&mut self, error: &str, commands: &Commands) -> bool {
+        let now = Now::of(commands);
         if self.attempts == 0 {
             self.since_ms = now.journal_ms;
         }
-        self.next_attempt = now.after(BACKOFF.delay(self.attempts, committer.host.random()));
+        self.next_attempt = now.after(BACKOFF.delay(self.attempts, commands.node.host.random()));
         self.attempts = self.attempts.saturating_add(1);
         self.last_error = shortened(error);
         let failing = Duration::from_millis(now.journal_ms.saturating_sub(self.since_ms));
-        failing < committer.limits.retry_period
+        failing < commands.node.limits.retry_period
     }
 
     /// Schedules the next attempt without counting a failure.
-    pub(crate) fn postpone(&mut self, error: &str, wait: Duration, committer: &Committer) {
-        self.next_attempt = Now::of(committer).after(wait);
+    pub(crate) fn postpone(&mut self, error: &str, wait: Duration, commands: &Commands) {
+        self.next_attempt = Now::of(commands).after(wait);
         self.last_error = shortened(error);
     }
 

@@ -44,15 +44,15 @@ impl Agenda {
     /// Runs an `Owner` whenever this node owns jobs, until the node drains or is outdated.
     pub(crate) async fn run(self: Arc<Self>) {
         let _stopped = SignalOnDrop(&self.stopped);
-        let (committer, journal) = (&self.committer, &self.committer.journal);
-        let changes = committer.ownership_changes();
+        let (commands, journal) = (&self.commands, &self.commands.node.journal);
+        let changes = commands.balancer.ownership_changes();
         while journal.time_ms().is_some() && !self.is_draining() && !changes.is_closed() {
-            if committer.releases.outdated().is_some() {
+            if commands.releases.outdated().is_some() {
                 break;
             }
             // Read before the role, so that no change in between is missed.
             let mut seen = changes.get();
-            let epoch = committer.agenda_epoch();
+            let epoch = commands.balancer.agenda_epoch();
             if epoch.is_none() {
                 unless(self.draining(), changes.reach(seen.next())).await;
                 continue;
@@ -60,12 +60,12 @@ impl Agenda {
             let deposed = async {
                 while changes.reach(seen.next()).await {
                     seen = changes.get();
-                    if committer.agenda_epoch() != epoch {
+                    if commands.balancer.agenda_epoch() != epoch {
                         break;
                     }
                 }
             };
-            let ended = unless(committer.releases.until_outdated(), deposed);
+            let ended = unless(commands.releases.until_outdated(), deposed);
             unless(ended, Box::pin(Owner::new(&self).run())).await;
             census::clear(&self);
         }
@@ -74,7 +74,7 @@ impl Agenda {
 
 impl Owner {
     fn new(agenda: &Arc<Agenda>) -> Arc<Self> {
-        let (limits, supervisor) = (&agenda.committer.limits, &agenda.committer.supervisor);
+        let (limits, supervisor) = (&agenda.commands.node.limits, &agenda.commands.node.supervisor);
         Arc::new(Self {
             agenda: Arc::clone(agenda),
             event_waits: EventWaits::default(),
@@ -89,20 +89,21 @@ impl Owner {
     async fn run(self: Arc<Self>) {
         let _ended = SignalOnDrop(&self.ended);
         let (owner, agenda) = (&self, &*self.agenda);
-        let committer = &agenda.committer;
-        if !committer.runs_here() {
+        let commands = &agenda.commands;
+        if !commands.node.runs_here() {
             // Catch up first, so that jobs completed by the former owner do not run again.
-            agenda.supervise((Task, "catching up"), || committer.linearizable_head()).await;
+            agenda.supervise((Task, "catching up"), || commands.node.linearizable_head()).await;
         }
         // The entries just applied may make this node outdated. It must start no job then.
-        agenda.supervise((Task, "registrations"), || committer.confirm_release()).await;
+        agenda.supervise((Task, "registrations"), || commands.releases.confirm_release()).await;
         let last_reading = agenda.last_reading.lock().take();
         if let Some(reading) = last_reading {
-            agenda.supervise((Task, "downtime"), || reading.count(committer)).await;
+            agenda.supervise((Task, "downtime"), || reading.count(commands)).await;
         }
-        let runs_jobs = !committer.supervisor.is_held();
-        let owns_sagas = runs_jobs && committer.owns(Workload::Sagas);
-        let _handovers = owns_sagas.then(|| agenda.handovers.open(committer.limits.sagas_running));
+        let runs_jobs = !commands.node.supervisor.is_held();
+        let owns_sagas = runs_jobs && commands.balancer.owns(Workload::Sagas);
+        let _handovers =
+            owns_sagas.then(|| agenda.handovers.open(commands.node.limits.sagas_running));
         let kinds = [runs_jobs.then_some(JobKind::Send), owns_sagas.then_some(JobKind::Saga)];
         let kinds: Vec<_> = kinds.into_iter().flatten().collect();
         let on_each_clock =
@@ -115,7 +116,7 @@ impl Owner {
         let run = || owner.scan_cohorts(&kinds);
         tasks.push(Box::pin(agenda.supervise((Task, "timers after a downtime"), run)));
         for schedule in &agenda.schedules {
-            if runs_jobs && committer.owns(Workload::Schedule(&schedule.name)) {
+            if runs_jobs && commands.balancer.owns(Workload::Schedule(&schedule.name)) {
                 let work = (WorkKind::Schedule, schedule.name.as_str());
                 tasks.push(Box::pin(agenda.supervise(work, || schedule.run(agenda))));
             }
@@ -124,15 +125,15 @@ impl Owner {
             let run = || owner.event_waits.run(agenda);
             tasks.push(Box::pin(agenda.supervise((Task, "waits for events"), run)));
         }
-        if committer.runs_here() {
+        if commands.node.runs_here() {
             tasks.push(Box::pin(agenda.supervise((Task, "count of jobs"), || census::run(agenda))));
         } else if owns_sagas {
             let run = || saga::retry_blocked_by_code(agenda);
             tasks.push(Box::pin(agenda.supervise((Task, "blocked sagas"), run)));
         }
         let clock = async {
-            while agenda.committer.journal.guarantees().survives != Survives::Nothing {
-                agenda.committer.host.sleep(RECORD_TIME_INTERVAL).await;
+            while agenda.commands.node.journal.guarantees().survives != Survives::Nothing {
+                agenda.commands.node.host.sleep(RECORD_TIME_INTERVAL).await;
                 self.record_time(&scanners).await;
             }
         };
@@ -144,7 +145,7 @@ impl Owner {
 
     /// Dispatches the timers that a downtime has brought forward, until a read fails.
     async fn scan_cohorts(self: &Arc<Self>, kinds: &[JobKind]) -> Result<(), Fault> {
-        let journal = &*self.agenda.committer.journal;
+        let journal = &*self.agenda.commands.node.journal;
         let watch = journal.watch_records(DOWNTIMES);
         loop {
             // Only a saga that is loaded counts a new downtime.
@@ -169,11 +170,11 @@ impl Owner {
     async fn record_time(&self, scanners: &[Scanner<'_>]) {
         let (agenda, mut writes) = (&self.agenda, Writes::default());
         if scanners.iter().any(Scanner::has_timers) || !self.sagas.are_idle() {
-            record_clocks(Now::of(&agenda.committer), &mut writes);
+            record_clocks(Now::of(&agenda.commands), &mut writes);
         } else if !(agenda.is_draining() && agenda.waits_to_forget.load(Ordering::Relaxed)) {
             return;
         }
-        if let Err(fault) = agenda.committer.commit_writes(writes, &NO_CONTEXT).await {
+        if let Err(fault) = agenda.commands.committer.commit_writes(writes, &NO_CONTEXT).await {
             tracing::debug!(%fault, "cannot record the journal time");
         }
     }
@@ -183,7 +184,7 @@ impl Owner {
         let worker = async move {
             unless(owner.ended.reach(SIGNALLED), owner.work(kind, &mailbox)).await;
         };
-        drop(self.agenda.committer.host.spawn(kind.name(), Box::pin(worker)));
+        drop(self.agenda.commands.node.host.spawn(kind.name(), Box::pin(worker)));
     }
 
     async fn work(&self, kind: JobKind, mailbox: &Mailbox) {

@@ -13,17 +13,20 @@ pub(crate) const RESUMED: &str = "catga.agenda/resumed";
 impl Agenda {
     /// True if a job that was created in `incarnation` must not run.
     pub(crate) async fn holds(&self, incarnation: u64) -> Result<bool, Fault> {
-        Ok(incarnation != self.committer.journal.incarnation() && !self.is_resumed().await?)
+        Ok(incarnation != self.commands.node.journal.incarnation() && !self.is_resumed().await?)
     }
 
     pub(crate) async fn resume_restored(&self) -> Result<(), Fault> {
         let mut writes = Writes::default();
-        writes.put(StreamName::from_stored(RESUMED), encode(&self.committer.journal.incarnation()));
-        self.committer.request_writes(writes).await
+        writes.put(
+            StreamName::from_stored(RESUMED),
+            encode(&self.commands.node.journal.incarnation()),
+        );
+        self.commands.request_writes(writes).await
     }
 
     pub(crate) async fn is_resumed(&self) -> Result<bool, Fault> {
-        let journal = &*self.committer.journal;
+        let journal = &*self.commands.node.journal;
         let resumed = read::<u64>(journal, &StreamName::from_stored(RESUMED)).await?;
         Ok(resumed.is_some_and(|(_, incarnation)| incarnation == journal.incarnation()))
     }

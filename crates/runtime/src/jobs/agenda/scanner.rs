@@ -73,8 +73,8 @@ impl<'o> Scanner<'o> {
     }
 
     async fn scan(&self, backlogs: &Backlogs) -> Result<(), Fault> {
-        let committer = &self.owner.agenda.committer;
-        let journal = &committer.journal;
+        let commands = &self.owner.agenda.commands;
+        let journal = &commands.node.journal;
         let pointers = match self.cohort {
             // A pointer that is written after a downtime has counted it already.
             Some(_) => Arc::default(),
@@ -94,14 +94,15 @@ impl<'o> Scanner<'o> {
                 changed.await;
                 continue;
             };
-            let wait = Now::of(committer).sleep_before(self.time_of(from));
+            let wait = Now::of(commands).sleep_before(self.time_of(from));
             if wait.is_zero() {
                 cursor = self.dispatch_page(from, backlogs).await?;
                 yield_now().await;
                 continue;
             }
             self.has_timers.store(self.clock == Clock::Journal, Ordering::Relaxed);
-            if unless(changed, committer.host.sleep(wait.min(RECHECK_INTERVAL))).await.is_some() {
+            if unless(changed, commands.node.host.sleep(wait.min(RECHECK_INTERVAL))).await.is_some()
+            {
                 cursor = self.dispatch_page(from, backlogs).await?;
             }
         }
@@ -118,15 +119,15 @@ impl<'o> Scanner<'o> {
         from: &str,
         backlogs: &Backlogs,
     ) -> Result<Option<String>, Fault> {
-        let (committer, workers) = (&self.owner.agenda.committer, self.owner.workers(self.kind));
-        let page = committer.journal.records(&self.prefix, from, PAGE).await?;
+        let (commands, workers) = (&self.owner.agenda.commands, self.owner.workers(self.kind));
+        let page = commands.node.journal.records(&self.prefix, from, PAGE).await?;
         for (key, head) in page.records {
             let value = PointerValue::read(&head.value);
             let Some((time, job)) = self.parse(&key, &value) else { continue };
-            let now = Now::of(committer);
+            let now = Now::of(commands);
             if !now.has_reached(time) {
                 if now.sleep_before(time).is_zero() {
-                    committer.confirm_wall().await;
+                    commands.clock.confirm_wall().await;
                 }
                 return Ok(Some(key.to_string()));
             }
@@ -145,13 +146,13 @@ impl<'o> Scanner<'o> {
 
     /// Dispatches the backlog of one command, as slots become free.
     async fn drain(&self, backlogs: &Backlogs, command: String) -> Result<(), Fault> {
-        let (committer, workers) = (&self.owner.agenda.committer, self.owner.workers(self.kind));
+        let (commands, workers) = (&self.owner.agenda.commands, self.owner.workers(self.kind));
         let slots = workers.slots(&command);
         let _waiting = slots.waiting();
         while let Some((first, last)) = backlogs.take(&command) {
             let mut cursor = Some(first);
             while let Some(from) = cursor.filter(|from| *from <= last) {
-                let page = committer.journal.records(&self.prefix, &from, PAGE).await?;
+                let page = commands.node.journal.records(&self.prefix, &from, PAGE).await?;
                 for (key, head) in page.records {
                     let value = PointerValue::read(&head.value);
                     let Some((time, job)) = self.parse(&key, &value) else { continue };
@@ -159,7 +160,7 @@ impl<'o> Scanner<'o> {
                     {
                         continue;
                     }
-                    if !Now::of(committer).sleep_before(time).is_zero() {
+                    if !Now::of(commands).sleep_before(time).is_zero() {
                         // The scanner begins again, and so waits for this pointer.
                         return Err(Fault::internal("the clock was set back"));
                     }
@@ -181,7 +182,7 @@ impl<'o> Scanner<'o> {
             self.owner.spawn_worker(self.kind, mailbox);
         }
         if self.clock != Clock::Ready {
-            agenda.metrics.late.observe(Now::of(&agenda.committer).since(time).as_secs_f64());
+            agenda.metrics.late.observe(Now::of(&agenda.commands).since(time).as_secs_f64());
         }
     }
 
@@ -198,7 +199,7 @@ impl<'o> Scanner<'o> {
         match self.kind {
             JobKind::Saga => job.split('/').next().unwrap_or_default().to_owned(),
             JobKind::Send if value.command.is_empty() => {
-                let journal = &*self.owner.agenda.committer.journal;
+                let journal = &*self.owner.agenda.commands.node.journal;
                 let send = read::<SendRecord>(journal, &sends::key(job)).await.ok().flatten();
                 send.map(|(_, send)| send.command.name).unwrap_or_default()
             }

@@ -22,7 +22,7 @@ impl Agenda {
         work: &Work,
         mut operation: impl FnMut() -> F,
     ) -> Option<T> {
-        let (host, mut has_failed) = (&self.committer.host, false);
+        let (host, mut has_failed) = (&self.commands.node.host, false);
         loop {
             let error = match CatchPanic::new(operation()).await {
                 Ok(Ok(output)) => {
@@ -49,11 +49,11 @@ impl Agenda {
         (kind, name): (WorkKind, &str),
         mut task: impl FnMut() -> F,
     ) -> Option<T> {
-        let work = &self.committer.supervisor.work(kind, name);
+        let work = &self.commands.node.supervisor.work(kind, name);
         let recovering = || {
             let recovery = async move {
                 if work.outage().is_some() {
-                    self.committer.host.sleep(RECOVERED).await;
+                    self.commands.node.host.sleep(RECOVERED).await;
                     work.recovered();
                 }
                 pending::<()>().await;

@@ -4,7 +4,7 @@ use catga_core::{Due, Timestamp};
 use catga_journal::failpoints::Failpoint;
 use prost::{Enumeration, Message};
 
-use crate::command::commit::Committer;
+use crate::command::Commands;
 
 /// The longest sleep before a wall clock is read again, since it may be set meanwhile.
 pub(crate) const WALL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -57,10 +57,10 @@ impl Time {
     }
 
     /// Sleeps until this time should be checked again.
-    pub(crate) async fn wait(self, committer: &Committer) {
-        match Now::of(committer).sleep_before(self) {
-            Duration::ZERO if self.clock() == Clock::Wall => committer.confirm_wall().await,
-            wait => committer.host.sleep(wait).await,
+    pub(crate) async fn wait(self, commands: &Commands) {
+        match Now::of(commands).sleep_before(self) {
+            Duration::ZERO if self.clock() == Clock::Wall => commands.clock.confirm_wall().await,
+            wait => commands.node.host.sleep(wait).await,
         }
     }
 }
@@ -76,14 +76,14 @@ pub(crate) struct Now {
 }
 
 impl Now {
-    pub(crate) fn of(committer: &Committer) -> Self {
-        let journal_ms = committer.journal_time_ms();
-        let wall_ms = committer.host.wall_ms();
+    pub(crate) fn of(commands: &Commands) -> Self {
+        let journal_ms = commands.balancer.journal_time_ms();
+        let wall_ms = commands.node.host.wall_ms();
         Self {
             journal_ms,
             wall: Timestamp::from_millis(wall_ms),
-            is_wall_confirmed: committer.is_wall_confirmed(wall_ms),
-            applied: committer.journal.applied().get().0,
+            is_wall_confirmed: commands.clock.is_wall_confirmed(wall_ms),
+            applied: commands.node.journal.applied().get().0,
         }
     }
 

@@ -21,9 +21,9 @@ use super::{SagaId, SagaRecord};
 use crate::base::context::{Feature, check_incarnation};
 use crate::base::metrics::HandlerMetrics;
 use crate::base::race::unless;
-use crate::base::telemetry::{CommandOrigin, CommandResult};
-use crate::command::commit::{AdmittedCommand, PayloadHashes, Writes};
-use crate::command::durable::command_log::log;
+use crate::command::admission::{AdmittedCommand, PayloadHashes};
+use crate::command::commit::Writes;
+use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::payload_order::{list_order, tuple_order, tuples_differ};
 use crate::command::schemas::CommandSchemas;
 use crate::command::sends::Cause;
@@ -52,32 +52,16 @@ impl<M: Request, L: Layer> Dispatch<M> for SagaDispatch<L> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let stopwatch = self
-                .metrics
-                .stopwatch(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
-            stopwatch.iter().for_each(|stopwatch| stopwatch.set_saga());
+            let host = &*self.agenda.commands.node.host;
+            let observed = ObservedCall::begin(&self.metrics, host, &mut envelope);
+            observed.stopwatch.iter().for_each(|stopwatch| stopwatch.set_saga());
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
-            let (host, mut report) = (&self.agenda.committer.host, None);
-            let started = host.now();
+            let mut report = None;
             let caller = Caller::new::<M>(&self.agenda, &self.views, context, &mut report);
             let answer = CatchPanic::new(self.layers.around(SagaCall { caller, message })).await;
-            let answer = answer.unwrap_or_else(|panic| {
-                let fault = Fault::new(
-                    FaultCode::Panicked,
-                    format!("a layer of `{}` panicked: {panic}", M::NAME),
-                );
-                Err(fault.with_outcome(Outcome::Unknown).into())
-            });
-            let took = host.now().saturating_sub(started);
-            self.metrics.record(CommandResult::of(&answer), took);
-            log::<M>(&answer, report.as_ref(), took);
-            if let Some(stopwatch) = stopwatch {
-                stopwatch.finish(&answer, report.map(|report| report.message_id));
-            }
-            if let Some((report, cell)) = report.zip(envelope.and_then(|envelope| envelope.report))
-            {
-                let _ = cell.set(report);
-            }
+            let answer =
+                answer.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
+            observed.finish::<M>((&self.metrics, host), &answer, report, envelope.as_deref());
             answer
         })
     }
@@ -165,18 +149,20 @@ impl<'a> Caller<'a> {
         tuple_order: u64,
     ) -> BoxFuture<'a, Result<StoredResult, Fault>> {
         Box::pin(async move {
-            let (committer, context) = (&self.agenda.committer, self.context);
+            let (commands, context) = (&self.agenda.commands, self.context);
             let digest = (self.schemas.digest)(&input.payload);
             let asked = Input { payload: &input.payload, digest, tuple_order };
             self.check_context()?;
             // The saga's stream deduplicates by key and digest, so the engine does not.
             let hashes = PayloadHashes::default();
-            if let Some(overload) = committer.overload_of_call(&input.name, hashes, context)
+            if let Some(overload) =
+                commands.admission.overload_of_call(&input.name, hashes, context)
                 && self.is_new(&input.name, asked).await?
             {
-                return Err(committer.reject(&input.name, overload));
+                return Err(commands.admission.reject(&input.name, overload));
             }
-            let mut call = committer.admit(&input.name, &input.payload, hashes, context).await?;
+            let mut call =
+                commands.admission.admit(&input.name, &input.payload, hashes, context).await?;
             call.key = None;
             let (mut report, until) = (Report::new(call.id), call.until);
             *self.report = Some(report);
@@ -189,17 +175,18 @@ impl<'a> Caller<'a> {
             // A waiting caller does not count against `limits.in_flight`, which the steps need.
             drop(call);
             let (answer, offset) = self.answer(&id, asked, until, offer).await?;
-            committer.wait_for_leader(offset).await;
-            let until = committer.host.now().saturating_add(committer.limits.visible_wait);
-            report.position = Some(committer.position(offset));
-            report.visible = committer.deadlines.by(until, self.views.reach(offset)).await.is_ok();
+            commands.balancer.wait_for_leader(offset).await;
+            let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
+            report.position = Some(commands.node.position(offset));
+            report.visible =
+                commands.node.deadlines.by(until, self.views.reach(offset)).await.is_ok();
             *self.report = Some(report);
             Ok(answer)
         })
     }
 
     async fn saga_id(&self, name: &str, call: MessageId) -> Result<SagaId, Fault> {
-        let (journal, context) = (&*self.agenda.committer.journal, self.context);
+        let (journal, context) = (&*self.agenda.commands.node.journal, self.context);
         let generated = || SagaId::key_of_call(journal.incarnation(), call).into();
         let key = context.key.clone().unwrap_or_else(generated);
         if context.key.is_some()
@@ -230,7 +217,7 @@ impl<'a> Caller<'a> {
                 "the key and the principal of a saga have {bytes} bytes, and the limit is {KEY_BYTES_MAX}"
             )));
         }
-        after.map_or(Ok(()), |seen| check_incarnation(&*self.agenda.committer.journal, seen))
+        after.map_or(Ok(()), |seen| check_incarnation(&*self.agenda.commands.node.journal, seen))
     }
 
     async fn begin<'i>(
@@ -239,9 +226,9 @@ impl<'a> Caller<'a> {
         (input, asked): (&EncodedCommand, Input<'_>),
         call: &mut AdmittedCommand<'_>,
     ) -> Result<Option<Offer<'i>>, Fault> {
-        let committer = &self.agenda.committer;
-        committer.wait_for(Feature::Agenda, call.until).await;
-        committer.check_agenda()?;
+        let commands = &self.agenda.commands;
+        commands.node.wait_for(Feature::Agenda, call.until).await;
+        commands.node.check_agenda()?;
         let began = RunStart {
             input: input.into(),
             context: StoredContext::new(self.context, call.id),
@@ -251,7 +238,7 @@ impl<'a> Caller<'a> {
             ..RunStart::default()
         };
         let (writes, offer) = self.first_effect(id, began, call.id);
-        match committer.append_writes(call, writes, self.context).await {
+        match commands.committer.append_writes(call, writes, self.context).await {
             // Another call with the same key has begun the saga.
             Err(fault) if fault.code() == FaultCode::Contention => Ok(None),
             appended => appended.map(|()| offer),
@@ -265,18 +252,18 @@ impl<'a> Caller<'a> {
         began: RunStart,
         call: MessageId,
     ) -> (Writes, Option<Offer<'i>>) {
-        let (agenda, committer) = (self.agenda, &self.agenda.committer);
+        let (agenda, commands) = (self.agenda, &self.agenda.commands);
         let has_function = agenda.catalog.get(&began.input.name).is_ok();
-        let mut saga = Instance::begin(committer, id.clone(), began);
+        let mut saga = Instance::begin(commands, id.clone(), began);
         // Planning the first steps here saves an effect. Only the leader has the journal time for their timers.
-        if !(committer.runs_here() && has_function) {
+        if !(commands.node.runs_here() && has_function) {
             return (saga.take_writes(), None);
         }
         let mut machine = Machine::new(agenda, saga);
         machine.advance();
         if machine.saga.record.block.is_some() {
             // The worker runs into the same blocker and reports it.
-            machine.saga.unblock(Now::of(committer));
+            machine.saga.unblock(Now::of(commands));
         }
         let writes = machine.saga.take_writes();
         // A retry is not handed over: the former call may have committed the effect and started a worker.
@@ -293,7 +280,7 @@ impl<'a> Caller<'a> {
         until: Duration,
         offer: Option<Offer<'_>>,
     ) -> Result<AnswerWithOffset, Fault> {
-        let committer = &self.agenda.committer;
+        let commands = &self.agenda.commands;
         let answered = async {
             if let Some(mut offer) = offer
                 && let Some(Some(answer)) =
@@ -301,7 +288,7 @@ impl<'a> Caller<'a> {
             {
                 return Ok(Some(answer));
             }
-            let watch = committer.journal.watch_records(id.stream().as_str());
+            let watch = commands.node.journal.watch_records(id.stream().as_str());
             loop {
                 match self.progress(id, input).await? {
                     Progress::Answered(answer) => return Ok(Some(answer)),
@@ -313,11 +300,11 @@ impl<'a> Caller<'a> {
             }
         };
         if let Ok(Some(answered)) =
-            committer.deadlines.by(until, answered).await.map(Result::transpose)
+            commands.node.deadlines.by(until, answered).await.map(Result::transpose)
         {
             return answered;
         }
-        let record = read::<SagaRecord>(&*committer.journal, id.stream()).await.ok().flatten();
+        let record = read::<SagaRecord>(&*commands.node.journal, id.stream()).await.ok().flatten();
         let state = record.map_or("running", |(_, record)| record.state().as_str());
         let message =
             format!("saga {id} is {state} and has not answered yet; a call with its key joins it");
@@ -325,7 +312,7 @@ impl<'a> Caller<'a> {
     }
 
     async fn progress(&self, id: &SagaId, input: Input<'_>) -> Result<Progress, Fault> {
-        let journal = &*self.agenda.committer.journal;
+        let journal = &*self.agenda.commands.node.journal;
         let unknown = |fault: Fault| fault.with_outcome(Outcome::Unknown);
         let record = read::<SagaRecord>(journal, id.stream()).await.map_err(unknown)?;
         let is_input =

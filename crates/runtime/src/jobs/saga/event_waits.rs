@@ -12,7 +12,8 @@ use tokio::sync::SetOnce;
 
 use super::SagaId;
 use crate::base::race::yield_now;
-use crate::command::commit::{Committer, Writes};
+use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
@@ -82,8 +83,8 @@ pub(super) fn wait_key(stream: &str, step: u32, saga: &SagaId) -> StreamName {
     StreamName::from_stored(format!("{}{step}/{saga}", waits_of(stream)))
 }
 
-pub(super) fn wait_value(committer: &Committer, matcher: &EventMatcher) -> Bytes {
-    let (names, build) = (names_of(matcher), committer.host.build_id());
+pub(super) fn wait_value(commands: &Commands, matcher: &EventMatcher) -> Bytes {
+    let (names, build) = (names_of(matcher), commands.node.host.build_id());
     encode(&WaitRecord { names, build, ..WaitRecord::default() })
 }
 
@@ -112,7 +113,7 @@ impl EventWaits {
 
     /// Runs until the journal fails.
     pub(crate) async fn run(&self, agenda: &Agenda) -> Result<(), Fault> {
-        let (committer, journal) = (&*agenda.committer, &*agenda.committer.journal);
+        let (commands, journal) = (&*agenda.commands, &*agenda.commands.node.journal);
         let key = StreamName::from_stored(CURSOR);
         let mut recorded = read::<u64>(journal, &key).await?.unwrap_or_default().1;
         let mut cursor = match self.load_categories(journal).await? {
@@ -120,12 +121,12 @@ impl EventWaits {
             false => *self.first_watched.wait().await,
         };
         while journal.applied().reach(cursor.next()).await {
-            let page = committer.releases.page(journal, cursor, &Filter::All, BATCH).await?;
-            let mut writes = self.wake_ups(committer, &page.events).await?;
+            let page = commands.releases.page(journal, cursor, &Filter::All, BATCH).await?;
+            let mut writes = self.wake_ups(commands, &page.events).await?;
             cursor = page.upto;
             if !writes.records.is_empty() || cursor.0 > recorded + SKIPPED_MAX {
                 writes.put(key.clone(), encode(&cursor.0));
-                committer.commit_writes(writes, &NO_CONTEXT).await?;
+                commands.committer.commit_writes(writes, &NO_CONTEXT).await?;
                 recorded = cursor.0;
             }
             yield_now().await;
@@ -136,13 +137,13 @@ impl EventWaits {
     /// Commits the wake-ups for `events` in batches, and returns the last batch.
     async fn wake_ups(
         &self,
-        committer: &Committer,
+        commands: &Commands,
         events: &[RecordedEvent],
     ) -> Result<Writes, Fault> {
-        let (mut writes, build) = (Writes::default(), committer.host.build_id());
+        let (mut writes, build) = (Writes::default(), commands.node.host.build_id());
         for (stream, events) in self.watched(events) {
             let prefix = waits_of(stream.as_str());
-            let mut waits = RecordScan::new(&*committer.journal, &prefix, "");
+            let mut waits = RecordScan::new(&*commands.node.journal, &prefix, "");
             while let Some(ScannedRecord { name, offset, record }) =
                 waits.next::<WaitRecord>().await?
             {
@@ -154,10 +155,13 @@ impl EventWaits {
                 if let Some((_, saga)) =
                     name.split_once('/').filter(|_| events.iter().any(is_awaited))
                 {
-                    SagaId::of_job(saga).wake(committer, &mut writes);
+                    SagaId::of_job(saga).wake(commands, &mut writes);
                 }
                 if writes.records.len() == BATCH {
-                    committer.commit_writes(std::mem::take(&mut writes), &NO_CONTEXT).await?;
+                    commands
+                        .committer
+                        .commit_writes(std::mem::take(&mut writes), &NO_CONTEXT)
+                        .await?;
                 }
             }
         }

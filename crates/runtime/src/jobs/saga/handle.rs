@@ -49,7 +49,7 @@ impl<'n> Sagas<'n> {
 
     /// The key of the saga that a call without a key has begun, by the id in its [report](crate::Sending::reported).
     pub fn key_of_call(self, id: MessageId) -> String {
-        SagaId::key_of_call(self.0.committer.journal.incarnation(), id)
+        SagaId::key_of_call(self.0.commands.node.journal.incarnation(), id)
     }
 
     /// Makes callers fail with `saga-running` instead of waiting for an answer. A draining server calls this, and so
@@ -79,7 +79,7 @@ impl<'n> Sagas<'n> {
                 "sagas that have ended are not listed; ask for one by its key",
             ));
         }
-        let journal = self.0.committer.current_journal().await?;
+        let journal = self.0.commands.node.current_journal().await?;
         let is_resumed = self.0.is_resumed().await?;
         let summary = |job: &str, record: SagaRecord| {
             let is_wanted = state.is_none_or(|state| state == record.state());
@@ -113,7 +113,7 @@ impl SagaHandle<'_> {
     pub async fn status(&self) -> Result<SagaStatus, Fault> {
         let saga = self.load().await?;
         let is_held = !saga.has_ended() && self.agenda.holds(saga.record.incarnation).await?;
-        Ok(SagaStatus::of(&saga, is_held, Now::of(&self.agenda.committer)))
+        Ok(SagaStatus::of(&saga, is_held, Now::of(&self.agenda.commands)))
     }
 
     /// Requests that the saga stops and compensates its steps. The request is durable when this returns.
@@ -123,18 +123,18 @@ impl SagaHandle<'_> {
     /// # Errors
     /// `wrong-state` if the saga has answered.
     pub async fn cancel(&self, reason: &str) -> Result<(), Fault> {
-        let (committer, saga) = (&self.agenda.committer, self.load().await?);
-        if let Some(answer) = SagaStatus::of(&saga, false, Now::of(committer)).answer {
+        let (commands, saga) = (&self.agenda.commands, self.load().await?);
+        if let Some(answer) = SagaStatus::of(&saga, false, Now::of(commands)).answer {
             let answer = shortened(&serde_json::to_string(&answer).unwrap_or_default());
             return Err(self.wrong_state("cancel", &format!("it has answered {answer}")));
         }
         let mut writes = Writes::default();
-        saga.id.cancel(&shortened(reason), committer, &mut writes);
-        committer.request_writes(writes).await
+        saga.id.cancel(&shortened(reason), commands, &mut writes);
+        commands.request_writes(writes).await
     }
 
     pub(super) async fn load(&self) -> Result<Instance, Fault> {
-        let journal = self.agenda.committer.current_journal().await?;
+        let journal = self.agenda.commands.node.current_journal().await?;
         let saga = match (Instance::load(journal, &self.id).await?, self.id.former()) {
             (None, Some(former)) => Instance::load(journal, &former).await?,
             (saga, _) => saga,

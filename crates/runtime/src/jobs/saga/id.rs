@@ -6,7 +6,8 @@ use catga_core::{Fault, MessageId, Offset, StreamName};
 use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
-use crate::command::commit::{Committer, Writes};
+use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::command::stored::derived_key;
 use crate::jobs::agenda::pointer::JobKind;
 use crate::jobs::agenda::time::{Now, Time};
@@ -83,20 +84,18 @@ impl SagaId {
     }
 
     /// Adds a pointer that is due at once. Its key is unique, so that removing one wake-up never removes another.
-    pub(super) fn wake(&self, committer: &Committer, writes: &mut Writes) {
+    pub(super) fn wake(&self, commands: &Commands, writes: &mut Writes) {
         if Failpoint::WakeUpsMerged.is_active() {
             return writes.put(JobKind::Saga.pointer(Time::default(), 1, self.job()), Bytes::new());
         }
-        let nonce = committer.host.random().max(1);
-        writes.put(
-            JobKind::Saga.pointer(Now::of(committer).ready(), nonce, self.job()),
-            Bytes::new(),
-        );
+        let nonce = commands.node.host.random().max(1);
+        writes
+            .put(JobKind::Saga.pointer(Now::of(commands).ready(), nonce, self.job()), Bytes::new());
     }
 
-    pub(super) fn cancel(&self, reason: &str, committer: &Committer, writes: &mut Writes) {
+    pub(super) fn cancel(&self, reason: &str, commands: &Commands, writes: &mut Writes) {
         writes.put(self.cancel_key(), Bytes::copy_from_slice(reason.as_bytes()));
-        self.wake(committer, writes);
+        self.wake(commands, writes);
     }
 }
 

@@ -5,7 +5,8 @@ use super::cursors::CursorRecords;
 use super::event::{RunStart, RunSummary, SagaChange, SagaEvent};
 use super::run_history::RunHistory;
 use super::{SagaId, SagaRecord};
-use crate::command::commit::{Committer, Writes, changed_meanwhile};
+use crate::command::Commands;
+use crate::command::commit::{Writes, changed_meanwhile};
 use crate::command::stored::{StoredCommand, decode, read, unreadable};
 use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
@@ -39,7 +40,7 @@ pub(super) struct Instance {
 
 /// The writes that begin the saga of a send, which was made at the offset `sent_at`.
 pub(crate) async fn begin_by_send(
-    committer: &Committer,
+    commands: &Commands,
     send: &SendRecord,
     sent_at: Option<u64>,
     digest: u64,
@@ -47,13 +48,13 @@ pub(crate) async fn begin_by_send(
     let (input, context) = (send.command.clone(), send.context.clone());
     let id = SagaId::new(&input.name, &send.id, context.principal.as_deref());
     // A schedule repeats an occurrence if its clock is set far back.
-    if Instance::load(&*committer.journal, &id).await?.is_some() {
+    if Instance::load(&*commands.node.journal, &id).await?.is_some() {
         return Ok(Writes::default());
     }
     let cause = Some(send.cause_of_handler());
     let began =
         RunStart { input, context, digest, events_from: sent_at, cause, ..RunStart::default() };
-    Ok(Instance::begin(committer, id, began).take_writes())
+    Ok(Instance::begin(commands, id, began).take_writes())
 }
 
 impl Instance {
@@ -74,10 +75,10 @@ impl Instance {
     }
 
     /// A new saga that is due at once.
-    pub(super) fn begin(committer: &Committer, id: SagaId, began: RunStart) -> Self {
-        let (mut saga, now) = (Self::of_record(id, None), Now::of(committer));
+    pub(super) fn begin(commands: &Commands, id: SagaId, began: RunStart) -> Self {
+        let (mut saga, now) = (Self::of_record(id, None), Now::of(commands));
         saga.pending.conditions.push(Condition::StreamAbsent { stream: saga.id.stream().clone() });
-        saga.record.incarnation = committer.journal.incarnation();
+        saga.record.incarnation = commands.node.journal.incarnation();
         saga.record.alarms = vec![now.ready()];
         saga.push(now.wall, 0, SagaChange::Began(Box::new(began)));
         saga

@@ -68,9 +68,9 @@ pub(super) struct Machine {
 impl Machine {
     /// Boxed, since it passes between a caller and workers.
     pub(super) fn new(agenda: &Arc<Agenda>, saga: Instance) -> Box<Self> {
-        let now = Now::of(&agenda.committer);
+        let now = Now::of(&agenda.commands);
         Box::new(Self {
-            error_watch: agenda.committer.error_texts.watch(),
+            error_watch: agenda.commands.node.error_texts.watch(),
             agenda: Arc::clone(agenda),
             context: saga.history.began.context.to_context(),
             open: OpenSteps::of(&saga.history),
@@ -90,13 +90,13 @@ impl Machine {
 
     /// Prepares for a worker, which may have missed wake-ups.
     pub(super) fn take_over(&mut self) {
-        self.error_watch = self.agenda.committer.error_texts.watch();
+        self.error_watch = self.agenda.commands.node.error_texts.watch();
         self.signals.expect(&self.saga);
     }
 
     /// Takes the due pointers, and reads the cancel request. A pointer is removed only after its signal has been read.
     pub(super) async fn wake(&mut self, pointers: &[StreamName]) -> Result<(), Fault> {
-        let (journal, saga) = (&self.agenda.committer.journal, &mut self.saga);
+        let (journal, saga) = (&self.agenda.commands.node.journal, &mut self.saga);
         for pointer in pointers {
             if journal.record(pointer).await?.is_some() {
                 saga.pointers.push(pointer.clone());
@@ -133,7 +133,7 @@ impl Machine {
 
     /// Applies new results, and runs the function as far as possible without an effect.
     pub(super) fn advance(&mut self) {
-        (self.now, self.has_more, self.is_woken) = (Now::of(&self.agenda.committer), false, false);
+        (self.now, self.has_more, self.is_woken) = (Now::of(&self.agenda.commands), false, false);
         loop {
             match self.advance_once() {
                 Ok(true) => {}
@@ -184,7 +184,7 @@ impl Machine {
         let mut function = match self.function.take() {
             Some(function) => function,
             None => {
-                let build = self.agenda.committer.host.build_id();
+                let build = self.agenda.commands.node.host.build_id();
                 Box::new(Function::start(&self.agenda.catalog, &self.saga, build)?)
             }
         };
@@ -209,7 +209,7 @@ impl Machine {
 
     fn is_same_build(&self) -> bool {
         self.saga.record.build.is_some()
-            && self.saga.record.build == self.agenda.committer.host.build_id()
+            && self.saga.record.build == self.agenda.commands.node.host.build_id()
     }
 
     fn push(&mut self, step: u32, change: SagaChange) {
@@ -252,7 +252,7 @@ impl Machine {
     }
 
     fn block(&mut self, mut block: Blocker) {
-        block.reason = self.agenda.committer.error_texts.clean(self.error_watch, &block.reason);
+        block.reason = self.agenda.commands.node.error_texts.clean(self.error_watch, &block.reason);
         (self.function, self.saga.record.block) = (None, Some(block));
         self.attempts.clear();
         self.results.clear();

@@ -75,10 +75,10 @@ async fn rehearse_on(
     if journal.time_ms().is_none() {
         return Ok(rehearsal);
     }
-    let committer = node.as_ref().map(|node| Arc::clone(&node.agenda.committer));
+    let commands = node.as_ref().map(|node| Arc::clone(&node.agenda.commands));
     let (host, skips_unknown) = (
-        committer.as_ref().map(|it| &it.host),
-        committer.as_ref().is_some_and(|it| it.balance.is_some()),
+        commands.as_ref().map(|it| &it.node.host),
+        commands.as_ref().is_some_and(|it| it.balancer.balance.is_some()),
     );
     let until = host.map(|host| host.now() + START_TIME_MAX);
     let goes_on = |checked| {
@@ -126,7 +126,7 @@ async fn rehearse_on(
 
 /// Rehearses within the startup limits. If there are findings, returns the task that keeps the warning up to date.
 pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
-    let supervisor = &agenda.committer.supervisor;
+    let supervisor = &agenda.commands.node.supervisor;
     if supervisor.is_held() {
         return None;
     }
@@ -142,19 +142,19 @@ pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
     }
     let repeat = async move {
         loop {
-            node.agenda.committer.host.sleep(REPEAT_INTERVAL).await;
+            node.agenda.commands.node.host.sleep(REPEAT_INTERVAL).await;
             if update_warning(&mut node).await.is_none() {
                 return;
             }
         }
     };
-    Some(agenda.committer.host.spawn("rehearsal", Box::pin(repeat)))
+    Some(agenda.commands.node.host.spawn("rehearsal", Box::pin(repeat)))
 }
 
 /// Rehearses and updates the health warning. Returns the findings, if there are any.
 async fn update_warning(node: &mut NodeRehearsal) -> Option<Vec<String>> {
     let agenda = Arc::clone(&node.agenda);
-    let rehearsal = rehearse_on(&agenda.catalog, &*agenda.committer.journal, Some(node));
+    let rehearsal = rehearse_on(&agenda.catalog, &*agenda.commands.node.journal, Some(node));
     let (failed, findings) = match rehearsal.await {
         Ok(rehearsal) => {
             for warning in rehearsal.warnings {

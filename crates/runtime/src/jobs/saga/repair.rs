@@ -86,7 +86,7 @@ impl SagaHandle<'_> {
         let command = (&command.map_err(|fault| Fault::invalid(fault.message()))?).into();
         let agenda = self.agenda;
         let checked = agenda.catalog.check_compensation(&command);
-        checked.and(check_size(&agenda.committer, &command)).map_err(Fault::invalid)?;
+        checked.and(check_size(&agenda.commands, &command)).map_err(Fault::invalid)?;
         let change = |_: &Blocker, is_stuck: bool| {
             is_stuck.then_some(SagaChange::CompensationReplaced(command)).ok_or("it is not stuck")
         };
@@ -99,13 +99,13 @@ impl SagaHandle<'_> {
         request: &str,
         change: impl FnOnce(&Blocker, bool) -> Result<SagaChange, &'static str>,
     ) -> Result<(), Fault> {
-        let (committer, mut saga) = (&self.agenda.committer, self.load().await?);
+        let (commands, mut saga) = (&self.agenda.commands, self.load().await?);
         let block = saga.record.block.take();
         let block =
             block.ok_or_else(|| self.wrong_state(request, "it is neither paused nor stuck"))?;
         let change = change(&block, saga.record.is_compensating)
             .map_err(|why| self.wrong_state(request, why))?;
-        let now = Now::of(committer);
+        let now = Now::of(commands);
         let step = block.step.unwrap_or_default();
         if let (SagaChange::InputAccepted(_), Some(asked)) = (&change, &block.asked) {
             let Plan { kind, operation, .. } = (**asked).clone();
@@ -121,7 +121,7 @@ impl SagaHandle<'_> {
         saga.unblock(now);
         // The operator accepts that the function asks for other steps than it has recorded.
         saga.record.build.take_if(|_| block.is_by_code);
-        committer.request_writes(saga.take_writes()).await?;
+        commands.request_writes(saga.take_writes()).await?;
         tracing::info!(saga = %self.id, request, "an operator has unblocked a saga");
         Ok(())
     }
@@ -129,16 +129,17 @@ impl SagaHandle<'_> {
 
 /// Unblocks the sagas that the code of a former leader could not run.
 pub(crate) async fn retry_blocked_by_code(agenda: &Agenda) -> Result<(), Fault> {
-    let committer = &agenda.committer;
-    let (mut scan, mut commits) = (RecordScan::new(&*committer.journal, PREFIX, ""), Vec::new());
+    let commands = &agenda.commands;
+    let (mut scan, mut commits) =
+        (RecordScan::new(&*commands.node.journal, PREFIX, ""), Vec::new());
     while let Some(ScannedRecord { name, offset, mut record }) = scan.next::<SagaRecord>().await? {
         if record.block.as_ref().is_some_and(|block| block.is_by_code) {
             let id = SagaId::of_job(&name);
             // So that the effect removes them.
-            record.load_failures(&*committer.journal, &id).await?;
+            record.load_failures(&*commands.node.journal, &id).await?;
             let mut saga = Instance::of_record(id, Some((offset, record)));
-            saga.unblock(Now::of(committer));
-            commits.push(committer.commit_writes(saga.take_writes(), &NO_CONTEXT));
+            saga.unblock(Now::of(commands));
+            commits.push(commands.committer.commit_writes(saga.take_writes(), &NO_CONTEXT));
         }
         if commits.len() == BATCH {
             try_join_all(std::mem::take(&mut commits)).await?;

@@ -45,7 +45,7 @@ pub(crate) async fn run(
     mailbox: &Mailbox,
 ) -> Result<(), Fault> {
     let id = SagaId::of_job(&mailbox.job);
-    let (journal, mut may_run_ahead) = (&*agenda.committer.journal, true);
+    let (journal, mut may_run_ahead) = (&*agenda.commands.node.journal, true);
     let mut interrupted = None;
     loop {
         let (mut machine, caller) = match agenda.handovers.take(&id, journal).await? {
@@ -112,7 +112,7 @@ async fn load(
     resting: &RestingSagas,
     id: &SagaId,
 ) -> Result<Box<Machine>, Fault> {
-    let journal = &*agenda.committer.journal;
+    let journal = &*agenda.commands.node.journal;
     if let Some(machine) = resting.take(id.job())
         && machine.saga.is_current(journal).await?
     {
@@ -217,7 +217,7 @@ impl Worker<'_> {
     /// Commits the next effect. Faults are retried here, since loading the saga again would repeat its calls.
     async fn commit(&mut self) -> Result<(), Fault> {
         let (agenda, writes) = (self.agenda, self.machine().saga.take_writes());
-        let commit = || agenda.committer.commit_writes(writes.clone(), &self.context);
+        let commit = || agenda.commands.committer.commit_writes(writes.clone(), &self.context);
         let committed = self.while_calling(pin!(agenda.retrying(&self.mailbox.work, commit))).await;
         self.committed(committed.flatten().ok_or_else(changed_meanwhile)?);
         Ok(())
@@ -251,7 +251,7 @@ impl Worker<'_> {
         let joined = |answer: StepResult| {
             let is_rerun = last.lock().replace(answer.clone()).is_some();
             let mut machine = self.machine.lock();
-            machine.now = Now::of(&agenda.committer);
+            machine.now = Now::of(&agenda.commands);
             if !runs_ahead {
                 let change = machine.change_for(step, answer).ok();
                 let event = change.map(|change| SagaEvent::new(machine.now.wall, step, change));
@@ -300,11 +300,11 @@ impl Worker<'_> {
     }
 
     async fn wait_for_attempts(&self) {
-        let committer = &self.agenda.committer;
+        let commands = &self.agenda.commands;
         let timer = async {
             let times = self.machine.lock().next_times();
             let mut waits: FuturesUnordered<_> =
-                times.into_iter().map(|time| time.wait(committer)).collect();
+                times.into_iter().map(|time| time.wait(commands)).collect();
             if waits.next().await.is_none() {
                 pending().await
             }
@@ -322,10 +322,11 @@ impl Worker<'_> {
             true if machine.saga.history.steps.len() < LONG_REPLAY_STEPS => return false,
             true => LINGER,
             // The function holds running steps that it may await later.
-            false => agenda.committer.limits.attempt_timeout,
+            false => agenda.commands.node.limits.attempt_timeout,
         };
         let attempts = poll_fn(|cx| self.machine.lock().poll_attempts(cx));
-        let woken = timeout(&*agenda.committer.host, time, unless(attempts, self.mailbox.filled()));
+        let woken =
+            timeout(&*agenda.commands.node.host, time, unless(attempts, self.mailbox.filled()));
         unless(agenda.draining(), woken).await.is_some_and(|woken| woken.is_ok())
     }
 

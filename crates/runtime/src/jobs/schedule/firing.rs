@@ -8,7 +8,8 @@ use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord, key};
 use crate::Finding;
 use crate::base::context::Feature;
 use crate::base::supervisor::{Interrupted, WorkKind};
-use crate::command::commit::{Committer, Writes};
+use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::command::stored::{StoredCommand, StoredContext, encode, read};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::restore::RESUMED;
@@ -25,10 +26,11 @@ const AHEAD_MAX_MS: u64 = 3_600_000;
 impl CheckedSchedule {
     /// Sends the command at each occurrence, until the journal fails. The send and the record are one effect.
     pub(crate) async fn run(&self, agenda: &Agenda) -> Result<(), Fault> {
-        let (committer, journal) = (&agenda.committer, &*agenda.committer.journal);
+        let (commands, journal) = (&agenda.commands, &*agenda.commands.node.journal);
         let (key, resumed) = (key(&self.name), journal.watch_records(RESUMED));
-        let (work, mut started) = (committer.supervisor.work(WorkKind::Schedule, &self.name), None);
-        committer.activated(Feature::Agenda).await;
+        let (work, mut started) =
+            (commands.node.supervisor.work(WorkKind::Schedule, &self.name), None);
+        commands.node.activated(Feature::Agenda).await;
         loop {
             let (offset, record) = read::<ScheduleRecord>(journal, &key).await?.unzip();
             let new =
@@ -38,9 +40,9 @@ impl CheckedSchedule {
                 resumed.changed().await;
                 continue;
             }
-            let (now, mut writes) = (Now::of(committer), Writes::default());
+            let (now, mut writes) = (Now::of(commands), Writes::default());
             if !now.is_wall_confirmed {
-                committer.confirm_wall().await;
+                commands.clock.confirm_wall().await;
                 continue;
             }
             let now_ms = now.wall.as_millis();
@@ -66,14 +68,14 @@ impl CheckedSchedule {
                 if !now.has_reached(next) {
                     work.set_waiting(false);
                     agenda.warnings().due_schedules.remove(&self.name);
-                    next.wait(committer).await;
+                    next.wait(commands).await;
                     continue;
                 }
                 agenda.warnings().due_schedules.insert(self.name.clone(), next.ms);
                 work.set_waiting(true);
                 self.wait_for_former(agenda, &record).await?;
-                committer.confirm_wall().await;
-                let until = if former.is_some() { edited } else { Now::of(committer).wall };
+                commands.clock.confirm_wall().await;
+                let until = if former.is_some() { edited } else { Now::of(commands).wall };
                 // All occurrences are one item, since each start has another one.
                 let _attempt = match work.begin(()) {
                     Ok(attempt) => attempt,
@@ -83,7 +85,7 @@ impl CheckedSchedule {
             }
             writes.require(key.clone(), offset);
             writes.put(key.clone(), encode(&record));
-            committer.commit_writes(writes, &NO_CONTEXT).await?;
+            commands.committer.commit_writes(writes, &NO_CONTEXT).await?;
             work.advanced();
             agenda.warnings().due_schedules.remove(&self.name);
         }
@@ -103,7 +105,7 @@ impl CheckedSchedule {
     /// Waits until the former occurrence has run or is a dead letter, and until its saga has ended. A dead letter that
     /// has ended the process holds the schedule, since each occurrence would do so again.
     async fn wait_for_former(&self, agenda: &Agenda, record: &ScheduleRecord) -> Result<(), Fault> {
-        let journal = &*agenda.committer.journal;
+        let journal = &*agenda.commands.node.journal;
         let (saga, send) =
             (SagaId::new(&record.command, &record.send, None), sends::key(&record.send));
         let watch = journal.watch_records(send.as_str());
@@ -131,8 +133,8 @@ impl CheckedSchedule {
         record: &mut ScheduleRecord,
         writes: &mut Writes,
     ) -> Result<(), Fault> {
-        let committer = &agenda.committer;
-        let (now, upto) = (Now::of(committer), Timestamp::from_millis(record.upto_ms));
+        let commands = &agenda.commands;
+        let (now, upto) = (Now::of(commands), Timestamp::from_millis(record.upto_ms));
         let count = if self.missed == Missed::All { MISSED_MAX } else { 1 };
         let Some(&at) = cron.last_between(upto, until, count).first() else { return Ok(()) };
         record.upto_ms = at.as_millis();
@@ -144,13 +146,13 @@ impl CheckedSchedule {
         if is_skipped {
             return Ok(());
         }
-        match self.command_at(at, committer) {
+        match self.command_at(at, commands) {
             Ok(command) => {
                 let origin = format!("{}/{}", key(&self.name), at.as_millis());
-                let send = SendRecord::new(committer, &origin, command, StoredContext::default());
+                let send = SendRecord::new(commands, &origin, command, StoredContext::default());
                 (record.last_ms, record.send) = (Some(at.as_millis()), send.id.clone());
                 self.command.clone_into(&mut record.command);
-                send.write(committer, &record.send, Some(now.ready()), writes);
+                send.write(commands, &record.send, Some(now.ready()), writes);
                 agenda.warnings().skipped_schedules.remove(&self.name);
             }
             // It is tried again until the next occurrence is due.
@@ -167,12 +169,12 @@ impl CheckedSchedule {
         Ok(())
     }
 
-    fn command_at(&self, at: Timestamp, committer: &Committer) -> Result<StoredCommand, Fault> {
+    fn command_at(&self, at: Timestamp, commands: &Commands) -> Result<StoredCommand, Fault> {
         let made = catch_unwind(AssertUnwindSafe(|| (self.make)(at))).map_err(|panic| {
             Fault::internal(format!("making its command panicked: {}", panic_message(&*panic)))
         });
         let command = (&made??).into();
-        check_size(committer, &command).map_err(Fault::internal)?;
+        check_size(commands, &command).map_err(Fault::internal)?;
         Ok(command)
     }
 }

@@ -70,7 +70,7 @@ impl Sends<'_> {
     pub async fn get(self, name: &str) -> Result<SendStatus, Fault> {
         let send = self.read(name).await?;
         let (payload, due) = (Some(payload_json(&send.record.command.payload)), send.due());
-        let downtimes = Downtimes::read(&*self.0.committer.journal).await?;
+        let downtimes = Downtimes::read(&*self.0.commands.node.journal).await?;
         Ok(SendStatus { payload, ..self.status(name, send.record, due, &downtimes) })
     }
 
@@ -79,13 +79,13 @@ impl Sends<'_> {
     /// # Errors
     /// `not-found`, or `wrong-state` if no attempt has failed.
     pub async fn retry(self, name: &str) -> Result<(), Fault> {
-        let (committer, mut send) = (&self.0.committer, self.read(name).await?);
+        let (commands, mut send) = (&self.0.commands, self.read(name).await?);
         if send.record.failures.attempts == 0 {
             let message = format!("cannot retry send {name}: no attempt has failed");
             return Err(Fault::new(FaultCode::WrongState, message));
         }
         send.record.failures = Failures::default();
-        committer.request_writes(send.rewrite(committer, Some(Now::of(committer).ready()))).await
+        commands.request_writes(send.rewrite(commands, Some(Now::of(commands).ready()))).await
     }
 
     /// Removes a send without running it.
@@ -94,7 +94,7 @@ impl Sends<'_> {
     /// `not-found` if it has run or never existed.
     pub async fn discard(self, name: &str) -> Result<(), Fault> {
         let mut send = self.read(name).await?;
-        self.0.committer.request_writes(send.removal()).await?;
+        self.0.commands.request_writes(send.removal()).await?;
         tracing::info!(send = name, command = send.record.command.name, "discarded a send");
         Ok(())
     }
@@ -105,7 +105,7 @@ impl Sends<'_> {
         limit: usize,
         wanted: fn(&SendRecord) -> bool,
     ) -> Result<Listing<SendStatus>, Fault> {
-        let journal = self.0.committer.current_journal().await?;
+        let journal = self.0.commands.node.current_journal().await?;
         let downtimes = &Downtimes::read(journal).await?;
         let item = |name: &str, record: SendRecord| {
             let (is_large, due) = (record.is_large(), record.due);
@@ -124,7 +124,7 @@ impl Sends<'_> {
     }
 
     async fn read(self, name: &str) -> Result<StoredSend, Fault> {
-        let found = StoredSend::read(self.0.committer.current_journal().await?, name).await?;
+        let found = StoredSend::read(self.0.commands.node.current_journal().await?, name).await?;
         found.ok_or_else(|| {
             Fault::new(FaultCode::NotFound, format!("there is no send {name}; it may have run"))
         })
@@ -142,7 +142,7 @@ impl Sends<'_> {
             name: name.to_owned(),
             command: record.command.name,
             payload: None,
-            due: due.map(|due| Now::of(&self.0.committer).wall_at(downtimes.apply(due))),
+            due: due.map(|due| Now::of(&self.0.commands).wall_at(downtimes.apply(due))),
             attempts,
             last_error: (attempts > 0).then_some(last_error),
         }

@@ -2,7 +2,8 @@ use catga_core::{Offset, StreamName};
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
-use crate::command::commit::{Committer, Writes};
+use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::command::sends::Cause;
 use crate::command::stored::{StoredCommand, StoredContext, derived_key, encode};
 use crate::jobs::agenda::downtime::record_clocks;
@@ -47,18 +48,18 @@ pub(crate) struct SendRecord {
 
 impl SendRecord {
     pub(crate) fn new(
-        committer: &Committer,
+        commands: &Commands,
         origin: &str,
         command: StoredCommand,
         context: StoredContext,
     ) -> Self {
         let id = derived_key(origin);
-        committer.sends.add(1);
+        commands.sends.add(1);
         Self {
             command,
             context,
             id,
-            incarnation: committer.journal.incarnation(),
+            incarnation: commands.node.journal.incarnation(),
             ..Self::default()
         }
     }
@@ -85,17 +86,17 @@ impl SendRecord {
     /// Writes the record with a new pointer, or as a dead letter if `due` is none.
     pub(crate) fn write(
         mut self,
-        committer: &Committer,
+        commands: &Commands,
         name: &str,
         due: Option<Time>,
         writes: &mut Writes,
     ) {
-        (self.due, self.nonce) = (due, committer.host.random());
+        (self.due, self.nonce) = (due, commands.node.host.random());
         writes.put(key(name), encode(&self));
         if let Some((pointer, due)) = self.pointer(name).zip(due) {
             writes.put(pointer, PointerValue::of(due, &self.command.name));
             if due.set_after.is_some() {
-                record_clocks(Now::of(committer), writes);
+                record_clocks(Now::of(commands), writes);
             }
         }
     }

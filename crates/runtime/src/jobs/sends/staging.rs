@@ -3,28 +3,32 @@ use std::collections::{BTreeMap, BTreeSet};
 use catga_core::{Due, Fault, FaultCode, StagedSend, payload_hash};
 
 use super::{SendRecord, key};
-use crate::command::commit::{Committer, Writes};
+use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::command::sends::SendOrigin;
 use crate::command::stored::{StoredCommand, StoredContext};
 use crate::jobs::agenda::time::Now;
 
 /// The records for the sends of a transaction.
 pub(crate) fn stage(
-    committer: &Committer,
+    commands: &Commands,
     sends: &[StagedSend],
     sender: &SendOrigin<'_>,
 ) -> Result<Writes, Fault> {
-    committer.check_agenda()?;
+    commands.node.check_agenda()?;
     let new = sends.iter().filter(|send| matches!(send, StagedSend::Send { .. })).count();
     // A job may always add one send. Otherwise a chain of sends could not finish once the limit is reached.
-    if !committer.sends.has_room(new.saturating_sub(sender.is_job.into()), committer.limits.sends) {
+    if !commands
+        .sends
+        .has_room(new.saturating_sub(sender.is_job.into()), commands.node.limits.sends)
+    {
         let message = format!(
             "{new} more sends would exceed the limit of {} that wait (`limits.sends`); try again later",
-            committer.limits.sends
+            commands.node.limits.sends
         );
         return Err(Fault::new(FaultCode::Overloaded, message));
     }
-    let (now, context) = (Now::of(committer), StoredContext::new(sender.context, sender.id));
+    let (now, context) = (Now::of(commands), StoredContext::new(sender.context, sender.id));
     let (mut writes, series) = (Writes::default(), series_of(sends));
     for (index, send) in sends.iter().enumerate() {
         match send {
@@ -34,12 +38,12 @@ pub(crate) fn stage(
                     format!("{}/{index}/{:x}", sender.origin, payload_hash(&command.payload));
                 let is_round = *due != Due::NOW && series.contains(&*command.name);
                 let command = command.into();
-                check_size(committer, &command)
+                check_size(commands, &command)
                     .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
-                let mut record = SendRecord::new(committer, &origin, command, context.clone());
+                let mut record = SendRecord::new(commands, &origin, command, context.clone());
                 record.cause = (!is_round).then(|| sender.cause.cloned().unwrap_or_default());
                 let name = name.as_ref().unwrap_or(&record.id).clone();
-                record.write(committer, &name, Some(now.time_of(*due)), &mut writes);
+                record.write(commands, &name, Some(now.time_of(*due)), &mut writes);
             }
             StagedSend::Unsend(name) => writes.delete(key(name)),
         }
@@ -48,9 +52,9 @@ pub(crate) fn stage(
 }
 
 /// Rejects a command that would be too large to run.
-pub(crate) fn check_size(committer: &Committer, command: &StoredCommand) -> Result<(), String> {
+pub(crate) fn check_size(commands: &Commands, command: &StoredCommand) -> Result<(), String> {
     let (name, bytes, limit) =
-        (&command.name, command.payload.len(), committer.limits.command_bytes);
+        (&command.name, command.payload.len(), commands.node.limits.command_bytes);
     if bytes <= limit {
         return Ok(());
     }

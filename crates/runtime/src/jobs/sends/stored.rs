@@ -9,7 +9,8 @@ use catga_journal::Journal;
 use prost::Message;
 
 use super::{SendRecord, key};
-use crate::command::commit::{Committer, Writes};
+use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
@@ -117,17 +118,17 @@ impl StoredSend {
     }
 
     /// The writes that replace the record. The send is then due at `due`, or a dead letter.
-    pub(super) fn rewrite(mut self, committer: &Committer, due: Option<Time>) -> Writes {
+    pub(super) fn rewrite(mut self, commands: &Commands, due: Option<Time>) -> Writes {
         let mut writes = self.removal();
-        self.record.write(committer, &self.name, due, &mut writes);
+        self.record.write(commands, &self.name, due, &mut writes);
         writes
     }
 
     /// The writes that record the failures, and the next attempt at their time.
-    pub(super) fn retry_later(self, committer: &Committer) -> Writes {
+    pub(super) fn retry_later(self, commands: &Commands) -> Writes {
         let due = self.record.failures.next_attempt;
         if !self.record.is_large() {
-            return self.rewrite(committer, Some(due));
+            return self.rewrite(commands, Some(due));
         }
         let (mut writes, failures_key) = (Writes::default(), failures_key(&self.name));
         writes.require(key(&self.name), Some(self.offset));
@@ -164,9 +165,10 @@ mod tests {
     #[tokio::test]
     async fn the_first_pointer_starts_a_large_send_that_has_lost_the_pointer_of_its_retry() {
         let node = Builder::default().start().await.expect("it starts");
-        let (committer, journal) = (&*node.0.committer, &*node.0.context.journal);
+        let (commands, journal) = (&*node.0.commands, &*node.0.context.journal);
         let commit = async |writes| {
-            committer
+            commands
+                .committer
                 .commit_writes(writes, &NO_CONTEXT)
                 .await
                 .expect("recorded")
@@ -174,13 +176,13 @@ mod tests {
         };
         let stored = async || StoredSend::read(journal, "big").await.expect("read").expect("sent");
         let (mut record, later) =
-            (SendRecord::default(), Now::of(committer).after(Duration::from_hours(1)));
+            (SendRecord::default(), Now::of(commands).after(Duration::from_hours(1)));
         record.command.payload = vec![0; REWRITTEN_BYTES_MAX + 1].into();
         record.failures.next_attempt = later;
         let mut writes = Writes::default();
-        record.write(committer, "big", Some(later), &mut writes);
+        record.write(commands, "big", Some(later), &mut writes);
         commit(writes).await;
-        commit(stored().await.retry_later(committer)).await;
+        commit(stored().await.retry_later(commands)).await;
         let send = stored().await;
         let first = Vec::from_iter(send.record.pointer("big"));
         assert!(!send.is_due(journal, &first).await.expect("read"));

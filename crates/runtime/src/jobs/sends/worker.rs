@@ -22,12 +22,12 @@ pub(crate) async fn run(agenda: &Agenda, mailbox: &Mailbox) -> Result<(), Fault>
 }
 
 async fn handle(agenda: &Agenda, mailbox: &Mailbox, pointers: &[StreamName]) -> Result<(), Fault> {
-    let (committer, name) = (&agenda.committer, mailbox.job.as_str());
-    if let Some(mut send) = StoredSend::read(&*committer.journal, name).await?
-        && send.is_due(&*committer.journal, pointers).await?
+    let (commands, name) = (&agenda.commands, mailbox.job.as_str());
+    if let Some(mut send) = StoredSend::read(&*commands.node.journal, name).await?
+        && send.is_due(&*commands.node.journal, pointers).await?
     {
         // The send's owner receives the same pointers.
-        if !committer.owns(Workload::Sends(&send.record.command.name))
+        if !commands.balancer.owns(Workload::Sends(&send.record.command.name))
             || agenda.holds(send.record.incarnation).await?
         {
             return Ok(());
@@ -43,7 +43,7 @@ async fn handle(agenda: &Agenda, mailbox: &Mailbox, pointers: &[StreamName]) -> 
 
 /// Removes the pointers and the failures of a send that was replaced or removed.
 async fn remove_stale(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> Result<(), Fault> {
-    let (journal, mut stale) = (&*agenda.committer.journal, Writes::default());
+    let (journal, mut stale) = (&*agenda.commands.node.journal, Writes::default());
     for pointer in pointers {
         if journal.record(pointer).await?.is_some() {
             stale.delete(pointer.clone());
@@ -62,7 +62,12 @@ async fn remove_stale(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> R
         stale.delete(failures_key(name));
     }
     if !stale.records.is_empty() {
-        agenda.committer.commit_writes(stale, &NO_CONTEXT).await?.ok_or_else(changed_meanwhile)?;
+        agenda
+            .commands
+            .committer
+            .commit_writes(stale, &NO_CONTEXT)
+            .await?
+            .ok_or_else(changed_meanwhile)?;
     }
     Ok(())
 }
@@ -86,7 +91,7 @@ struct Handled {
 impl DueSend<'_> {
     /// Makes one attempt, and records its success or its failure.
     async fn run(mut self) -> Result<(), Fault> {
-        let texts = &self.agenda.committer.error_texts;
+        let texts = &self.agenda.commands.node.error_texts;
         let watch = texts.watch();
         let mut is_by_crash = false;
         let attempted = self.attempt(&mut is_by_crash).await;
@@ -94,10 +99,10 @@ impl DueSend<'_> {
         self.send.record.failures.is_by_crash = is_by_crash;
         let (agenda, send, command) =
             (self.agenda, self.name, self.send.record.command.name.clone());
-        let (committer, failures) = (&agenda.committer, &mut self.send.record.failures);
+        let (commands, failures) = (&agenda.commands, &mut self.send.record.failures);
         let (error, is_retried) = match attempted {
             Ok(rejection) => {
-                committer.sends.add(-1);
+                commands.sends.add(-1);
                 agenda.metrics.count_send(if rejection.is_some() { "rejected" } else { "done" });
                 if let Some(rejection) = rejection {
                     tracing::info!(send, command, rejection, "the handler rejected a send");
@@ -105,22 +110,22 @@ impl DueSend<'_> {
                 return Ok(());
             }
             Err(AttemptError::Postponed { error, wait }) => {
-                failures.postpone(&error, wait, committer);
+                failures.postpone(&error, wait, commands);
                 agenda.metrics.count_send("postponed");
-                let writes = self.send.retry_later(committer);
-                return committer.commit_writes(writes, &self.context).await.map(drop);
+                let writes = self.send.retry_later(commands);
+                return commands.committer.commit_writes(writes, &self.context).await.map(drop);
             }
             Err(AttemptError::Transient(error)) => (error, true),
             Err(AttemptError::Permanent(error)) => (error, false),
         };
         let (is_retried, attempts) =
-            (failures.add(&error, committer) && is_retried, failures.attempts);
+            (failures.add(&error, commands) && is_retried, failures.attempts);
         let writes = match is_retried {
-            true => self.send.retry_later(committer),
-            false => self.send.rewrite(committer, None),
+            true => self.send.retry_later(commands),
+            false => self.send.rewrite(commands, None),
         };
         // A conflict means that the attempt did commit, or that the send was replaced or removed.
-        if committer.commit_writes(writes, &self.context).await?.is_some() {
+        if commands.committer.commit_writes(writes, &self.context).await?.is_some() {
             agenda.metrics.count_send("failed");
             if is_retried {
                 tracing::warn!(send, command, attempts, error, "a send failed; trying again");
@@ -141,7 +146,7 @@ impl DueSend<'_> {
     async fn attempt(&self, is_by_crash: &mut bool) -> Result<Option<String>, AttemptError> {
         let (agenda, record) = (self.agenda, &self.send.record);
         let time_limit = match agenda.catalog.get(&record.command.name).map(|it| &it.handler) {
-            Ok(Handler::Plain(_)) => agenda.committer.limits.attempt_timeout,
+            Ok(Handler::Plain(_)) => agenda.commands.node.limits.attempt_timeout,
             // `limits.deadline` bounds a handler with a `Tx`.
             _ => NO_TIME_LIMIT,
         };
@@ -156,7 +161,7 @@ impl DueSend<'_> {
             })??;
         if let Some(writes) = uncommitted {
             // Only the commit is retried, so that a full disk does not rerun the handler.
-            let commit = || agenda.committer.commit_writes(writes.clone(), &self.context);
+            let commit = || agenda.commands.committer.commit_writes(writes.clone(), &self.context);
             let committed = agenda.retrying(self.work, commit).await.flatten();
             committed.ok_or_else(|| AttemptError::Transient(changed_meanwhile().to_string()))?;
         }
@@ -165,7 +170,7 @@ impl DueSend<'_> {
 
     async fn call_handler(&self) -> Result<Handled, AttemptError> {
         let (Self { agenda, context, removal, .. }, record) = (self, &self.send.record);
-        let (committer, command) = (&agenda.committer, &record.command);
+        let (commands, command) = (&agenda.commands, &record.command);
         // Another release may decode the command.
         let (entry, payload) = agenda.catalog.entry_of(command).map_err(AttemptError::Transient)?;
         let (answer, uncommitted): (AttemptResult, _) = match &entry.handler {
@@ -187,13 +192,14 @@ impl DueSend<'_> {
                 }
             }
             Handler::Plain(run) => {
-                let answer = run(payload, context.clone(), committer.journal.applied().get()).await;
+                let answer =
+                    run(payload, context.clone(), commands.node.journal.applied().get()).await;
                 (answer, Some(removal.clone()))
             }
             Handler::Saga(_) => {
                 let mut writes = removal.clone();
                 let digest = (entry.schemas.digest)(&command.payload);
-                let begin = saga::begin_by_send(committer, record, record.sent_at, digest).await;
+                let begin = saga::begin_by_send(commands, record, record.sent_at, digest).await;
                 writes.append(begin.map_err(|fault| AttemptError::Transient(fault.to_string()))?);
                 (Ok(StepResult::Reply(Bytes::new())), Some(writes))
             }

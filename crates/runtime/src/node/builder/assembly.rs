@@ -13,14 +13,14 @@ use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;
 use crate::base::metrics::Metrics;
-use crate::command::Running;
 use crate::command::balance::Announcement;
 use crate::command::catalog::{Catalog, Handler, JoinedHandlers};
-use crate::command::commit::Committer;
 use crate::command::durable::{CommandVersions, DurableDispatch, UntypedDispatch};
 use crate::command::forward::RemoteHandlers;
+use crate::command::peer_effects::PeerEffects;
 use crate::command::releases::Release;
 use crate::command::views::Views;
+use crate::command::{Commands, Running};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::saga::SagaDispatch;
 use crate::jobs::schedule::CheckedSchedule;
@@ -66,7 +66,7 @@ pub(super) struct Assembly {
 
 /// Registers a durable handler.
 type RegisterDurable = Box<
-    dyn FnOnce(&mut Registry, &mut RemoteHandlers, &mut JoinedHandlers, &Arc<Committer>, &Metrics)
+    dyn FnOnce(&mut Registry, &mut RemoteHandlers, &mut JoinedHandlers, &Arc<Commands>, &Metrics)
         + Send,
 >;
 
@@ -193,24 +193,24 @@ impl Assembly {
     pub(super) fn launch(
         self,
         now: Offset,
-        committer: Arc<Committer>,
+        commands: Arc<Commands>,
         deadlines: Task,
         listener: Option<Arc<dyn OpenListener>>,
     ) -> Node {
-        let context = committer.node.clone();
+        let context = commands.node.clone();
         let NodeContext { name, host, journal, .. } = &*context;
         self.wiring.views.link(&self.views);
-        let metrics = Arc::new(Metrics::new(committer.tracer.clone()));
-        metrics.register(|registry| committer.misses.register(registry));
+        let metrics = Arc::new(Metrics::new(commands.node.tracer.clone()));
+        metrics.register(|registry| commands.node.misses.register(registry));
         self.wiring.dependencies.start(host, &metrics);
         let mut registry = self.registry;
         let mut remote_handlers = RemoteHandlers::new();
         let mut joined = JoinedHandlers::new();
         for register in self.durable {
-            register(&mut registry, &mut remote_handlers, &mut joined, &committer, &metrics);
+            register(&mut registry, &mut remote_handlers, &mut joined, &commands, &metrics);
         }
         let agenda = Agenda::new(
-            committer.clone(),
+            commands.clone(),
             self.catalog,
             joined,
             self.schedules,
@@ -220,37 +220,40 @@ impl Assembly {
         for register in self.sagas {
             register(&mut registry, &agenda, &metrics);
         }
-        let session = host.spawn("session", Box::pin(committer.clone().keep_session_open()));
-        let compaction = host.spawn("compaction", Box::pin(Compactions(committer.clone()).run()));
+        let session = host.spawn("session", Box::pin(commands.ids.clone().keep_session_open()));
+        let compaction = host.spawn("compaction", Box::pin(Compactions(commands.clone()).run()));
         let mut tasks = vec![deadlines, session, compaction];
-        if committer.peers.is_some() {
-            let upgrade = EngineUpgrade(committer.clone()).run();
+        if commands.node.peers.is_some() {
+            let upgrade = EngineUpgrade(commands.clone()).run();
             tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade)));
-            tasks.push(host.spawn("releases", Box::pin(committer.clone().compare_releases())));
+            tasks.push(host.spawn("releases", Box::pin(commands.gate.clone().compare_releases())));
         }
-        if committer.balance.is_some() {
-            tasks.push(host.spawn("directory", Box::pin(committer.clone().keep_directory())));
+        if commands.balancer.balance.is_some() {
+            tasks.push(
+                host.spawn("directory", Box::pin(commands.balancer.clone().keep_directory())),
+            );
         }
-        if let Some(upgrade) = SingleNodeUpgrade::of(&committer) {
+        if let Some(upgrade) = SingleNodeUpgrade::of(&commands) {
             tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade.run())));
         }
         for projector in self.wiring.projectors.clone() {
-            tasks.push(projector.spawn(&committer, self.wiring.projectors.len()));
+            tasks.push(projector.spawn(&commands, self.wiring.projectors.len()));
         }
         for projector in self.table_projectors {
-            tasks.push(host.spawn_thread("table", Box::pin(projector.run(committer.clone()))));
+            tasks.push(host.spawn_thread("table", Box::pin(projector.run(commands.clone()))));
         }
-        tasks.extend(self.subscriptions.start(&committer, now));
+        tasks.extend(self.subscriptions.start(&commands, now));
         tracing::info!(node = %name, log = journal.guarantees().log, "started");
         let node = Arc::new(NodeInner {
             context,
-            backups: BackupMaker::new(committer.clone(), metrics.clone()),
+            backups: BackupMaker::new(commands.clone(), metrics.clone()),
+            peer_effects: PeerEffects::new(commands.clone()),
             gauges: Gauges::new(&metrics),
             registry,
             remote_handlers,
             remote_commands: self.remote,
             views: self.views,
-            committer,
+            commands,
             projections: Projections(self.wiring.projectors),
             tables: Tables(self.wiring.tables),
             dependencies: self.wiring.dependencies,
@@ -268,7 +271,7 @@ impl Assembly {
         });
         self.wiring.node.set(&node);
         self.wiring.running.set(&(node.clone() as Arc<dyn Running>));
-        if let Some(peers) = &node.committer.peers {
+        if let Some(peers) = &node.commands.node.peers {
             peers.serve(Arc::new(PeerRequestHandler(Arc::downgrade(&node))));
         }
         Node(node)
@@ -315,17 +318,17 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         let (handlers, views) = (self.handlers.clone(), self.views.clone());
         self.assembly.catalog.add_durable::<M>();
         self.assembly.durable.push(Box::new(
-            move |registry, remote_handlers, joined_handlers, committer, metrics| {
+            move |registry, remote_handlers, joined_handlers, commands, metrics| {
                 let dispatch = || DurableDispatch {
                     service: service.clone(),
                     edge: edge.clone(),
                     handlers: handlers.clone(),
-                    committer: committer.clone(),
+                    commands: commands.clone(),
                     views: views.clone(),
                     versions: CommandVersions::of::<M>(),
                     metrics: metrics.handler(M::NAME),
                 };
-                if committer.peers.is_some() {
+                if commands.node.peers.is_some() {
                     remote_handlers
                         .insert(M::NAME, Box::new(UntypedDispatch::<M, _, _, _>::new(dispatch())));
                 }

@@ -5,9 +5,9 @@ use crate::{Node, StartError, StartFault};
 /// # Errors
 /// When no single node could run all sagas. The node is stopped then.
 pub(super) async fn join_peers(node: &Node) -> Result<(), StartError> {
-    let committer = &node.0.committer;
-    let Some(balance) = &committer.balance else { return Ok(()) };
-    committer.exchange_announcements().await;
+    let commands = &node.0.commands;
+    let Some(balance) = &commands.balancer.balance else { return Ok(()) };
+    commands.balancer.exchange_announcements().await;
     if let Some(peer) = balance.directory.peer_with_other_sagas() {
         // The agenda does not run yet, and the shutdown waits for it.
         let agenda = node.0.context.host.spawn("agenda", Box::pin(node.0.agenda.clone().run()));
@@ -23,7 +23,7 @@ pub(super) async fn join_peers(node: &Node) -> Result<(), StartError> {
             ),
         }]));
     }
-    committer.announce().await;
+    commands.balancer.announce(commands.releases.outdated().is_some()).await;
     Ok(())
 }
 

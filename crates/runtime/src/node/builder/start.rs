@@ -15,7 +15,7 @@ use crate::base::error_texts::ErrorTexts;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::misses::Misses;
 use crate::base::supervisor::{Supervisor, is_hold_requested};
-use crate::command::commit::Committer;
+use crate::command::Commands;
 use crate::command::streams::snapshots::Snapshots;
 use crate::jobs::agenda::downtime::LastReading;
 use crate::jobs::saga::{rehearse, rehearse_at_start};
@@ -216,21 +216,21 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         });
         let is_new = journal.applied().get() == Offset::ZERO;
         let own = (is_balanced.then(|| assembly.announcement()), assembly.release());
-        let committer = match Committer::open(context, own, person_cipher, stage).await {
-            Ok(committer) => committer,
+        let commands = match Commands::open(context, own, person_cipher, stage).await {
+            Ok(commands) => commands,
             Err(fault) => {
                 deadlines_task.abort();
                 journal.shutdown().await;
                 return Err(journal_fault(fault));
             }
         };
-        if let Some(upgrade) = SingleNodeUpgrade::of(&committer).filter(|_| is_new) {
+        if let Some(upgrade) = SingleNodeUpgrade::of(&commands).filter(|_| is_new) {
             upgrade.of_new_journal().await;
         }
         let people = async {
-            check_root_keys(&committer).await?;
+            check_root_keys(&commands).await?;
             match &data_dir {
-                Some(dir) => erase_again(&committer, &*host.files(), dir).await,
+                Some(dir) => erase_again(&commands, &*host.files(), dir).await,
                 None => Ok(()),
             }
         };
@@ -247,7 +247,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
                 return Err(StartError::new(vec![fault]));
             }
         }
-        Box::pin(withdraw_report(&committer)).await;
+        Box::pin(withdraw_report(&commands)).await;
         let mut hashing = None;
         if let Some(views) = views {
             let projectors = &assembly.wiring.projectors;
@@ -256,14 +256,14 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
                 let files = views.snapshot_files();
                 let snapshots = Arc::new(Snapshots::new(files, host.clone(), journal.clone()));
                 hashing = snapshots.prepare();
-                let _ = committer.snapshots.set(snapshots);
+                let _ = commands.streams.snapshots.set(snapshots);
             }
         }
         let now = journal.applied().get();
         if let Some(cursors) = cursors {
             assembly.subscriptions.resume_cursors(&host, &cursors, (&journal, now)).await;
         }
-        let node = assembly.launch(now, committer, deadlines_task, listener);
+        let node = assembly.launch(now, commands, deadlines_task, listener);
         *node.0.agenda.last_reading.lock() = last_reading;
         if let Some(dir) = data_dir {
             let _ = node.0.data_dir.set(dir);
@@ -272,7 +272,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         node.0.projections.reach(node.position().offset).await;
         node.0.tables.reach(node.position().offset, &node.0.context.host).await;
         balancing::join_peers(&node).await?;
-        node.0.subscriptions.wait_for_cursors(&node.0.committer).await;
+        node.0.subscriptions.wait_for_cursors(&node.0.commands).await;
         if let Some(hashing) = hashing {
             // So that the first load can use its snapshot.
             let _ = hashing.await;

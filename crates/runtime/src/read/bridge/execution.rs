@@ -2,8 +2,10 @@ use catga_core::saga::StepResult;
 use catga_core::{Context, Due, EncodedCommand, Fault, Offset, StagedSend};
 use catga_engine::{IdempotencyKey, RecordedAnswer, Verdict};
 
+use crate::command::admission::PayloadHashes;
 use crate::command::catalog::{Handler, Handlers, JoinedError};
-use crate::command::commit::{JoinedJob, PayloadHashes, Writes, changed_meanwhile, invalid_effect};
+use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
+use crate::command::faults::invalid_effect;
 use crate::command::sends::SendOrigin;
 
 /// Commits the single effect of a broker message.
@@ -40,14 +42,14 @@ impl MessageEffect<'_> {
     /// Commits the writes, with a send of `command` if there is one.
     pub(super) async fn commit(self, command: Option<&EncodedCommand>) -> Result<Offset, Fault> {
         let Self { handlers, context, origin, key, mut writes } = self;
-        let committer = &handlers.committer;
+        let commands = &handlers.commands;
         let (key, hashes) = key.map_or_else(Default::default, |(key, hashes)| (Some(key), hashes));
         // Committed as a job, since its id is never retried: the key or the conditions reject a duplicate.
         let job = JoinedJob { origin, cause: None, writes: &|_| Ok(Writes::default()) };
-        let mut call = committer.admit("a message", &[], hashes, context).await?;
+        let mut call = commands.admission.admit("a message", &[], hashes, context).await?;
         (call.key, call.joined) = (key, Some(&job));
-        if committer.is_balanced_follower() {
-            committer.find_orderer(&mut call).await?;
+        if commands.balancer.is_balanced_follower() {
+            commands.forwarder.find_orderer(&mut call).await?;
         }
         if let Some(command) = command {
             let send = StagedSend::Send { command: command.clone(), due: Due::NOW, name: None };
@@ -58,18 +60,18 @@ impl MessageEffect<'_> {
                 is_job: false,
                 cause: None,
             };
-            writes.append(committer.send_writes(&[send], &sender)?);
+            writes.append(commands.send_writes(&[send], &sender)?);
         }
         let mut effect =
-            committer.effect(&call, context, RecordedAnswer::None, Vec::new(), Vec::new());
+            commands.committer.effect(&call, context, RecordedAnswer::None, Vec::new(), Vec::new());
         writes.join(&mut effect);
-        let pending = committer.propose(&mut call, effect)?;
-        match committer.wait_for_verdict(&mut call, pending).await?.verdict {
+        let pending = commands.committer.propose(&mut call, effect)?;
+        match commands.committer.wait_for_verdict(&mut call, pending).await?.verdict {
             Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(offset),
             Verdict::Conflict { .. } => Err(changed_meanwhile()),
             Verdict::Invalid(why) => {
                 let fault = invalid_effect(call.id, call.key.as_ref(), why);
-                committer.check_expired(call.id, &fault);
+                commands.ids.check_expired(call.id, &fault);
                 Err(fault)
             }
         }

@@ -14,7 +14,8 @@ use catga_engine::RecordWrite;
 use serde::{Deserialize, Serialize};
 
 use crate::base::error_texts::shortened;
-use crate::command::commit::{Committer, Writes};
+use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::command::people::keys::{RecordedPerson, key_record, people_added};
 
 /// The name of the event that keeps a failed message.
@@ -84,14 +85,15 @@ enum Body {
 
 impl FailedMessage {
     /// Encrypts the body if the node has root keys. Returns the writes that record its key.
-    pub(super) fn encrypt(&mut self, committer: &Committer) -> Result<Writes, Fault> {
-        let (Ok(cipher), Some(message)) = (committer.person_cipher(), &mut self.message) else {
+    pub(super) fn encrypt(&mut self, commands: &Commands) -> Result<Writes, Fault> {
+        let (Ok(cipher), Some(message)) = (commands.people.person_cipher(), &mut self.message)
+        else {
             return Ok(Writes::default());
         };
         let id: Arc<str> = person_id(&format!(
             "catga.inbox.{:016x}{:016x}",
-            committer.host.random(),
-            committer.host.random()
+            commands.node.host.random(),
+            commands.node.host.random()
         ));
         let failed = |error| Fault::internal(format!("cannot encrypt a failed message: {error}"));
         let key = cipher.create_key(&id).map_err(failed)?;
@@ -102,16 +104,16 @@ impl FailedMessage {
         Ok(Writes { events, records, conditions: Vec::new() })
     }
 
-    pub(crate) async fn decrypt(&mut self, committer: &Committer) -> Result<(), String> {
+    pub(crate) async fn decrypt(&mut self, commands: &Commands) -> Result<(), String> {
         let (Some(id), Some(message)) = (self.person.take(), &mut self.message) else {
             return Ok(());
         };
         let failed = |why: &dyn std::fmt::Display| format!("cannot decrypt the message: {why}");
-        let person = committer.recorded_person(&id).await.map_err(|fault| failed(&fault))?;
+        let person = commands.people.recorded_person(&id).await.map_err(|fault| failed(&fault))?;
         let RecordedPerson::Known { key, .. } = person else {
             return Err(failed(&"its key was erased; discard it"));
         };
-        let cipher = committer.person_cipher().map_err(|fault| failed(&fault))?;
+        let cipher = commands.people.person_cipher().map_err(|fault| failed(&fault))?;
         message.body = cipher.decrypt(&id, &key, &message.body).map_err(|why| failed(&why))?.into();
         Ok(())
     }

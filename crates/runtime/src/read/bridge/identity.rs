@@ -11,7 +11,7 @@ use serde_json::Value;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::cloud_event::{is_from_outbox, type_of};
-use crate::command::commit::PayloadHashes;
+use crate::command::admission::PayloadHashes;
 use crate::command::stored::derived_key;
 
 /// A number with more digits may be rounded in a [`Value`].

@@ -10,8 +10,8 @@ use super::MapError;
 use super::cloud_event::{context_of, type_of};
 use crate::StartFault;
 use crate::base::message_type::MessageType;
+use crate::command::admission::check_key_retention;
 use crate::command::catalog::Catalog;
-use crate::command::commit::check_key_retention;
 
 /// The reserved category of the offsets of inboxes, and of the streams of their failed messages.
 const CATEGORY: &str = "catga.inbox";

@@ -80,7 +80,7 @@ impl InboxTarget {
 impl Intake<'_> {
     pub(crate) async fn run(&self) {
         // A queue would count a message that waits here as delivered.
-        if self.handlers.committer.supervisor.is_held() {
+        if self.handlers.commands.node.supervisor.is_held() {
             return;
         }
         match &self.target.inbox.source {
@@ -95,8 +95,8 @@ impl Intake<'_> {
         received: &BrokerMessage,
         origin: MessageOrigin<'_>,
     ) -> Result<MessageOutcome, Interruption> {
-        let (inbox, committer, work) = (&self.target.inbox, &self.handlers.committer, origin.work);
-        let (journal, limits) = (&*committer.journal, &committer.limits);
+        let (inbox, commands, work) = (&self.target.inbox, &self.handlers.commands, origin.work);
+        let (journal, limits) = (&*commands.node.journal, &commands.node.limits);
         let binary = received.to_binary_mode().map_or(Cow::Borrowed(received), Cow::Owned);
         let completed = binary.with_attributes_of_other_bindings();
         let message = completed.as_ref().unwrap_or(&binary);
@@ -113,7 +113,7 @@ impl Intake<'_> {
             command = command.and(Err(NO_ID.to_owned()));
         }
         let mut context = inbox.context_of(message);
-        if let Some(tracer) = &committer.tracer {
+        if let Some(tracer) = &commands.node.tracer {
             context.trace = context.trace.map(|trace| tracer.admit(trace));
         }
         let context = &context;
@@ -195,7 +195,7 @@ impl Intake<'_> {
         (name, attempts, error): (&str, u32, &str),
         mut effect: MessageEffect<'_>,
     ) -> Result<Offset, Fault> {
-        let (committer, message) = (&self.handlers.committer, Some(message.clone()));
+        let (commands, message) = (&self.handlers.commands, Some(message.clone()));
         let mut failed = FailedMessage {
             message,
             attempts,
@@ -203,12 +203,12 @@ impl Intake<'_> {
             partition: None,
             person: None,
         };
-        let watch = committer.error_texts.watch();
-        let key = failed.encrypt(committer)?;
+        let watch = commands.node.error_texts.watch();
+        let key = failed.encrypt(commands)?;
         failed.error = match error {
             NO_ID | OTHER_CONTENT => format!("{name}: {error}"),
             // The body has just passed the cipher, so its words are removed.
-            _ => format!("{name}: {}", committer.error_texts.clean(watch, error)),
+            _ => format!("{name}: {}", commands.node.error_texts.clean(watch, error)),
         };
         effect.writes.events.push(failed.into_event(self.target.inbox.stream()));
         effect.writes.append(key);
@@ -218,7 +218,7 @@ impl Intake<'_> {
     /// Fails if another owner, or an attempt whose outcome was unknown, has moved the offset.
     async fn check_fence(&self, origin: &MessageOrigin<'_>) -> Result<(), Interruption> {
         let Some((key, written)) = origin.fence else { return Ok(()) };
-        let record = self.handlers.committer.journal.record(key).await?;
+        let record = self.handlers.commands.node.journal.record(key).await?;
         match record.map(|record| record.offset) == written {
             true => Ok(()),
             false => Err(moved().into()),
@@ -229,7 +229,7 @@ impl Intake<'_> {
     pub(super) fn lane(&self, partition: Option<&str>) -> Lane {
         let inbox = self.target.inbox.name;
         let name = partition.map_or_else(|| inbox.to_owned(), |it| format!("{inbox}/{it}"));
-        self.target.monitor.lane(&self.handlers.committer.supervisor, WorkKind::Inbox, &name)
+        self.target.monitor.lane(&self.handlers.commands.node.supervisor, WorkKind::Inbox, &name)
     }
 
     /// Reports an outage, and waits for its backoff.
@@ -254,7 +254,7 @@ impl Intake<'_> {
     }
 
     pub(super) fn host(&self) -> &dyn Host {
-        &*self.handlers.committer.host
+        &*self.handlers.commands.node.host
     }
 }
 

@@ -124,7 +124,7 @@ impl<'a> PartitionIntake<'a> {
 
     /// Reads the record, and waits while it is halted.
     async fn load(&mut self) -> Result<(), Interruption> {
-        let journal = &*self.intake.handlers.committer.journal;
+        let journal = &*self.intake.handlers.commands.node.journal;
         let mut settled = None;
         loop {
             let (written, record) = read::<PartitionRecord>(journal, &self.key).await?.unzip();
@@ -254,7 +254,7 @@ impl<'a> PartitionIntake<'a> {
     }
 
     async fn commit(&mut self, writes: Writes, next: Bookmark) -> Result<(), Interruption> {
-        let at = self.intake.handlers.committer.commit_writes(writes, &NO_CONTEXT).await?;
+        let at = self.intake.handlers.commands.committer.commit_writes(writes, &NO_CONTEXT).await?;
         self.recorded(at.ok_or_else(moved)?, next);
         Ok(())
     }
@@ -275,7 +275,7 @@ impl<'a> PartitionIntake<'a> {
     /// True unless the effect at `notice` has a dead letter that is still open.
     async fn is_settled(&self, notice: Option<Offset>) -> Result<bool, Interruption> {
         let Some(at) = notice else { return Ok(true) };
-        let journal = &*self.intake.handlers.committer.journal;
+        let journal = &*self.intake.handlers.commands.node.journal;
         Ok(is_settled(journal, self.intake.target.inbox.name, at).await?)
     }
 }

@@ -34,7 +34,7 @@ struct Reader {
 impl LiveEvents {
     pub(super) fn new(events: Events) -> Self {
         let read = VecDeque::new();
-        let miss_check = events.node.committer().misses.check_of("live", "");
+        let miss_check = events.node.commands().node.misses.check_of("live", "");
         let reader = Reader { events, read, is_at_end: false, has_ended: false, miss_check };
         let next = async |mut reader: Box<Reader>| Some((reader.next().await?, reader));
         Self(Box::pin(unfold(Box::new(reader), next)))
@@ -59,7 +59,7 @@ impl Reader {
         if !events.is_back {
             let after = events.after.map_or(Offset::ZERO, HistoryCursor::offset_after);
             let (journal, stream) =
-                (&*events.node.committer().journal, events.selection.stream.as_ref());
+                (&*events.node.commands().node.journal, events.selection.stream.as_ref());
             let range =
                 (after, next.position().offset.min(Offset(after.0.saturating_add(CHECKED_MAX))));
             self.miss_check.selected_page(journal, range, stream, &|event| events.has(event)).await;
@@ -83,7 +83,7 @@ impl Reader {
                     self.events.go_on(page.next, self.is_at_end);
                 }
                 Err(fault) if is_retried_read(&fault) => {
-                    self.events.node.committer().host.sleep(HISTORY_RETRY_WAIT).await;
+                    self.events.node.commands().node.host.sleep(HISTORY_RETRY_WAIT).await;
                 }
                 Err(fault) => {
                     self.has_ended = true;

@@ -112,14 +112,14 @@ impl<A: Aggregate> StateHistory<A> {
     /// When the aggregate does not exist at this point; when its events are forgotten; when an event cannot be read or
     /// folded; and when the position belongs to another incarnation, or this node has not applied it yet.
     pub async fn at(&self, at: At) -> Result<PastState<A>, StateError> {
-        let (stream, journal) = (&self.stream, &*self.node.committer().journal);
+        let (stream, journal) = (&self.stream, &*self.node.commands().node.journal);
         let applied = journal.applied().get();
         if let At::Position(position) = at {
             check_incarnation(journal, position)?;
             if position.offset > applied {
                 let message = format!(
                     "this node has applied up to {}, and not yet {position}; try again",
-                    self.node.committer().position(applied)
+                    self.node.commands().node.position(applied)
                 );
                 return Err(Fault::new(FaultCode::PositionNotReached, message).into());
             }

@@ -9,7 +9,7 @@ use super::Subscription;
 use super::delivery_target::DeliveryError;
 use crate::base::supervisor::{Interrupted, Work};
 use crate::base::telemetry::job_span;
-use crate::command::commit::Committer;
+use crate::command::Commands;
 
 /// The most characters of an error that are logged and reported. An error may quote a whole response.
 const ERROR_CHARS_MAX: usize = 4000;
@@ -18,19 +18,19 @@ impl Subscription {
     /// Awaits one attempt to deliver `event`, within its time limit. If its span is sampled, exports it in the trace of the event.
     pub(super) async fn attempt(
         &self,
-        (committer, work): (&Committer, &Work),
+        (commands, work): (&Commands, &Work),
         (event, attempt): (&RecordedEvent, u32),
         delivery: impl Future<Output = Result<(), DeliveryError>>,
     ) -> Result<(), DeliveryError> {
-        let tracer = committer.tracer.as_deref().filter(|tracer| tracer.is_exporting());
+        let tracer = commands.node.tracer.as_deref().filter(|tracer| tracer.is_exporting());
         let started = tracer.map_or(Duration::ZERO, |tracer| tracer.host().now());
         let item = (event.meta.position.offset.0, event.meta.index);
-        let time_limit = self.attempt_timeout.unwrap_or(committer.limits.attempt_timeout);
-        let watch = committer.error_texts.watch();
+        let time_limit = self.attempt_timeout.unwrap_or(commands.node.limits.attempt_timeout);
+        let watch = commands.node.error_texts.watch();
         let attempted = work.attempt(item, time_limit, delivery).await;
         let delivered = attempted.unwrap_or_else(|why| Err(self.interrupted(&why)));
         let clean = |text: &str| {
-            committer.error_texts.clean(watch, text).chars().take(ERROR_CHARS_MAX).collect()
+            commands.node.error_texts.clean(watch, text).chars().take(ERROR_CHARS_MAX).collect()
         };
         let delivered = delivered.map_err(|error| error.map_text(clean));
         let Some(tracer) = tracer else { return delivered };

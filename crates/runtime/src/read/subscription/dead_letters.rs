@@ -6,7 +6,7 @@ use super::cursor::EventPosition;
 use super::progress::read_queue;
 use super::requests::DeadLetterRequest;
 use crate::base::context::check_incarnation;
-use crate::command::commit::Committer;
+use crate::command::Commands;
 
 /// An event that a subscriber with `each = "cluster"` failed to process in all attempts, or that a table could not
 /// store.
@@ -43,25 +43,25 @@ impl DeadLetter {
 
 /// Carries out the requests of operators that concern subscribers, on any node.
 pub(crate) struct SubscriberAdmin<'a> {
-    pub(crate) committer: &'a Committer,
+    pub(crate) commands: &'a Commands,
     pub(crate) subscriptions: &'a Subscriptions,
 }
 
 impl SubscriberAdmin<'_> {
     pub(crate) async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
-        self.committer.confirmed_head(self.committer.limits.deadline).await?;
-        let queue = read_queue(&*self.committer.journal, subscriber).await?;
+        self.commands.node.confirmed_head(self.commands.node.limits.deadline).await?;
+        let queue = read_queue(&*self.commands.node.journal, subscriber).await?;
         if !self.subscriptions.has_cluster_wide(subscriber) && queue.is_none() {
             let message =
                 format!("no subscriber with `each = \"cluster\"` is called `{subscriber}`");
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
-        let is_run = self.subscriptions.is_run(subscriber, self.committer);
+        let is_run = self.subscriptions.is_run(subscriber, self.commands);
         let dead_letters = queue.unwrap_or_default().entries.into_iter().filter_map(|entry| {
             let failed = entry.dead_letter.filter(|failed| !(failed.is_deferred && is_run))?;
             Some(DeadLetter {
                 event: failed.event_name,
-                position: self.committer.position(failed.position.offset),
+                position: self.commands.node.position(failed.position.offset),
                 index: failed.position.index,
                 stream: entry.stream,
                 attempts: failed.attempts,
@@ -80,10 +80,10 @@ impl SubscriberAdmin<'_> {
         index: u32,
         request: DeadLetterRequest,
     ) -> Result<(), Fault> {
-        self.committer.lifecycle.check()?;
-        check_incarnation(&*self.committer.journal, position)?;
+        self.commands.node.lifecycle.check()?;
+        check_incarnation(&*self.commands.node.journal, position)?;
         let dead_letters = self.dead_letters(subscriber).await?;
-        if !self.subscriptions.is_run(subscriber, self.committer) {
+        if !self.subscriptions.is_run(subscriber, self.commands) {
             let message = format!(
                 "this node does not have the subscriber `{subscriber}`; ask a node that has it, or hand it over"
             );
@@ -95,6 +95,6 @@ impl SubscriberAdmin<'_> {
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
         let event = EventPosition { offset: position.offset, index };
-        self.committer.append_with_records(request.event(subscriber, event), Vec::new()).await
+        self.commands.append_with_records(request.event(subscriber, event), Vec::new()).await
     }
 }

@@ -11,9 +11,11 @@ use super::owner::Owner;
 use super::ownership_epoch::OwnershipEpoch;
 use super::progress::SubscriberProgress;
 use crate::base::context::Feature;
-use crate::command::commit::{Writes, check_begun, not_ended};
+use crate::command::commit::Writes;
 use crate::command::people::keys::people_added;
 use crate::command::sends::{Cause, SendOrigin};
+use crate::command::streams::boundaries::check_begun;
+use crate::command::streams::{boundary_writes, not_ended};
 
 /// What a run of the subscriber has staged; none if there is nothing to commit.
 pub(super) type Handled = Result<Option<Staged>, DeliveryError>;
@@ -45,7 +47,7 @@ impl OwnershipEpoch<'_> {
         attempt: u32,
         next: &SubscriberProgress,
     ) -> Result<DeliveryOutcome, StopReason> {
-        let owner @ Owner { subscription, committer, work, .. } = self.owner;
+        let owner @ Owner { subscription, commands, work, .. } = self.owner;
         let recorder = &mut self.recorder;
         match &subscription.target {
             SubscriptionTarget::Subscriber(_) => {}
@@ -65,7 +67,7 @@ impl OwnershipEpoch<'_> {
                 Some(Ok(staged)) => staged,
             };
             let mut next = next.clone();
-            next.end_doubts(if is_outage { committer.limits.delivery_attempts } else { 0 });
+            next.end_doubts(if is_outage { commands.node.limits.delivery_attempts } else { 0 });
             let Some(Staged { writes, cause, has_tags, rerun: before }) = staged else {
                 recorder.advance(next);
                 break;
@@ -83,7 +85,7 @@ impl OwnershipEpoch<'_> {
                      load it and decide, or use `append`"
                     ))
                 }
-                Ok(Some(_)) if before.conflicts >= committer.limits.reruns => {
+                Ok(Some(_)) if before.conflicts >= commands.node.limits.reruns => {
                     let runs = before.conflicts + 1;
                     failed(format!("it conflicted with other commands {runs} times in a row"))
                 }
@@ -121,7 +123,7 @@ pub(super) async fn handle(
     attempt: u32,
     rerun: Rerun,
 ) -> Result<Handled, StopReason> {
-    let Owner { subscription, committer, work, .. } = owner;
+    let Owner { subscription, commands, work, .. } = owner;
     let SubscriptionTarget::Subscriber(target) = &subscription.target else {
         unreachable!("a bridge makes its own attempts")
     };
@@ -129,7 +131,7 @@ pub(super) async fn handle(
         return handle_with_tx(owner, &**target, (event, attempt), rerun).await;
     }
     let delivery = target.deliver(event, attempt, None);
-    Ok(subscription.attempt((committer, work), (event, attempt), delivery).await.map(|()| None))
+    Ok(subscription.attempt((commands, work), (event, attempt), delivery).await.map(|()| None))
 }
 
 async fn handle_with_tx(
@@ -138,21 +140,21 @@ async fn handle_with_tx(
     (event, attempt): (&RecordedEvent, u32),
     rerun: Rerun,
 ) -> Result<Handled, StopReason> {
-    let Owner { subscription, committer, work, .. } = owner;
+    let Owner { subscription, commands, work, .. } = owner;
     let wanted = event.meta.position.offset.max(rerun.last_conflict.unwrap_or_default());
     if let Err(error) = catch_up(owner, wanted, rerun.had_tags).await {
         return Ok(Err(failed(error)));
     }
-    let guard = subscription.views.guarded.begin(committer.journal.applied().get());
-    let source: Arc<dyn Source> = committer.clone();
+    let guard = subscription.views.guarded.begin(commands.node.journal.applied().get());
+    let source: Arc<dyn Source> = commands.streams.clone();
     let mut tx = Tx::for_delivery(subscription.name, &event.meta, guard.offset, source);
     let delivery = target.deliver(event, attempt, Some(&mut tx));
-    let delivery = subscription.attempt((committer, work), (event, attempt), delivery);
+    let delivery = subscription.attempt((commands, work), (event, attempt), delivery);
     let (delivered, read) = ViewSet::read_by(delivery).await;
     if let Err(error) = delivered {
         return Ok(Err(error));
     }
-    if let Err(fault) = check_begun(&*committer.journal, &tx.take_continued_streams()).await {
+    if let Err(fault) = check_begun(&*commands.node.journal, &tx.take_continued_streams()).await {
         return Ok(Err(unrecorded(fault)));
     }
     let mut staged = match tx.finish() {
@@ -167,33 +169,33 @@ async fn handle_with_tx(
     let context = &event.meta.context();
     let (has_events, mut cause) = (!staged.events.is_empty(), None);
     if has_events || !staged.sends.is_empty() {
-        match Cause::of_delivery(&*committer.journal, subscription.name, event).await {
+        match Cause::of_delivery(&*commands.node.journal, subscription.name, event).await {
             Ok(found) => cause = Some(found),
             Err(fault) => return Ok(Err(failed(fault))),
         }
     }
     if !staged.sends.is_empty() {
         // Wait instead of failing: a rolling upgrade must not cause dead letters.
-        owner.unless_stopped(committer.activated(Feature::Agenda)).await?;
+        owner.unless_stopped(commands.node.activated(Feature::Agenda)).await?;
         let meta = &event.meta;
         let origin = format!("{}/{}/{}/{}", subscription.name, meta.stream, meta.version, meta.at);
         let cause = cause.as_ref();
         let sender = SendOrigin { context, origin, id: meta.message_id, is_job: false, cause };
-        match committer.send_writes(&staged.sends, &sender) {
+        match commands.send_writes(&staged.sends, &sender) {
             Ok(writes) => records.extend(writes.records),
             Err(fault) => return Ok(Err(unrecorded(fault))),
         }
     }
     if !staged.boundaries.is_empty() {
-        owner.unless_stopped(committer.activated(Feature::Forgetting)).await?;
-        match committer.boundary_writes(&staged.boundaries) {
+        owner.unless_stopped(commands.node.activated(Feature::Forgetting)).await?;
+        match boundary_writes(commands, &staged.boundaries) {
             Ok(writes) => records.extend(writes.records),
             Err(fault) => return Ok(Err(unrecorded(fault))),
         }
     }
     if rerun.last_conflict.is_some() {
         for event in &staged.events {
-            if let Err(fault) = committer.check_not_ended(&event.stream).await {
+            if let Err(fault) = commands.streams.check_not_ended(&event.stream).await {
                 return Ok(Err(unrecorded(fault)));
             }
         }
@@ -204,7 +206,7 @@ async fn handle_with_tx(
         // Nothing is written, and no view that lags can be the reason.
         return Ok(Ok(None));
     }
-    let limit = committer.limits.answer_bytes;
+    let limit = commands.node.limits.answer_bytes;
     let largest = staged.events.iter().map(|event| event.payload.len()).max();
     if let Some(bytes) = largest.filter(|bytes| *bytes > limit) {
         let why = format!(
@@ -221,16 +223,17 @@ async fn handle_with_tx(
 /// Waits a bounded time until the views of the subscriber's service have folded `wanted`. After a conflict of a
 /// delivery that `has_tags`, it waits for all views that their conditions cover.
 async fn catch_up(owner: &Owner, wanted: Offset, has_tags: bool) -> Result<(), String> {
-    let committer = &owner.committer;
+    let commands = &owner.commands;
     let reached = async {
-        committer.journal.applied().reach(wanted).await;
+        commands.node.journal.applied().reach(wanted).await;
         owner.subscription.views.reach(wanted).await;
         if has_tags {
             owner.subscription.views.guarded.reach(wanted).await;
         }
     };
-    let until = committer.host.now().saturating_add(committer.limits.visible_wait);
-    committer
+    let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
+    commands
+        .node
         .deadlines
         .by(until, reached)
         .await

@@ -20,11 +20,11 @@ use crate::read::bridge::{FAILED, FailedMessage};
 impl SubscriberAdmin<'_> {
     pub(crate) async fn remove_subscriber(&self, name: &str) -> Result<(), Fault> {
         if let Some(files) = self.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name)) {
-            return files.remove(self.committer, name, None).await;
+            return files.remove(self.commands, name, None).await;
         }
         let cursor_at = self.check_ownerless(name).await?;
-        let writes = final_removal(&*self.committer.journal, name, cursor_at).await?;
-        self.committer.request_writes(writes).await
+        let writes = final_removal(&*self.commands.node.journal, name, cursor_at).await?;
+        self.commands.request_writes(writes).await
     }
 
     pub(crate) async fn hand_over_subscriber(
@@ -32,7 +32,7 @@ impl SubscriberAdmin<'_> {
         name: &str,
         successor: &str,
     ) -> Result<(), Fault> {
-        let journal = &*self.committer.journal;
+        let journal = &*self.commands.node.journal;
         let Some(subscription) = self.subscriptions.get(successor) else {
             let message =
                 format!("this node has no subscriber `{successor}`; ask a node that has it");
@@ -45,7 +45,7 @@ impl SubscriberAdmin<'_> {
                     "`{successor}` has `each = \"node\"`, and this node has no ownerless cursor of `{name}`"
                 ))
             })?;
-            return files.remove(self.committer, name, Some(subscription.clone())).await;
+            return files.remove(self.commands, name, Some(subscription.clone())).await;
         }
         let cursor_at = self.check_ownerless(name).await?;
         if let Some((_, former)) = read_progress(journal, name).await?
@@ -67,7 +67,7 @@ impl SubscriberAdmin<'_> {
         writes.require(RecordKeys::of(name).cursor, Some(cursor_at));
         writes.require(key.clone(), None);
         writes.put(key, name.to_owned().into());
-        self.committer.request_writes(writes).await
+        self.commands.request_writes(writes).await
     }
 
     async fn check_ownerless(&self, name: &str) -> Result<Offset, Fault> {
@@ -79,16 +79,21 @@ impl SubscriberAdmin<'_> {
         if self.subscriptions.has_cluster_wide(name) {
             return Err(has_it(&"this node"));
         }
-        let cursor =
-            self.committer.current_journal().await?.record(&RecordKeys::of(name).cursor).await?;
+        let cursor = self
+            .commands
+            .node
+            .current_journal()
+            .await?
+            .record(&RecordKeys::of(name).cursor)
+            .await?;
         let Some(cursor) = cursor else {
             return Err(Fault::new(
                 FaultCode::NotFound,
                 format!("no ownerless subscriber is called `{name}`"),
             ));
         };
-        let Some(peers) = &self.committer.peers else { return Ok(cursor.offset) };
-        for member in peers.members().into_iter().filter(|it| it.name != self.committer.name) {
+        let Some(peers) = &self.commands.node.peers else { return Ok(cursor.offset) };
+        for member in peers.members().into_iter().filter(|it| it.name != self.commands.node.name) {
             match subscribers_of(&**peers, &member.name).await {
                 Some(names) if names.iter().any(|it| it == name) => {
                     return Err(has_it(&member.name));
@@ -108,8 +113,8 @@ impl SubscriberAdmin<'_> {
 
 /// Takes over the subscriber that was handed over to that of `recorder`, if there is one.
 pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopReason> {
-    let Owner { subscription, committer, .. } = recorder.owner;
-    let (journal, key) = (&*committer.journal, RecordKeys::of(subscription.name).predecessor);
+    let Owner { subscription, commands, .. } = recorder.owner;
+    let (journal, key) = (&*commands.node.journal, RecordKeys::of(subscription.name).predecessor);
     let Some(request) = journal.record(&key).await? else { return Ok(()) };
     let predecessor = String::from_utf8_lossy(&request.value);
     let (mut next, mut writes) = (recorder.progress.clone(), Writes::default());

@@ -70,16 +70,16 @@ pub(super) async fn retry_failed_message(
     event: &RecordedEvent,
     mut next: SubscriberProgress,
 ) -> Result<DeliveryOutcome, StopReason> {
-    let owner @ Owner { committer, work, .. } = recorder.owner;
+    let owner @ Owner { commands, work, .. } = recorder.owner;
     let (inbox, meta) = (&target.inbox, &event.meta);
     let handlers = owner.unless_stopped(target.handlers.wait()).await?;
     let mut writes = recorder.writes(&mut next).await;
     writes.records.extend(FailedMessage::erasure(event));
     let origin = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
-    let watch = committer.error_texts.watch();
+    let watch = commands.node.error_texts.watch();
     let run = async {
         let mut failed = FailedMessage::of(event)?;
-        failed.decrypt(committer).await?;
+        failed.decrypt(commands).await?;
         match (failed.message, failed.partition) {
             (Some(message), _) => {
                 // An earlier release has kept it without these attributes.
@@ -98,17 +98,17 @@ pub(super) async fn retry_failed_message(
                 ));
             }
         }
-        let committed = committer.commit_writes(writes, &NO_CONTEXT).await;
+        let committed = commands.committer.commit_writes(writes, &NO_CONTEXT).await;
         let committed = committed.map_err(|fault| fault.to_string())?;
         committed.ok_or_else(|| "the inbox has read on in the partition; discard this".to_owned())
     };
-    let attempt = work.attempt(origin, committer.limits.attempt_timeout, Box::pin(run));
+    let attempt = work.attempt(origin, commands.node.limits.attempt_timeout, Box::pin(run));
     // If the outcome is unknown, either this effect or the next one of the epoch conflicts.
     match owner.unless_stopped(attempt).await?.unwrap_or_else(|why| Err(why.to_string())) {
         Ok(offset) => recorder.adopt(offset, next),
         Err(error) => {
             return Ok(DeliveryOutcome::Failed(permanent(
-                committer.error_texts.clean(watch, error),
+                commands.node.error_texts.clean(watch, error),
             )));
         }
     }
@@ -121,7 +121,7 @@ pub(super) async fn discard_failed_message(
     position: EventPosition,
     next: SubscriberProgress,
 ) -> Result<(), StopReason> {
-    let event = position.read(&*recorder.owner.committer.journal).await?;
+    let event = position.read(&*recorder.owner.commands.node.journal).await?;
     let records = event.iter().filter_map(FailedMessage::erasure).collect();
     recorder.record_with(Writes { records, ..Writes::default() }, next).await?;
     match event {
@@ -135,13 +135,13 @@ pub(super) async fn forget_settled(
     recorder: &mut Recorder<'_>,
     stream: &StreamName,
 ) -> Result<(), StopReason> {
-    let (committer, progress) = (&recorder.owner.committer, &recorder.progress);
-    if !committer.has(Feature::Forgetting)
+    let (commands, progress) = (&recorder.owner.commands, &recorder.progress);
+    if !commands.node.has(Feature::Forgetting)
         || progress.queue().entries.iter().any(|it| it.stream == *stream)
     {
         return Ok(());
     }
-    let page = committer.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
+    let page = commands.node.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
     let Some(last) = page.events.iter().max_by_key(|event| event.meta.version) else {
         return Ok(());
     };
@@ -157,7 +157,12 @@ pub(super) async fn forget_settled(
         tags: Vec::new(),
         payload,
     });
-    RetentionQueue::Streams.push(committer.journal_time_ms(), stream, version + 1, &mut writes);
+    RetentionQueue::Streams.push(
+        commands.balancer.journal_time_ms(),
+        stream,
+        version + 1,
+        &mut writes,
+    );
     // After a conflict there is a new dead letter, whose end comes here again.
     recorder
         .commit(writes, (recorder.owner.wall_time(), &NO_CONTEXT, None), progress.clone())

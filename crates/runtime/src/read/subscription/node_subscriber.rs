@@ -11,7 +11,7 @@ use super::pause::{HELD, resting};
 use super::{PAGE, SIGNALLED, Subscription};
 use crate::base::race::unless;
 use crate::base::supervisor::{BACKOFF, Work};
-use crate::command::commit::Committer;
+use crate::command::Commands;
 use crate::read::projector::is_retried_read;
 
 /// The node drains, or the journal has closed.
@@ -19,25 +19,25 @@ struct Stopped;
 
 pub(super) struct NodeSubscriber<'a> {
     subscription: &'a Subscription,
-    committer: &'a Committer,
+    commands: &'a Commands,
     work: Work,
 }
 
 impl<'a> NodeSubscriber<'a> {
     /// Delivers events in order until the node drains or the journal closes. `now` is the head of the
     /// journal when the node started.
-    pub(super) async fn run(subscription: &'a Subscription, committer: &'a Committer, now: Offset) {
-        let subscriber = Self { subscription, committer, work: subscription.work(committer) };
+    pub(super) async fn run(subscription: &'a Subscription, commands: &'a Commands, now: Offset) {
+        let subscriber = Self { subscription, commands, work: subscription.work(commands) };
         let Err(Stopped) = subscriber.deliver_until_stopped(now).await;
     }
 
     async fn deliver_until_stopped(&self, now: Offset) -> Result<Infallible, Stopped> {
-        let Self { subscription, committer, work } = self;
-        let (host, journal) = (&*committer.host, &*committer.journal);
+        let Self { subscription, commands, work } = self;
+        let (host, journal) = (&*commands.node.host, &*commands.node.journal);
         let stored = subscription.node_cursor.get();
         let mut cursor = self.first_cursor(now).await?;
         let filter = Filter::Names(subscription.events);
-        let mut check = committer.misses.check_of("subscriber", subscription.name);
+        let mut check = commands.node.misses.check_of("subscriber", subscription.name);
         'pages: loop {
             cursor = stored.and_then(|stored| stored.take_inherited()).unwrap_or(cursor);
             subscription.set(|status| status.cursor = cursor.upto);
@@ -54,7 +54,7 @@ impl<'a> NodeSubscriber<'a> {
                 Some(false) => return Err(Stopped),
                 None => continue,
             }
-            match committer.releases.page(journal, cursor.upto, &filter, PAGE).await {
+            match commands.releases.page(journal, cursor.upto, &filter, PAGE).await {
                 Ok(page) => {
                     let wants = |event: &RecordedEvent| {
                         filter.wants(&event.name) && !cursor.is_past(EventPosition::of(event))
@@ -115,8 +115,8 @@ impl<'a> NodeSubscriber<'a> {
     /// Delivers one event. Retries with backoff, and pauses after the last attempt until the subscriber is
     /// resumed or the event is skipped.
     async fn deliver_or_pause(&self, event: &RecordedEvent) -> Result<(), Stopped> {
-        let Self { subscription, committer, work } = self;
-        let (host, attempts) = (&*committer.host, committer.limits.delivery_attempts);
+        let Self { subscription, commands, work } = self;
+        let (host, attempts) = (&*commands.node.host, commands.node.limits.delivery_attempts);
         let SubscriptionTarget::Subscriber(target) = &subscription.target else {
             unreachable!("a bridge has one owner in the cluster")
         };
@@ -126,9 +126,9 @@ impl<'a> NodeSubscriber<'a> {
                 return Err(Stopped);
             }
             let delivery = target.deliver(event, attempt, None);
-            let delivered = match committer.supervisor.is_held() {
+            let delivered = match commands.node.supervisor.is_held() {
                 true => Err(DeliveryError::Permanent(SubscriberError::new(HELD))),
-                false => subscription.attempt((committer, work), (event, attempt), delivery).await,
+                false => subscription.attempt((commands, work), (event, attempt), delivery).await,
             };
             let why = match delivered {
                 Ok(()) => {

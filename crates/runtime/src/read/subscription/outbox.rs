@@ -50,7 +50,7 @@ impl Publishing {
         }
         let is_connected = self.connect(owner, outbox).await?;
         if is_connected {
-            outbox.work(&owner.committer.supervisor).recovered();
+            outbox.work(&owner.commands.node.supervisor).recovered();
         }
         Ok(is_connected)
     }
@@ -62,7 +62,7 @@ impl Publishing {
         outbox: &OutboxTarget,
         events: &[RecordedEvent],
     ) -> Result<bool, StopReason> {
-        let (mut window, watch) = (Window::new(), recorder.owner.committer.error_texts.watch());
+        let (mut window, watch) = (Window::new(), recorder.owner.commands.node.error_texts.watch());
         for event in events {
             if recorder.progress.cursor.is_past(EventPosition::of(event)) {
                 continue;
@@ -88,7 +88,7 @@ impl Publishing {
         event: &RecordedEvent,
         next: SubscriberProgress,
     ) -> Result<DeliveryOutcome, StopReason> {
-        let watch = recorder.owner.committer.error_texts.watch();
+        let watch = recorder.owner.commands.node.error_texts.watch();
         let mut window =
             Window::from([(event, Self::prepare(recorder.owner, outbox, event).await?)]);
         loop {
@@ -101,7 +101,7 @@ impl Publishing {
                     return Ok(DeliveryOutcome::Delivered);
                 }
                 PublishState::Failed(error) => {
-                    let error = recorder.owner.committer.error_texts.clean(watch, error);
+                    let error = recorder.owner.commands.node.error_texts.clean(watch, error);
                     return Ok(DeliveryOutcome::Failed(permanent(error)));
                 }
                 PublishState::Unreadable(error) => {
@@ -128,7 +128,7 @@ impl Publishing {
             match state {
                 PublishState::Confirmed => recorder.advance(next),
                 PublishState::Failed(error) if !is_blocked => {
-                    let error = recorder.owner.committer.error_texts.clean(watch, error);
+                    let error = recorder.owner.commands.node.error_texts.clean(watch, error);
                     recorder.dead_letter(event, (1, &error), next).await?
                 }
                 PublishState::Unreadable(error) if !is_blocked => {
@@ -182,7 +182,7 @@ impl Publishing {
         });
         let messages: Vec<_> = messages.collect();
         let results =
-            OutboxTarget::publish(&*owner.committer.host, &mut **publisher, &messages).await;
+            OutboxTarget::publish(&*owner.commands.node.host, &mut **publisher, &messages).await;
         let mut outage = None;
         for (&index, result) in round.iter().zip(results) {
             match result {
@@ -194,7 +194,7 @@ impl Publishing {
             }
         }
         let Some(error) = outage else {
-            outbox.work(&owner.committer.supervisor).advanced();
+            outbox.work(&owner.commands.node.supervisor).advanced();
             return Ok(());
         };
         self.publisher = None;
@@ -206,8 +206,9 @@ impl Publishing {
         outbox: &OutboxTarget,
         event: &RecordedEvent,
     ) -> Result<PublishState, StopReason> {
-        let (work, host) = (outbox.work(&owner.committer.supervisor), &owner.committer.host);
-        let give_up_at = host.now().saturating_add(owner.committer.limits.retry_period);
+        let (work, host) =
+            (outbox.work(&owner.commands.node.supervisor), &owner.commands.node.host);
+        let give_up_at = host.now().saturating_add(owner.commands.node.limits.retry_period);
         loop {
             match owner.unless_stopped(outbox.message(&work, event)).await? {
                 Ok(Some(message)) => return Ok(PublishState::Unconfirmed(Box::new(message))),
@@ -227,7 +228,7 @@ impl Publishing {
 
     /// Makes one attempt to connect. After a failure, waits for the backoff and returns false.
     async fn connect(&mut self, owner: &Owner, outbox: &OutboxTarget) -> Result<bool, StopReason> {
-        match owner.unless_stopped(outbox.connect(&*owner.committer.host)).await? {
+        match owner.unless_stopped(outbox.connect(&*owner.commands.node.host)).await? {
             Ok(publisher) => self.publisher = Some(publisher),
             Err(error) => Self::wait_after(owner, outbox, error.to_string()).await?,
         }
@@ -239,7 +240,7 @@ impl Publishing {
         outbox: &OutboxTarget,
         error: String,
     ) -> Result<(), StopReason> {
-        let wait = outbox.failed(&outbox.work(&owner.committer.supervisor), &error);
+        let wait = outbox.failed(&outbox.work(&owner.commands.node.supervisor), &error);
         owner.sleep(wait).await
     }
 }

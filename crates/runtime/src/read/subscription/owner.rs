@@ -17,14 +17,14 @@ use super::pause::resting;
 use super::{SIGNALLED, Subscription};
 use crate::SubscriberState;
 use crate::base::supervisor::Work;
+use crate::command::Commands;
 use crate::command::balance::Workload;
-use crate::command::commit::Committer;
 
 /// A subscriber on this node, until the next change of ownership.
 #[derive(Clone)]
 pub(super) struct Owner {
     pub(super) subscription: Arc<Subscription>,
-    pub(super) committer: Arc<Committer>,
+    pub(super) commands: Arc<Commands>,
     pub(super) work: Work,
     /// The number of ownership changes so far.
     changes: Offset,
@@ -32,32 +32,29 @@ pub(super) struct Owner {
 
 impl Owner {
     /// Delivers events while this node owns the subscriber. `now` is the head of the journal when the node started.
-    pub(super) async fn run(
-        subscription: Arc<Subscription>,
-        committer: Arc<Committer>,
-        now: Offset,
-    ) {
-        let work = subscription.work(&committer);
-        let mut owner = Self { subscription, committer, work, changes: Offset::ZERO };
+    pub(super) async fn run(subscription: Arc<Subscription>, commands: Arc<Commands>, now: Offset) {
+        let work = subscription.work(&commands);
+        let mut owner = Self { subscription, commands, work, changes: Offset::ZERO };
         let mut follows_fault = false;
         loop {
             // Read before the role, so that no change in between is missed.
-            owner.changes = owner.committer.ownership_changes().get();
-            let reason = if owner.committer.owns(Workload::Subscriber(owner.subscription.name)) {
-                let epoch = Box::pin(OwnershipEpoch::run(&owner, now, follows_fault));
-                match &owner.subscription.target {
-                    SubscriptionTarget::Inbox(target) => {
-                        Box::pin(beside_intake(&owner.subscription, target, epoch)).await
+            owner.changes = owner.commands.balancer.ownership_changes().get();
+            let reason =
+                if owner.commands.balancer.owns(Workload::Subscriber(owner.subscription.name)) {
+                    let epoch = Box::pin(OwnershipEpoch::run(&owner, now, follows_fault));
+                    match &owner.subscription.target {
+                        SubscriptionTarget::Inbox(target) => {
+                            Box::pin(beside_intake(&owner.subscription, target, epoch)).await
+                        }
+                        _ => epoch.await,
                     }
-                    _ => epoch.await,
-                }
-            } else {
-                owner.idle(SubscriberState::Idle);
-                match owner.unless_stopped(resting(&owner.work, pending::<()>())).await {
-                    Ok(()) => continue,
-                    Err(reason) => reason,
-                }
-            };
+                } else {
+                    owner.idle(SubscriberState::Idle);
+                    match owner.unless_stopped(resting(&owner.work, pending::<()>())).await {
+                        Ok(()) => continue,
+                        Err(reason) => reason,
+                    }
+                };
             follows_fault = matches!(reason, StopReason::Failed(_));
             let error = match reason {
                 StopReason::Draining | StopReason::JournalClosed => {
@@ -71,7 +68,8 @@ impl Owner {
             let attempts = owner.work.outage().map_or(1, |(failures, _)| failures);
             owner.idle(SubscriberState::Retrying { attempts, error });
             let _ =
-                timeout(&*owner.committer.host, wait, owner.unless_stopped(pending::<()>())).await;
+                timeout(&*owner.commands.node.host, wait, owner.unless_stopped(pending::<()>()))
+                    .await;
         }
     }
 
@@ -91,7 +89,7 @@ impl Owner {
         if self.subscription.draining.get() >= SIGNALLED {
             return Err(StopReason::Draining);
         }
-        if self.committer.ownership_changes().get() > self.changes {
+        if self.commands.balancer.ownership_changes().get() > self.changes {
             return Err(StopReason::LeadershipChanged);
         }
         Ok(())
@@ -104,7 +102,8 @@ impl Owner {
     ) -> Result<T, StopReason> {
         let mut future = pin!(future);
         let mut draining = pin!(self.subscription.draining.reach(SIGNALLED));
-        let mut changed = pin!(self.committer.ownership_changes().reach(self.changes.next()));
+        let mut changed =
+            pin!(self.commands.balancer.ownership_changes().reach(self.changes.next()));
         poll_fn(|cx| {
             if draining.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(StopReason::Draining));
@@ -121,10 +120,10 @@ impl Owner {
     }
 
     pub(super) async fn sleep(&self, time: Duration) -> Result<(), StopReason> {
-        self.unless_stopped(self.committer.host.sleep(time)).await
+        self.unless_stopped(self.commands.node.host.sleep(time)).await
     }
 
     pub(super) fn wall_time(&self) -> Timestamp {
-        Timestamp::from_millis(self.committer.host.wall_ms())
+        Timestamp::from_millis(self.commands.node.host.wall_ms())
     }
 }

@@ -7,12 +7,11 @@ use catga_core::{Each, Fault};
 use catga_journal::Journal;
 use parking_lot::Mutex;
 
-use super::SubscriberAdmin;
 use super::progress::read_queue;
 use super::records::{PREFIX, RecordKeys};
-use super::{PAGE, Subscriptions};
+use super::{PAGE, SubscriberAdmin, Subscriptions};
 use crate::Finding;
-use crate::command::commit::Committer;
+use crate::command::Commands;
 
 /// The minimum time between two reads of the records, which change with each delivery.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,8 +37,8 @@ pub(super) struct ForeignCursors(Mutex<Vec<OwnerlessSubscriber>>);
 impl SubscriberAdmin<'_> {
     pub(crate) async fn ownerless_subscribers(&self) -> Result<Vec<OwnerlessSubscriber>, Fault> {
         let (journal, subscriptions) =
-            (self.committer.current_journal().await?, self.subscriptions);
-        let is_run = |name: &str| subscriptions.is_run(name, self.committer);
+            (self.commands.node.current_journal().await?, self.subscriptions);
+        let is_run = |name: &str| subscriptions.is_run(name, self.commands);
         let mut ownerless = read_others(journal, &is_run).await?;
         ownerless.extend(subscriptions.ownerless_on_disk());
         Ok(ownerless)
@@ -48,11 +47,11 @@ impl SubscriberAdmin<'_> {
 
 impl ForeignCursors {
     /// Reads the records after each change. `own` are the subscribers of this node.
-    pub(super) async fn follow(self: Arc<Self>, committer: Arc<Committer>, own: Vec<String>) {
-        let watch = committer.journal.watch_records(PREFIX);
+    pub(super) async fn follow(self: Arc<Self>, commands: Arc<Commands>, own: Vec<String>) {
+        let watch = commands.node.journal.watch_records(PREFIX);
         let is_own = |name: &str| own.iter().any(|own| own == name);
         loop {
-            match read_others(&*committer.journal, &is_own).await {
+            match read_others(&*commands.node.journal, &is_own).await {
                 Ok(others) => {
                     *self.0.lock() = others;
                     watch.changed().await;
@@ -60,22 +59,26 @@ impl ForeignCursors {
                 // The journal has a finding of its own.
                 Err(fault) => tracing::debug!(%fault, "cannot list the cursors of subscribers"),
             }
-            committer.host.sleep(READ_INTERVAL).await;
+            commands.node.host.sleep(READ_INTERVAL).await;
         }
     }
 }
 
 impl Subscriptions {
     /// True if this node or a running balanced node has the subscriber `name`, with `each = "cluster"`.
-    pub(super) fn is_run(&self, name: &str, committer: &Committer) -> bool {
+    pub(super) fn is_run(&self, name: &str, commands: &Commands) -> bool {
         self.has_cluster_wide(name)
-            || committer.balance.as_ref().is_some_and(|it| it.directory.has_subscriber(name))
+            || commands
+                .balancer
+                .balance
+                .as_ref()
+                .is_some_and(|it| it.directory.has_subscriber(name))
     }
 
     /// Only the leader reports the cursors in the journal: unless nodes are balanced, no other node runs a subscriber.
-    pub(crate) fn ownerless_findings(&self, committer: &Committer) -> Vec<Finding> {
+    pub(crate) fn ownerless_findings(&self, commands: &Commands) -> Vec<Finding> {
         let mut ownerless = self.foreign.0.lock().clone();
-        ownerless.retain(|it| committer.leads() && !self.is_run(&it.name, committer));
+        ownerless.retain(|it| commands.node.leads() && !self.is_run(&it.name, commands));
         let finding = |OwnerlessSubscriber { name, each, dead_letters, parked }| {
             let (each, state) = match each {
                 Each::Cluster => (

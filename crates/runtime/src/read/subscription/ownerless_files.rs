@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::{CursorStore, Subscription};
-use crate::command::commit::Committer;
+use crate::command::Commands;
 
 /// The files of those cursors, as found at the start.
 #[derive(Debug)]
@@ -35,18 +35,18 @@ impl OwnerlessFiles {
     /// Deletes the cursor of `name`, after its `successor` has stored it as its own.
     pub(super) async fn remove(
         self: &Arc<Self>,
-        committer: &Committer,
+        commands: &Commands,
         name: &str,
         successor: Option<Arc<Subscription>>,
     ) -> Result<(), Fault> {
         let (files, name) = (self.clone(), name.to_owned());
         let (incarnation, (sender, removed)) =
-            (committer.journal.incarnation(), oneshot::channel());
+            (commands.node.journal.incarnation(), oneshot::channel());
         let remove = async move {
             let removed = files.remove_blocking(&name, incarnation, successor.as_deref()).await;
             let _ = sender.send(removed);
         };
-        committer.host.spawn_thread("cursors", Box::pin(remove)).await;
+        commands.node.host.spawn_thread("cursors", Box::pin(remove)).await;
         let removed = removed.await.unwrap_or_else(|_| Err("the node stops".to_owned()));
         removed.map_err(|why| Fault::new(FaultCode::WrongState, why))
     }

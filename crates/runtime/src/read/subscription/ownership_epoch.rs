@@ -37,14 +37,14 @@ impl<'o> OwnershipEpoch<'o> {
     /// Delivers events until the epoch ends. `now` is the head of the journal when the node started. The epoch
     /// `follows_fault` if the former one has ended in a fault of the journal.
     pub(super) async fn run(owner: &'o Owner, now: Offset, follows_fault: bool) -> StopReason {
-        let (subscriber, committer) = (owner.subscription.name, &owner.committer);
+        let (subscriber, commands) = (owner.subscription.name, &owner.commands);
         owner.work.set_waiting(true);
         let recorder = match Recorder::acquire(owner, now).await {
             Ok(recorder) => recorder,
             Err(reason) => return reason,
         };
         let predecessor = RecordKeys::of(subscriber).predecessor;
-        let handovers = committer.journal.watch_records(predecessor.as_str());
+        let handovers = commands.node.journal.watch_records(predecessor.as_str());
         // A handover may be older than this epoch.
         handovers.written(predecessor.as_str());
         let mut epoch = Self {
@@ -53,7 +53,7 @@ impl<'o> OwnershipEpoch<'o> {
             retries: Retries::default(),
             publishing: Publishing::default(),
             handovers,
-            miss_check: committer.misses.check_of("subscriber", subscriber),
+            miss_check: commands.node.misses.check_of("subscriber", subscriber),
         };
         let Err(reason) = Box::pin(epoch.deliver_all(follows_fault)).await;
         if matches!(reason, StopReason::Draining)
@@ -69,7 +69,7 @@ impl<'o> OwnershipEpoch<'o> {
     }
 
     async fn deliver_all(&mut self, follows_fault: bool) -> Result<Infallible, StopReason> {
-        let Owner { subscription, committer, .. } = self.owner;
+        let Owner { subscription, commands, .. } = self.owner;
         if follows_fault {
             // Otherwise each restart repeats deliveries while the journal takes no writes.
             self.recorder.record().await?;
@@ -81,14 +81,14 @@ impl<'o> OwnershipEpoch<'o> {
         let mut was_full = false;
         loop {
             self.owner.check_active()?;
-            let seen = committer.journal.applied().get();
+            let seen = commands.node.journal.applied().get();
             if self.handovers.take_lowest().is_some() {
                 Box::pin(take_over(&mut self.recorder)).await?;
             }
             self.handle_requests().await?;
             // Only one, so that retries alternate with new events.
             if let Some((at, position)) = self.retries.next(&self.recorder)
-                && at <= committer.host.now()
+                && at <= commands.node.host.now()
             {
                 Box::pin(self.retry(position)).await?;
             }
@@ -107,8 +107,8 @@ impl<'o> OwnershipEpoch<'o> {
 
     /// Delivers the next events, or waits for them.
     async fn deliver_page(&mut self) -> Result<(), StopReason> {
-        let owner @ Owner { subscription, committer, work, .. } = self.owner;
-        let (journal, target) = (&*committer.journal, &subscription.target);
+        let owner @ Owner { subscription, commands, work, .. } = self.owner;
+        let (journal, target) = (&*commands.node.journal, &subscription.target);
         let (cursor, mut limit) = (self.recorder.progress.cursor, PAGE);
         if let SubscriptionTarget::Outbox(outbox) = target {
             if !Box::pin(self.publishing.connect_early(owner, outbox)).await? {
@@ -120,7 +120,7 @@ impl<'o> OwnershipEpoch<'o> {
             return self.wait_for_effects(cursor.upto).await;
         }
         let filter = Filter::Names(subscription.events);
-        let mut page = match committer.releases.page(journal, cursor.upto, &filter, limit).await {
+        let mut page = match commands.releases.page(journal, cursor.upto, &filter, limit).await {
             Ok(page) => page,
             Err(fault) if is_retried_read(&fault) => return owner.sleep(work.failed(&fault)).await,
             Err(fault) => {
@@ -172,16 +172,16 @@ impl<'o> OwnershipEpoch<'o> {
 
     /// Waits for an effect after `seen`, or until a record, a retry or a handover is due.
     async fn wait_for_effects(&mut self, seen: Offset) -> Result<(), StopReason> {
-        let owner @ Owner { committer, work, .. } = self.owner;
+        let owner @ Owner { commands, work, .. } = self.owner;
         let retry_at = self.retries.next(&self.recorder).map(|(at, _)| at);
         let due = self.recorder.record_at.into_iter().chain(retry_at).min();
         // A full queue ignores a resume, which must not end a later pause.
         let other = unless(owner.subscription.resumed.notified(), self.retries.finished());
         let other = unless(self.handovers.changed(), other);
-        let effect = unless(other, committer.journal.applied().reach(seen.next()));
+        let effect = unless(other, commands.node.journal.applied().reach(seen.next()));
         let woken = async {
             match due {
-                Some(at) => committer.deadlines.by(at, effect).await.ok().flatten(),
+                Some(at) => commands.node.deadlines.by(at, effect).await.ok().flatten(),
                 None => effect.await,
             }
         };

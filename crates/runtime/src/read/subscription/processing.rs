@@ -31,7 +31,7 @@ impl OwnershipEpoch<'_> {
                 .await?;
         }
         loop {
-            let why = match self.owner.committer.supervisor.is_held() {
+            let why = match self.owner.commands.node.supervisor.is_held() {
                 true => Some(HELD.to_owned()),
                 false => self.deliver(event, self.recorder.progress.after(position)).await?,
             };
@@ -45,11 +45,11 @@ impl OwnershipEpoch<'_> {
     /// Delivers the events that were parked behind removed dead letters, in order.
     pub(super) async fn deliver_released(&mut self) -> Result<(), StopReason> {
         while let Some(position) = self.recorder.progress.queue().next_released()
-            && !self.owner.committer.supervisor.is_held()
+            && !self.owner.commands.node.supervisor.is_held()
         {
             self.owner.check_active()?;
             let next = self.recorder.progress.without(position);
-            let Some(event) = position.read(&*self.owner.committer.journal).await? else {
+            let Some(event) = position.read(&*self.owner.commands.node.journal).await? else {
                 self.recorder.advance(next);
                 continue;
             };
@@ -69,8 +69,8 @@ impl OwnershipEpoch<'_> {
         event: &RecordedEvent,
         next: SubscriberProgress,
     ) -> Result<Option<String>, StopReason> {
-        let owner @ Owner { subscription, committer, .. } = self.owner;
-        let (host, attempts_max) = (&committer.host, committer.limits.delivery_attempts);
+        let owner @ Owner { subscription, commands, .. } = self.owner;
+        let (host, attempts_max) = (&commands.node.host, commands.node.limits.delivery_attempts);
         let (mut attempts, started) = (0, host.now());
         let (error, is_transient) = loop {
             match self.attempt(event, attempts + 1, &next).await? {
@@ -111,18 +111,18 @@ impl OwnershipEpoch<'_> {
             (failed.attempts_left, failed.is_doubtful) = (attempts_max - attempts, true);
             failed.is_deferred = failed.attempts_left > 0 || next.queue().withholds_dead_letters();
         }
-        self.retries.schedule(&failed, committer);
+        self.retries.schedule(&failed, commands);
         Box::pin(self.recorder.set_aside(event, failed, next)).await.map(|()| None)
     }
 
     /// Makes one attempt at an event in the queue, or takes the result of the attempt that has been running.
     pub(super) async fn retry(&mut self, position: EventPosition) -> Result<(), StopReason> {
-        let owner @ Owner { committer, .. } = self.owner;
+        let owner @ Owner { commands, .. } = self.owner;
         let Some(before) = self.recorder.progress.queue().get(position).cloned() else {
             return Ok(());
         };
         let without = self.recorder.progress.without(position);
-        let Some(event) = position.read(&*self.owner.committer.journal).await? else {
+        let Some(event) = position.read(&*self.owner.commands.node.journal).await? else {
             let (last_error, attempts) =
                 ("the event is not in the journal".to_owned(), before.attempts + 1);
             let failed = FailedEvent { last_error, attempts, attempts_left: 0, ..before };
@@ -142,7 +142,7 @@ impl OwnershipEpoch<'_> {
             }
             DeliveryOutcome::Running => return Ok(()),
             DeliveryOutcome::Failed(DeliveryError::Postponed(_, wait)) => {
-                self.retries.postpone(position, committer.host.now().saturating_add(wait));
+                self.retries.postpone(position, commands.node.host.now().saturating_add(wait));
                 return Ok(());
             }
             DeliveryOutcome::Failed(error) => {
@@ -155,12 +155,12 @@ impl OwnershipEpoch<'_> {
                 Duration::from_millis(failed.at.as_millis().saturating_sub(before.at.as_millis()));
             let is_withheld = before.is_doubtful
                 && without.queue().withholds_dead_letters()
-                && waited < committer.limits.retry_period;
+                && waited < commands.node.limits.retry_period;
             failed.attempts_left = before.attempts_left.saturating_sub(1);
             failed.is_deferred = before.is_deferred && (failed.attempts_left > 0 || is_withheld);
             failed.is_doubtful = before.is_doubtful;
         }
-        self.retries.schedule(&failed, committer);
+        self.retries.schedule(&failed, commands);
         if is_transient && before.attempts_left == 0 && failed.is_deferred == before.is_deferred {
             // The probes of an outage are not recorded, so that its length adds nothing to the journal.
             return Ok(());

@@ -15,7 +15,8 @@ use super::owner::Owner;
 use super::progress::{SubscriberProgress, read_progress};
 use super::records::RecordKeys;
 use crate::SubscriberState;
-use crate::command::commit::{InternalEffect, Writes, invalid_effect};
+use crate::command::commit::{InternalEffect, Writes};
+use crate::command::faults::invalid_effect;
 use crate::command::forward::subscribers_of;
 use crate::command::sends::Cause;
 
@@ -57,9 +58,9 @@ impl<'o> Recorder<'o> {
     /// Waits until this node has applied everything that was acknowledged, and reads the progress. The first owner
     /// records a cursor, with the journal at `now`.
     pub(super) async fn acquire(owner: &'o Owner, now: Offset) -> Result<Self, StopReason> {
-        let Owner { subscription, committer, work, .. } = owner;
-        let journal = &*committer.journal;
-        let head = owner.unless_stopped(Box::pin(committer.linearizable_head())).await??;
+        let Owner { subscription, commands, work, .. } = owner;
+        let journal = &*commands.node.journal;
+        let head = owner.unless_stopped(Box::pin(commands.node.linearizable_head())).await??;
         if !owner.unless_stopped(journal.applied().reach(head.offset)).await? {
             return Err(StopReason::JournalClosed);
         }
@@ -129,7 +130,7 @@ impl<'o> Recorder<'o> {
 
     fn processed(&mut self) {
         self.unrecorded += 1;
-        self.record_at.get_or_insert(self.owner.committer.host.now().saturating_add(LINGER));
+        self.record_at.get_or_insert(self.owner.commands.node.host.now().saturating_add(LINGER));
         self.owner.work.advanced();
         self.update_status();
     }
@@ -163,7 +164,7 @@ impl<'o> Recorder<'o> {
         failed: FailedEvent,
         mut next: SubscriberProgress,
     ) -> Result<(), StopReason> {
-        let Owner { subscription, committer, work, .. } = self.owner;
+        let Owner { subscription, commands, work, .. } = self.owner;
         if !failed.is_deferred && next.queue().get(failed.position).is_none_or(|it| it.is_deferred)
         {
             let (subscriber, position) = (subscription.name, event.meta.position);
@@ -172,7 +173,7 @@ impl<'o> Recorder<'o> {
         }
         if next.queue().is_empty() {
             // Older requests cannot refer to this event.
-            next.requests_upto = committer.journal.applied().get();
+            next.requests_upto = commands.node.journal.applied().get();
         }
         if Failpoint::DeadLetterAfterCursor.is_active() {
             self.record_with(Writes::default(), next).await?;
@@ -208,13 +209,13 @@ impl<'o> Recorder<'o> {
 
     /// Why the queue is full; none if it has room for one more event.
     pub(super) fn full_reason(&self) -> Option<String> {
-        let limits = &self.owner.committer.limits;
+        let limits = &self.owner.commands.node.limits;
         let limits = DeadLetterLimits { dead_letters: limits.dead_letters, parked: limits.parked };
         self.progress.queue().full_reason(limits)
     }
 
     pub(super) async fn record_if_due(&mut self) -> Result<(), StopReason> {
-        let is_due = |at| self.owner.committer.host.now() >= at;
+        let is_due = |at| self.owner.commands.node.host.now() >= at;
         if self.unrecorded >= BATCH || self.record_at.is_some_and(is_due) {
             self.record().await?;
         }
@@ -251,20 +252,20 @@ impl<'o> Recorder<'o> {
         (at, context, cause): (Timestamp, &Context, Option<Cause>),
         mut next: SubscriberProgress,
     ) -> Result<Option<Offset>, StopReason> {
-        let committer = &self.owner.committer;
-        committer.admit_delivered(&own.events).await?;
+        let commands = &self.owner.commands;
+        commands.gate.admit_delivered(&own.events).await?;
         // The handler may have loaded a stream without its renamed events.
         if !(own.events.is_empty() && own.conditions.is_empty())
-            && committer.releases.may_be_outdated()
+            && commands.releases.may_be_outdated()
         {
-            Box::pin(committer.confirm_release()).await?;
+            Box::pin(commands.releases.confirm_release()).await?;
         }
         let mut writes = self.writes(&mut next).await;
         writes.append(own);
         let Writes { events, records, conditions } = writes;
         let effect =
             InternalEffect { at, context, events, records, conditions, directive: None, cause };
-        let (id, committed) = committer.commit_internal(effect).await;
+        let (id, committed) = commands.committer.commit_internal(effect).await;
         match committed? {
             Verdict::Counted { offset } => {
                 self.adopt(offset, next);
@@ -280,9 +281,9 @@ impl<'o> Recorder<'o> {
 
     /// The writes that record `next`. Their only condition is that the cursor is unchanged.
     pub(super) async fn writes(&mut self, next: &mut SubscriberProgress) -> Writes {
-        let committer = &self.owner.committer;
-        if next.queue().is_long() && committer.host.now() >= self.survey_at {
-            self.survey_at = committer.host.now().saturating_add(SURVEY_INTERVAL);
+        let commands = &self.owner.commands;
+        if next.queue().is_long() && commands.node.host.now() >= self.survey_at {
+            self.survey_at = commands.node.host.now().saturating_add(SURVEY_INTERVAL);
             self.stores_changes = Box::pin(has_no_earlier_build(self.owner)).await;
         }
         let mut writes = next.take_writes(&self.keys, self.stores_changes);
@@ -312,9 +313,9 @@ impl<'o> Recorder<'o> {
 
 /// True if all other members list their subscribers, which earlier builds do not.
 async fn has_no_earlier_build(owner: &Owner) -> bool {
-    let Some(peers) = &owner.committer.peers else { return true };
+    let Some(peers) = &owner.commands.node.peers else { return true };
     let members = peers.members();
-    let others = members.iter().filter(|member| member.name != owner.committer.name);
+    let others = members.iter().filter(|member| member.name != owner.commands.node.name);
     let answers = join_all(others.map(|member| subscribers_of(&**peers, &member.name))).await;
     answers.iter().all(Option::is_some)
 }

@@ -47,7 +47,7 @@ impl DeadLetterRequest {
 impl OwnershipEpoch<'_> {
     /// Handles the new requests, as long as there are dead letters.
     pub(super) async fn handle_requests(&mut self) -> Result<(), StopReason> {
-        let (journal, name) = (&*self.owner.committer.journal, self.owner.subscription.name);
+        let (journal, name) = (&*self.owner.commands.node.journal, self.owner.subscription.name);
         while self.recorder.progress.queue().failed().next().is_some()
             && self.recorder.progress.requests_upto < journal.applied().get()
         {
@@ -70,7 +70,7 @@ impl OwnershipEpoch<'_> {
         let position = failed.position;
         progress.requests_upto = request.meta.position.offset;
         if *request.name == *RETRY {
-            let attempts_left = self.owner.committer.limits.delivery_attempts;
+            let attempts_left = self.owner.commands.node.limits.delivery_attempts;
             progress.update(FailedEvent { attempts_left, ..failed });
             self.retries.postpone(position, Duration::ZERO);
             return self.recorder.record().await;

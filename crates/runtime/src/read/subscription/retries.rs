@@ -20,7 +20,7 @@ use super::outcome::StopReason;
 use super::owner::Owner;
 use super::recording::Recorder;
 use crate::base::supervisor::BACKOFF;
-use crate::command::commit::Committer;
+use crate::command::Commands;
 
 /// How long all streams wait for one event that fails. So a short failure changes no order.
 pub(super) const IN_LINE: Duration = Duration::from_secs(3);
@@ -45,7 +45,7 @@ impl Retries {
     /// The next event to attempt, and when it is due.
     pub(super) fn next(&self, recorder: &Recorder<'_>) -> Option<(Duration, EventPosition)> {
         let (queue, is_held) =
-            (recorder.progress.queue(), recorder.owner.committer.supervisor.is_held());
+            (recorder.progress.queue(), recorder.owner.commands.node.supervisor.is_held());
         let is_outage = queue.is_outage();
         let due = |event: &FailedEvent| match self.running.get(&event.position) {
             Some((result, _)) => (!result.is_empty()).then_some(Duration::ZERO),
@@ -67,13 +67,13 @@ impl Retries {
     }
 
     /// Continues the backoff of an event that has just failed. Without attempts left it has the longest delay.
-    pub(super) fn schedule(&mut self, event: &FailedEvent, committer: &Committer) {
+    pub(super) fn schedule(&mut self, event: &FailedEvent, commands: &Commands) {
         let repeated = match event.attempts_left {
             0 => u32::MAX,
-            left => committer.limits.delivery_attempts.saturating_sub(left).saturating_sub(1),
+            left => commands.node.limits.delivery_attempts.saturating_sub(left).saturating_sub(1),
         };
-        let wait = BACKOFF.delay(repeated, committer.host.random());
-        self.postpone(event.position, committer.host.now().saturating_add(wait));
+        let wait = BACKOFF.delay(repeated, commands.node.host.random());
+        self.postpone(event.position, commands.node.host.now().saturating_add(wait));
     }
 
     pub(super) fn postpone(&mut self, position: EventPosition, until: Duration) {
@@ -98,7 +98,7 @@ impl Retries {
         (event, attempt): (&RecordedEvent, u32),
         rerun: Rerun,
     ) -> Result<Option<Handled>, StopReason> {
-        let (host, position) = (&*owner.committer.host, EventPosition::of(event));
+        let (host, position) = (&*owner.commands.node.host, EventPosition::of(event));
         let (running, started) = (self.running.remove(&position), host.now());
         let (handled, took) = if running.is_none() && started >= self.impatient_until {
             (handle(owner, event, attempt, rerun).await, host.now().saturating_sub(started))
@@ -131,12 +131,12 @@ impl Retries {
         attempt: u32,
         rerun: Rerun,
     ) -> (Timed, AbortOnDrop) {
-        let (host, (sender, result)) = (&owner.committer.host, oneshot::channel());
+        let (host, (sender, result)) = (&owner.commands.node.host, oneshot::channel());
         let (owner, event, finished) = (owner.clone(), event.clone(), self.finished.clone());
         let run = async move {
-            let started = owner.committer.host.now();
+            let started = owner.commands.node.host.now();
             let handled = handle(&owner, &event, attempt, rerun).await;
-            let _ = sender.send((handled, owner.committer.host.now().saturating_sub(started)));
+            let _ = sender.send((handled, owner.commands.node.host.now().saturating_sub(started)));
             finished.notify_one();
         };
         (result, AbortOnDrop(host.spawn("delivery", Box::pin(run))))

@@ -16,7 +16,7 @@ use super::transaction::Transaction;
 use crate::StartFault;
 use crate::base::misses::MissCheck;
 use crate::base::race::yield_now;
-use crate::command::commit::Committer;
+use crate::command::Commands;
 use crate::read::projector::is_retried_read;
 use crate::read::provenance::{Origin, Proof};
 
@@ -135,15 +135,15 @@ impl TableProjector {
     }
 
     /// Folds all events until the table stops or the journal closes. Blocks.
-    pub(crate) async fn run(mut self, committer: Arc<Committer>) {
-        let mut check = committer.misses.check_of("table", self.table.definition.name);
+    pub(crate) async fn run(mut self, commands: Arc<Commands>) {
+        let mut check = commands.node.misses.check_of("table", self.table.definition.name);
         while self.table.stopped.get().is_none() {
-            match self.advance(&committer, &mut check).await {
+            match self.advance(&commands, &mut check).await {
                 Ok(()) => self.folder.work.advanced(),
                 Err(Setback::Outage(why)) => {
-                    committer.host.sleep(self.folder.work.failed(&why)).await
+                    commands.node.host.sleep(self.folder.work.failed(&why)).await
                 }
-                Err(Setback::Stop(why)) => self.stop(why, &*committer.journal),
+                Err(Setback::Stop(why)) => self.stop(why, &*commands.node.journal),
                 Err(Setback::Closed) => return,
             }
             // So that the task can be aborted while it is behind.
@@ -152,23 +152,19 @@ impl TableProjector {
     }
 
     /// Waits for effects and folds one batch of them, unless another node does.
-    async fn advance(
-        &mut self,
-        committer: &Committer,
-        check: &mut MissCheck,
-    ) -> Result<(), Setback> {
+    async fn advance(&mut self, commands: &Commands, check: &mut MissCheck) -> Result<(), Setback> {
         self.folder.work.set_waiting(false);
-        let next = committer.journal.applied().reach(self.folded.next());
-        let is_open = timeout(&*committer.host, IDLE_POLL_INTERVAL, next).await;
+        let next = commands.node.journal.applied().reach(self.folded.next());
+        let is_open = timeout(&*commands.node.host, IDLE_POLL_INTERVAL, next).await;
         self.folder.work.set_waiting(true);
         let moved = match is_open {
             Ok(true) => {
-                let batch = self.next_batch(committer, check).await?;
-                self.write(batch, committer).await?
+                let batch = self.next_batch(commands, check).await?;
+                self.write(batch, commands).await?
             }
             Ok(false) => return Err(Setback::Closed),
             Err(_) if self.table.must_store() && self.folded > self.table.stored() => {
-                self.write(Batch::new(self.folded), committer).await?
+                self.write(Batch::new(self.folded), commands).await?
             }
             Err(_) => {
                 let position = self.store.position().await;
@@ -177,22 +173,18 @@ impl TableProjector {
             }
         };
         match moved {
-            Some(position) => self.follow(position, committer).await,
+            Some(position) => self.follow(position, commands).await,
             None => Ok(()),
         }
     }
 
     /// Reads the available events, up to one batch.
-    async fn next_batch(
-        &self,
-        committer: &Committer,
-        check: &mut MissCheck,
-    ) -> Result<Batch, Fault> {
-        let (journal, mut batch) = (&*committer.journal, Batch::new(self.folded));
+    async fn next_batch(&self, commands: &Commands, check: &mut MissCheck) -> Result<Batch, Fault> {
+        let (journal, mut batch) = (&*commands.node.journal, Batch::new(self.folded));
         // Retention may forget events without rows after the stored position, so they are no miss.
         let wants = |event: &RecordedEvent| self.folder.needs(event);
         loop {
-            match committer.releases.page(journal, batch.upto, &self.filter, PAGE).await {
+            match commands.releases.page(journal, batch.upto, &self.filter, PAGE).await {
                 Ok(page) => {
                     let range = (batch.upto, page.upto);
                     self.table.provenance.check_page(journal, range, &wants).await?;
@@ -215,26 +207,26 @@ impl TableProjector {
     async fn write(
         &mut self,
         mut batch: Batch,
-        committer: &Committer,
+        commands: &Commands,
     ) -> Result<Option<Offset>, Setback> {
         let (known, stored) = (self.table.dead_letters(), self.table.stored());
         loop {
             let dead_letters = (&*known, self.store.keeps_notes());
             let transaction =
-                Transaction::fold(&batch, dead_letters, self.last_stored, &self.folder, committer)
+                Transaction::fold(&batch, dead_letters, self.last_stored, &self.folder, commands)
                     .await?;
             let upto = transaction.upto;
             let has_changes = !transaction.statements.is_empty() || transaction.change.at > 0;
             if has_changes || upto.0 >= stored.0 + POSITION_GAP || self.table.must_store() {
                 if self.is_standby
-                    && let Some(position) = self.wait_as_standby(&*committer.host).await
+                    && let Some(position) = self.wait_as_standby(&*commands.node.host).await
                 {
                     return Ok(Some(position));
                 }
                 self.is_standby = false;
-                let synced = committer.journal.sync_applied().await;
+                let synced = commands.node.journal.sync_applied().await;
                 synced.map_err(|fault| Setback::Outage(fault.to_string()))?;
-                let mut proof = self.table.provenance.proof(&*committer.journal, upto).await;
+                let mut proof = self.table.provenance.proof(&*commands.node.journal, upto).await;
                 proof.last_stored = Some(transaction.last_stored.0);
                 proof.doubt = transaction.overtaken.map(out_of_order).or(proof.doubt);
                 let notes = Notes::encode(&mut proof, &known, &transaction.change);
@@ -323,17 +315,20 @@ impl TableProjector {
     }
 
     /// Continues after `position`, which was read from the database, if the journal has the effects of its rows.
-    async fn follow(&mut self, position: Offset, committer: &Committer) -> Result<(), Setback> {
-        let (host, journal) = (&*committer.host, &*committer.journal);
+    async fn follow(&mut self, position: Offset, commands: &Commands) -> Result<(), Setback> {
+        let (host, journal) = (&*commands.node.host, &*commands.node.journal);
         let notes = Notes::read(&*self.store, position, &self.table.dead_letters()).await?;
         let needed = position.max(Offset(notes.proof.as_ref().map_or(0, |proof| proof.offset)));
         match timeout(host, AHEAD_WAIT, journal.applied().reach(needed)).await {
             Ok(true) => {}
             Ok(false) => return Err(Setback::Closed),
             Err(_) => {
-                let head =
-                    timeout(host, committer.limits.deadline, journal.head(ReadLevel::Linearizable))
-                        .await;
+                let head = timeout(
+                    host,
+                    commands.node.limits.deadline,
+                    journal.head(ReadLevel::Linearizable),
+                )
+                .await;
                 if !matches!(head, Ok(Ok(_))) {
                     // A node that is cut off goes on serving local reads.
                     self.table.folded.advance(position.min(journal.applied().get()));

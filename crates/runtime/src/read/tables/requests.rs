@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use super::{TableDefinition, TableState};
 use crate::DeadLetter;
 use crate::base::context::check_incarnation;
-use crate::command::commit::Committer;
+use crate::command::Commands;
 
 const CATEGORY: &str = "catga.table";
 const RETRY: &str = "catga.table.retry-requested";
@@ -75,19 +75,19 @@ pub(super) fn with_requests(events: &'static [&'static str]) -> &'static [&'stat
 
 /// The dead letters of one table, for operators.
 pub(crate) struct TableRequests<'a> {
-    pub(crate) committer: &'a Committer,
+    pub(crate) commands: &'a Commands,
     pub(crate) table: &'a TableState,
 }
 
 impl TableRequests<'_> {
     /// Lists the dead letters, once the table has handled all requests that were recorded before.
     pub(crate) async fn list(&self) -> Result<Vec<DeadLetter>, Fault> {
-        let committer = self.committer;
-        let head = committer.confirmed_head(committer.limits.deadline).await?;
+        let commands = self.commands;
+        let head = commands.node.confirmed_head(commands.node.limits.deadline).await?;
         // While the database is down, the last known ones are listed.
         let _ = timeout(
-            &*committer.host,
-            committer.limits.visible_wait,
+            &*commands.node.host,
+            commands.node.limits.visible_wait,
             self.table.folded.reach(head.offset),
         )
         .await;
@@ -101,9 +101,9 @@ impl TableRequests<'_> {
         index: u32,
         is_discard: bool,
     ) -> Result<(), Fault> {
-        let (committer, table) = (self.committer, &self.table.definition);
-        committer.lifecycle.check()?;
-        check_incarnation(&*committer.journal, position)?;
+        let (commands, table) = (self.commands, &self.table.definition);
+        commands.node.lifecycle.check()?;
+        check_incarnation(&*commands.node.journal, position)?;
         if self.table.stopped.get().is_some() {
             let message = format!(
                 "table `{}` has stopped on this node, and handles no retry or discard: see `table-stopped` in /health",
@@ -119,6 +119,6 @@ impl TableRequests<'_> {
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
         let request = Request { effect: position.offset, is_discard };
-        committer.append_with_records(request.event(table), Vec::new()).await
+        commands.append_with_records(request.event(table), Vec::new()).await
     }
 }

@@ -5,7 +5,7 @@ use super::batch::{Batch, Step};
 use super::dead_letters::{Change, DeadLetters, FailedEvent, HeldEffect};
 use super::folder::Folder;
 use super::requests::Request;
-use crate::command::commit::Committer;
+use crate::command::Commands;
 
 /// The most characters of an error that a dead letter keeps.
 const ERROR_CHARS_MAX: usize = 500;
@@ -27,7 +27,7 @@ pub(super) struct Transaction<'a> {
     known: &'a DeadLetters,
     batch: &'a Batch,
     folder: &'a Folder,
-    committer: &'a Committer,
+    commands: &'a Commands,
 }
 
 impl<'a> Transaction<'a> {
@@ -37,7 +37,7 @@ impl<'a> Transaction<'a> {
         (known, can_keep): (&'a DeadLetters, bool),
         last_stored: Offset,
         folder: &'a Folder,
-        committer: &'a Committer,
+        commands: &'a Commands,
     ) -> Result<Self, Fault> {
         let mut this = Self {
             statements: Vec::new(),
@@ -50,7 +50,7 @@ impl<'a> Transaction<'a> {
             known,
             batch,
             folder,
-            committer,
+            commands,
         };
         let offset = |event: &RecordedEvent| event.meta.position.offset;
         for events in batch.events.chunk_by(|one, next| offset(one) == offset(next)) {
@@ -66,7 +66,9 @@ impl<'a> Transaction<'a> {
             } else {
                 let Err(failure) = this.add_effect(events, at, 1) else { continue };
                 // So that a rebuild stores the later effects of its streams in their order.
-                if Request::discarded(&*committer.journal, &folder.definition).await?.contains(&at)
+                if Request::discarded(&*commands.node.journal, &folder.definition)
+                    .await?
+                    .contains(&at)
                 {
                     continue;
                 }
@@ -108,7 +110,7 @@ impl<'a> Transaction<'a> {
                         stream: event.meta.stream.as_str().to_owned(),
                         attempts,
                         error: error.chars().take(ERROR_CHARS_MAX).collect(),
-                        at_ms: self.committer.host.wall_ms(),
+                        at_ms: self.commands.node.host.wall_ms(),
                     });
                 }
             }
@@ -137,7 +139,7 @@ impl<'a> Transaction<'a> {
                 effect.failure.is_none() && !effect.streams.iter().any(|it| self.is_held(it));
             if is_requested(&effect) || is_released {
                 let before = Offset(effect.offset.saturating_sub(1));
-                let mut events = self.committer.journal.page(before, &filter, 1).await?.events;
+                let mut events = self.commands.node.journal.page(before, &filter, 1).await?.events;
                 events.retain(|event| event.meta.position.offset.0 == effect.offset);
                 let attempts =
                     effect.failure.as_ref().map_or(1, |it| it.attempts.saturating_add(1));
@@ -155,7 +157,7 @@ impl<'a> Transaction<'a> {
             "raise it and restart the node, or correct the fold and raise the table's version";
         let counts = self.held().map(DeadLetters::counts);
         let (failed, parked) = counts.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
-        let limits = &self.committer.limits;
+        let limits = &self.commands.node.limits;
         match failure {
             Some(FailedEvent { error, .. }) if !can_keep => {
                 Some(format!("{error}; correct its fold, raise its version and restart the node"))

@@ -8,7 +8,7 @@ use catga_host::Files;
 use catga_journal::segment::SegmentError;
 use catga_journal::{BackupError, Backups, ErasedPeople, Filter};
 
-use crate::command::commit::Committer;
+use crate::command::Commands;
 use crate::command::people::keys::{ERASED, RecordedPerson, person_erased, person_of};
 
 const ERASURES: Filter = Filter::Names(&[ERASED]);
@@ -17,14 +17,14 @@ const PAGE: usize = 500;
 
 /// Adds the erased people to the next backup in `into`.
 pub(crate) async fn with_erased(
-    committer: &Committer,
+    commands: &Commands,
     into: Backups,
 ) -> Result<Backups, BackupError> {
-    if committer.person_cipher().is_err() {
+    if commands.people.person_cipher().is_err() {
         return Ok(into);
     }
-    let (journal, incarnation) = (&committer.journal, committer.journal.incarnation());
-    let mut list = ErasedPeople::read_or_rebuild(&*committer.host.files(), into.dir())?;
+    let (journal, incarnation) = (&commands.node.journal, commands.node.journal.incarnation());
+    let mut list = ErasedPeople::read_or_rebuild(&*commands.node.host.files(), into.dir())?;
     let (mut ids, mut after) = (Vec::new(), list.upto(incarnation));
     while after < journal.applied().get() {
         let page = journal.page(after, &ERASURES, PAGE).await?;
@@ -37,7 +37,7 @@ pub(crate) async fn with_erased(
 
 /// Erases the people whom the restore of a backup has brought back into the data directory `dir`.
 pub(crate) async fn erase_again(
-    committer: &Committer,
+    commands: &Commands,
     files: &dyn Files,
     dir: &Path,
 ) -> Result<(), Fault> {
@@ -47,9 +47,9 @@ pub(crate) async fn erase_again(
     }
     let mut count = 0;
     for id in list.ids() {
-        if !matches!(committer.recorded_person(id).await?, RecordedPerson::Erased) {
+        if !matches!(commands.people.recorded_person(id).await?, RecordedPerson::Erased) {
             let (event, record) = person_erased(id, "erased again after a restore");
-            committer.append_with_records(event, vec![record]).await?;
+            commands.append_with_records(event, vec![record]).await?;
             count += 1;
         }
     }

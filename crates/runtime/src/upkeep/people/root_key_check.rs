@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode, Person, StagedPerson};
 
-use crate::command::commit::Committer;
+use crate::command::Commands;
 use crate::command::people::keys::{RecordedPerson, people_added};
 
 /// A reserved person id. Each node verifies its root keys against the key in this record.
@@ -12,19 +12,19 @@ const CHECK: &str = "";
 ///
 /// # Errors
 /// When the program has root keys, and they do not match the journal's.
-pub(crate) async fn check_root_keys(committer: &Committer) -> Result<(), Fault> {
-    let Ok(cipher) = committer.person_cipher() else { return Ok(()) };
+pub(crate) async fn check_root_keys(commands: &Commands) -> Result<(), Fault> {
+    let Ok(cipher) = commands.people.person_cipher() else { return Ok(()) };
     let invalid = |error| {
         let message =
             format!("the root keys for personal data are not those of this service: {error}");
         Fault::new(FaultCode::Unreadable, message)
     };
-    if matches!(committer.recorded_person(CHECK).await?, RecordedPerson::Unknown) {
+    if matches!(commands.people.recorded_person(CHECK).await?, RecordedPerson::Unknown) {
         let key = cipher.create_key(CHECK).map_err(invalid)?;
         let person = Person::new(Arc::from(CHECK), key, cipher.clone());
         let (events, records) = people_added(&[StagedPerson { person, recorded: None }]);
         for event in events {
-            if let Err(fault) = committer.append_with_records(event, records.clone()).await {
+            if let Err(fault) = commands.append_with_records(event, records.clone()).await {
                 // The next start tries again.
                 tracing::warn!(%fault, "cannot record a key that checks the root keys of other nodes");
                 return Ok(());
@@ -32,7 +32,7 @@ pub(crate) async fn check_root_keys(committer: &Committer) -> Result<(), Fault> 
         }
     }
     // Another node may have recorded a key at the same time.
-    if let RecordedPerson::Known { key, .. } = committer.recorded_person(CHECK).await? {
+    if let RecordedPerson::Known { key, .. } = commands.people.recorded_person(CHECK).await? {
         cipher.rotate_key(CHECK, &key).map_err(invalid)?;
     }
     Ok(())

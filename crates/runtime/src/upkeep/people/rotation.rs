@@ -2,7 +2,8 @@ use catga_core::{Condition, Context, Fault, FaultCode, Offset, Timestamp, person
 use catga_engine::Verdict;
 use catga_journal::Filter;
 
-use crate::command::commit::{Committer, InternalEffect};
+use crate::command::Commands;
+use crate::command::commit::InternalEffect;
 use crate::command::people::keys::{ADDED, RecordedPerson, key_record, person_of};
 
 const PEOPLE: Filter = Filter::Names(&[ADDED]);
@@ -14,32 +15,33 @@ const BATCH: usize = 500;
 const RERUNS: usize = 32;
 
 /// Re-encrypts the keys of all people with the current root key, and returns how many changed.
-pub(crate) async fn rotate_keys(committer: &Committer) -> Result<u64, Fault> {
-    if !committer.runs_here() {
-        let leader = committer.journal.leadership().leader;
+pub(crate) async fn rotate_keys(commands: &Commands) -> Result<u64, Fault> {
+    if !commands.node.runs_here() {
+        let leader = commands.node.journal.leadership().leader;
         let leader = leader.map_or("another node".to_owned(), |leader| format!("`{leader}`"));
         let message = format!("the keys are rewritten on the leader: send the request to {leader}");
         return Err(Fault::new(FaultCode::NotLeader, message));
     }
-    committer.confirmed_head(committer.limits.deadline).await?;
+    commands.node.confirmed_head(commands.node.limits.deadline).await?;
     let (mut after, mut count) = (Offset::ZERO, 0);
-    while after < committer.journal.applied().get() {
-        let page = committer.journal.page(after, &PEOPLE, BATCH).await?;
+    while after < commands.node.journal.applied().get() {
+        let page = commands.node.journal.page(after, &PEOPLE, BATCH).await?;
         let people: Vec<_> = page.events.iter().filter_map(person_of).collect();
         for people in people.chunks(BATCH) {
-            count += rotate(committer, people).await?;
+            count += rotate(commands, people).await?;
         }
         after = page.upto;
     }
     Ok(count)
 }
 
-async fn rotate(committer: &Committer, people: &[&str]) -> Result<u64, Fault> {
-    let cipher = committer.person_cipher()?;
+async fn rotate(commands: &Commands, people: &[&str]) -> Result<u64, Fault> {
+    let cipher = commands.people.person_cipher()?;
     for _ in 0..RERUNS {
         let (mut records, mut conditions) = (Vec::new(), Vec::new());
         for id in people {
-            let RecordedPerson::Known { key, recorded } = committer.recorded_person(id).await?
+            let RecordedPerson::Known { key, recorded } =
+                commands.people.recorded_person(id).await?
             else {
                 continue;
             };
@@ -59,7 +61,7 @@ async fn rotate(committer: &Committer, people: &[&str]) -> Result<u64, Fault> {
             return Ok(0);
         }
         let effect = InternalEffect {
-            at: Timestamp::from_millis(committer.host.wall_ms()),
+            at: Timestamp::from_millis(commands.node.host.wall_ms()),
             context: &Context::default(),
             events: Vec::new(),
             records,
@@ -67,12 +69,12 @@ async fn rotate(committer: &Committer, people: &[&str]) -> Result<u64, Fault> {
             directive: None,
             cause: None,
         };
-        match committer.commit_internal(effect).await.1? {
+        match commands.committer.commit_internal(effect).await.1? {
             Verdict::Conflict { at, .. } => {
-                committer.wait_applied(at).await;
+                commands.node.wait_applied(at).await;
             }
             Verdict::Counted { offset } => {
-                committer.wait_applied(offset).await;
+                commands.node.wait_applied(offset).await;
                 return Ok(count);
             }
             verdict => {

@@ -2,7 +2,7 @@
 
 use catga_core::{Fault, StreamName, person_record};
 
-use crate::command::commit::Committer;
+use crate::command::Commands;
 use crate::command::people::keys::RecordedPerson;
 use crate::command::people::no_data;
 
@@ -11,15 +11,15 @@ use crate::command::people::no_data;
 /// # Errors
 /// When there is no such person. Also when `a/b` is the id of one person and `("a", "b")` that of another one: an
 /// erasure cannot be undone.
-pub(crate) async fn find_person(committer: &Committer, typed: &str) -> Result<String, Fault> {
-    committer.current_journal().await?;
+pub(crate) async fn find_person(commands: &Commands, typed: &str) -> Result<String, Fault> {
+    commands.node.current_journal().await?;
     let prefix = person_record("");
     let readings = |id| StreamName::readings(prefix.category(), id);
     let named = typed.starts_with(prefix.as_str()).then(|| StreamName::from_stored(typed));
     for names in [readings(typed), Vec::from_iter(named), readings(typed.trim())] {
         let mut ids = Vec::new();
         for id in names.iter().map(|name| &name.as_str()[prefix.as_str().len()..]) {
-            if !matches!(committer.recorded_person(id).await?, RecordedPerson::Unknown) {
+            if !matches!(commands.people.recorded_person(id).await?, RecordedPerson::Unknown) {
                 ids.push(id);
             }
         }

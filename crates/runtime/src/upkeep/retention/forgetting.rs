@@ -11,7 +11,8 @@ use super::Retention;
 use super::progress::{REPORTS, ReaderProgress, report_key};
 use super::queue::{RetentionEntry, RetentionQueues};
 use crate::base::context::Feature;
-use crate::command::commit::{Committer, Writes};
+use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::command::stored::unreadable;
 use crate::command::streams::retention_queue::RetentionQueue;
 use crate::jobs::agenda::listing::RecordScan;
@@ -53,19 +54,19 @@ impl Retention {
         queues: &RetentionQueues,
         own: &ReaderProgress,
     ) -> Result<u32, Fault> {
-        let committer = &*self.agenda.committer;
-        let (holds, now_ms) = (Holds::read(committer, own).await?, own.at_ms);
-        let (mut entries, mut batch) = (queues.due(committer, now_ms), Batch::default());
+        let commands = &*self.agenda.commands;
+        let (holds, now_ms) = (Holds::read(commands, own).await?, own.at_ms);
+        let (mut entries, mut batch) = (queues.due(commands, now_ms), Batch::default());
         let (mut held, mut overdue, mut example) = (0_u32, 0_u64, None);
         while let Some(entry) = entries.next().await? {
             let why = match holds.of(&entry) {
-                None => held_by_saga(committer, &entry).await?,
+                None => held_by_saga(commands, &entry).await?,
                 why => why,
             };
             let Some(why) = why else {
-                batch.add(&*committer.journal, entry).await?;
+                batch.add(&*commands.node.journal, entry).await?;
                 if batch.writes.records.len() >= BATCH || batch.bytes >= BATCH_BYTES {
-                    std::mem::take(&mut batch).commit(committer, &holds).await?;
+                    std::mem::take(&mut batch).commit(commands, &holds).await?;
                 }
                 continue;
             };
@@ -75,8 +76,8 @@ impl Retention {
                 example.get_or_insert_with(|| format!("{}: {why}", entry.stream));
             }
         }
-        holds.remove_former_reports(&*committer.journal, &mut batch.writes).await?;
-        batch.commit(committer, &holds).await?;
+        holds.remove_former_reports(&*commands.node.journal, &mut batch.writes).await?;
+        batch.commit(commands, &holds).await?;
         self.agenda.warnings().retention = example.map(|example| {
             format!(
                 "streams that should have been forgotten a week ago: {overdue}, such as {example}"
@@ -87,27 +88,27 @@ impl Retention {
 }
 
 impl Holds {
-    async fn read(committer: &Committer, own: &ReaderProgress) -> Result<Self, Fault> {
-        let mut members = vec![(committer.name.to_string(), own.clone())];
-        let others = committer.peers.as_ref().map(|peers| peers.members()).unwrap_or_default();
+    async fn read(commands: &Commands, own: &ReaderProgress) -> Result<Self, Fault> {
+        let mut members = vec![(commands.node.name.to_string(), own.clone())];
+        let others = commands.node.peers.as_ref().map(|peers| peers.members()).unwrap_or_default();
         let mut reports_unchanged = Writes::default();
-        for member in others.iter().filter(|member| member.name != committer.name) {
+        for member in others.iter().filter(|member| member.name != commands.node.name) {
             let (offset, progress) =
-                ReaderProgress::reported_by(committer, member.name.as_str()).await?;
+                ReaderProgress::reported_by(commands, member.name.as_str()).await?;
             reports_unchanged.require(report_key(member.name.as_str()), offset);
             members.push((member.name.to_string(), progress));
         }
         // Read after the cursors: the effect that moves a cursor past a failed event also records its dead letter.
-        let recorded = recorded_subscribers(&*committer.journal).await?;
+        let recorded = recorded_subscribers(&*commands.node.journal).await?;
         let subscribers: BTreeSet<_> =
             members.iter().flat_map(|(_, it)| &it.subscribers).chain(&recorded).collect();
         let mut dead_letters = BTreeMap::new();
         for subscriber in subscribers {
-            let streams = streams_with_dead_letters(&*committer.journal, subscriber).await?;
+            let streams = streams_with_dead_letters(&*commands.node.journal, subscriber).await?;
             dead_letters.extend(streams.into_iter().map(|stream| (stream, subscriber.clone())));
         }
         Ok(Self {
-            forgets_events: committer.has(Feature::Forgetting),
+            forgets_events: commands.node.has(Feature::Forgetting),
             members,
             reports_unchanged,
             dead_letters,
@@ -169,13 +170,13 @@ impl Batch {
     }
 
     /// Commits the marks. After a conflict, the entries stay for the next round.
-    async fn commit(self, committer: &Committer, holds: &Holds) -> Result<(), Fault> {
+    async fn commit(self, commands: &Commands, holds: &Holds) -> Result<(), Fault> {
         let Self { mut writes, marks, .. } = self;
         let streams = marks.len();
         writes.append(holds.reports_unchanged.clone());
         for (stream, kept) in marks {
             let key = KeptFrom::key(&stream);
-            let head = committer.journal.record(&key).await?;
+            let head = commands.node.journal.record(&key).await?;
             let former = head.as_ref().and_then(|head| KeptFrom::decode(&head.value));
             if former.is_none_or(|former| former.version < kept.version) {
                 // The condition keeps a mark from moving back, even by an effect of a former leader.
@@ -184,7 +185,7 @@ impl Batch {
             }
         }
         if !writes.records.is_empty()
-            && let Some(offset) = committer.commit_writes(writes, &NO_CONTEXT).await?
+            && let Some(offset) = commands.committer.commit_writes(writes, &NO_CONTEXT).await?
         {
             tracing::debug!(streams, %offset, "forgot the earlier events of streams");
         }
@@ -194,14 +195,14 @@ impl Batch {
 
 /// Why `entry` must wait for a saga; none if it need not.
 async fn held_by_saga(
-    committer: &Committer,
+    commands: &Commands,
     entry: &RetentionEntry,
 ) -> Result<Option<String>, Fault> {
     if entry.queue != RetentionQueue::Streams {
         return Ok(None);
     }
     let kept = KeptFrom { version: entry.version, offset: entry.offset };
-    let saga = saga_needing(committer, &entry.stream, kept).await?;
+    let saga = saga_needing(commands, &entry.stream, kept).await?;
     Ok(saga.map(|saga| {
         format!("saga {saga} waits for an event that it may have; let the saga go on or cancel it")
     }))

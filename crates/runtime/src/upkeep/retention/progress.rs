@@ -5,7 +5,8 @@ use prost::Message;
 
 use super::Demand;
 use crate::base::context::Feature;
-use crate::command::commit::{Committer, Writes};
+use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 
 /// The prefix of the records in which members report their progress to the leader.
@@ -34,15 +35,15 @@ pub(super) fn report_key(node: &str) -> StreamName {
 
 /// Removes the report of this node's former process, before any reader of this one begins: a reader may start again from
 /// the first event, and must get all earlier events of a stream or none.
-pub(crate) async fn withdraw_report(committer: &Committer) {
-    let key = report_key(committer.name.as_str());
+pub(crate) async fn withdraw_report(commands: &Commands) {
+    let key = report_key(commands.node.name.as_str());
     let withdraw = async {
-        if committer.peers.is_none() || committer.journal.record(&key).await?.is_none() {
+        if commands.node.peers.is_none() || commands.node.journal.record(&key).await?.is_none() {
             return Ok(());
         }
         let mut writes = Writes::default();
         writes.delete(key.clone());
-        committer.request_writes(writes).await
+        commands.request_writes(writes).await
     };
     // Such as while the journal is full. A view that then misses an event is a finding.
     if let Err(fault) = withdraw.await {
@@ -53,24 +54,24 @@ pub(crate) async fn withdraw_report(committer: &Committer) {
 impl ReaderProgress {
     /// The last report of `node` with the offset of its record, or zero progress if it has not reported.
     pub(super) async fn reported_by(
-        committer: &Committer,
+        commands: &Commands,
         node: &str,
     ) -> Result<(Option<Offset>, Self), Fault> {
-        let (offset, report) = read(&*committer.journal, &report_key(node)).await?.unzip();
+        let (offset, report) = read(&*commands.node.journal, &report_key(node)).await?.unzip();
         Ok((offset, report.unwrap_or_default()))
     }
 
     /// Records this node's report, unless its last report is equal and already covers `demand`.
-    pub(super) async fn report(&self, committer: &Committer, demand: Demand) -> Result<(), Fault> {
-        let node = committer.name.as_str();
-        let (_, last) = Self::reported_by(committer, node).await?;
-        if !committer.has(Feature::Forgetting)
+    pub(super) async fn report(&self, commands: &Commands, demand: Demand) -> Result<(), Fault> {
+        let node = commands.node.name.as_str();
+        let (_, last) = Self::reported_by(commands, node).await?;
+        if !commands.node.has(Feature::Forgetting)
             || (last.at_ms >= demand.due_ms && last == Self { at_ms: last.at_ms, ..self.clone() })
         {
             return Ok(());
         }
         let mut writes = Writes::default();
         writes.put(report_key(node), encode(self));
-        committer.request_writes(writes).await
+        commands.request_writes(writes).await
     }
 }

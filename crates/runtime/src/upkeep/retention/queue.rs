@@ -8,7 +8,7 @@ use catga_engine::RecordHead;
 use catga_journal::{Journal, RecordWatch};
 
 use crate::base::race::yield_now;
-use crate::command::commit::Committer;
+use crate::command::Commands;
 use crate::command::streams::retention_queue::RetentionQueue;
 
 /// The number of entries in one read.
@@ -30,7 +30,7 @@ pub(super) struct RetentionEntry {
 impl RetentionEntry {
     fn of(
         queue: RetentionQueue,
-        committer: &Committer,
+        commands: &Commands,
         key: StreamName,
         head: &RecordHead,
     ) -> Option<Self> {
@@ -38,7 +38,7 @@ impl RetentionEntry {
         let kept_ms = match queue {
             RetentionQueue::Streams => 0,
             RetentionQueue::Sagas => {
-                u64::try_from(committer.limits.ended_sagas.as_millis()).unwrap_or(u64::MAX)
+                u64::try_from(commands.node.limits.ended_sagas.as_millis()).unwrap_or(u64::MAX)
             }
         };
         let (stream, due_ms) = (StreamName::from_stored(stream), time_ms.saturating_add(kept_ms));
@@ -68,31 +68,31 @@ impl RetentionQueues {
     /// The time until the first entry of any queue is due; none if they are empty.
     pub(super) async fn next_due(
         &mut self,
-        committer: &Committer,
+        commands: &Commands,
     ) -> Result<Option<Duration>, Fault> {
         let mut first_ms: Option<u64> = None;
         for front in &mut self.0 {
             let from = front.key.clone().into_iter().chain(front.watch.take_lowest()).min();
             let Some(from) = from else { continue };
-            let mut entries = DueEntries::new(committer, vec![(front.queue, from)], u64::MAX);
+            let mut entries = DueEntries::new(commands, vec![(front.queue, from)], u64::MAX);
             let first = entries.next().await?;
             front.key = first.as_ref().map(|entry| entry.key.to_string());
             first_ms = first_ms.into_iter().chain(first.map(|entry| entry.due_ms)).min();
         }
-        let now_ms = committer.journal_time_ms();
+        let now_ms = commands.balancer.journal_time_ms();
         Ok(first_ms.map(|ms| Duration::from_millis(ms.saturating_sub(now_ms))))
     }
 
     /// The entries that are due at `until_ms`, starting at the keys that [`next_due`](Self::next_due) has found.
-    pub(super) fn due<'a>(&self, committer: &'a Committer, until_ms: u64) -> DueEntries<'a> {
+    pub(super) fn due<'a>(&self, commands: &'a Commands, until_ms: u64) -> DueEntries<'a> {
         let fronts = self.0.iter().filter_map(|front| Some((front.queue, front.key.clone()?)));
-        DueEntries::new(committer, fronts.collect(), until_ms)
+        DueEntries::new(commands, fronts.collect(), until_ms)
     }
 }
 
 /// Reads the entries that are due, and lets other tasks run between pages.
 pub(super) struct DueEntries<'a> {
-    committer: &'a Committer,
+    commands: &'a Commands,
     until_ms: u64,
     /// The queues that have more pages, each with its next key.
     queues: Vec<(RetentionQueue, String)>,
@@ -100,8 +100,8 @@ pub(super) struct DueEntries<'a> {
 }
 
 impl<'a> DueEntries<'a> {
-    fn new(committer: &'a Committer, queues: Vec<(RetentionQueue, String)>, until_ms: u64) -> Self {
-        Self { committer, until_ms, queues, page: Vec::new().into_iter() }
+    fn new(commands: &'a Commands, queues: Vec<(RetentionQueue, String)>, until_ms: u64) -> Self {
+        Self { commands, until_ms, queues, page: Vec::new().into_iter() }
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<RetentionEntry>, Fault> {
@@ -110,10 +110,10 @@ impl<'a> DueEntries<'a> {
                 return Ok(Some(entry));
             }
             let Some((queue, from)) = self.queues.pop() else { return Ok(None) };
-            let page = self.committer.journal.records(queue.prefix(), &from, PAGE).await?;
+            let page = self.commands.node.journal.records(queue.prefix(), &from, PAGE).await?;
             let records = page.records.into_iter();
             let mut entries: Vec<_> = records
-                .filter_map(|(key, head)| RetentionEntry::of(queue, self.committer, key, &head))
+                .filter_map(|(key, head)| RetentionEntry::of(queue, self.commands, key, &head))
                 .collect();
             let due = entries.partition_point(|entry| entry.due_ms <= self.until_ms);
             if let Some(next) = page.next.filter(|_| due == entries.len()) {

@@ -4,7 +4,7 @@ use catga_core::{Fault, Offset};
 
 use super::Demand;
 use super::progress::ReaderProgress;
-use crate::command::commit::Committer;
+use crate::command::Commands;
 use crate::read::projector::Projector;
 use crate::read::subscription::Subscription;
 use crate::read::tables::TableState;
@@ -20,10 +20,10 @@ impl Readers {
     /// Checks how much of `demand` the readers have read durably. Views write a checkpoint first.
     pub(super) async fn progress(
         &self,
-        committer: &Committer,
+        commands: &Commands,
         demand: Demand,
     ) -> Result<ReaderProgress, Fault> {
-        let (journal, needed) = (&committer.journal, demand.offset);
+        let (journal, needed) = (&commands.node.journal, demand.offset);
         let mut progress =
             ReaderProgress { at_ms: demand.at_ms, upto: needed.0, ..ReaderProgress::default() };
         let mut note = |kind: &str, name: &str, upto: Offset| {
@@ -32,7 +32,7 @@ impl Readers {
             }
         };
         for projector in &self.projectors {
-            let upto = projector.checkpoint_upto(needed, &committer.host, journal).await?;
+            let upto = projector.checkpoint_upto(needed, &commands.node.host, journal).await?;
             note("projection", projector.name(), upto);
         }
         for table in &self.tables {

@@ -12,8 +12,7 @@ use futures_util::future::Either;
 use super::{Leader, LeaderCall, Resolution};
 use crate::PeerError;
 use crate::base::race::unless;
-use crate::command::balance::Directory;
-use crate::command::commit::Committer;
+use crate::command::balance::{Balancer, Directory};
 use crate::command::forward::order::ORDER_BYTES_MAX;
 use crate::command::forward::{
     EncodedAnswer, ForwardResponse, LeaderHead, Order, RequestBatcher, head_request,
@@ -22,19 +21,28 @@ use crate::command::forward::{
 /// How long a node that has applied an effect waits for the response before it asks for the leader's head.
 const RESPONSE_WAIT: Duration = Duration::from_millis(10);
 
+/// What a balanced follower does with a command, after it has asked for the head of the leader.
+pub(crate) enum NextStep {
+    /// It runs the handler from this head.
+    RunHere(LeaderHead),
+    /// The leader's release has no balanced execution.
+    ForwardToLeader,
+    AskAgain,
+}
+
 impl<'a> LeaderCall<'a> {
     /// Delays resolving the call from a locally applied effect until the leader has applied it too. If the call would
     /// fail meanwhile, the effect still resolves it.
-    pub(crate) fn behind_leader(mut self, committer: &'a Committer) -> Self {
+    pub(crate) fn behind_leader(mut self, balancer: &'a Balancer) -> Self {
         let (applied, counted_at) = (self.applied, Arc::new(OnceLock::new()));
         self.counted_at = Some(Arc::clone(&counted_at));
         self.applied = Either::Right(Box::pin(async move {
             let offset = applied.await;
             let _ = counted_at.set(offset);
-            if !committer.leads() {
-                committer.host.sleep(RESPONSE_WAIT).await;
+            if !balancer.node.leads() {
+                balancer.node.host.sleep(RESPONSE_WAIT).await;
             }
-            committer.wait_for_leader(offset).await;
+            balancer.wait_for_leader(offset).await;
             offset
         }));
         self
@@ -71,35 +79,36 @@ impl<'a> LeaderCall<'a> {
         }
     }
 
-    /// Asks `leader` for its head, and whether it has the handler of `command`. Returns `None` if the request must be
-    /// retried, and `Some(None)` if the leader's release has no balanced execution.
+    /// Asks `leader` for its head, and whether it has the handler of `command`.
     pub(crate) async fn head(
         &mut self,
-        committer: &Committer,
+        balancer: &Balancer,
         leader: &NodeName,
         command: &str,
-    ) -> Result<Option<Option<LeaderHead>>, Resolution> {
-        let balance = committer.balance.as_ref().expect("only a balanced node asks for the head");
+    ) -> Result<NextStep, Resolution> {
+        let balance = balancer.balance.as_ref().expect("only a balanced node asks for the head");
         let request = head_request(command, self.until.saturating_sub(self.context.host.now()));
         let response =
             self.exchange(leader, balance.heads.send(leader, request, self.until)).await?;
         let why = match response.map(ForwardResponse::decode) {
             Ok(Ok(ForwardResponse::Head(head))) => {
-                committer.note_head(&head);
-                return Ok(Some(Some(head)));
+                balancer.note_head(&head);
+                return Ok(NextStep::RunHere(head));
             }
-            Ok(Ok(ForwardResponse::Failed { retry: false, .. })) => return Ok(Some(None)),
+            Ok(Ok(ForwardResponse::Failed { retry: false, .. })) => {
+                return Ok(NextStep::ForwardToLeader);
+            }
             Ok(Ok(ForwardResponse::Failed { fault, .. })) => fault.message().to_owned(),
             Ok(Ok(ForwardResponse::NotLeader { term, leader: named })) => {
                 self.not_leader(leader, term, named);
-                return Ok(None);
+                return Ok(NextStep::AskAgain);
             }
             Ok(Ok(_)) => "its response belongs to another request".to_owned(),
             Ok(Err(why)) | Err(PeerError::NotSent(why) | PeerError::Unknown(why)) => why,
             Err(error @ PeerError::TimedOut) => error.to_string(),
         };
         self.retry(false, format!("{leader} did not report its head: {why}"));
-        Ok(None)
+        Ok(NextStep::AskAgain)
     }
 
     /// Sends `order` to `leader` once. Returns the verdict, and after a conflict the node at which the command

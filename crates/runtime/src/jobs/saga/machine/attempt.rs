@@ -30,7 +30,7 @@ impl Attempt {
         (saga, step): (&Instance, u32),
         attempted: &AttemptResult,
     ) {
-        let (Some(tracer), Some(started)) = (&agenda.committer.tracer, self.started) else {
+        let (Some(tracer), Some(started)) = (&agenda.commands.node.tracer, self.started) else {
             return;
         };
         let error = match attempted {

@@ -25,7 +25,7 @@ impl Machine {
     pub(in crate::jobs::saga) fn start_attempts(&mut self) -> Option<(u32, StoredCommand)> {
         let mut durable = None;
         if self.attempts.is_empty() {
-            self.error_watch = self.agenda.committer.error_texts.watch();
+            self.error_watch = self.agenda.commands.node.error_texts.watch();
         }
         for step in self.runnable().collect::<Vec<_>>() {
             if let Some(function) = &mut self.function {
@@ -44,7 +44,7 @@ impl Machine {
                         Ok(Handler::Plain(run)) => Some(run(
                             command.payload,
                             self.context.clone(),
-                            agenda.committer.journal.applied().get(),
+                            agenda.commands.node.journal.applied().get(),
                         )),
                         _ => {
                             durable.get_or_insert((step, command));
@@ -59,8 +59,8 @@ impl Machine {
                 }
             };
             let timeout = (!self.has_own_time(step))
-                .then(|| self.now.after(agenda.committer.limits.attempt_timeout));
-            let started = agenda.committer.tracer.as_ref().map(|tracer| tracer.host().now());
+                .then(|| self.now.after(agenda.commands.node.limits.attempt_timeout));
+            let started = agenda.commands.node.tracer.as_ref().map(|tracer| tracer.host().now());
             self.attempts
                 .insert(step, Attempt { timeout, handler, span: self.span(step), started });
             self.dequeue(step);
@@ -138,7 +138,7 @@ impl Machine {
             let is_late =
                 |step: &u32| self.attempts[step].timeout.is_some_and(|at| self.now.has_reached(at));
             let step = self.running().find(is_late)?;
-            let why = Interrupted::TimedOut(self.agenda.committer.limits.attempt_timeout);
+            let why = Interrupted::TimedOut(self.agenda.commands.node.limits.attempt_timeout);
             Some((step, Err(AttemptError::Transient(why.to_string()))))
         })
     }
@@ -151,7 +151,7 @@ impl Machine {
 
     /// Records how an attempt has ended, unless the function has dropped its step.
     pub(in crate::jobs::saga) fn finish(&mut self, step: u32, attempted: AttemptResult) {
-        let (texts, watch) = (&self.agenda.committer.error_texts, self.error_watch);
+        let (texts, watch) = (&self.agenda.commands.node.error_texts, self.error_watch);
         let attempted = match attempted {
             // Other faults are recorded already, or have been cleaned.
             Ok(StepResult::Fault(fault)) if self.attempts.contains_key(&step) => {
@@ -181,7 +181,7 @@ impl Machine {
             Err(AttemptError::Postponed { error, wait }) => {
                 self.agenda.metrics.count_step("postponed");
                 let failures = self.saga.record.failures.entry(step).or_default();
-                failures.postpone(&error, wait, &self.agenda.committer);
+                failures.postpone(&error, wait, &self.agenda.commands);
                 Ok(())
             }
             Err(AttemptError::Permanent(error)) => Err(self.unrecordable(step, &error)),
@@ -265,7 +265,7 @@ impl Machine {
         result: StepResult,
     ) -> Result<StoredResult, String> {
         let result = stored_result(&self.agenda.catalog, command, result);
-        let (bytes, limit) = (result.payload.len(), self.agenda.committer.limits.answer_bytes);
+        let (bytes, limit) = (result.payload.len(), self.agenda.commands.node.limits.answer_bytes);
         if bytes <= limit {
             return Ok(result);
         }
@@ -303,7 +303,7 @@ impl Machine {
         let what = self.describe(step);
         let failures = self.saga.record.failures.entry(step).or_default();
         let (is_retried, attempts) =
-            (failures.add(error, &self.agenda.committer), failures.attempts);
+            (failures.add(error, &self.agenda.commands), failures.attempts);
         if !is_retried && !self.has_own_time(step) {
             return Err(Blocker::by_step(
                 step,

@@ -26,7 +26,7 @@ impl Machine {
     /// Records the answer of the function.
     pub(super) fn answer(&mut self, mut answer: StepResult) -> Result<(), Blocker> {
         if let StepResult::Fault(fault) = &mut answer {
-            let text = self.agenda.committer.error_texts.clean(self.error_watch, &*fault);
+            let text = self.agenda.commands.node.error_texts.clean(self.error_watch, &*fault);
             // The original code could wrongly claim that nothing was executed, or that a retry helps.
             *fault = Fault::new(
                 FaultCode::SagaFailed,
@@ -101,13 +101,13 @@ impl Machine {
             return Ok(false);
         }
         if let Some(parent) = &history.began.parent {
-            SagaId::of_job(parent).wake(&self.agenda.committer, &mut self.saga.pending);
+            SagaId::of_job(parent).wake(&self.agenda.commands, &mut self.saga.pending);
         }
         if self.cancel.is_some() {
             self.saga.pending.delete(self.saga.id.cancel_key());
         }
         self.push(0, SagaChange::Ended(self.saga.record.run_start));
-        if self.agenda.committer.limits.ended_sagas != Duration::MAX {
+        if self.agenda.commands.node.limits.ended_sagas != Duration::MAX {
             let saga = &mut self.saga;
             RetentionQueue::Sagas.push(
                 self.now.journal_ms,
@@ -122,16 +122,16 @@ impl Machine {
     /// Schedules a second compensation for an external step that did not succeed, since its request may arrive after
     /// the first. A compensation with a `Tx` is not repeated, since it takes effect exactly once.
     pub(super) fn repeat_compensation_later(&mut self, step: u32) {
-        let (committer, history) = (&self.agenda.committer, &self.saga.history);
+        let (commands, history) = (&self.agenda.commands, &self.saga.history);
         let origin = self.saga.origin(step, history.step(step).identity);
         let step = history.step(step);
         if Failpoint::TxCompensatedTwice.is_active()
             && step.plan.kind() == StepKind::Command
             && let Some(command) = step.plan.compensation.clone()
         {
-            let send = SendRecord::new(committer, &origin, command, history.began.context.clone());
+            let send = SendRecord::new(commands, &origin, command, history.began.context.clone());
             let name = send.id.clone();
-            send.write(committer, &name, Some(self.now.ready()), &mut self.saga.pending);
+            send.write(commands, &name, Some(self.now.ready()), &mut self.saga.pending);
         }
         if step.plan.kind().is_external()
             && !step.has_succeeded()
@@ -143,14 +143,9 @@ impl Machine {
                 .is_ok_and(|entry| matches!(entry.handler, Handler::Plain(_)))
         {
             let send =
-                SendRecord::new(committer, &origin, command.clone(), history.began.context.clone());
+                SendRecord::new(commands, &origin, command.clone(), history.began.context.clone());
             let name = send.id.clone();
-            send.write(
-                committer,
-                &name,
-                Some(self.now.after(REPEAT_AFTER)),
-                &mut self.saga.pending,
-            );
+            send.write(commands, &name, Some(self.now.after(REPEAT_AFTER)), &mut self.saga.pending);
         }
     }
 }

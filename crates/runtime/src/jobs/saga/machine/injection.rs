@@ -33,7 +33,7 @@ pub(super) fn injected(
     hook.attempt(&attempt, &|| match (command, handler) {
         (None, _) => detached_call(agenda, saga, step),
         (Some(command), Some(Handler::Plain(run))) => {
-            let applied = agenda.committer.journal.applied().get();
+            let applied = agenda.commands.node.journal.applied().get();
             Some(run(command.payload.clone(), history.began.context.to_context(), applied))
         }
         _ => None,
@@ -42,7 +42,7 @@ pub(super) fn injected(
 
 /// Runs a call in another replay of the function, as a deposed leader does.
 fn detached_call(agenda: &Agenda, saga: &Instance, step: u32) -> Option<AttemptFuture> {
-    let build = agenda.committer.host.build_id();
+    let build = agenda.commands.node.host.build_id();
     let mut function = Function::start(&agenda.catalog, saga, build).ok()?;
     function.replay(&agenda.catalog, &saga.history).ok()?;
     let mut driver = function.driver;

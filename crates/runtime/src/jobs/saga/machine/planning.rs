@@ -80,7 +80,7 @@ impl Machine {
         let mut plan = self.new_plan(&request, function)?;
         plan.ids = function.ids.take_new();
         let step = self.saga.history.steps.len() as u32;
-        let build = self.agenda.committer.host.build_id();
+        let build = self.agenda.commands.node.host.build_id();
         self.saga.record.build = build.filter(|_| step == 0 || self.is_same_build());
         self.record_plan(step, plan, &request);
         function.bind(id, request, step, &self.saga.history);
@@ -97,7 +97,7 @@ impl Machine {
             pending.delete(wait_key(&plan.target, step, id));
         } else if history.children.contains(&step) && !Failpoint::ChildOutlivesParent.is_active() {
             let reason = "its parent does not wait for it any more";
-            SagaId::of_job(&plan.target).cancel(reason, &self.agenda.committer, pending);
+            SagaId::of_job(&plan.target).cancel(reason, &self.agenda.commands, pending);
         }
     }
 
@@ -143,12 +143,12 @@ impl Machine {
             Action::Call | Action::Again(_) => {}
         }
         if matches!(plan.kind(), StepKind::Timer | StepKind::Deadline | StepKind::Compensation) {
-            plan.build = Some(self.agenda.committer.host.build_id().unwrap_or_default());
+            plan.build = Some(self.agenda.commands.node.host.build_id().unwrap_or_default());
         }
         if let Some(command) = &plan.compensation {
             // Checked before the step runs, since it could not be compensated otherwise.
             self.agenda.catalog.check_compensation(command)?;
-            check_size(&self.agenda.committer, command)?;
+            check_size(&self.agenda.commands, command)?;
         }
         Ok(plan)
     }
@@ -177,11 +177,11 @@ impl Machine {
 
     /// Records a plan together with the wait for its event, or the start of its child.
     fn record_plan(&mut self, step: u32, mut plan: Plan, request: &StepRequest) {
-        let (committer, saga) = (&self.agenda.committer, &mut self.saga);
+        let (commands, saga) = (&self.agenda.commands, &mut self.saga);
         match &request.action {
             Action::Event(matcher) => {
                 saga.pending
-                    .put(wait_key(&plan.target, step, &saga.id), wait_value(committer, matcher));
+                    .put(wait_key(&plan.target, step, &saga.id), wait_value(commands, matcher));
                 self.signals.is_unread = true;
             }
             Action::Command(input) if plan.kind() == StepKind::Child && plan.target.is_empty() => {
@@ -195,7 +195,7 @@ impl Machine {
                     parent: Some(saga.id.job().to_owned()),
                     ..inherited
                 };
-                let mut child = Instance::begin(committer, child, began);
+                let mut child = Instance::begin(commands, child, began);
                 // Its name is in an event, a record, a pointer and two conditions.
                 saga.pending_bytes += child.pending_bytes + 5 * child.id.job().len();
                 saga.pending.append(child.take_writes());
@@ -209,7 +209,7 @@ impl Machine {
         let Action::Command(command) = &request.action else {
             return Ok(kind_of(request).expect("`again` is no step"));
         };
-        check_size(&self.agenda.committer, &command.into())?;
+        check_size(&self.agenda.commands, &command.into())?;
         Ok(match self.agenda.catalog.get(&command.name)?.handler {
             Handler::Durable => StepKind::Command,
             Handler::Plain(_) => StepKind::PlainCommand,
@@ -225,7 +225,7 @@ impl Machine {
                 input.name
             ));
         }
-        check_size(&self.agenda.committer, &input).map(|()| input)
+        check_size(&self.agenda.commands, &input).map(|()| input)
     }
 
     fn check_room(&self) -> Result<(), String> {

@@ -124,8 +124,8 @@ impl Signals {
         saga: &mut Instance,
         mut function: Option<&mut Function>,
     ) -> Result<impl Iterator<Item = (u32, AttemptResult)> + use<>, Fault> {
-        let journal = &*agenda.committer.journal;
-        let (now, end) = (Now::of(&agenda.committer), journal.applied().get());
+        let journal = &*agenda.commands.node.journal;
+        let (now, end) = (Now::of(&agenda.commands), journal.applied().get());
         let has_renewed_waits = renew_waits(agenda, saga, function.as_deref_mut()).await?;
         self.note_changes(journal, end).await?;
         let (children, awaited) = self.take_stale(&saga.history, function.as_deref_mut());
@@ -168,7 +168,7 @@ impl Signals {
                 continue;
             }
             if wait.began_too_late(journal, &saga.id).await? {
-                agenda.committer.misses.report_saga(&saga.id.to_string(), &wait.stream);
+                agenda.commands.node.misses.report_saga(&saga.id.to_string(), &wait.stream);
             }
         }
         let unsettled = signals.iter().map(|(_, step, _)| step).chain(&self.held);
@@ -275,10 +275,10 @@ async fn renew_waits(
 ) -> Result<bool, Fault> {
     let Instance { id, history, pending, has_former_waits, .. } = saga;
     let is_due = std::mem::take(has_former_waits) && history.outcome.is_none();
-    let Some(build) = agenda.committer.host.build_id().filter(|_| is_due) else {
+    let Some(build) = agenda.commands.node.host.build_id().filter(|_| is_due) else {
         return Ok(false);
     };
-    let (journal, mut is_held) = (&*agenda.committer.journal, false);
+    let (journal, mut is_held) = (&*agenda.commands.node.journal, false);
     for (step, number) in history.steps.iter().zip(0..) {
         if step.plan.kind() != StepKind::Event || !step.is_open() {
             continue;

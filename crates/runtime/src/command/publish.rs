@@ -1,0 +1,84 @@
+//! Records events and requests that no handler has made.
+
+use catga_core::{
+    Condition, Context, Event, Fault, FaultCode, NO_CONTEXT, NewEvent, StreamPlace, new_event,
+};
+use catga_engine::RecordWrite;
+
+use super::Commands;
+use super::admission::PayloadHashes;
+use super::commit::Writes;
+use super::faults::too_late;
+use super::streams::boundaries::has_begun;
+use super::streams::not_ended;
+use crate::base::context::Feature;
+
+impl Commands {
+    /// Appends an event from outside a handler to its stream, at any version that its aggregate accepts.
+    pub(crate) async fn append<E: Event>(&self, event: &E) -> Result<(), Fault> {
+        let (event, _) = new_event(event)?;
+        self.gate.admit_published(&event).await?;
+        let stream = event.stream.clone();
+        let place = E::place_in_stream();
+        if place == StreamPlace::First {
+            let absent = vec![Condition::StreamAbsent { stream: stream.clone() }];
+            match self.append_on(event.clone(), Vec::new(), absent).await {
+                Err(fault) if fault.code() == FaultCode::Contention => {
+                    return Err(Fault::stream_exists(&stream, E::NAME));
+                }
+                // A leader of an earlier build rejects the condition. A read has to do then.
+                Err(fault) if fault.code() == FaultCode::InvalidMessage => {}
+                appended => return appended,
+            }
+        }
+        if place != StreamPlace::Any {
+            let until = self.node.host.now() + self.node.limits.deadline;
+            let read =
+                self.node.deadlines.by(until, Box::pin(has_begun(&*self.node.journal, &stream)));
+            match (place, read.await.map_err(|_| too_late())??) {
+                (StreamPlace::First, true) => return Err(Fault::stream_exists(&stream, E::NAME)),
+                (StreamPlace::Later, false) => return Err(Fault::stream_absent(&stream)),
+                _ => {}
+            }
+        }
+        // A leader without the agenda rejects all conditions. No stream can end before that leader is upgraded.
+        let conditions = Vec::from_iter(self.node.has(Feature::Agenda).then(|| not_ended(&stream)));
+        match self.append_on(event, Vec::new(), conditions).await {
+            Err(fault) if fault.code() == FaultCode::Contention => {
+                Err(Fault::stream_ended(&stream))
+            }
+            appended => appended,
+        }
+    }
+
+    /// Appends an event to its stream, and writes `records` with it.
+    pub(crate) async fn append_with_records(
+        &self,
+        event: NewEvent,
+        records: Vec<RecordWrite>,
+    ) -> Result<(), Fault> {
+        self.append_on(event, records, Vec::new()).await
+    }
+
+    async fn append_on(
+        &self,
+        event: NewEvent,
+        records: Vec<RecordWrite>,
+        conditions: Vec<Condition>,
+    ) -> Result<(), Fault> {
+        let context = Context::current();
+        let hashes = PayloadHashes::of_bytes(&event.payload);
+        let mut call = self.admission.admit(&event.name, &event.payload, hashes, &context).await?;
+        let writes = Writes { events: vec![event], records, conditions };
+        self.committer.append_writes(&mut call, writes, &context).await
+    }
+
+    /// Commits the request of an operator from any node.
+    pub(crate) async fn request_writes(&self, writes: Writes) -> Result<(), Fault> {
+        let mut call =
+            self.admission.admit("a request", &[], PayloadHashes::default(), &NO_CONTEXT).await?;
+        self.node.wait_for(Feature::Agenda, call.until).await;
+        self.node.check_agenda()?;
+        self.committer.append_writes(&mut call, writes, &NO_CONTEXT).await
+    }
+}
