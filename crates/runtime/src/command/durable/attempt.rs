@@ -20,6 +20,7 @@ use crate::command::faults::{invalid_effect, too_late};
 use crate::command::payload_order::list_order;
 use crate::command::people::keys::people_added;
 use crate::command::sends::SendOrigin;
+use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::queues::EffectDecision;
 use crate::command::streams::{boundary_writes, not_ended};
 use crate::command::views::Guard;
@@ -80,6 +81,15 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             Ok((Err(panic), read)) => (handler_panicked::<M, _, _>(&panic), read),
             Err(_) => return Ok(Execution::Failed(too_late())),
         };
+        if let continued @ [_, ..] = &tx.take_continued_streams()[..]
+            && answer.is_ok()
+        {
+            let node = &commands.node;
+            let begun = node.deadlines.by(call.until, check_begun(&*node.journal, continued));
+            if let Err(fault) = Box::pin(begun).await.unwrap_or_else(|_| Err(too_late())) {
+                return Ok(Execution::Failed(fault));
+            }
+        }
         if let Err(fault) = commands.gate.admit_tx(call, &tx, answer.is_ok()).await {
             return Ok(Execution::Failed(fault));
         }
