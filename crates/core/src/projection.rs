@@ -1,3 +1,4 @@
+use std::cell::Cell;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,6 +18,21 @@ use crate::{
 
 /// How long a read waits for a running fold. The reader blocks its thread meanwhile.
 const FOLD_WAIT: Duration = Duration::from_secs(1);
+
+thread_local! {
+    /// True while this thread is in the closure of a read.
+    static IS_READING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Restores the former value of [`IS_READING`], also after a panic.
+struct Reading(bool);
+
+impl Drop for Reading {
+    #[inline]
+    fn drop(&mut self) {
+        IS_READING.set(self.0);
+    }
+}
 
 /// A read model: a fold over the events of all streams, on every node.
 ///
@@ -148,7 +164,7 @@ impl<T: Serialize + DeserializeOwned> Checkpointed for T {
 
 /// Read access to a projection on this node. Clones are cheap.
 ///
-/// The projection is read in closures, so that no lock is held across an `.await`.
+/// The projection is read in closures, so that no lock is held across an `.await`. A closure may read views too.
 pub struct View<P>(Arc<ViewCell<P>>, ViewSet);
 
 impl<P: Projection> View<P> {
@@ -195,6 +211,7 @@ impl<P: Projection> View<P> {
             return Err(self.0.unreadable());
         };
         self.1.note_read();
+        let _reading = Reading(IS_READING.replace(true));
         Ok(read(&state))
     }
 }
@@ -246,8 +263,13 @@ impl<P: Projection> ViewCell<P> {
     fn wait_for_state(&self) -> Option<RwLockReadGuard<'_, P>> {
         while !(self.is_stalled.load(Ordering::Relaxed) && self.is_folding.load(Ordering::Relaxed))
         {
-            if let Some(state) = self.state.try_read_for(FOLD_WAIT) {
-                return Some(state);
+            // A nested read passes a waiting fold, which may wait for the outer read. Other reads must not starve it.
+            let state = match IS_READING.get() {
+                true => self.state.try_read_recursive_for(FOLD_WAIT),
+                false => self.state.try_read_for(FOLD_WAIT),
+            };
+            if state.is_some() {
+                return state;
             }
             self.is_stalled.store(self.is_folding.load(Ordering::Relaxed), Ordering::Relaxed);
         }
@@ -378,5 +400,40 @@ impl Quarantined {
                 self.projection, self.position
             ),
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+
+    use super::*;
+
+    #[derive(Default)]
+    struct Empty;
+
+    impl Projection for Empty {
+        const NAME: &'static str = "empty";
+        const VERSION: u32 = 1;
+        const EVENTS: &'static [&'static str] = &[];
+
+        fn fold(&mut self, _: &RecordedEvent) -> Result<(), FoldError> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn a_nested_read_passes_a_fold_that_waits_for_the_outer_one() {
+        let view = View::of(Empty);
+        let nested = view.read(|_| {
+            let folded = view.0.clone();
+            let fold = thread::spawn(move || folded.fold(&[], Offset(1)).is_ok());
+            while view.0.state.try_read().is_some() {
+                thread::yield_now();
+            }
+            view.read(|_| fold)
+        });
+        assert!(nested.expect("read").expect("read again").join().expect("it folds"));
+        assert!(!IS_READING.get());
     }
 }
