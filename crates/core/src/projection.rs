@@ -135,7 +135,7 @@ pub trait Checkpointed: Sized {
     /// When the bytes cannot be decoded.
     fn restore_as<F: Format>(bytes: &[u8]) -> Result<Self, DecodeError>;
 
-    /// Names a struct of the state in `bytes` that has a field with `#[serde(skip)]`.
+    /// Names a struct of the state in `bytes` that has a field which the bytes lack, as with `#[serde(skip)]`.
     fn unsaved_struct_as<F: Format>(bytes: &[u8]) -> Option<&'static str> {
         let _ = bytes;
         None

@@ -1,37 +1,54 @@
-//! Finds fields with `#[serde(skip)]`, which a stored state lacks.
+//! Finds fields that a stored state lacks: those that serde skips, and those that a later release has added.
 //!
 //! Serde does not show such a field, but the struct is larger than the fields that it decodes. The compiler orders
 //! fields so that a struct has padding only at its end. A small field that fits into that padding is not found.
 
 use std::any::type_name;
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::fmt;
-use std::marker::PhantomData;
 
 use serde::de::{
     DeserializeOwned, DeserializeSeed, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess,
     Visitor,
 };
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::Format;
+use crate::format::value_hash::omitted_fields;
 
-/// Names a struct within the `T` in `bytes` that has a skipped field.
-pub(crate) fn struct_with_skipped_field<F: Format, T: DeserializeOwned>(
+/// Names a struct within the `T` in `bytes` that has a field which the bytes lack.
+pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwned>(
     bytes: &[u8],
 ) -> Option<&'static str> {
-    F::decode::<Probe<T>>(bytes).ok()?.0
+    let Probe(short, value) = F::decode::<Probe<T>>(bytes).ok()?;
+    if short.is_empty() {
+        return None;
+    }
+    let omitted = omitted_fields(&value)?;
+    let is_omitted = |fields: &[&str]| fields.iter().any(|field| omitted.contains(field));
+    short.into_iter().find(|(_, fields)| !is_omitted(fields)).map(|(name, _)| name)
 }
 
-type Found = Cell<Option<&'static str>>;
+/// A struct that is larger than its decoded values, and those of its fields that may be left out on purpose.
+type Short = (&'static str, &'static [&'static str]);
 
-struct Probe<T>(Option<&'static str>, PhantomData<T>);
+type Found = RefCell<Vec<Short>>;
+
+struct Probe<T>(Vec<Short>, T);
+
+/// What serde tells of a struct. Its `fields` include aliases, and a tuple struct has none.
+#[derive(Clone, Copy)]
+struct Shape {
+    name: &'static str,
+    fields: &'static [&'static str],
+    len: usize,
+}
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Probe<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let found = Found::default();
-        T::deserialize(Watched(deserializer, &found))?;
-        Ok(Self(found.get(), PhantomData))
+        let value = T::deserialize(Watched(deserializer, &found))?;
+        Ok(Self(found.into_inner(), value))
     }
 }
 
@@ -41,8 +58,8 @@ struct Watched<'a, T>(T, &'a Found);
 struct WatchedVisitor<'a, V> {
     visitor: V,
     found: &'a Found,
-    /// The name and the number of fields, if the value is a struct.
-    shape: Option<(&'static str, usize)>,
+    /// None unless the value is a struct.
+    shape: Option<Shape>,
 }
 
 /// The access to a sequence or a map, which adds up the values that it decodes.
@@ -58,10 +75,10 @@ impl<'a, V> WatchedVisitor<'a, V> {
         Self { visitor, found, shape: None }
     }
 
-    fn of_struct(visitor: V, found: &'a Found, name: &'static str, fields: usize) -> Self {
+    fn of_struct(visitor: V, found: &'a Found, shape: Shape) -> Self {
         // A visitor that the program wrote may compute the other fields.
         let is_derived = type_name::<V>().contains("__Visitor");
-        Self { visitor, found, shape: is_derived.then_some((name, fields)) }
+        Self { visitor, found, shape: is_derived.then_some(shape) }
     }
 }
 
@@ -75,12 +92,16 @@ impl<'a, A> Values<'a, A> {
         self.bytes = self.bytes.saturating_add(size_of::<T>());
     }
 
-    fn compare_with<T>(&self, shape: Option<(&'static str, usize)>) {
-        if let Some((name, fields)) = shape
-            && fields == self.count
+    fn compare_with<T>(&self, shape: Option<Shape>) {
+        if let Some(Shape { name, fields, len }) = shape
+            && (len == self.count || !fields.is_empty())
             && self.bytes.next_multiple_of(align_of::<T>()) < size_of::<T>()
         {
-            self.found.set(Some(name));
+            let short = (name, if len == self.count { &[][..] } else { fields });
+            let mut found = self.found.borrow_mut();
+            if !found.contains(&short) {
+                found.push(short);
+            }
         }
     }
 }
@@ -124,7 +145,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         len: usize,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        let visitor = WatchedVisitor::of_struct(visitor, self.1, name, len);
+        let visitor = WatchedVisitor::of_struct(visitor, self.1, Shape { name, fields: &[], len });
         self.0.deserialize_tuple_struct(name, len, visitor)
     }
 
@@ -134,7 +155,8 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        let visitor = WatchedVisitor::of_struct(visitor, self.1, name, fields.len());
+        let visitor =
+            WatchedVisitor::of_struct(visitor, self.1, Shape { name, fields, len: fields.len() });
         self.0.deserialize_struct(name, fields, visitor)
     }
 

@@ -4,6 +4,7 @@
 mod serializer;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 
@@ -23,9 +24,9 @@ pub(crate) fn value_hash<T: Serialize + ?Sized>(value: &T) -> Option<u64> {
 #[cold]
 pub(crate) fn changed_field<T: Serialize + ?Sized>(value: &T, other: &T) -> Option<String> {
     let fields_of = |value: &T| {
-        let inspection = Inspection::default();
+        let inspection = Inspection { fields: Some(RefCell::default()), ..Inspection::default() };
         hash(value, Some(&inspection)).ok()?;
-        Some(inspection.fields.into_inner())
+        inspection.fields.map(RefCell::into_inner)
     };
     let others = fields_of(other)?;
     let changed = fields_of(value)?.into_iter().find(|field| !others.contains(field));
@@ -40,19 +41,30 @@ pub fn has_unordered_data<T: Serialize + ?Sized>(value: &T) -> bool {
     hash(value, Some(&inspection)).is_err() || inspection.has_unordered_data.get()
 }
 
+/// The names of the fields that `skip_serializing_if` leaves out of `value`.
+#[cold]
+pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<BTreeSet<&'static str>> {
+    let inspection = Inspection::default();
+    hash(value, Some(&inspection)).ok()?;
+    Some(inspection.omitted.into_inner())
+}
+
 /// The details that the serializer collects besides the hash.
 #[derive(Default)]
 struct Inspection {
     has_unordered_data: Cell<bool>,
     /// The last string: right after a map key was hashed, the key.
     last_text: RefCell<String>,
-    /// The name and hash of each field and map entry, inner ones first.
-    fields: RefCell<Vec<(String, u64)>>,
+    /// The name and hash of each field and map entry, inner ones first. None if they are not needed.
+    fields: Option<RefCell<Vec<(String, u64)>>>,
+    omitted: RefCell<BTreeSet<&'static str>>,
 }
 
 impl Inspection {
     fn add_field(&self, name: &str, hash: u64) {
-        self.fields.borrow_mut().push((name.to_owned(), hash));
+        if let Some(fields) = &self.fields {
+            fields.borrow_mut().push((name.to_owned(), hash));
+        }
     }
 }
 

@@ -138,8 +138,7 @@ impl HealthState {
     /// Replaces the `reasons` by their number and returns true, unless the sender of `request` may see them. A reason
     /// may quote the data of any caller, or name files and addresses.
     async fn hide(&self, reasons: &mut Vec<String>, request: &Parts) -> bool {
-        if reasons.is_empty() || self.access.callers.is_none() || self.is_of_operator(request).await
-        {
+        if reasons.is_empty() || !self.access.knows_callers || self.is_of_operator(request).await {
             return false;
         }
         *reasons = vec![format!("checks that fail: {}; only operators see why", reasons.len())];

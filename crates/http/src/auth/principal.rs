@@ -1,7 +1,12 @@
 use std::fmt;
 use std::sync::Arc;
 
+use axum::extract::{Request, State};
 use axum::http::HeaderMap;
+use axum::middleware::Next;
+use axum::response::Response;
+
+use crate::response::reply::keep_private;
 
 type Read = dyn Fn(&HeaderMap) -> Option<String> + Send + Sync;
 
@@ -24,4 +29,18 @@ impl fmt::Debug for PrincipalReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("PrincipalReader")
     }
+}
+
+/// Keeps the responses of axum routes to a principal out of shared caches.
+pub(crate) async fn private_for_principals(
+    State(reader): State<PrincipalReader>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let has_principal = reader.read(request.headers()).is_some();
+    let mut response = next.run(request).await;
+    if has_principal {
+        keep_private(&mut response);
+    }
+    response
 }

@@ -15,6 +15,7 @@ use super::policy_faults::policy_faults;
 use super::{ErasedRoute, RouteSettings, Routes, fallback, metrics_page, swagger};
 use crate::admin::{cluster_status, health};
 use crate::auth::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
+use crate::auth::principal::private_for_principals;
 use crate::openapi::document;
 use crate::openapi::document::BuiltIn;
 use crate::response::reconnect;
@@ -220,7 +221,10 @@ impl Assembly {
 
     /// Serves the axum routes of the program.
     fn of_program(&self, router: Router, audience: Audience) -> Router {
-        let router = router.layer(Extension(self.settings.drain.clone()));
+        let mut router = router.layer(Extension(self.settings.drain.clone()));
+        if let Some(reader) = self.settings.principal.clone() {
+            router = router.layer(from_fn_with_state(reader, private_for_principals));
+        }
         self.until_draining(self.guarded(router, audience))
     }
 

@@ -88,7 +88,8 @@ async fn shared_caches_store_no_response_to_a_principal_or_an_operator() {
     let routes = Routes::new("Notes")
         .principal(|headers| Some(headers.get("x-user")?.to_str().ok()?.to_owned()))
         .route("/notes", get::<Find>().live())
-        .route("/count", get::<Count>().for_operators());
+        .route("/count", get::<Count>().for_operators())
+        .merge(axum::Router::new().route("/report", axum::routing::get(async || "of Ann")));
     let served = Served::start_with(notes(), routes, |server| server).await;
     let token = format!("Bearer {TOKEN}");
     let operator = ("authorization", &*token);
@@ -96,6 +97,7 @@ async fn shared_caches_store_no_response_to_a_principal_or_an_operator() {
         ("/notes?title=a&owner=b", &[ANN][..]),
         ("/notes?title=a&owner=b", &[ANN, STREAM]),
         ("/count?title=a&owner=b", &[operator]),
+        ("/report", &[ANN]),
         ("/events", &[operator]),
         ("/health", &[operator]),
     ] {
@@ -123,6 +125,15 @@ async fn only_operators_read_the_reasons_of_health_also_with_open_pages() {
         let health = served.get("/health", headers).await.text();
         assert!(health.contains("Degraded") && !health.contains("secrets"), "{health}");
     }
+    assert!(served.health().await.contains("secrets"));
+}
+
+#[tokio::test]
+async fn a_server_with_principals_shows_the_reasons_of_health_only_to_operators() {
+    let routes = Routes::new("Notes").principal(|_| None);
+    let served = Served::start_with(notes(), routes, |server| server).await;
+    served.node.register_table("secrets", || Some((9, 10)));
+    assert!(!served.get("/health", &[]).await.text().contains("secrets"));
     assert!(served.health().await.contains("secrets"));
 }
 

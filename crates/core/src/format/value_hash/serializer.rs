@@ -286,6 +286,16 @@ macro_rules! ordered {
                 Ok(())
             }
 
+            $(
+                #[inline]
+                fn skip_field(&mut self, $name: &'static str) -> Result<(), Unserializable> {
+                    if let Some(inspection) = self.inspection {
+                        inspection.omitted.borrow_mut().insert($name);
+                    }
+                    Ok(())
+                }
+            )?
+
             fn end(self) -> Result<u64, Unserializable> {
                 Ok(self.finish())
             }

@@ -35,18 +35,37 @@ const ACCESS_WORDS: [&str; 19] = [
 const FLAG_WORDS: [&str; 9] =
     ["can", "may", "ok", "mine", "found", "exists", "success", "blocked", "hidden"];
 
+/// Whole words in the names of the numbers that even an empty page has.
+const PAGE_WORDS: [&str; 3] = ["limit", "page", "pages"];
+
 /// The texts by which a reply says no.
 const DENIALS: [&str; 7] = ["no", "none", "false", "deny", "denied", "forbidden", "unauthorized"];
 
 /// True for the replies by which queries say that they have found nothing, or that the caller may not.
-pub(super) fn says_no<M: Query>(reply: &M::Reply) -> bool {
+pub(super) fn says_no<M: Query + ToSchema>(reply: &M::Reply) -> bool {
     // A type with one value, such as `()`, cannot say no.
     if size_of::<M::Reply>() == 0 {
         return false;
     }
     // Only content can fail, such as a map whose keys are no texts.
     let Ok(json) = serde_json::to_value(reply) else { return false };
-    if has_other_no::<M>() { is_nothing(&json) } else { is_blank(&json) }
+    if has_other_no::<M>() {
+        return is_nothing(&json);
+    }
+    let query = || serde_json::to_value(M::schema()).unwrap_or_default();
+    is_blank(&json) || json.is_object() && only_repeats(&json, &query()["properties"])
+}
+
+/// True for a struct that is blank, apart from the fields that repeat the `query` or describe a page.
+fn only_repeats(reply: &Value, query: &Value) -> bool {
+    let is_paging = |name: &str| words(name).iter().any(|it| PAGE_WORDS.contains(&&**it));
+    let fields = reply.as_object().into_iter().flatten();
+    let own = fields.filter(|(name, value)| {
+        !(query.get(name).is_some() || value.is_number() && is_paging(name))
+    });
+    let mut own = own.map(|(_, value)| value);
+    // A flag alone is content, such as `paid`.
+    own.clone().any(|value| !value.is_boolean()) && own.all(is_blank)
 }
 
 /// True if the query can say no by a rejection or by `None`.
@@ -231,6 +250,16 @@ mod tests {
             is_unclear::<Flagged>() && is_unclear::<Option<Flagged>>() && is_unclear::<Wrapped>()
         );
         assert!(is_unclear::<OnlyFlag>() && is_unclear::<Found>());
+    }
+
+    #[test]
+    fn fields_of_the_query_or_of_a_page_are_no_content() {
+        use serde_json::json;
+        let says_no = |reply| only_repeats(&reply, &json!({"id": {}}));
+        assert!(says_no(json!({"id": 7, "lines": []})) && says_no(json!({"id": 7, "cents": 0})));
+        assert!(says_no(json!({"items": [], "total": 0, "pageSize": 50, "more": false})));
+        assert!(!says_no(json!({"id": 7})) && !says_no(json!({"id": 7, "paid": false})));
+        assert!(!says_no(json!({"id": 7, "cents": 5, "lines": []})));
     }
 
     #[test]

@@ -72,11 +72,17 @@ impl PersonalWords {
         let mut cleaned = String::new();
         for piece in text.split_inclusive(is_border) {
             let part = piece.strip_suffix(is_border).unwrap_or(piece);
-            let is_personal = words(part).any(|word| self.is_personal(word));
+            let is_personal = self.is_quoted_in(part) || self.is_quoted_in(&unescaped(part));
             cleaned.push_str(if is_personal { REMOVED } else { part });
             cleaned.push_str(&piece[part.len()..]);
         }
         cleaned
+    }
+
+    fn is_quoted_in(&self, part: &str) -> bool {
+        // Scripts without case, such as Chinese, put no blank around a word of another script.
+        let cased = part.split(|c: char| !(c.is_lowercase() || c.is_uppercase() || c.is_numeric()));
+        words(part).chain(cased.filter(|it| !it.is_empty())).any(|word| self.is_personal(word))
     }
 
     fn is_personal(&self, word: &str) -> bool {
@@ -105,6 +111,27 @@ impl PersonalWords {
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
+}
+
+/// Decodes the escapes by which URLs, JSON and texts of bytes write letters: `%C3%BC`, `\u00fc` and `\xc3\xbc`.
+fn unescaped(mut text: &str) -> String {
+    let mut bytes = Vec::new();
+    while let Some(mut letter) = text.chars().next() {
+        let after = |mark: &str, digits| text.strip_prefix(mark)?.split_at_checked(digits);
+        let byte = after("%", 2).or_else(|| after("\\x", 2));
+        if let Some((Ok(byte), rest)) = byte.map(|(hex, rest)| (u8::from_str_radix(hex, 16), rest))
+        {
+            bytes.push(byte);
+            text = rest;
+            continue;
+        }
+        let coded = after("\\u", 4).and_then(|(hex, rest)| {
+            Some((char::from_u32(u32::from_str_radix(hex, 16).ok()?)?, rest))
+        });
+        (letter, text) = coded.unwrap_or_else(|| (letter, &text[letter.len_utf8()..]));
+        bytes.extend_from_slice(letter.encode_utf8(&mut [0; 4]).as_bytes());
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// True for a word such as base64 or hexadecimal digits give.
@@ -136,6 +163,10 @@ mod tests {
                 ("born 19870314, cut at Stra", "born [personal], cut at [personal]"),
                 ("token YW5uLmxlZUBtYWlsLnRlc3Q= expired", "token [personal] expired"),
                 ("error: 顧客山田様", "error: [personal]"),
+                ("GET /?n=J%C3%B6rg or %E5%B1%B1%E7%94%B0", "GET [personal] or [personal]"),
+                (r"no J\u00f6rg, J\xc3\xb6rg", "no [personal], [personal]"),
+                ("error: 用户Lee不存在", "error: [personal]"),
+                ("100% of C:\\users", "100% of C:\\users"),
                 ("ConnectionRefused (os error 111)", "ConnectionRefused (os error 111)"),
             ] {
                 assert_eq!(words.remove_from(text), cleaned);

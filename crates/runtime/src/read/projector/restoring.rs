@@ -88,7 +88,7 @@ pub(super) async fn restore(
 /// Says so if `state` lacks a field of the projection.
 fn unsaved_field(cell: &dyn ErasedProjection, state: &[u8]) -> Option<String> {
     let name = catch_unwind(AssertUnwindSafe(|| cell.unsaved_struct(state))).ok()??;
-    Some(format!("`{name}` has a field that serde skips, which its checkpoint lacks"))
+    Some(format!("`{name}` has a new field or one that serde skips, which its checkpoint lacks"))
 }
 
 fn decode_into(cell: &dyn ErasedProjection, offset: Offset, state: &[u8]) -> Option<()> {
