@@ -8,7 +8,8 @@ mod past;
 pub use self::check::FieldFaults;
 pub use self::encoded_command::EncodedCommand;
 pub use self::past::{
-    MadeOf, Past, ReadPast, check_command_shapes, check_shapes, count_names, join_names,
+    MadeOf, Past, ReadPast, check_command_shapes, check_folded_names, check_shapes, count_names,
+    join_names,
 };
 use crate::{DomainError, Format, Stream, StreamName, StreamPlace, Tag, Wire};
 

@@ -139,7 +139,8 @@ impl Tx {
     /// Records `event` at the end of its stream, at any version. The command fails if the stream has ended.
     ///
     /// It does not load the aggregate. The command also fails if the event creates the state and the stream exists,
-    /// or if the event cannot create the state and the stream does not exist.
+    /// if the event cannot create the state and the stream does not exist, or if the aggregate has a constructor and no
+    /// method for the event.
     pub fn append<E: StreamEvent>(&mut self, event: E) {
         self.shared.stage(&event, ExpectedStream::Any);
     }

@@ -62,16 +62,18 @@ pub(crate) fn steps(block: &ItemImpl, fold: FoldKind, errors: &mut Errors) -> Ve
     steps
 }
 
-/// Makes the compiler reject ephemeral events, which are never folded.
+/// Makes the compiler reject ephemeral events, which are never folded, and two events of one name.
 pub(crate) fn assertion(root: &TokenStream, steps: &[FoldMethod]) -> Option<TokenStream> {
-    let asserted = steps
+    let names = steps
         .iter()
-        .map(|FoldMethod { event, cfgs, .. }| quote!(#(#cfgs)* is_recorded::<#event>();));
+        .map(|FoldMethod { event, cfgs, .. }| quote!(#(#cfgs)* recorded_name::<#event>()));
     (!steps.is_empty()).then(|| {
         quote! {
             const _: () = {
-                const fn is_recorded<Event: #root::StreamEvent>() {}
-                #(#asserted)*
+                const fn recorded_name<Event: #root::StreamEvent>() -> &'static str {
+                    <Event as #root::Message>::NAME
+                }
+                #root::__private::check_folded_names(&[#(#names),*]);
             };
         }
     })

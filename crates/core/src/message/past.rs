@@ -106,6 +106,25 @@ pub const fn check_command_shapes(name: &str, version: u32, shapes: &[(&str, u32
     }
 }
 
+/// Checks the `names` of the events that one aggregate, projection or table folds. Called at compile time.
+///
+/// # Panics
+/// When two are the same.
+#[track_caller]
+pub const fn check_folded_names(mut names: &[&str]) {
+    while let [name, others @ ..] = names {
+        let mut at = 0;
+        while at < others.len() {
+            assert!(
+                !is_same(name, others[at]),
+                "two events of this block have the same `name`, so both methods would fold each of them: rename one"
+            );
+            at += 1;
+        }
+        names = others;
+    }
+}
+
 /// A const `==` for text.
 const fn is_same(one: &str, other: &str) -> bool {
     let (one, other) = (one.as_bytes(), other.as_bytes());

@@ -123,6 +123,7 @@ impl Staged {
     ) -> Result<(), Fault> {
         match place {
             StreamPlace::Any => {}
+            StreamPlace::Nowhere => return Err(Fault::not_folded(&event.stream, &event.name)),
             StreamPlace::First => {
                 self.check_absent(&event.stream, &event.name)?;
                 expected = ExpectedStream::Absent;
@@ -189,6 +190,16 @@ impl Fault {
     pub fn stream_absent(stream: &StreamName) -> Self {
         let message = format!(
             "stream {stream} does not exist, and its new event cannot be the first event of it; create the stream first"
+        );
+        Self::new(FaultCode::Unreadable, message)
+    }
+
+    /// The fault of a command that appends an event which the aggregate of `stream` does not fold.
+    #[cold]
+    #[doc(hidden)]
+    pub fn not_folded(stream: &StreamName, event: &str) -> Self {
+        let message = format!(
+            "stream {stream} could not be loaded after the event `{event}`; add a method for it to the aggregate"
         );
         Self::new(FaultCode::Unreadable, message)
     }

@@ -392,4 +392,6 @@ pub struct RecordedOutcome {
     pub payload: Bytes,
     /// None if the command had no past schemas, or an earlier build has recorded the answer.
     pub version: Option<crate::AnswerVersion>,
+    /// The tenant of the command that counted. Peers do not send it.
+    pub tenant: Option<Arc<str>>,
 }

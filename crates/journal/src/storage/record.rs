@@ -153,7 +153,8 @@ fn outcome(effect: &Effect) -> RecordedOutcome {
         RecordedAnswer::Rejection(payload) => (true, payload.clone()),
     };
     let version = AnswerVersion::of(&effect.records);
-    RecordedOutcome { message_id: effect.id, refused, payload, version }
+    let tenant = effect.metadata.tenant.clone();
+    RecordedOutcome { message_id: effect.id, refused, payload, version, tenant }
 }
 
 #[cfg(test)]

@@ -140,7 +140,7 @@ fn place_of(root: &TokenStream, steps: &[FoldMethod]) -> TokenStream {
         #[inline]
         fn place_of(event: &str) -> #root::StreamPlace {
             #(#arms)*
-            #root::StreamPlace::Any
+            #root::StreamPlace::of_other_name::<Self>(event)
         }
     }
 }
@@ -222,8 +222,10 @@ mod tests {
                 fn created(&mut self, event: &OrderCreated, meta: &EventMeta) {}
             }
             const _: () = {
-                const fn is_recorded<Event: ::catga::StreamEvent>() {}
-                is_recorded::<OrderCreated>();
+                const fn recorded_name<Event: ::catga::StreamEvent>() -> &'static str {
+                    <Event as ::catga::Message>::NAME
+                }
+                ::catga::__private::check_folded_names(&[recorded_name::<OrderCreated>()]);
             };
             impl ::catga::Stream for Order {
                 const CATEGORY: &'static str = "order";

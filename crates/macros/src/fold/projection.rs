@@ -167,10 +167,14 @@ mod tests {
                 fn cancelled(&mut self, event: &OrderCancelled) {}
             }
             const _: () = {
-                const fn is_recorded<Event: ::catga::StreamEvent>() {}
-                is_recorded::<OrderCreated>();
-                #[cfg(feature = "cancel")]
-                is_recorded::<OrderCancelled>();
+                const fn recorded_name<Event: ::catga::StreamEvent>() -> &'static str {
+                    <Event as ::catga::Message>::NAME
+                }
+                ::catga::__private::check_folded_names(&[
+                    recorded_name::<OrderCreated>(),
+                    #[cfg(feature = "cancel")]
+                    recorded_name::<OrderCancelled>()
+                ]);
             };
             impl ::catga::Projection for Book {
                 const NAME: &'static str = "orders";

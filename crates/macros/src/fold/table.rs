@@ -163,10 +163,14 @@ mod tests {
                 fn cancelled(event: &Cancelled) -> Rows { rows!() }
             }
             const _: () = {
-                const fn is_recorded<Event: ::catga::StreamEvent>() {}
-                is_recorded::<Placed>();
-                #[cfg(feature = "cancel")]
-                is_recorded::<Cancelled>();
+                const fn recorded_name<Event: ::catga::StreamEvent>() -> &'static str {
+                    <Event as ::catga::Message>::NAME
+                }
+                ::catga::__private::check_folded_names(&[
+                    recorded_name::<Placed>(),
+                    #[cfg(feature = "cancel")]
+                    recorded_name::<Cancelled>()
+                ]);
             };
             impl ::catga::TableProjection for Sales {
                 const NAME: &'static str = "sales";

@@ -40,6 +40,7 @@ use crate::base::context::check_incarnation;
 use crate::base::metrics::HandlerMetrics;
 use crate::base::telemetry::{Stage, Stopwatch};
 use crate::command::Commands;
+use crate::command::admission::call_context::check_tenant;
 use crate::command::admission::{AdmittedCommand, CommandLookup};
 use crate::command::forward::is_retried_at_leader;
 use crate::command::views::Views;
@@ -73,6 +74,12 @@ impl<R, E> Execution<R, E> {
             Ok(outcome) => Self::Recorded(offset, outcome),
             Err(fault) => Self::Failed(fault),
         }
+    }
+
+    /// Withholds an answer that was recorded for another tenant.
+    fn for_caller(self, context: &Context) -> Self {
+        let Self::Recorded(_, outcome) = &self else { return self };
+        check_tenant(context, outcome.tenant.as_deref()).map_or_else(Self::Failed, |()| self)
     }
 
     fn has_panicked(&self) -> bool {
@@ -209,7 +216,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     if call.orderer.is_some() {
                         Box::pin(commands.balancer.wait_for_leader(offset)).await;
                     }
-                    return Execution::Recorded(offset, outcome);
+                    return Execution::Recorded(offset, outcome).for_caller(context);
                 }
                 Ok(CommandLookup::Run(in_flight)) => Some(in_flight),
                 Err(fault) => {

@@ -116,7 +116,13 @@ impl PeerEffects {
         match commands.committer.append_locally(&mut call, effect).await {
             Ok(offset) => {
                 let (refused, payload) = (false, Bytes::new());
-                let outcome = RecordedOutcome { message_id: id, refused, payload, version: None };
+                let outcome = RecordedOutcome {
+                    message_id: id,
+                    refused,
+                    payload,
+                    version: None,
+                    tenant: None,
+                };
                 ForwardResponse::Completed(EncodedAnswer {
                     outcome,
                     offset: Some(offset),

@@ -76,7 +76,7 @@ pub(crate) struct StoredContext {
     #[prost(string, optional, tag = "2")]
     pub(crate) principal: Option<String>,
     #[prost(string, optional, tag = "3")]
-    tenant: Option<String>,
+    pub(crate) tenant: Option<String>,
     #[prost(string, optional, tag = "4")]
     traceparent: Option<String>,
     /// Zero without a cause.

@@ -36,9 +36,17 @@ struct CreatedByTheDozen {
 
 /// The order service does not know it.
 #[derive(Event, Serialize, Deserialize)]
-#[event(name = "order.shipped", stream = Order, key = order_id)]
+#[event(name = "order.shipped", stream = ShippedOrder, key = order_id)]
 struct Shipped {
     order_id: Uuid,
+}
+
+#[derive(Clone, Default)]
+struct ShippedOrder;
+
+#[aggregate(name = "order")]
+impl ShippedOrder {
+    fn shipped(&mut self, _event: &Shipped) {}
 }
 
 struct Recorder;

@@ -195,3 +195,73 @@ fn many_events_of_one_aggregate_are_folded_once_and_not_copied() {
         assert!(WORK.get() < 2000, "{} folds and copies", WORK.get());
     });
 }
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "list.sorted", stream = List, key = list)]
+struct Sorted {
+    list: u32,
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "list.sort")]
+struct Sort(u32);
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "list.wait")]
+struct Idle {}
+
+struct Sorter;
+
+#[service]
+impl Sorter {
+    async fn sort(&self, cmd: Sort, tx: &mut Tx) -> Answer<()> {
+        tx.append(Sorted { list: cmd.0 });
+        Ok(())
+    }
+
+    async fn idle(&self, _cmd: Idle, saga: &Saga) -> Answer<()> {
+        saga.sleep(std::time::Duration::from_secs(1)).await;
+        Ok(())
+    }
+}
+
+fn lists_and_sorter() -> catga::Builder {
+    Catga::builder().service(|_| Lists).service(|_| Sorter)
+}
+
+#[test]
+fn an_event_that_no_method_folds_is_refused() {
+    catga_testkit::run(6, async |host| {
+        let node = lists_and_sorter().host(host).start().await.expect("it starts");
+        node.publish(Begun { list: 1 }).await.expect("published");
+        assert_eq!(catga_tests::fault(node.send(Sort(1)).await).code(), FaultCode::Unreadable);
+        let published = node.publish(Sorted { list: 1 }).await;
+        assert_eq!(published.map_err(|fault| fault.code()), Err(FaultCode::Unreadable));
+        assert_eq!(node.send(Change { list: 1, ops: vec![Op::Load] }).await, Ok(Some((1, 1))));
+    });
+}
+
+#[test]
+fn a_key_never_gets_the_answer_of_another_tenant() {
+    catga_testkit::run(7, async |host| {
+        let cluster = catga_tests::TestCluster::on_raft(&host, 7, 3);
+        let nodes = cluster.start_all(|_| lists_and_sorter()).await;
+        let refused = Err(Some(FaultCode::InvalidMessage));
+        let code = |failure: Failure<NoError>| failure.fault().map(Fault::code);
+        for (tenant, expected) in [("acme", Ok(())), ("beta", refused), ("acme", Ok(()))] {
+            for node in &nodes {
+                let command = node.send(Change { list: 1, ops: vec![Op::Load] });
+                let answer = command.principal("7").tenant(tenant).key("k").await;
+                assert_eq!(answer.map(drop).map_err(code), expected);
+                let answer = node.send(Idle {}).principal("7").tenant(tenant).key("k").await;
+                assert_eq!(answer.map_err(code), expected);
+            }
+        }
+    });
+}
+
+#[test]
+#[should_panic(expected = "have the same `name`")]
+fn two_folded_events_cannot_share_a_name() {
+    catga::__private::check_folded_names(&["list.begun", "list.extended", "list.begun"]);
+}

@@ -131,7 +131,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         }
         Ok(match verdict {
             Ok(Verdict::Counted { offset }) => Execution::Completed(answer, Some(offset)),
-            Ok(Verdict::Duplicate { of }) => Execution::recorded(commands, of).await,
+            Ok(Verdict::Duplicate { of }) => {
+                Execution::recorded(commands, of).await.for_caller(context)
+            }
             Ok(Verdict::Conflict { condition, .. }) if condition as usize >= conditions.len() => {
                 Execution::Failed(changed_meanwhile())
             }
@@ -144,7 +146,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             }
             Ok(Verdict::Invalid(InvalidEffect::PayloadMismatch)) => {
                 match commands.admission.same_command(call, inspect).await {
-                    Ok(of) => Execution::recorded(commands, of).await,
+                    Ok(of) => Execution::recorded(commands, of).await.for_caller(context),
                     Err(fault) => Execution::Failed(
                         Box::pin(self.versions.check_mismatch::<M>(commands, call, fault)).await,
                     ),

@@ -56,7 +56,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 Box::pin(self.commands.admission.same_command(&call, &|| shape_of::<M>(payload)))
                     .await
         {
-            routed = Routed::Here(Box::pin(Execution::recorded(&self.commands, of)).await);
+            routed = Routed::Here(
+                Box::pin(Execution::recorded(&self.commands, of)).await.for_caller(context),
+            );
         }
         match routed {
             Routed::Here(Execution::Completed(answer, None)) => answer,

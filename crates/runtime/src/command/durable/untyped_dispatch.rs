@@ -151,7 +151,7 @@ fn response<M: Request>(
 ) -> Result<ForwardResponse, Fault> {
     let proposed = call.forwarded.as_mut().map(|it| std::mem::take(&mut it.proposed));
     let answered = |refused: bool, payload: Bytes, message_id: MessageId| {
-        let outcome = RecordedOutcome { message_id, refused, payload, version };
+        let outcome = RecordedOutcome { message_id, refused, payload, version, tenant: None };
         ForwardResponse::Completed(EncodedAnswer { outcome, offset, stages: None })
     };
     match (offset, proposed) {

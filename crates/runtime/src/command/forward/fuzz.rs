@@ -273,6 +273,7 @@ fn answer(choices: &mut Choices<'_>) -> ForwardResponse {
                 refused: choices.flip(),
                 payload: Bytes::copy_from_slice(choices.bytes(90)),
                 version: choices.flip().then(|| answer_version(choices)),
+                tenant: None,
             },
             offset: choices.flip().then(|| Offset(choices.number())),
             stages: choices.flip().then(|| [choices.number() as u32; 10]).and_then(|micros| {

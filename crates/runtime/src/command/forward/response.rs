@@ -111,6 +111,7 @@ impl ForwardResponse {
                     refused: completed.refused,
                     payload: completed.payload,
                     version: completed.version.map(Into::into),
+                    tenant: None,
                 },
                 offset: completed.offset.map(Offset),
                 stages: PeerStages::read(&completed.stages, completed.stages_exported),

@@ -21,6 +21,7 @@ use super::{SagaId, SagaRecord};
 use crate::base::context::{Feature, check_incarnation};
 use crate::base::metrics::HandlerMetrics;
 use crate::base::race::unless;
+use crate::command::admission::call_context::{check_tenant, tenant_beside_key};
 use crate::command::admission::{AdmittedCommand, PayloadHashes};
 use crate::command::commit::Writes;
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
@@ -172,6 +173,9 @@ impl<'a> Caller<'a> {
             if is_new || matches!(self.progress(&id, asked).await?, Progress::Absent) {
                 offer = self.begin(&id, (&input, asked), &mut call).await?;
             }
+            if offer.is_none() && tenant_beside_key(context).is_some() {
+                Box::pin(self.check_tenant(&id)).await?;
+            }
             // A waiting caller does not count against `limits.in_flight`, which the steps need.
             drop(call);
             let (answer, offset) = self.answer(&id, asked, until, offer).await?;
@@ -196,6 +200,13 @@ impl<'a> Caller<'a> {
             return Box::pin(SagaId::of_empty_principal(name, &key).stored(journal)).await;
         }
         Ok(SagaId::new(name, &key, context.owner_of_key()))
+    }
+
+    async fn check_tenant(&self, id: &SagaId) -> Result<(), Fault> {
+        let saga = Instance::load(&*self.agenda.commands.node.journal, id).await;
+        let saga = saga.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
+        let tenant = saga.as_ref().and_then(|saga| saga.history.began.context.tenant.as_deref());
+        check_tenant(self.context, tenant)
     }
 
     /// True unless the call repeats a saga that runs or has finished.

@@ -60,7 +60,7 @@ pub trait CallOptions: Sized {
         self
     }
 
-    /// Sets the tenant.
+    /// Sets the tenant. It does not scope the [`key`](Self::key): a principal cannot use one key in two tenants.
     #[must_use]
     fn tenant(mut self, tenant: impl Into<Arc<str>>) -> Self {
         self.context_mut().tenant = Some(tenant.into());

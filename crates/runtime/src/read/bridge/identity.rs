@@ -33,7 +33,7 @@ pub(super) enum Seen {
 }
 
 impl MessageKey {
-    /// None if `message` has no id. `command` is the name of its command, if it has one.
+    /// None if `message` has no id, or a blank one. `command` is the name of its command, if it has one.
     ///
     /// Source and id together identify a CloudEvent. The content is the type, the key and the body. Without a type,
     /// the route and the command stand for it. Headers do not count, since brokers change them.
@@ -42,8 +42,8 @@ impl MessageKey {
         message: &BrokerMessage,
         command: Option<&str>,
     ) -> Option<Self> {
-        let key =
-            key_of(scope, message.attribute("source").unwrap_or_default(), message.id.as_ref()?);
+        let id = message.id.as_ref().filter(|id| !id.trim().is_empty())?;
+        let key = key_of(scope, message.attribute("source").unwrap_or_default(), id);
         let kind =
             type_of(message).map_or([message.route.as_deref(), command], |it| [Some(it), None]);
         let texts = kind.into_iter().chain([message.key.as_deref()]).map(Option::unwrap_or_default);

@@ -49,6 +49,12 @@ fn a_message_that_shares_only_its_id_is_a_dead_letter() {
 }
 
 #[test]
+fn a_blank_id_is_no_id() {
+    let (numbers, letters) = take(vec![booking(|it| it.id = Some(String::new())); 2]);
+    assert_eq!((numbers, letters.len()), (vec![], 2), "{letters:?}");
+}
+
+#[test]
 fn fields_in_another_order_and_the_sets_of_an_outbox_are_duplicates() {
     let fields = vec![booking_with(r#"{"a":1,"b":2}"#), booking_with(r#"{"b":2, "a":1}"#)];
     assert_eq!(take(fields), (vec![1], Vec::new()));
