@@ -34,7 +34,7 @@ pub struct Loader {
     allows_other_sections: bool,
 }
 
-type CheckSection = fn(&mut SettingReader<'_>, &SettingKey);
+type CheckSection = fn(&mut SettingReader<'_>, &SettingKey) -> Vec<String>;
 
 impl Loader {
     /// Sets a setting, such as `limits.deadline`. The value has the same text form as in a variable.
@@ -47,7 +47,7 @@ impl Loader {
 
     /// Declares a section of the program, such as `shop` or `modules.payments`, whose settings are the fields of `T`.
     pub fn section<T: DeserializeOwned>(mut self, path: &str) -> Self {
-        let check: CheckSection = |reader, key| drop(section::read::<T>(reader, key));
+        let check: CheckSection = section::check::<T>;
         self.sections.push((SettingKey::parse(path), check));
         self
     }
@@ -96,13 +96,14 @@ impl Loader {
         entries.extend(self.values.iter().cloned());
         entries.extend(variables::entries(&variables, &sections, &mut faults));
         faults.extend(empty_sections_of_callers(&empty_tables, &entries));
-        let warnings = variables::misspellings_of_config(&variables);
+        let mut warnings = variables::misspellings_of_config(&variables);
+        warnings.extend(ignored_tables(&empty_tables, &entries, &own));
 
         let mut reader = SettingReader { faults, ..SettingReader::new(&entries) };
         let mut framework = SETTINGS.clone();
         framework.load(&mut AllSources { reader: &mut reader, variables: &mut variables });
         for (key, check) in &self.sections {
-            check(&mut reader, key);
+            warnings.extend(check(&mut reader, key));
         }
         reader.reject_unknown(self.allows_other_sections.then_some(sections.as_slice()));
         let SettingReader { listing, faults, .. } = reader;
@@ -174,6 +175,25 @@ fn empty_sections_of_callers(
         })
     };
     OF_CALLERS.into_iter().filter_map(fault).collect()
+}
+
+/// Returns a warning for each empty table within `sections` that no other source fills. It looks like an entry of a map,
+/// an item of a list or a `Some`, and is none.
+fn ignored_tables(
+    empty_tables: &[(SettingKey, Origin)],
+    entries: &[SourceEntry],
+    sections: &[SettingKey],
+) -> Vec<String> {
+    let is_ignored = |(key, _): &&(SettingKey, Origin)| {
+        sections.iter().any(|section| key.is_in(section) && key != section)
+            && !entries.iter().any(|it| it.key.is_in(key) && !it.is_blank_variable())
+    };
+    let warning = |(key, origin): &(SettingKey, Origin)| {
+        format!(
+            "{origin}: `{key}` is empty, so it counts as not set; set one of its values, or remove the table"
+        )
+    };
+    empty_tables.iter().filter(is_ignored).map(warning).collect()
 }
 
 fn of_process() -> Variables {

@@ -5,8 +5,10 @@ use std::fmt;
 use crate::entry::{SettingKey, SourceEntry, Value};
 use crate::kind::{BYTES, Declaration, TIME, ValueKind, parse_duration, trimmed};
 use crate::listed_setting::HIDDEN;
+use crate::section::UntypedValues;
 use crate::{ListedSetting, file};
 
+#[derive(Clone)]
 pub(crate) struct SettingReader<'a> {
     pub(crate) entries: &'a [SourceEntry],
     /// The keys of all settings that were looked for.
@@ -15,6 +17,7 @@ pub(crate) struct SettingReader<'a> {
     pub(crate) unread: Vec<SettingKey>,
     pub(crate) listing: Vec<ListedSetting>,
     pub(crate) faults: Vec<String>,
+    pub(crate) untyped: UntypedValues,
 }
 
 /// The effective value of a setting.
@@ -26,8 +29,8 @@ pub(crate) struct FoundValue {
 
 impl<'a> SettingReader<'a> {
     pub(crate) fn new(entries: &'a [SourceEntry]) -> Self {
-        let (known, unread) = (Vec::new(), Vec::new());
-        Self { entries, known, unread, listing: Vec::new(), faults: Vec::new() }
+        let (known, unread, untyped) = (Vec::new(), Vec::new(), UntypedValues::default());
+        Self { entries, known, unread, listing: Vec::new(), faults: Vec::new(), untyped }
     }
 
     /// Returns the value of a framework setting, if it follows the rules of its kind.

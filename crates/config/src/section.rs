@@ -3,20 +3,63 @@
 mod access;
 mod deserializer;
 mod map_key;
+mod untyped;
 
 use std::fmt;
 
-use serde::de::{self, DeserializeOwned};
+use serde::de::{self, DeserializeOwned, Expected, Unexpected};
 
+pub(crate) use self::untyped::UntypedValues;
+use self::untyped::ValueType;
 use crate::entry::{SettingKey, SourceEntry, Value};
 use crate::kind::trimmed;
 use crate::reader::{FoundValue, LookupRules, SettingReader};
+
+/// The maximum number of untyped values in a section that are checked for an effect. Each check reads the section.
+const PROBES_MAX: usize = 128;
 
 /// Returns the section at `key`. It is only valid if `reader` has no faults afterwards.
 pub(crate) fn read<T: DeserializeOwned>(
     reader: &mut SettingReader<'_>,
     key: &SettingKey,
 ) -> Option<T> {
+    reader.untyped = UntypedValues::default();
+    loop {
+        let mut before = reader.clone();
+        let section = read_once(reader, key);
+        if section.is_some() || reader.untyped.types.len() == before.untyped.types.len() {
+            return section;
+        }
+        before.untyped.types = std::mem::take(&mut reader.untyped.types);
+        *reader = before;
+    }
+}
+
+/// Checks the section at `key`, and returns a warning for each value that serde has buffered and then ignored.
+pub(crate) fn check<T: DeserializeOwned>(
+    reader: &mut SettingReader<'_>,
+    key: &SettingKey,
+) -> Vec<String> {
+    if read::<T>(reader, key).is_none() || reader.untyped.keys.len() > PROBES_MAX {
+        return Vec::new();
+    }
+    let is_ignored = |probe: &&SettingKey| {
+        let mut trial = SettingReader::new(reader.entries);
+        trial.untyped.types.clone_from(&reader.untyped.types);
+        trial.untyped.probe = Some((*probe).clone());
+        read_once::<T>(&mut trial, key).is_some()
+    };
+    let ignored = reader.untyped.keys.iter().filter(is_ignored);
+    let entries = ignored.flat_map(|key| reader.entries.iter().filter(move |it| it.key == *key));
+    let warning = |SourceEntry { key, origin, .. }: &SourceEntry| {
+        format!(
+            "{origin}: `{key}` has no effect; remove it, or write the exact name of a field, with each `_`"
+        )
+    };
+    entries.map(warning).collect()
+}
+
+fn read_once<T: DeserializeOwned>(reader: &mut SettingReader<'_>, key: &SettingKey) -> Option<T> {
     SettingDeserializer::new(reader, key.clone(), false).run(|place| T::deserialize(place)).ok()
 }
 
@@ -35,6 +78,12 @@ enum Error {
     Reported,
     Missing(&'static str),
     Invalid(String),
+    /// The text at `address` should have another type.
+    Mistyped {
+        why: String,
+        address: usize,
+        wanted: ValueType,
+    },
 }
 
 impl<'r, 'a> SettingDeserializer<'r, 'a> {
@@ -49,6 +98,9 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
         deserialize: impl FnOnce(&mut Self) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let result = deserialize(&mut self);
+        if let Err(Error::Mistyped { address, wanted, .. }) = &result {
+            self.reader.untyped.learn(*address, *wanted);
+        }
         let key = &self.key;
         match (&result, &self.found) {
             (Ok(_), _) => return result,
@@ -61,11 +113,13 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
                 self.reader.faults.push(fault);
             }
             // The messages of serde and of the program may quote the value.
-            (Err(Error::Invalid(_)), Some(found)) if found.is_hidden => {
+            (Err(Error::Invalid(_) | Error::Mistyped { .. }), Some(found)) if found.is_hidden => {
                 self.reader.invalid(found, "its type does not accept it");
             }
-            (Err(Error::Invalid(why)), Some(found)) => self.reader.invalid(found, why),
-            (Err(Error::Invalid(why)), None) => {
+            (Err(Error::Invalid(why) | Error::Mistyped { why, .. }), Some(found)) => {
+                self.reader.invalid(found, why);
+            }
+            (Err(Error::Invalid(why) | Error::Mistyped { why, .. }), None) => {
                 let mut listed = self.reader.listing.iter();
                 let has_secret =
                     listed.any(|it| it.is_hidden() && SettingKey::parse(&it.path).is_in(key));
@@ -183,6 +237,16 @@ impl de::Error for Error {
         Self::Invalid(message.to_string())
     }
 
+    fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        let why = format!("invalid type: {found}, expected {expected}");
+        match (found, ValueType::of(expected)) {
+            (Unexpected::Str(text), Some(wanted)) => {
+                Self::Mistyped { why, address: text.as_ptr().addr(), wanted }
+            }
+            _ => Self::Invalid(why),
+        }
+    }
+
     fn missing_field(field: &'static str) -> Self {
         Self::Missing(field)
     }
@@ -193,7 +257,7 @@ impl fmt::Display for Error {
         match self {
             Self::Reported => f.write_str("invalid value"),
             Self::Missing(field) => write!(f, "`{field}` is not set"),
-            Self::Invalid(why) => f.write_str(why),
+            Self::Invalid(why) | Self::Mistyped { why, .. } => f.write_str(why),
         }
     }
 }

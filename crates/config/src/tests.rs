@@ -274,3 +274,72 @@ fn an_empty_list_in_the_file_is_a_value_and_a_blank_variable_is_none() {
     assert!(config.variables().contains("CORS_ORIGINS"));
     assert!(!config.variables().contains("TRUSTED_PROXIES"));
 }
+
+#[derive(Debug, Default, PartialEq, Deserialize)]
+#[serde(default)]
+struct Pool {
+    label: String,
+    max_size: u16,
+    is_lazy: bool,
+    wait: Duration,
+    ports: Vec<u16>,
+}
+
+#[derive(Debug, PartialEq, Deserialize)]
+#[serde(tag = "kind")]
+enum Cache {
+    Disk { ratio: f64 },
+}
+
+#[derive(Debug, Default, PartialEq, Deserialize)]
+#[serde(default)]
+struct Bank {
+    #[serde(flatten)]
+    pool: Pool,
+    cache: Option<Cache>,
+}
+
+#[test]
+fn flattened_structs_and_tagged_enums_have_the_types_of_their_fields() {
+    let text = "[bank]\nwait = '5s'\ncache = { kind = 'Disk', ratio = 1.0 }";
+    let variables = [
+        ("BANK__LABEL", "1"),
+        ("BANK__MAX_SIZE", "1"),
+        ("BANK__IS_LAZY", "1"),
+        ("BANK__PORTS", "80"),
+        ("BANK__CACHE__RATIO", "0.5"),
+    ];
+    let config = loader(text, &variables).section::<Bank>("bank").load().expect("valid");
+    let wait = Duration::from_secs(5);
+    let pool = Pool { label: "1".into(), max_size: 1, is_lazy: true, wait, ports: vec![80] };
+    assert_eq!(config.section("bank"), Ok(Bank { pool, cache: Some(Cache::Disk { ratio: 0.5 }) }));
+    assert!(config.warnings().is_empty(), "{:?}", config.warnings());
+    let faults = faults(&loader("", &[("BANK__MAX_SIZE", "many")]).section::<Bank>("bank"));
+    assert!(faults.len() == 1 && faults[0].starts_with("BANK__MAX_SIZE: "), "{faults:?}");
+}
+
+#[test]
+fn values_and_tables_that_a_section_ignores_are_warnings() {
+    let text = "[bank]\nlable = 'a'\nwait = '1s'\n[bank.cache]\n[shop]";
+    let loader = loader(text, &[("Bank__MaxSize", "2")]).section::<Bank>("bank");
+    let config = loader.section::<Shop>("shop").load().expect("valid");
+    let starts = config.warnings().iter().filter_map(|it| it.split([';', ',']).next());
+    assert_eq!(
+        starts.collect::<Vec<_>>(),
+        [
+            "catga.toml:4: `bank.cache` is empty",
+            "catga.toml:2: `bank.lable` has no effect",
+            "Bank__MaxSize: `bank.maxsize` has no effect",
+        ]
+    );
+}
+
+#[test]
+fn a_tuple_rejects_further_items() {
+    let pair = |text| loader(text, &[]).section::<BTreeMap<String, [u8; 2]>>("pairs");
+    assert!(pair("pairs.a = [1, 2]").load().is_ok());
+    assert_eq!(
+        faults(&pair("pairs.a = [1, 2, 3]")),
+        ["catga.toml:1: `pairs.a` is `1,2,3`: it must have 2 items, and has 3"]
+    );
+}

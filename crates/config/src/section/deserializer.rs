@@ -1,7 +1,10 @@
-use serde::de::value::{MapAccessDeserializer, SeqDeserializer, StringDeserializer};
+use serde::de::value::{
+    MapAccessDeserializer, MapDeserializer, SeqDeserializer, StringDeserializer,
+};
 use serde::de::{Deserializer, Visitor};
 
 use super::access::{Child, Children};
+use super::untyped::{UntypedText, ValueType};
 use super::{Error, SettingDeserializer};
 use crate::entry::{SourceEntry, Value, variant_name};
 use crate::kind::TIME;
@@ -16,6 +19,56 @@ macro_rules! integers {
             visitor.$visit(self.parse(&expected, |text| text.parse().ok())?)
         }
     )*};
+}
+
+impl SettingDeserializer<'_, '_> {
+    /// Visits a text as a string, unless an earlier reading has learned its type.
+    fn untyped_text<'de, V: Visitor<'de>>(
+        &mut self,
+        is_item: bool,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        let text = self.text()?;
+        let untyped = UntypedText { key: self.key.clone(), is_item, text: text.clone() };
+        match self.reader.untyped.type_of(&untyped) {
+            Some(ValueType::Bool) => self.deserialize_bool(visitor),
+            Some(ValueType::Signed) => self.deserialize_i64(visitor),
+            Some(ValueType::Unsigned) => self.deserialize_u64(visitor),
+            Some(ValueType::Float) => self.deserialize_f64(visitor),
+            Some(ValueType::Time) => {
+                self.deserialize_struct("Duration", &["secs", "nanos"], visitor)
+            }
+            Some(ValueType::List) => self.deserialize_seq(visitor),
+            None => {
+                self.reader.untyped.texts.push((untyped, text.as_ptr().addr()));
+                visitor.visit_string(text)
+            }
+        }
+    }
+
+    /// The items of the list at this key.
+    fn items(&mut self) -> Result<Vec<Child>, Error> {
+        if !self.has_value() {
+            let mut items = self.children();
+            items.retain(|key| index(key).is_some());
+            items.sort_by_key(index);
+            return Ok(items.into_iter().map(Child::at).collect());
+        }
+        let FoundValue { entry, is_hidden } = self.value()?;
+        let items = match &entry.value {
+            Value::List(items) => items.clone(),
+            value => {
+                let text = value.text();
+                let items = text.split([',', '\n']).map(trimmed).filter(|item| !item.is_empty());
+                items.map(|item| Value::Text(item.to_owned())).collect()
+            }
+        };
+        let items = items.into_iter().map(|value| Child {
+            found: Some(FoundValue { entry: SourceEntry { value, ..entry.clone() }, is_hidden }),
+            ..Child::at(entry.key.clone())
+        });
+        Ok(items.collect())
+    }
 }
 
 impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
@@ -47,8 +100,13 @@ impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
                 self.deserialize_map(visitor)
             };
         }
+        if self.reader.untyped.probe.as_ref() == Some(&self.key) {
+            return visitor.visit_map(MapDeserializer::new([((), ())].into_iter()));
+        }
+        let is_item = self.found.is_some();
+        self.reader.untyped.keys.extend((!is_item).then(|| self.key.clone()));
         match self.value()?.entry.value {
-            Value::Text(_) => self.deserialize_string(visitor),
+            Value::Text(_) => self.untyped_text(is_item, visitor),
             Value::List(_) => self.deserialize_seq(visitor),
             Value::Literal(text) if text.parse::<bool>().is_ok() => self.deserialize_bool(visitor),
             Value::Literal(text) if text.parse::<i64>().is_ok() => self.deserialize_i64(visitor),
@@ -108,40 +166,26 @@ impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if !self.has_value() {
-            let mut items = self.children();
-            items.retain(|key| index(key).is_some());
-            items.sort_by_key(index);
-            let items = items.into_iter().map(Child::at).collect();
-            return visitor.visit_seq(Children::new(self.reader, items));
-        }
-        let FoundValue { entry, is_hidden } = self.value()?;
-        let items = match &entry.value {
-            Value::List(items) => items.clone(),
-            value => {
-                let text = value.text();
-                let items = text.split([',', '\n']).map(trimmed).filter(|item| !item.is_empty());
-                items.map(|item| Value::Text(item.to_owned())).collect()
-            }
-        };
-        let items = items.into_iter().map(|value| Child {
-            found: Some(FoundValue { entry: SourceEntry { value, ..entry.clone() }, is_hidden }),
-            ..Child::at(entry.key.clone())
-        });
-        visitor.visit_seq(Children::new(self.reader, items.collect()))
+        let items = self.items()?;
+        visitor.visit_seq(Children::new(self.reader, items))
     }
 
-    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_seq(visitor)
+    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
+        let items = self.items()?;
+        let (count, items) = (items.len(), Children::new(self.reader, items));
+        if count > len {
+            return Err(Error::Invalid(format!("it must have {len} items, and has {count}")));
+        }
+        visitor.visit_seq(items)
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
         self,
         _: &'static str,
-        _: usize,
+        len: usize,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.deserialize_seq(visitor)
+        self.deserialize_tuple(len, visitor)
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
