@@ -124,7 +124,7 @@ impl Node {
     /// # Cancel safety
     /// After dropping the future, some subscribers may have got the event, or it may be recorded.
     pub async fn publish<E: Event>(&self, event: E) -> Result<(), Fault> {
-        self.0.context.lifecycle.check()?;
+        self.0.context.lifecycle.check_call()?;
         catga_core::count_side_effects(1);
         if E::EPHEMERAL {
             return self.0.registry.publish(&event).await.map_err(|errors| {
@@ -313,7 +313,7 @@ impl NodeInner {
         slot: Pin<&mut Slot<'a, Answer<M::Reply, M::Error>>>,
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
-        if self.context.lifecycle.is_running() {
+        if self.context.lifecycle.takes_call() {
             self.registry.start(message, envelope, slot, cx)
         } else {
             Poll::Ready(Err(Failure::Fault(shutting_down())))

@@ -109,7 +109,7 @@ impl NodeContext {
 
     /// Returns the journal once this node has applied everything that was acknowledged.
     pub(crate) async fn current_journal(&self) -> Result<&dyn Journal, Fault> {
-        self.lifecycle.check()?;
+        self.lifecycle.check_call()?;
         self.confirmed_head(self.limits.deadline).await.map(|_| &*self.journal)
     }
 }

@@ -1,6 +1,6 @@
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use catga_core::{Fault, FaultCode};
+use catga_core::{CallSite, Fault, FaultCode};
 
 /// The state of a node: it accepts calls, drains or has stopped.
 #[derive(Debug)]
@@ -18,6 +18,23 @@ impl Lifecycle {
     #[inline]
     pub(crate) fn is_running(&self) -> bool {
         self.0.load(Ordering::Relaxed) == RUNNING
+    }
+
+    /// True if the node takes a call from the current code. A draining node waits for its attempts and transactions,
+    /// so it takes their calls.
+    #[inline]
+    pub(crate) fn takes_call(&self) -> bool {
+        self.is_running() || self.drains_caller()
+    }
+
+    #[cold]
+    fn drains_caller(&self) -> bool {
+        self.0.load(Ordering::Relaxed) == DRAINING && CallSite::current() != CallSite::Other
+    }
+
+    /// Fails unless the node [takes the call](Self::takes_call).
+    pub(crate) fn check_call(&self) -> Result<(), Fault> {
+        if self.takes_call() { Ok(()) } else { Err(shutting_down()) }
     }
 
     /// Fails once the node drains.

@@ -17,6 +17,7 @@ impl Node {
     ///
     /// 1. The node rejects new calls. Calls, sends and steps in flight and deliveries with `each = "cluster"` have
     ///    [`Limits::drain_wait`](crate::Limits::drain_wait) to complete; those subscribers then record their cursors.
+    ///    These sends, steps and deliveries can still call the node, except for its sagas.
     /// 2. A leader transfers its leadership within 5 s, and the listener for peers closes.
     /// 3. Deliveries to subscribers with `each = "node"` have the rest of that time to complete.
     /// 4. The node writes their cursors and the last checkpoints of its projections, and closes its tables, within
@@ -39,12 +40,11 @@ impl Node {
         }
         tracing::info!(node = %inner.context.name, "draining");
         let until = inner.context.host.now().saturating_add(inner.context.limits.drain_wait);
-        // Sends and steps are admitted like commands, so they end first.
-        let commands = async {
-            inner.agenda.stop().await;
+        // Sends, steps and deliveries may need the admission of commands, so they end first.
+        let idle = async {
+            join(inner.agenda.stop(), inner.subscriptions.stop_owned()).await;
             inner.commands.admission.idle().await;
         };
-        let idle = join(commands, inner.subscriptions.stop_owned());
         let drained =
             timeout(&*inner.context.host, inner.context.limits.drain_wait, idle).await.is_ok();
         if let Some(peers) = &inner.commands.node.peers

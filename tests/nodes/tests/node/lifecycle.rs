@@ -7,7 +7,7 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{FaultCode, Limits, NodeHandle, NodeState, Outcome, Wiring};
 use catga_tests::shop::*;
-use catga_tests::{fault, wait_until};
+use catga_tests::{TestCluster, fault, wait_until};
 use tokio::sync::Semaphore;
 
 #[derive(Command, Clone, Serialize, Deserialize)]
@@ -294,4 +294,105 @@ async fn node_handle_does_not_keep_the_node_alive() {
     drop(node);
     wait_until("it is gone", || own.get().is_err()).await;
     assert_eq!(own.get().expect_err("it is gone").code(), FaultCode::ShuttingDown);
+}
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "mail.due", stream = Mailbox, key = to)]
+struct MailDue {
+    to: String,
+}
+
+#[derive(Clone, Default)]
+struct Mailbox;
+
+#[aggregate(name = "mailbox")]
+impl Mailbox {
+    fn due(&mut self, _event: &MailDue) {}
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "mail.note")]
+struct NoteMail;
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "mail.campaign")]
+struct Campaign;
+
+struct Mailer {
+    node: NodeHandle,
+    mails: Arc<AtomicU32>,
+}
+
+impl Mailer {
+    async fn mail(&self) {
+        self.mails.fetch_add(1, Ordering::Relaxed);
+        tokio::time::sleep(Duration::from_secs(8)).await;
+    }
+}
+
+#[service]
+impl Mailer {
+    async fn note(&self, _cmd: NoteMail, _tx: &mut Tx) -> Answer<()> {
+        Ok(())
+    }
+
+    async fn campaign(&self, _cmd: Campaign, saga: &Saga) -> Answer<()> {
+        let mail = || async {
+            self.mail().await;
+            self.node.get()?.send(NoteMail).await
+        };
+        saga.run("mail", mail).await
+    }
+
+    #[subscriber(name = "mailer", each = "cluster", from = "start")]
+    async fn due(&self, event: &MailDue, tx: &mut Tx) -> Answer<()> {
+        if event.to == "unreachable" {
+            tokio::time::sleep(Duration::from_secs(4)).await;
+            return Err(Fault::internal("timed out").into());
+        }
+        self.mail().await;
+        match event.to.as_str() {
+            "call" => self.node.get()?.send(NoteMail).await?,
+            "saga" => self.node.get()?.send(Campaign).await?,
+            "send" => _ = tx.send(NoteMail),
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn shutdown_neither_repeats_running_work_nor_makes_it_a_dead_letter() {
+    // The saga is not begun while the node drains. The next owner mails again, and then the saga does.
+    for (case, expected) in [("call", 1), ("send", 1), ("beside", 1), ("step", 1), ("saga", 3)] {
+        catga_testkit::run(1, async |host| {
+            let cluster = TestCluster::on_raft(&host, 1, 1);
+            let mails = Arc::new(AtomicU32::new(0));
+            let start = || {
+                let (mails, mut limits) = (mails.clone(), Limits::default());
+                limits.delivery_attempts = 1;
+                let mailer = move |n: &mut Wiring| Mailer { node: n.node_handle(), mails };
+                cluster.start_alone(0, Catga::builder().limits(limits).service(mailer))
+            };
+            let node = start().await.expect("it starts");
+            if case == "beside" {
+                node.publish(MailDue { to: "unreachable".into() }).await.expect("recorded");
+            }
+            if case == "step" {
+                let running = fault(node.send(Campaign).deadline(Duration::from_secs(1)).await);
+                assert_eq!(running.code(), FaultCode::SagaRunning);
+            } else {
+                node.publish(MailDue { to: case.into() }).await.expect("recorded");
+            }
+            cluster.wait_until("a mail is begun", || mails.load(Ordering::Relaxed) == 1).await;
+            tokio::time::sleep(Duration::from_secs(4)).await;
+            assert!(node.shutdown().await, "{case}");
+            cluster.power_cycle(0).await;
+            let node = start().await.expect("it restarts");
+            tokio::time::sleep(Duration::from_secs(30)).await;
+            assert_eq!(mails.load(Ordering::Relaxed), expected, "{case}");
+            let letters = node.dead_letters("mailer").await.expect("listed");
+            assert_eq!(letters.len(), usize::from(case == "beside"), "{case}: {letters:?}");
+        });
+    }
 }

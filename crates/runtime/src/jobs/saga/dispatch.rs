@@ -154,6 +154,8 @@ impl<'a> Caller<'a> {
             let digest = (self.schemas.digest)(&input.payload);
             let asked = Input { payload: &input.payload, digest, tuple_order };
             self.check_context()?;
+            // A draining node runs no steps, so an attempt that it waits for could not get the answer.
+            commands.node.lifecycle.check()?;
             // The saga's stream deduplicates by key and digest, so the engine does not.
             let hashes = PayloadHashes::default();
             if let Some(overload) =

@@ -63,7 +63,11 @@ impl OwnershipEpoch<'_> {
         loop {
             let staged = match self.retries.run(owner, (event, attempt), rerun).await? {
                 None => return Ok(DeliveryOutcome::Running),
-                Some(Err(error)) => return Ok(DeliveryOutcome::Failed(error)),
+                Some(Err(error)) => {
+                    // The drain may be the cause, so the attempt does not count.
+                    owner.check_not_draining()?;
+                    return Ok(DeliveryOutcome::Failed(error));
+                }
                 Some(Ok(staged)) => staged,
             };
             let mut next = next.clone();
@@ -176,7 +180,7 @@ async fn handle_with_tx(
     }
     if !staged.sends.is_empty() {
         // Wait instead of failing: a rolling upgrade must not cause dead letters.
-        owner.unless_stopped(commands.node.activated(Feature::Agenda)).await?;
+        owner.activated(Feature::Agenda).await?;
         let meta = &event.meta;
         let origin = format!("{}/{}/{}/{}", subscription.name, meta.stream, meta.version, meta.at);
         let cause = cause.as_ref();
@@ -187,7 +191,7 @@ async fn handle_with_tx(
         }
     }
     if !staged.boundaries.is_empty() {
-        owner.unless_stopped(commands.node.activated(Feature::Forgetting)).await?;
+        owner.activated(Feature::Forgetting).await?;
         match boundary_writes(commands, &staged.boundaries) {
             Ok(writes) => records.extend(writes.records),
             Err(fault) => return Ok(Err(unrecorded(fault))),

@@ -16,6 +16,7 @@ use super::ownership_epoch::OwnershipEpoch;
 use super::pause::resting;
 use super::{SIGNALLED, Subscription};
 use crate::SubscriberState;
+use crate::base::context::Feature;
 use crate::base::supervisor::Work;
 use crate::command::Commands;
 use crate::command::balance::Workload;
@@ -86,11 +87,16 @@ impl Owner {
     /// # Errors
     /// When the epoch must end.
     pub(super) fn check_active(&self) -> Result<(), StopReason> {
-        if self.subscription.draining.get() >= SIGNALLED {
-            return Err(StopReason::Draining);
-        }
+        self.check_not_draining()?;
         if self.commands.balancer.ownership_changes().get() > self.changes {
             return Err(StopReason::LeadershipChanged);
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_not_draining(&self) -> Result<(), StopReason> {
+        if self.subscription.draining.get() >= SIGNALLED {
+            return Err(StopReason::Draining);
         }
         Ok(())
     }
@@ -117,6 +123,14 @@ impl Owner {
             future.as_mut().poll(cx).map(Ok)
         })
         .await
+    }
+
+    /// Waits for `feature`. An active feature is no error while the node drains, so that a delivery can complete.
+    pub(super) async fn activated(&self, feature: Feature) -> Result<(), StopReason> {
+        match self.commands.node.has(feature) {
+            true => Ok(()),
+            false => self.unless_stopped(self.commands.node.activated(feature)).await,
+        }
     }
 
     pub(super) async fn sleep(&self, time: Duration) -> Result<(), StopReason> {

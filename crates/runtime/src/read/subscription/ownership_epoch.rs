@@ -57,7 +57,7 @@ impl<'o> OwnershipEpoch<'o> {
         };
         let Err(reason) = Box::pin(epoch.deliver_all(follows_fault)).await;
         if matches!(reason, StopReason::Draining)
-            && let Err(why) = epoch.recorder.release().await
+            && let Err(why) = Box::pin(epoch.drain()).await
         {
             tracing::warn!(
                 subscriber,
@@ -66,6 +66,18 @@ impl<'o> OwnershipEpoch<'o> {
             );
         }
         reason
+    }
+
+    /// Records the progress, and then the deliveries that still run in tasks. One of these may never end.
+    async fn drain(&mut self) -> Result<(), StopReason> {
+        self.recorder.release().await?;
+        while let Some(position) = self.retries.next_ended().await {
+            match self.retry(position).await {
+                Ok(()) | Err(StopReason::Draining) => self.retries.forget(position),
+                Err(reason) => return Err(reason),
+            }
+        }
+        Ok(())
     }
 
     async fn deliver_all(&mut self, follows_fault: bool) -> Result<Infallible, StopReason> {

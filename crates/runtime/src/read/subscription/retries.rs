@@ -66,6 +66,18 @@ impl Retries {
         self.finished.notified()
     }
 
+    /// Waits until an attempt in a task has ended, and begins no more tasks. None if no task is left.
+    pub(super) async fn next_ended(&mut self) -> Option<EventPosition> {
+        self.impatient_until = Duration::ZERO;
+        while !self.running.is_empty() {
+            if let Some((position, _)) = self.running.iter().find(|(_, it)| !it.0.is_empty()) {
+                return Some(*position);
+            }
+            self.finished.notified().await;
+        }
+        None
+    }
+
     /// Continues the backoff of an event that has just failed. Without attempts left it has the longest delay.
     pub(super) fn schedule(&mut self, event: &FailedEvent, commands: &Commands) {
         let repeated = match event.attempts_left {
