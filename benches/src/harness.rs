@@ -2,6 +2,7 @@
 
 mod alloc;
 mod busy;
+mod child;
 mod cpu;
 mod disk_use;
 mod figures;
@@ -19,6 +20,7 @@ mod turns;
 
 pub(crate) use self::alloc::CountingAllocator;
 pub(crate) use self::busy::busy;
+pub(crate) use self::child::OwnedChild;
 pub(crate) use self::cpu::cpu_time;
 pub(crate) use self::disk_use::bytes_in;
 pub(crate) use self::figures::{Figures, Row};

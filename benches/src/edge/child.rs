@@ -1,18 +1,18 @@
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use std::{env, process, thread};
+use std::{env, thread};
 
 use anyhow::{Context, Result, ensure};
 
 use super::Subject;
-use crate::harness::resident_mb;
+use crate::harness::{OwnedChild, resident_mb};
 
 /// A server in a child process, which is killed when dropped.
 pub(super) struct ServerProcess {
     pub(super) subject: Subject,
     pub(super) address: SocketAddr,
-    process: process::Child,
+    process: OwnedChild,
 }
 
 impl ServerProcess {
@@ -25,7 +25,7 @@ impl ServerProcess {
             .stdin(Stdio::piped())
             .spawn()
             .context("cannot start a server")?;
-        let child = Self { subject, address, process };
+        let child = Self { subject, address, process: OwnedChild(process) };
         let start = Instant::now();
         while TcpStream::connect(address).is_err() {
             ensure!(
@@ -39,15 +39,7 @@ impl ServerProcess {
     }
 
     pub(super) fn resident_mb(&self) -> Result<f64> {
-        resident_mb(self.process.id())
-    }
-}
-
-impl Drop for ServerProcess {
-    fn drop(&mut self) {
-        // The process may have exited.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        resident_mb(self.process.0.id())
     }
 }
 

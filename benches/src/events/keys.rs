@@ -4,7 +4,7 @@
 
 use std::io::{BufRead, BufReader, Write, stdin};
 use std::path::PathBuf;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 use super::accounts::{self, Deposit};
 use super::{FILLERS, Results, for_each, fresh_dir};
-use crate::harness::{Figures, Goal, Options, Row, bytes_in, resident_mb};
+use crate::harness::{Figures, Goal, Options, OwnedChild, Row, bytes_in, resident_mb};
 use crate::journal::load::runtime;
 
 const CASE: &str = "keys";
@@ -67,7 +67,7 @@ pub(crate) fn deposit(args: &DepositorArgs) -> Result<()> {
 }
 
 struct Depositor {
-    process: Child,
+    process: OwnedChild,
     output: BufReader<ChildStdout>,
     /// Of each turn.
     seconds: Vec<f64>,
@@ -82,11 +82,11 @@ impl Depositor {
         command.args(has_keys.then_some("--keys")).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.spawn().context("cannot start a process that deposits")?;
         let output = BufReader::new(process.stdout.take().expect("it is piped"));
-        Ok(Self { process, output, seconds: Vec::new(), dir })
+        Ok(Self { process: OwnedChild(process), output, seconds: Vec::new(), dir })
     }
 
     fn take_turn(&mut self) -> Result<()> {
-        writeln!(self.process.stdin.as_ref().expect("it is piped"))?;
+        writeln!(self.process.0.stdin.as_ref().expect("it is piped"))?;
         let mut line = String::new();
         self.output.read_line(&mut line)?;
         self.seconds.push(line.trim().parse().context("a process that deposits has failed")?);
@@ -102,20 +102,12 @@ impl Depositor {
             events: Some(events),
             ops_per_s: Some(commands_per_turn as f64 / median),
             seconds: Some(self.seconds.iter().sum()),
-            rss_mb: Some(resident_mb(self.process.id())?),
+            rss_mb: Some(resident_mb(self.process.0.id())?),
             mb: Some(bytes_in(self.dir.path())? as f64 / 1e6),
             ..Figures::default()
         };
         let (case, spread) = (format!("{CASE}/{events}"), (last[rounds - 1] - last[0]) / median);
         Ok(Row { case, subject, clients: Some(FILLERS), figures, rounds, spread, settings: "" })
-    }
-}
-
-impl Drop for Depositor {
-    fn drop(&mut self) {
-        // The process may have exited.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

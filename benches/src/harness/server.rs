@@ -2,16 +2,18 @@
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use anyhow::{Context, Result, ensure};
 
+use super::OwnedChild;
+
 /// A server in a child process, which is killed when dropped.
 #[derive(Debug)]
 pub(crate) struct ExternalServer {
-    process: Child,
+    _process: OwnedChild,
     log: PathBuf,
 }
 
@@ -29,7 +31,7 @@ impl ExternalServer {
         let output = File::create(log)?;
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
         let process = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
-        Ok(Self { process, log: log.to_owned() })
+        Ok(Self { _process: OwnedChild(process), log: log.to_owned() })
     }
 
     /// Returns the output.
@@ -55,13 +57,5 @@ pub(crate) async fn wait_until<T>(
             }
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
-impl Drop for ExternalServer {
-    fn drop(&mut self) {
-        // The process may have exited.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }

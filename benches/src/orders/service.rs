@@ -5,7 +5,8 @@ use catga::{Backend, Builder, Layer, StartError};
 
 use super::book::OrderBook;
 use super::layers::{Counted, NoOp};
-use super::messages::{CountOrders, CreateOrder, GetOrder, Order, OrderCreated, OrderError};
+use super::messages::{CountOrders, CreateOrder, GetOrder, Order, OrderError};
+use super::slow::create;
 
 struct Orders {
     book: View<OrderBook>,
@@ -17,14 +18,7 @@ impl Orders {
         if cmd.quantity == 0 {
             return Err(OrderError::NoQuantity.into());
         }
-        let created = OrderCreated {
-            order_id: tx.new_id(),
-            product_id: cmd.product_id,
-            quantity: cmd.quantity,
-            customer_id: cmd.customer_id,
-            note: cmd.note,
-        };
-        Ok(tx.create(created)?.into_state())
+        Ok(create(cmd, tx)?)
     }
 
     async fn get(&self, query: GetOrder) -> Answer<Order, OrderError> {
@@ -58,6 +52,7 @@ pub(crate) fn with_service<B: Backend>(builder: Builder<B>) -> Builder<B, impl L
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::orders::OrderCreated;
 
     #[tokio::test]
     async fn an_order_is_read_after_it_was_made() {

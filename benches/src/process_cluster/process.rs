@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
 use std::{env, process, thread};
 
@@ -15,13 +15,13 @@ use serde::de::DeserializeOwned;
 use super::Backend;
 use super::control::ControlRequest;
 use super::node::NodeArgs;
-use crate::harness::resident_mb;
+use crate::harness::{OwnedChild, resident_mb};
 
 /// A node in a child process, which is killed when dropped.
 #[derive(Debug)]
 pub(crate) struct NodeProcess {
     name: String,
-    process: Child,
+    process: OwnedChild,
     asks: ChildStdin,
     answers: BufReader<ChildStdout>,
     /// Log file.
@@ -78,7 +78,7 @@ impl NodeProcess {
         let mut process = command.spawn().context("cannot start a node")?;
         let asks = process.stdin.take().context("its input is a pipe")?;
         let answers = BufReader::new(process.stdout.take().context("its output is a pipe")?);
-        Ok(Self { name: args.name(), process, asks, answers, log })
+        Ok(Self { name: args.name(), process: OwnedChild(process), asks, answers, log })
     }
 
     /// Sends a request and waits for the answer, which the node sends only after its start.
@@ -105,30 +105,22 @@ impl NodeProcess {
 
     /// Returns the resident memory.
     pub(crate) fn resident_mb(&self) -> Result<f64> {
-        resident_mb(self.process.id())
+        resident_mb(self.process.0.id())
     }
 
     /// Sends a signal.
     pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
-        let process = Pid::from_child(&self.process);
+        let process = Pid::from_child(&self.process.0);
         kill_process(process, signal).with_context(|| format!("cannot signal {}", self.name))
     }
 
     /// Waits until the process exits.
     pub(crate) fn ended(&mut self) -> Result<process::ExitStatus> {
-        Ok(self.process.wait()?)
+        Ok(self.process.0.wait()?)
     }
 
     /// Kills the process if it runs.
     pub(super) fn end(&mut self) {
-        // The process may have exited.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
-impl Drop for NodeProcess {
-    fn drop(&mut self) {
-        self.end();
+        self.process.end();
     }
 }

@@ -1,17 +1,17 @@
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::harness::resident_mb;
+use crate::harness::{OwnedChild, resident_mb};
 
 /// A process of the order service, which is killed when dropped.
 pub(super) struct ServiceProcess {
-    process: Child,
+    process: OwnedChild,
     /// Data directory, if there is one.
     _folder: tempfile::TempDir,
 }
@@ -32,9 +32,9 @@ impl ServiceProcess {
             .stdout(Stdio::null())
             .spawn()
             .with_context(|| format!("cannot start {}", program.display()))?;
-        let mut started = Self { process, _folder: folder };
+        let mut started = Self { process: OwnedChild(process), _folder: folder };
         while !answers(address) {
-            if let Some(end) = started.process.try_wait()? {
+            if let Some(end) = started.process.0.try_wait()? {
                 anyhow::bail!("{} ended with {end} before it answered", program.display());
             }
             ensure!(start.elapsed() < Duration::from_secs(10), "nothing answers at {address}");
@@ -47,15 +47,7 @@ impl ServiceProcess {
     /// Returns the resident memory after the startup.
     pub(super) fn idle_rss_mb(&self) -> Result<f64> {
         thread::sleep(Duration::from_millis(500));
-        resident_mb(self.process.id())
-    }
-}
-
-impl Drop for ServiceProcess {
-    fn drop(&mut self) {
-        // The process may have exited.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        resident_mb(self.process.0.id())
     }
 }
 
