@@ -2,6 +2,9 @@
 //! notes, and has another schema of cancellations. Its sagas have another input and other steps. It reads all data of
 //! the old release, and is started by the launcher.
 
+#[path = "../unchanged.rs"]
+mod unchanged;
+
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -12,11 +15,7 @@ use catga::prelude::*;
 use catga_fleet::Launcher;
 use utoipa::ToSchema;
 
-#[derive(
-    Id, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema,
-)]
-#[serde(transparent)]
-struct OrderId(Uuid);
+use self::unchanged::{GetOrder, LendOrder, OrderError, OrderId};
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "order.create", reply = Order, error = OrderError)]
@@ -66,28 +65,6 @@ impl From<HoldOrderV1> for HoldOrder {
     fn from(past: HoldOrderV1) -> Self {
         Self { pieces: past.quantity, behind: past.behind }
     }
-}
-
-/// A saga whose steps differ between the releases. It cancels its order once the order `behind` is cancelled.
-#[derive(Command, Serialize, Deserialize, ToSchema)]
-#[command(name = "order.lend", reply = Order, error = OrderError)]
-struct LendOrder {
-    quantity: u32,
-    behind: OrderId,
-}
-
-#[derive(Query, Serialize, Deserialize, ToSchema)]
-#[query(name = "order.get", reply = Order, error = OrderError)]
-#[serde(rename_all = "camelCase")]
-struct GetOrder {
-    order_id: OrderId,
-}
-
-#[derive(DomainError, Clone, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
-enum OrderError {
-    #[error("there is no order {0}")]
-    #[refusal(code = "order.not-found", kind = NotFound)]
-    NotFound(OrderId),
 }
 
 #[derive(Event, Serialize, Deserialize)]

@@ -1,5 +1,8 @@
 //! The old release of the shop: it supports engine version 1 only, unless `SHOP_SAGAS` is set.
 
+#[path = "../unchanged.rs"]
+mod unchanged;
+
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
@@ -9,11 +12,7 @@ use catga::prelude::*;
 use catga::{Cluster, InCluster};
 use utoipa::ToSchema;
 
-#[derive(
-    Id, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema,
-)]
-#[serde(transparent)]
-struct OrderId(Uuid);
+use self::unchanged::{GetOrder, LendOrder, OrderError, OrderId};
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "order.create", reply = Order, error = OrderError)]
@@ -39,28 +38,6 @@ struct HoldOrder {
     quantity: u32,
     /// It then waits until this order is cancelled.
     behind: Option<OrderId>,
-}
-
-/// A saga whose steps differ between the releases. It cancels its order once the order `behind` is cancelled.
-#[derive(Command, Serialize, Deserialize, ToSchema)]
-#[command(name = "order.lend", reply = Order, error = OrderError)]
-struct LendOrder {
-    quantity: u32,
-    behind: OrderId,
-}
-
-#[derive(Query, Serialize, Deserialize, ToSchema)]
-#[query(name = "order.get", reply = Order, error = OrderError)]
-#[serde(rename_all = "camelCase")]
-struct GetOrder {
-    order_id: OrderId,
-}
-
-#[derive(DomainError, Clone, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
-enum OrderError {
-    #[error("there is no order {0}")]
-    #[refusal(code = "order.not-found", kind = NotFound)]
-    NotFound(OrderId),
 }
 
 #[derive(Event, Serialize, Deserialize)]
