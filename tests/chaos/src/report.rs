@@ -4,7 +4,6 @@ use std::time::Duration;
 use catga_check::Verdict;
 
 use crate::counts::Counts;
-use crate::nemesis::Nemesis;
 use crate::schedule::FaultLog;
 
 /// Result of a run.
@@ -36,12 +35,6 @@ impl Report {
     /// Returns the possible faults that never happened.
     pub fn missing(&self) -> Vec<&'static str> {
         self.fault_log.missing()
-    }
-
-    /// Returns how often a kind of fault was injected, if it was.
-    pub fn installed(&self, name: &str) -> Option<u64> {
-        let count = |(nemesis, count): (&Nemesis, &u64)| (nemesis.name() == name).then_some(*count);
-        self.fault_log.installed.iter().find_map(count)
     }
 
     /// Returns the faults that are impossible here, with the reasons.

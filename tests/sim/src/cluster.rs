@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_host::Host;
-use catga_journal::{failpoints, observed};
+use catga_journal::observed;
 use catga_testkit::VirtualHost;
 use catga_testkit::network::SimNetwork;
 use fastrand::Rng;
@@ -41,8 +41,7 @@ use crate::{Coverage, Violation};
 const NODES: usize = 3;
 
 pub(crate) fn run(plan: Plan) -> Run {
-    failpoints::activate(plan.bug);
-    let run = catga_testkit::run(plan.seed, async |host| {
+    catga_testkit::run(plan.seed, async |host| {
         if plan.lines {
             host.trace().keep_lines();
         }
@@ -61,10 +60,7 @@ pub(crate) fn run(plan: Plan) -> Run {
         }
         host.crash().await;
         simulation.report(verdict)
-    });
-    observed::observe(None);
-    failpoints::activate(None);
-    run
+    })
 }
 
 struct ClusterSimulation {

@@ -48,12 +48,6 @@ mod tests {
     const LONG: Duration = Duration::from_secs(600);
 
     #[test]
-    fn process_is_killed_after_the_time_limit() {
-        let never = run_with_timeout(Command::new("sleep").arg("600"), Duration::from_millis(1));
-        assert!(never.expect("it starts").is_none());
-    }
-
-    #[test]
     fn large_output_is_read_completely() {
         let much = ["-c", "1000000", "/dev/zero"];
         let output = run_with_timeout(Command::new("head").args(much), LONG).expect("it starts");

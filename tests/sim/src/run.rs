@@ -109,16 +109,19 @@ pub fn run(plan: Plan) -> Run {
 
 /// Like [`run`], but a violation comes without the last lines of the trace.
 pub fn run_once(plan: Plan) -> Run {
-    match plan.nodes {
+    failpoints::activate(plan.bug);
+    let run = match plan.nodes {
         Nodes::One => run_one(plan),
         Nodes::Three | Nodes::ThreeWithSagas => cluster::run(plan),
-    }
+    };
+    observed::observe(None);
+    failpoints::activate(None);
+    run
 }
 
 /// Simulates a single node through many restarts.
 fn run_one(plan: Plan) -> Run {
-    failpoints::activate(plan.bug);
-    let run = catga_testkit::run(plan.seed, async |host| {
+    catga_testkit::run(plan.seed, async |host| {
         if plan.lines {
             host.trace().keep_lines();
         }
@@ -130,10 +133,7 @@ fn run_one(plan: Plan) -> Run {
         }
         host.crash().await;
         simulation.report(verdict)
-    });
-    observed::observe(None);
-    failpoints::activate(None);
-    run
+    })
 }
 
 /// How long the clients send requests in the last process, before the final checks.
