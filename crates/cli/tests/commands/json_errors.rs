@@ -4,11 +4,10 @@ use std::error::Error;
 use std::fs;
 
 use catga::Routes;
-use catga::http::{AdminToken, Server};
 use catga::prelude::*;
 use serde_json::Value;
 
-use crate::{TOKEN, catga, wait_until_serving};
+use crate::{catga, serve};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_error_has_a_code_for_scripts() -> Result<(), Box<dyn Error>> {
@@ -17,11 +16,7 @@ async fn an_error_has_a_code_for_scripts() -> Result<(), Box<dyn Error>> {
     let (other, missing) = (dir.path().display(), dir.path().join("missing"));
     let missing = missing.display();
     let node = Catga::builder().start().await?;
-    let server = Server::new(node.clone(), Routes::new("Visits"))
-        .listen(([127, 0, 0, 1], 0).into())
-        .admin(AdminToken::new(TOKEN)?);
-    let server = tokio::spawn(server.run());
-    let at = wait_until_serving(&node).await;
+    let at = serve(&node, Routes::new("Visits")).await;
     for (line, code) in [
         (format!("verify {missing}"), "not-found"),
         (format!("backups {missing}"), "not-found"),
@@ -37,6 +32,5 @@ async fn an_error_has_a_code_for_scripts() -> Result<(), Box<dyn Error>> {
         let error: Value = serde_json::from_slice(&output.stderr).expect(&line);
         assert!(error["code"] == code && error["detail"].is_string(), "{line}: {error}");
     }
-    server.abort();
     Ok(())
 }

@@ -20,12 +20,30 @@ use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
 use catga::{Backups, Limits, Personal, RootKeys, Routes};
 use catga_cli::client::{Call, Client};
+use catga_testkit::Wait;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
 use self::visits::{CountVisit, Counted, Counter};
 
 const TOKEN: &str = "0123456789abcdef";
+
+const WAIT: Wait = Wait::secs(40).every_ms(50);
+
+/// Serves `routes` and those for operators until the test ends. Returns the URL.
+async fn serve(node: &Node, routes: Routes) -> &str {
+    let server = Server::new(node.clone(), routes)
+        .listen(([127, 0, 0, 1], 0).into())
+        .admin(AdminToken::new(TOKEN).expect("a token"))
+        .drain_on(std::future::pending());
+    tokio::spawn(server.run());
+    wait_until_serving(node).await
+}
+
+async fn wait_until_serving(node: &Node) -> &str {
+    WAIT.until("serving", || node.endpoint().is_some()).await;
+    node.endpoint().expect("it serves")
+}
 
 fn catga(arguments: &[&str], data: &Path) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_catga"));
@@ -178,11 +196,7 @@ async fn an_operator_erases_a_person() -> Result<(), Box<dyn Error>> {
     let builder = Catga::builder().personal_data(RootKeys::random()).service(|_| GuestBook);
     let node = builder.data_dir(&*data).start().await?;
     let routes = Routes::new("Guests").route("/guests", post::<Sign>());
-    let server = Server::new(node.clone(), routes)
-        .listen(([127, 0, 0, 1], 0).into())
-        .admin(AdminToken::new(TOKEN)?);
-    let server = tokio::spawn(server.run());
-    let at = wait_until_serving(&node).await;
+    let at = serve(&node, routes).await;
     let address = at.trim_start_matches("http://").replace("localhost", "127.0.0.1").parse()?;
     let mut client = Client::new(vec![address]);
     let sign = Sign { guest: 17, name: "Ann".to_owned() };
@@ -200,7 +214,6 @@ async fn an_operator_erases_a_person() -> Result<(), Box<dyn Error>> {
     assert_eq!(String::from_utf8(rotated.stdout)?, "0 keys are rotated\n");
     let again = client.send(&sign).await?;
     assert_eq!(again.json(), Some(json!({ "name": null })), "the recorded answer: {again:?}");
-    server.abort();
     node.shutdown().await;
     Ok(())
 }
@@ -217,11 +230,7 @@ async fn an_operator_delivers_dead_letters_again() -> Result<(), Box<dyn Error>>
     for page in ["home", "shop", "help"] {
         node.send(CountVisit { page: page.into() }).await?;
     }
-    let server = Server::new(node.clone(), Routes::new("Visits"))
-        .listen(([127, 0, 0, 1], 0).into())
-        .admin(AdminToken::new(TOKEN)?);
-    let server = tokio::spawn(server.run());
-    let at = wait_until_serving(&node).await;
+    let at = serve(&node, Routes::new("Visits")).await;
     let letters = |arguments: &[&str]| {
         let arguments = [&["letters", "greet"], arguments, &["--at", at]].concat();
         catga(&arguments, &data)
@@ -230,9 +239,7 @@ async fn an_operator_delivers_dead_letters_again() -> Result<(), Box<dyn Error>>
         let output = letters(&["list", "-o", "json"]);
         serde_json::from_slice::<Value>(&output.stdout).expect("a list")
     };
-    while listed().as_array().is_none_or(|letters| letters.len() < 3) {
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    WAIT.until("all have failed", || listed().as_array().is_some_and(|it| it.len() >= 3)).await;
     let causes = String::from_utf8(letters(&[]).stdout)?;
     assert!(causes.contains("no answer for \"…\" in # ms"), "{causes}");
     let stopped = letters(&["retry", "--cause", "no answer"]);
@@ -243,26 +250,14 @@ async fn an_operator_delivers_dead_letters_again() -> Result<(), Box<dyn Error>>
     let first = listed()[0]["event"].as_str().map(str::to_owned).expect("an event");
     assert!(letters(&["discard", &first]).status.success());
     is_repaired.store(true, Ordering::Relaxed);
-    while listed().as_array().is_none_or(|letters| letters.len() > 2) {
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    WAIT.until("one is gone", || listed().as_array().is_some_and(|it| it.len() <= 2)).await;
     let done = letters(&["retry", "--rate", "100"]);
     assert!(done.status.success(), "{done:?}");
     assert_eq!(listed(), Value::Array(Vec::new()));
     let missing = catga(&["letters", "unknown", "--at", at], &data);
     assert!(String::from_utf8(missing.stderr)?.contains("called `unknown`"));
-    server.abort();
     node.shutdown().await;
     Ok(())
-}
-
-async fn wait_until_serving(node: &Node) -> &str {
-    loop {
-        match node.endpoint() {
-            Some(at) => return at,
-            None => tokio::time::sleep(Duration::from_millis(5)).await,
-        }
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,11 +2,10 @@
 
 use std::error::Error;
 
-use catga::http::{AdminToken, Server};
 use catga::prelude::*;
 use catga::{PersonErased, Personal, RootKeys, Routes};
 
-use crate::{TOKEN, catga, wait_until_serving};
+use crate::{catga, serve};
 
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "member.join", reply = Personal<String>)]
@@ -34,11 +33,7 @@ async fn an_operator_erases_exactly_the_person_with_the_id() -> Result<(), Box<d
     let dir = tempfile::tempdir()?;
     let builder = Catga::builder().personal_data(RootKeys::random()).service(|_| Club);
     let node = builder.data_dir(dir.path()).start().await?;
-    let server = Server::new(node.clone(), Routes::new("Club"))
-        .listen(([127, 0, 0, 1], 0).into())
-        .admin(AdminToken::new(TOKEN)?);
-    let server = tokio::spawn(server.run());
-    let at = wait_until_serving(&node).await;
+    let at = serve(&node, Routes::new("Club")).await;
     let erase = |id| catga(&["people", "erase", id, "--reason", "asked", "--at", at], dir.path());
     let join = async |id: &str, number| node.send(Join { id: id.into(), number }).await.expect(id);
 
@@ -61,7 +56,6 @@ async fn an_operator_erases_exactly_the_person_with_the_id() -> Result<(), Box<d
     assert!(erase("catga.person/e/1").status.success());
     assert!(node.people().decrypt(&text).await?.is_some());
     assert!(node.people().decrypt(&pair).await?.is_none());
-    server.abort();
     node.shutdown().await;
     Ok(())
 }

@@ -16,7 +16,8 @@ use catga_cli::Program;
 use clap::Parser;
 use serde_json::json;
 
-use self::shop::{Bill, Pay, Served, Shop, WAIT};
+use self::shop::{Bill, Pay, Served, Shop};
+use crate::WAIT;
 
 const PAUSED: &str = "sagas list --state paused";
 

@@ -8,21 +8,14 @@ use catga_http::{AdminToken, AdminTokenError, Routes, ServeError, Server, post};
 use serde_json::{Value, json};
 
 use crate::pages::check_references;
-use crate::serving::{Serving, serve, serve_node};
-use crate::shop::{CancelOrder, Gate, builder, node};
-use crate::stream::rest;
+use crate::serving::{Serving, serve, serve_routes};
+use crate::shop::{CancelOrder, Gate, builder, node, routes};
+use crate::stream::{body, rest, status};
 
 pub(crate) const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
 pub(crate) fn token() -> AdminToken {
     AdminToken::new(TOKEN).expect("it is long enough")
-}
-
-fn request(method: &str, path: &str, header: &str) -> String {
-    format!(
-        "{method} {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 0\r\n\
-         {header}\r\n"
-    )
 }
 
 const ROUTES: [(&str, &str); 3] = [
@@ -56,7 +49,7 @@ async fn without_a_token_there_are_no_routes_for_operators() {
     let serving = serve(Limits::default(), |server| server).await;
     let header = format!("authorization: Bearer {TOKEN}\r\n");
     for (method, path) in ROUTES.into_iter().chain([BACKUP]) {
-        let answer = rest(&mut serving.say(&request(method, path, &header)).await).await;
+        let answer = serving.ask(&format!("{method} {path}"), &header).await;
         assert!(answer.starts_with("HTTP/1.1 404 "), "{answer}");
     }
 }
@@ -74,7 +67,7 @@ async fn routes_for_operators_require_the_token() {
     ];
     for (method, path) in ROUTES {
         for header in &wrong {
-            let answer = rest(&mut serving.say(&request(method, path, header)).await).await;
+            let answer = serving.ask(&format!("{method} {path}"), header).await;
             assert!(answer.starts_with("HTTP/1.1 401 "), "{answer}");
             assert!(answer.contains("www-authenticate: Bearer"), "{answer}");
             assert!(!answer.contains(TOKEN), "{answer}");
@@ -82,7 +75,7 @@ async fn routes_for_operators_require_the_token() {
         // A node without peers has no members to change.
         for scheme in ["Bearer ", "bearer   ", "BEARER \t"] {
             let header = format!("authorization: {scheme}{TOKEN}\r\n");
-            let answer = rest(&mut serving.say(&request(method, path, &header)).await).await;
+            let answer = serving.ask(&format!("{method} {path}"), &header).await;
             assert!(answer.starts_with("HTTP/1.1 409 "), "{answer}");
             assert!(answer.contains("belongs to no cluster"), "{answer}");
         }
@@ -91,11 +84,8 @@ async fn routes_for_operators_require_the_token() {
 
 /// Requests a backup. Returns the status and the body of the response.
 async fn back_up(serving: &Serving, header: &str) -> (u16, Value) {
-    let (method, path) = BACKUP;
-    let answer = rest(&mut serving.say(&request(method, path, header)).await).await;
-    let status = answer.get(9..12).and_then(|status| status.parse().ok()).expect("a status");
-    let body = answer.split_once("\r\n\r\n").expect("a body").1;
-    (status, serde_json::from_str(body).unwrap_or_else(|_| panic!("no JSON: {answer}")))
+    let answer = serving.ask("POST /cluster/backup", header).await;
+    (status(&answer), body(&answer))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -110,7 +100,7 @@ async fn an_operator_makes_backups_in_the_configured_directory() {
             Some(backups) => server.admin(token()).backups(backups),
             None => server.admin(token()),
         };
-        serve_node(node, gate, with).await
+        serve_routes(node, gate, routes(), with).await
     };
     let right = format!("authorization: Bearer {TOKEN}\r\n");
     let serving = start("data", Some(Backups::new(&backups).keep(2))).await;
@@ -162,9 +152,7 @@ async fn an_operator_makes_backups_in_the_configured_directory() {
 }
 
 async fn described(serving: &Serving) -> Value {
-    let answer = rest(&mut serving.say(&request("GET", "/openapi.json", "")).await).await;
-    let document = answer.split_once("\r\n\r\n").expect("a body").1;
-    serde_json::from_str(document).expect("a document")
+    body(&serving.ask("GET /openapi.json", "").await)
 }
 
 #[tokio::test]
@@ -216,11 +204,10 @@ fn echo(header: &str) -> String {
 #[tokio::test]
 async fn a_route_of_the_program_can_require_the_token() {
     let operator = format!("authorization: Bearer {TOKEN}\r\n");
-    let document = "GET /openapi.json HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
     let without = serve(Limits::default(), |server| server).await;
     let answer = rest(&mut without.say(&echo(&operator)).await).await;
     assert!(answer.starts_with("HTTP/1.1 404 "), "{answer}");
-    let described = rest(&mut without.say(document).await).await;
+    let described = without.ask("GET /openapi.json", "").await;
     assert!(!described.contains("EchoForOperators") && !described.contains("security"));
 
     let serving = serve(Limits::default(), |server| server.admin(token())).await;
@@ -232,11 +219,10 @@ async fn a_route_of_the_program_can_require_the_token() {
     }
     let answer = rest(&mut serving.say(&echo(&operator)).await).await;
     assert!(answer.starts_with("HTTP/1.1 200 ") && answer.contains("deadline_ms"), "{answer}");
-    let described = rest(&mut serving.say(document).await).await;
+    let described = serving.ask("GET /openapi.json", "").await;
     assert!(described.contains(r#""security":[{"operators":[]}]"#), "{described}");
     assert!(described.contains(r#""securitySchemes":{"operators":"#), "{described}");
-    let metrics = "GET /metrics HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
-    let metrics = rest(&mut serving.say(metrics).await).await;
+    let metrics = serving.ask("GET /metrics", "").await;
     let counted = r#"route="/operators/echo",status="401""#;
     assert!(metrics.contains(counted), "{metrics}");
 }
@@ -248,7 +234,7 @@ async fn a_dead_letter_is_named_with_its_number_in_the_effect() {
     for (method, end) in [("DELETE", ""), ("POST", "/retry")] {
         let call = async |event| {
             let path = format!("/cluster/subscribers/mails/dead-letters/{event}{end}");
-            rest(&mut serving.say(&request(method, &path, &header)).await).await
+            serving.ask(&format!("{method} {path}"), &header).await
         };
         let answer = call("1a2b-0-ff").await;
         let why = "`1a2b-0-ff` is a whole effect: name one event of it";

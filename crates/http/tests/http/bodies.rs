@@ -9,6 +9,7 @@ use flate2::Compression;
 use flate2::write::{DeflateEncoder, GzEncoder, ZlibEncoder};
 use tower::ServiceExt;
 
+use crate::client::complete;
 use crate::shop::{TestApp, start, start_with};
 
 const ORDER: &str = r#"{"customerId":"C","items":[{"productId":"P","quantity":1}]}"#;
@@ -20,14 +21,9 @@ async fn sent(shop: &TestApp, codings: &[&str], body: Vec<u8>) -> (u16, String, 
         request = request.header("content-encoding", *coding);
     }
     let request = request.body(Body::from(body)).expect("a request");
-    let response = shop.app.clone().oneshot(request).await.expect("it never fails");
-    let accepted = response.headers().get("accept-encoding");
-    let accepted = accepted.map(|value| value.to_str().expect("a text").to_owned());
-    let status = response.status().as_u16();
-    let body = axum::body::to_bytes(response.into_body(), 1 << 20).await.expect("a body");
-    let problem: serde_json::Value = serde_json::from_slice(&body).expect("JSON");
-    let detail = problem["detail"].as_str().unwrap_or_default().to_owned();
-    (status, detail, accepted)
+    let got = complete(shop.app.clone().oneshot(request).await.expect("it never fails")).await;
+    let detail = got.json()["detail"].as_str().unwrap_or_default().to_owned();
+    (got.status.as_u16(), detail, got.header("accept-encoding").map(str::to_owned))
 }
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {

@@ -1,16 +1,19 @@
 //! An HTTP client on real sockets, with one connection for each request.
 
-use std::time::{Duration, Instant};
+use std::fmt::Debug;
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::http::{Request, Response};
 use catga_host::Duplex;
+use catga_testkit::Wait;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::client::conn::http1::handshake;
 use hyper_util::rt::TokioIo;
 
 use crate::shop::TestResponse;
+
+pub(crate) const WAIT: Wait = Wait::secs(30);
 
 pub(crate) type Headers<'a> = &'a [(&'a str, &'a str)];
 
@@ -34,19 +37,10 @@ pub(crate) async fn request(
     sender.send_request(request.body(Body::from(body)).expect("a request")).await
 }
 
-pub(crate) async fn complete(response: Response<Incoming>) -> TestResponse {
+pub(crate) async fn complete(response: Response<impl HttpBody<Error: Debug>>) -> TestResponse {
     let (parts, body) = response.into_parts();
     let body = body.collect().await.expect("a body").to_bytes().to_vec();
     TestResponse { status: parts.status, headers: parts.headers, body }
-}
-
-/// Waits for a condition that takes requests to check.
-pub(crate) async fn wait_until_served(what: &str, condition: impl AsyncFn() -> bool) {
-    let start = Instant::now();
-    while !condition().await {
-        assert!(start.elapsed() < Duration::from_secs(30), "timed out waiting until {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
 }
 
 impl TestResponse {

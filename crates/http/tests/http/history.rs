@@ -12,7 +12,7 @@ use crate::admin::{TOKEN, token};
 use crate::pages::check_references;
 use crate::serving::{Serving, serve, serve_routes};
 use crate::shop::{CancelOrder, CreateOrder, GetOrder, Item, Order, Wait, node, routes};
-use crate::stream::{answer, rest};
+use crate::stream::{answer, body, rest, status};
 
 fn request(path: &str, headers: &str) -> String {
     format!(
@@ -23,9 +23,7 @@ fn request(path: &str, headers: &str) -> String {
 
 async fn read(serving: &Serving, path: &str) -> (u16, Value) {
     let answer = rest(&mut serving.say(&request(path, "")).await).await;
-    let status = answer.get(9..12).and_then(|status| status.parse().ok()).expect("a status");
-    let body = answer.split_once("\r\n\r\n").expect("a body").1;
-    (status, serde_json::from_str(body).unwrap_or_else(|_| panic!("{path}: no JSON: {answer}")))
+    (status(&answer), body(&answer))
 }
 
 async fn read_ok(serving: &Serving, path: &str) -> Value {
@@ -66,8 +64,7 @@ async fn the_history_requires_the_token() {
     for path in routes {
         let answer = rest(&mut without.say(&request(path, "")).await).await;
         assert!(answer.starts_with("HTTP/1.1 404 ") && answer.contains("no-route"), "{answer}");
-        let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
-        let answer = rest(&mut with.say(&request).await).await;
+        let answer = with.ask(&format!("GET {path}"), "").await;
         assert!(answer.starts_with("HTTP/1.1 401 "), "{answer}");
     }
 }

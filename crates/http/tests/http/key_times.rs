@@ -19,8 +19,7 @@ async fn a_route_sets_the_time_of_its_keys_and_takes_requests_without_one() {
     let invalid = routes(Duration::ZERO).into_router(node.clone()).expect_err("it is too short");
     assert!(invalid.to_string().contains("POST /orders: `remembered` is 0ns"), "{invalid}");
 
-    let app = routes(Duration::from_secs(600)).into_router(node.clone()).expect("it is valid");
-    let shop = TestApp { node, app };
+    let shop = TestApp::new(node, routes(Duration::from_secs(600)));
     assert_eq!(shop.order(&[("x-correlation-id", "c")], "C").await.status, 200);
     assert_eq!(shop.order(&[("idempotency-key", "k-1")], "C").await.status, 200);
     let full = shop.order(&[("idempotency-key", "k-2")], "C").await;

@@ -33,4 +33,3 @@ mod store;
 mod stream;
 mod unread;
 mod unread_settings;
-mod wait;

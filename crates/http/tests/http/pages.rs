@@ -206,8 +206,7 @@ async fn an_axum_router_is_merged_and_observed() {
     let (node, _) = node(Limits::default()).await;
     let name = async |State(node): State<Node>| node.name().to_string();
     let more = axum::Router::new().route("/more/{id}", axum_get(name));
-    let app = Routes::new("Shop").merge(more).into_router(node.clone()).expect("they are valid");
-    let shop = TestApp { node, app };
+    let shop = TestApp::new(node, Routes::new("Shop").merge(more));
     let got = shop.send("GET /more/7", &[], "").await;
     assert_eq!((got.status.as_u16(), got.body.as_slice()), (200, &b"node1"[..]));
     assert!(got.header("catga-position").is_some());

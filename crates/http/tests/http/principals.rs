@@ -9,8 +9,7 @@ use crate::shop::{TestApp, node, routes};
 async fn a_key_belongs_to_the_caller_whom_the_headers_name() {
     let user = |headers: &HeaderMap| Some(headers.get("x-user")?.to_str().ok()?.to_owned());
     let (node, _) = node(Limits::default()).await;
-    let app = routes().principal(user).into_router(node.clone()).expect("the routes are valid");
-    let app = TestApp { node, app };
+    let app = TestApp::new(node, routes().principal(user));
     let order = async |user, customer| {
         app.order(&[("x-user", user), ("idempotency-key", "a-1")], customer).await
     };

@@ -175,8 +175,7 @@ async fn wares() -> TestApp {
         .route("/lists", get::<Lists>())
         .route("/sorted", get::<Sorted>())
         .route("/pages/{number}", post::<Turn>());
-    let app = routes.into_router(node.clone()).expect("the routes are valid");
-    TestApp { node, app }
+    TestApp::new(node, routes)
 }
 
 #[tokio::test]

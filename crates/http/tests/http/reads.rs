@@ -11,7 +11,7 @@ use hyper::body::Incoming;
 use serde_json::{Value, json};
 use tower_http::compression::CompressionLayer;
 
-use crate::client::{Headers, request, wait_until_served};
+use crate::client::{Headers, WAIT, request};
 use crate::pages::check_references;
 use crate::store::{GetOrder, Order, PageOrders, Served, add_to, builder, by_header, routes};
 
@@ -210,7 +210,7 @@ async fn a_long_poll_waits_for_a_change() {
     let ship = async {
         let is_waiting =
             async || served.node.metrics_text().contains(r#"held{what="live streams"} 1"#);
-        wait_until_served("the poll waits", is_waiting).await;
+        WAIT.until_async("the poll waits", is_waiting).await;
         served.ship(&order).await;
     };
     assert_eq!(tokio::join!(poll("wait=60"), ship).0.json()["shipments"], 1);
@@ -242,7 +242,7 @@ async fn a_client_resumes_without_a_gap_and_begins_anew_after_a_restore() {
     let ship = async {
         let is_waiting =
             async || served.node.metrics_text().contains(r#"held{what="live streams"} 3"#);
-        wait_until_served("the stream waits", is_waiting).await;
+        WAIT.until_async("the stream waits", is_waiting).await;
         served.ship(&order).await;
     };
     let (mut resumed, ()) = tokio::join!(EventSource::open(&served, &live, &headers), ship);
@@ -293,7 +293,7 @@ async fn the_streams_of_a_caller_are_limited_and_end_with_its_key() {
         );
     }
     let is_idle = async || served.node.metrics_text().contains(r#"held{what="live streams"} 0"#);
-    wait_until_served("all permits are free", is_idle).await;
+    WAIT.until_async("all permits are free", is_idle).await;
 }
 
 #[tokio::test]

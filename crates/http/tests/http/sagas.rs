@@ -16,7 +16,6 @@ use crate::admin::{TOKEN, token};
 use crate::pages::check_references;
 use crate::serving::{Serving, serve_routes};
 use crate::shop::{TestApp, TestResponse};
-use crate::stream::rest;
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "trip.book", reply = String, error = SoldOut)]
@@ -84,8 +83,7 @@ impl Agency {
         let trips = Trips(gate.clone());
         let node = Catga::builder().edge(Ban(is_banned.clone())).service(|_| trips);
         let node = node.start().await.expect("it starts");
-        let app = routes.into_router(node.clone()).expect("the routes are valid");
-        Self { http: TestApp { node, app }, gate, is_banned }
+        Self { http: TestApp::new(node, routes), gate, is_banned }
     }
 
     /// Begins a saga for Ann, and returns its location.
@@ -200,10 +198,7 @@ async fn serve(routes: Routes) -> Serving {
 }
 
 async fn request(serving: &Serving, line: &str, token: &str) -> String {
-    let head = format!(
-        "{line} HTTP/1.1\r\nhost: x\r\nconnection: close\r\nauthorization: Bearer {token}\r\n\r\n"
-    );
-    rest(&mut serving.say(&head).await).await
+    serving.ask(line, &format!("authorization: Bearer {token}\r\n")).await
 }
 
 #[tokio::test]

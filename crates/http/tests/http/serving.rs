@@ -11,9 +11,9 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
+use crate::client::WAIT;
 use crate::shop::{Gate, node, routes};
 use crate::stream::{answer, rest};
-use crate::wait::wait_until;
 
 /// A running server, and how to stop it.
 pub(crate) struct Serving {
@@ -26,14 +26,6 @@ pub(crate) struct Serving {
 
 pub(crate) async fn serve(limits: Limits, with: impl FnOnce(Server) -> Server) -> Serving {
     let (node, gate) = node(limits).await;
-    serve_node(node, gate, with).await
-}
-
-pub(crate) async fn serve_node(
-    node: Node,
-    gate: Arc<Gate>,
-    with: impl FnOnce(Server) -> Server,
-) -> Serving {
     serve_routes(node, gate, routes(), with).await
 }
 
@@ -50,7 +42,7 @@ pub(crate) async fn serve_routes(
         .grace(Duration::ZERO)
         .drain_on(async move { stopped.notified().await });
     let ended = tokio::spawn(with(server).run());
-    wait_until("serving", || node.endpoint().is_some()).await;
+    WAIT.until("serving", || node.endpoint().is_some()).await;
     let endpoint = node.endpoint().expect("it serves");
     let port = endpoint.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).expect("a port");
     Serving { node, gate, port, stop, ended }
@@ -66,6 +58,12 @@ impl Serving {
         let mut stream = self.connect().await;
         stream.write_all(bytes.as_bytes()).await.expect("it takes bytes");
         stream
+    }
+
+    /// Sends a request line such as `GET /livez` and `headers`, without a body. Returns the whole response.
+    pub(crate) async fn ask(&self, line: &str, headers: &str) -> String {
+        let head = format!("{line} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n{headers}\r\n");
+        rest(&mut self.say(&head).await).await
     }
 
     /// Asks the server to stop.
@@ -165,10 +163,7 @@ async fn draining_finishes_current_requests() {
 async fn a_draining_server_is_not_ready_and_still_serves_during_the_grace() {
     let serving = serve(Limits::default(), |server| server.grace(Duration::from_secs(3600))).await;
     serving.stop.notify_one();
-    let ask = async |path: &str| {
-        let line = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
-        rest(&mut serving.say(&line).await).await
-    };
+    let ask = async |path: &str| serving.ask(&format!("GET {path}"), "").await;
     let mut ready = ask("/readyz").await;
     while ready.starts_with("HTTP/1.1 200") {
         ready = ask("/readyz").await;
@@ -272,12 +267,4 @@ async fn a_head_that_is_not_http_is_400_without_a_body() {
     let head = "GET /livez HTTP/1.1\r\nhost: x\r\n: nameless\r\n\r\n";
     let got = rest(&mut serving.say(head).await).await;
     assert!(got.starts_with("HTTP/1.1 400") && got.ends_with("\r\n\r\n"), "{got}");
-}
-
-#[tokio::test]
-async fn headers_over_the_limit_are_431() {
-    let serving = serve(Limits::default(), |server| server).await;
-    let head = format!("GET /livez HTTP/1.1\r\nhost: x\r\nx: {}\r\n\r\n", "a".repeat(70_000));
-    let got = rest(&mut serving.say(&head).await).await;
-    assert!(got.starts_with("HTTP/1.1 431"), "{got}");
 }

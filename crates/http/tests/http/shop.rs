@@ -8,11 +8,12 @@ use axum::http::{HeaderMap, Request, StatusCode};
 use catga::prelude::*;
 use catga::{Builder, FaultCode, Limits};
 use catga_http::{Routes, delete, get, post, put};
-use http_body_util::BodyExt;
 use serde_json::Value;
 use tokio::sync::Notify;
 use tower::ServiceExt;
 use utoipa::ToSchema;
+
+use crate::client::complete;
 
 /// Places an order.
 #[derive(Command, Debug, Serialize, Deserialize, ToSchema)]
@@ -285,9 +286,7 @@ pub(crate) async fn start() -> TestApp {
 }
 
 pub(crate) async fn start_with(limits: Limits) -> TestApp {
-    let (node, _) = node(limits).await;
-    let app = routes().into_router(node.clone()).expect("the routes are valid");
-    TestApp { node, app }
+    TestApp::new(node(limits).await.0, routes())
 }
 
 /// A complete response.
@@ -320,6 +319,11 @@ impl TestResponse {
 }
 
 impl TestApp {
+    pub(crate) fn new(node: Node, routes: Routes) -> Self {
+        let app = routes.into_router(node.clone()).expect("the routes are valid");
+        Self { node, app }
+    }
+
     /// Sends a request line such as `POST /orders`, headers, and a JSON body unless it is empty.
     pub(crate) async fn send(
         &self,
@@ -337,10 +341,7 @@ impl TestApp {
             request = request.header(*name, *value);
         }
         let request = request.body(Body::from(body.to_owned())).expect("a request");
-        let response = self.app.clone().oneshot(request).await.expect("it never fails");
-        let (parts, body) = response.into_parts();
-        let body = body.collect().await.expect("a body").to_bytes().to_vec();
-        TestResponse { status: parts.status, headers: parts.headers, body }
+        complete(self.app.clone().oneshot(request).await.expect("it never fails")).await
     }
 
     pub(crate) async fn order(&self, headers: &[(&str, &str)], customer: &str) -> TestResponse {

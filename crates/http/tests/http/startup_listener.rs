@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use catga::Limits;
 use catga_http::{ServeError, Server};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
+use crate::client::WAIT;
 use crate::peers::{PeerConnection, StartingNode};
 use crate::shop::{TestApp, node, routes};
-use crate::stream::{answer, rest};
-use crate::wait::wait_until;
+use crate::stream::{answer, body, rest};
 
 /// Sends a request without a body and returns the whole response.
 async fn ask(address: SocketAddr, line: &str) -> String {
@@ -22,11 +22,6 @@ async fn ask(address: SocketAddr, line: &str) -> String {
     let head = format!("{line} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
     stream.write_all(head.as_bytes()).await.expect("it takes bytes");
     rest(&mut stream).await
-}
-
-fn body(answer: &str) -> Value {
-    let (_, body) = answer.split_once("\r\n\r\n").expect("a head and a body");
-    serde_json::from_str(body).unwrap_or_else(|_| panic!("not JSON: {answer}"))
 }
 
 /// Serves `node`. Returns how to stop the server, and its result.
@@ -38,7 +33,7 @@ async fn serve(
     let server = Server::new(node.clone(), routes()).grace(Duration::ZERO);
     let server = server.drain_on(async { stopped.await.expect("the test says so") });
     let ended = tokio::spawn(with(server).run());
-    wait_until("serving", || node.endpoint().is_some()).await;
+    WAIT.until("serving", || node.endpoint().is_some()).await;
     (stop, ended)
 }
 
@@ -193,16 +188,14 @@ const UPGRADE: [(&str, &str); 2] = [("connection", "upgrade"), ("upgrade", "catg
 #[tokio::test]
 async fn a_node_without_peers_has_no_route_for_them() {
     let (node, _) = node(Limits::default()).await;
-    let app = routes().into_router(node.clone()).expect("the routes are valid");
-    let got = TestApp { node, app }.send("GET /catga/peer", &UPGRADE, "").await;
+    let got = TestApp::new(node, routes()).send("GET /catga/peer", &UPGRADE, "").await;
     assert_eq!((got.status.as_u16(), &got.json()["code"]), (404, &json!("no-route")));
 }
 
 #[tokio::test]
 async fn a_request_without_the_upgrade_is_426() {
     let (node, _peers) = StartingNode::begin().await.finish().await;
-    let app = routes().into_router(node.clone()).expect("the routes are valid");
-    let shop = TestApp { node, app };
+    let shop = TestApp::new(node, routes());
     let other = [("connection", "upgrade"), ("upgrade", "websocket")];
     // The last request is valid, but there is no connection to upgrade.
     for headers in [&[][..], &UPGRADE[1..], &other, &UPGRADE] {

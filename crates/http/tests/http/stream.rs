@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serde_json::Value;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
@@ -24,4 +25,13 @@ pub(crate) async fn answer(stream: &mut TcpStream) -> String {
         text.push_str(&String::from_utf8_lossy(&bytes[..read]));
     }
     text
+}
+
+pub(crate) fn status(answer: &str) -> u16 {
+    answer.get(9..12).and_then(|status| status.parse().ok()).expect("a status")
+}
+
+pub(crate) fn body(answer: &str) -> Value {
+    let (_, body) = answer.split_once("\r\n\r\n").expect("a head and a body");
+    serde_json::from_str(body).unwrap_or_else(|_| panic!("not JSON: {answer}"))
 }

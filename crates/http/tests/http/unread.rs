@@ -8,9 +8,8 @@ use catga_http::{AdminToken, Routes, Server};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-use crate::serving::serve;
+use crate::serving::{serve, serve_routes};
 use crate::stream::{answer, rest};
-use crate::wait::wait_until;
 
 /// Far larger than the buffers of a connection.
 const BODY: usize = 16 << 20;
@@ -68,17 +67,12 @@ async fn a_client_gets_its_response_and_keeps_its_connection() {
 
 #[tokio::test]
 async fn the_bodies_of_merged_routes_are_discarded_too() {
-    let (node, _) = crate::shop::node(Limits::default()).await;
+    let (node, gate) = crate::shop::node(Limits::default()).await;
     let more = axum::Router::new().route("/upload", post(async || "no, thanks"));
-    let address = "127.0.0.1:0".parse().expect("an address");
-    let server = Server::new(node.clone(), Routes::new("Shop").merge(more)).listen(address);
-    let server = tokio::spawn(server.run());
-    wait_until("serving", || node.endpoint().is_some()).await;
-    let endpoint = node.endpoint().expect("it serves").replace("http://", "");
-    let mut stream = TcpStream::connect(endpoint).await.expect("it listens");
+    let serving = serve_routes(node, gate, Routes::new("Shop").merge(more), |server| server).await;
+    let mut stream = serving.say("").await;
     let got = send(&mut stream, "POST /upload", "text/plain", false).await;
     assert!(got.starts_with("HTTP/1.1 200 ") && got.ends_with("no, thanks"), "{got}");
-    server.abort();
 }
 
 #[tokio::test]
@@ -104,7 +98,10 @@ async fn a_rejected_body_is_not_requested_by_100_continue() {
 #[tokio::test]
 async fn a_client_that_sends_too_large_a_head_gets_the_response() {
     let serving = serve(Limits::default(), |server| server).await;
-    let head = format!("GET /livez HTTP/1.1\r\nhost: x\r\nx: {}\r\n\r\n", "a".repeat(1 << 20));
-    let got = rest(&mut serving.say(&head).await).await;
-    assert!(got.starts_with("HTTP/1.1 431"), "{got}");
+    // Just over the limit, and more than the server reads.
+    for size in [70_000, 1 << 20] {
+        let head = format!("GET /livez HTTP/1.1\r\nhost: x\r\nx: {}\r\n\r\n", "a".repeat(size));
+        let got = rest(&mut serving.say(&head).await).await;
+        assert!(got.starts_with("HTTP/1.1 431"), "{got}");
+    }
 }

@@ -4,13 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-use catga::http::{AdminToken, Server};
 use catga::prelude::*;
 use catga::{Backend, Builder, Limits, Routes};
-use catga_testkit::Wait;
 use serde_json::Value;
 
-const TOKEN: &str = "0123456789abcdef";
+use crate::{TOKEN, WAIT, serve};
 
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "order.place")]
@@ -78,19 +76,12 @@ impl Shop {
     }
 }
 
-pub(crate) const WAIT: Wait = Wait::secs(40).every_ms(50);
-
 pub(crate) struct Served(pub(crate) Node);
 
 impl Served {
     pub(crate) async fn start(builder: Builder<impl Backend>) -> Self {
         let node = builder.start().await.expect("it starts");
-        let server = Server::new(node.clone(), Routes::new("Shop"))
-            .listen(([127, 0, 0, 1], 0).into())
-            .admin(AdminToken::new(TOKEN).expect("a token"))
-            .drain_on(std::future::pending());
-        tokio::spawn(server.run());
-        WAIT.until("serving", || node.endpoint().is_some()).await;
+        serve(&node, Routes::new("Shop")).await;
         Self(node)
     }
 

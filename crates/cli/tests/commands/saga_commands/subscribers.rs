@@ -5,33 +5,21 @@ use std::error::Error;
 use catga::Limits;
 use catga::prelude::*;
 
-use crate::saga_commands::shop::{Served, WAIT};
-
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "guest.arrived", stream = Guest, key = guest)]
-struct Arrived {
-    guest: u32,
-}
-
-#[derive(Clone, Default)]
-struct Guest;
-
-#[aggregate(name = "guest")]
-impl Guest {
-    fn arrived(&mut self, _event: &Arrived) {}
-}
+use crate::WAIT;
+use crate::saga_commands::shop::Served;
+use crate::visits::Counted;
 
 struct Former;
 
 #[service]
 impl Former {
     #[subscriber(name = "mail/guests", each = "cluster", from = "now")]
-    async fn mail(&self, _event: &Arrived) -> Result<(), String> {
+    async fn mail(&self, _event: &Counted) -> Result<(), String> {
         Err("no template".to_owned())
     }
 
     #[subscriber(name = "count", each = "node", from = "now")]
-    async fn count(&self, _event: &Arrived) -> Result<(), String> {
+    async fn count(&self, _event: &Counted) -> Result<(), String> {
         Err("no counter".to_owned())
     }
 }
@@ -41,7 +29,7 @@ struct Renamed;
 #[service]
 impl Renamed {
     #[subscriber(name = "greet", each = "cluster", from = "now")]
-    async fn greet(&self, _event: &Arrived) -> Result<(), String> {
+    async fn greet(&self, _event: &Counted) -> Result<(), String> {
         Ok(())
     }
 }
@@ -53,7 +41,7 @@ async fn subscribers_are_resumed_handed_over_and_removed() -> Result<(), Box<dyn
     let builder = Catga::builder().service(|_| Former).limits(limits);
     let node = Served::start(builder.data_dir(dir.path())).await;
     node.fails("subscribers skip count", "is paused at an event");
-    node.0.publish(Arrived { guest: 1 }).await?;
+    node.0.publish(Counted { page: "home".into() }).await?;
     for command in ["resume", "skip"] {
         let is_paused = || node.json("subscribers list")["items"][1]["state"] == "paused";
         WAIT.until("it pauses", is_paused).await;

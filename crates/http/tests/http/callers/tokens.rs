@@ -14,7 +14,7 @@ use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::json;
 
 use super::issuer::{Issuer, bearer, key_set};
-use crate::client::wait_until_served;
+use crate::client::WAIT;
 use crate::store::{Served, WhoAmI};
 
 fn routes(tokens: Tokens) -> Routes {
@@ -61,7 +61,7 @@ async fn keys_rotate_and_unknown_ones_do_not_flood_the_issuer() {
     assert_eq!(status(&served, &old).await, 200);
     issuer.publish(Some(vec![2]));
     served.skip_secs(300);
-    wait_until_served("the old key is revoked", async || status(&served, &old).await == 401).await;
+    WAIT.until_async("the old key is revoked", async || status(&served, &old).await == 401).await;
     assert_eq!(status(&served, &new).await, 200);
 }
 
@@ -86,7 +86,7 @@ async fn an_outage_of_the_issuer_is_503_and_known_keys_hold_for_an_hour() {
 
     issuer.publish(None);
     served.skip_secs(3000);
-    wait_until_served("a read has failed", async || health().await.contains("Degraded")).await;
+    WAIT.until_async("a read has failed", async || health().await.contains("Degraded")).await;
     assert_eq!(status(&served, &token).await, 200);
     served.skip_secs(601);
     assert_eq!(status(&served, &token).await, 503);
