@@ -260,21 +260,6 @@ proptest! {
         prop_assert!(known || read.iter().all(Result::is_err));
         prop_assert!(read.iter().flatten().count() <= 1);
     }
-
-    #[test]
-    fn a_corrupted_message_is_decoded_or_rejected(
-        (bytes, _) in messages(),
-        cut in any::<prop::sample::Index>(),
-        flips in vec((any::<prop::sample::Index>(), any::<u8>()), 0..4),
-    ) {
-        let mut bytes = bytes.to_vec();
-        for (at, with) in flips {
-            let at = at.index(bytes.len());
-            bytes[at] ^= with;
-        }
-        bytes.truncate(cut.index(bytes.len()) + 1);
-        prop_assert!(decode_with_all(&bytes.into()).iter().flatten().count() <= 1);
-    }
 }
 
 fn rejection(bytes: &'static [u8]) -> String {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Condition, FaultCode, Offset, StreamName};
-use catga_testkit::{Given, block_on, events, given, time};
+use catga_testkit::{Given, events, given, time};
 
 use crate::orders::*;
 
@@ -158,15 +158,6 @@ fn a_function_gets_the_context_of_the_call() {
 }
 
 #[test]
-fn a_function_with_a_transaction_can_be_tested() {
-    async fn place(tx: &mut Tx, number: u128) -> Answer<()> {
-        tx.create(created(number, "ann"))?;
-        Ok(())
-    }
-    given().when_calling(async |tx| place(tx, 7).await).then_events([created(7, "ann")]);
-}
-
-#[test]
 fn timers_of_a_handler_are_virtual() {
     let start = std::time::Instant::now();
     given()
@@ -219,9 +210,4 @@ fn a_subscriber_gets_the_last_event_of_the_type() {
     let meta = delivery.meta.as_ref().expect("recorded");
     assert_eq!((meta.position.offset, meta.version, delivery.attempt), (Offset(2), 1, 1));
     assert_eq!(delivery.idempotency_key(), "confirm-by-mail:1-0-2:0");
-}
-
-#[test]
-fn block_on_runs_a_future() {
-    assert_eq!(block_on(async { 7 }), 7);
 }

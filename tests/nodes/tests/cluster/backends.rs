@@ -1,6 +1,6 @@
 //! Balanced execution, and whole nodes whose journal is on a simulated server.
 
-mod former_release;
+mod altered;
 mod shared;
 
 mod balanced;

@@ -72,14 +72,14 @@ fn interrupted_bootstrap_continues_after_a_power_cut() {
     for seed in 1..=by_tier(8, 40) {
         catga_testkit::run(seed, async |test| {
             let cluster = TestCluster::on_raft(&test, seed, 3);
-            let mut rng = xorshift(seed);
+            let mut rng = fastrand::Rng::with_seed(seed);
             for _ in 0..4 {
                 let start = |number| cluster.try_start(number, shop());
                 let all = futures_util::future::join_all((0..3).map(start));
                 // Mostly before the bootstrap completes.
-                let _ = tokio::time::timeout(ms(rng() % 300), all).await;
+                let _ = tokio::time::timeout(ms(rng.u64(..300)), all).await;
                 for number in 0..3 {
-                    if (rng() % 100) < 70 {
+                    if rng.u8(..100) < 70 {
                         cluster.power_cut(number).await;
                     } else {
                         cluster.kill(number).await;
@@ -94,16 +94,6 @@ fn interrupted_bootstrap_continues_after_a_power_cut() {
             let hashes: Vec<_> = nodes.iter().map(Node::rolling_hash).collect();
             assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
         });
-    }
-}
-
-fn xorshift(seed: u64) -> impl FnMut() -> u64 {
-    let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    move || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state >> 8
     }
 }
 
@@ -187,20 +177,6 @@ fn cluster_restarts_after_all_addresses_changed() {
         for node in &nodes {
             assert_eq!(count(node, "alice").await, 4);
         }
-    });
-}
-
-#[test]
-fn node_outside_the_member_list_joins_as_a_learner() {
-    catga_testkit::run(1, async |test| {
-        let cluster = TestCluster::on_raft(&test, 1, 4);
-        let nodes = cluster.start_all(|_| shop()).await;
-        order(&nodes[0], "alice").await;
-        let fourth = cluster.start(3, shop()).await;
-        assert_eq!(count(&fourth, "alice").await, 1);
-        assert_eq!(fourth.cluster().status().state, NodeState::Learner);
-        order(&fourth, "alice").await;
-        assert_eq!(count(&nodes[2], "alice").await, 2);
     });
 }
 

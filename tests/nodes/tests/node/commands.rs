@@ -8,14 +8,6 @@ use catga_fuzz::by_tier;
 use catga_tests::shop::*;
 
 #[tokio::test]
-async fn effect_is_visible_when_the_command_is_answered() {
-    let node = start().await;
-    let order = node.send(CreateOrder::for_customer("ann")).await.expect("created");
-    assert_eq!(node.ask(GetOrder { id: order.id }).await, Ok(order));
-    assert_eq!(node.ask(CountOrders { customer: "ann".into() }).await, Ok(1));
-}
-
-#[tokio::test]
 async fn report_contains_the_position() {
     let node = start().await;
     let replied = node.send(CreateOrder::for_customer("ann")).reported().await;

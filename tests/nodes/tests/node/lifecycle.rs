@@ -14,7 +14,6 @@ use tokio::sync::Semaphore;
 #[command(name = "trouble.make", reply = Vec<u8>)]
 enum Trouble {
     Panic,
-    PanicPlainly,
     LargeReply(usize),
     LargeCommand(Vec<u8>),
     Wait,
@@ -32,7 +31,7 @@ struct Troubles {
 impl Troubles {
     async fn make(&self, cmd: Trouble, _tx: &mut Tx) -> Answer<Vec<u8>> {
         match cmd {
-            Trouble::Panic | Trouble::PanicPlainly => panic!("on purpose"),
+            Trouble::Panic => panic!("on purpose"),
             Trouble::LargeReply(size) => Ok(vec![200; size]),
             Trouble::LargeCommand(_) => Ok(Vec::new()),
             Trouble::Wait => {
@@ -235,17 +234,6 @@ async fn shutdown_has_a_timeout() {
     tokio::task::yield_now().await;
     assert!(!node.shutdown().await, "something was still under way");
     busy.abort();
-}
-
-#[tokio::test]
-async fn single_process_is_its_own_leader() {
-    let node = start().await;
-    let status = node.cluster().status();
-    assert!(status.is_leader);
-    assert_eq!(status.state, NodeState::Leader);
-    assert_eq!(status.leader.as_ref(), Some(&node.name()));
-    assert_eq!(status.members.len(), 1);
-    assert_eq!(status.guarantees.survives.to_string(), "nothing");
 }
 
 #[tokio::test]

@@ -81,23 +81,15 @@ impl Slow {
     }
 }
 
-struct SlowReader {
-    _slow: View<Slow>,
-}
-
-#[service]
-impl SlowReader {
-    async fn nothing(&self, _query: GetSeen) -> Answer<u32> {
-        Ok(0)
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_projection_does_not_delay_commands_of_other_services() {
     let (open, gate) = mpsc::channel();
     GATE.set(Mutex::new(gate)).expect("set once");
-    let node =
-        shop().service(|n| SlowReader { _slow: n.projection() }).start().await.expect("starts");
+    let builder = shop().service(|n| {
+        n.projection::<Slow>();
+        Bystander
+    });
+    let node = builder.start().await.expect("starts");
     for _ in 0..20 {
         node.send(CreateOrder::for_customer("ann")).await.expect("created");
     }

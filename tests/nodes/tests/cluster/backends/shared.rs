@@ -8,7 +8,7 @@ use catga_testkit::VirtualHost;
 use catga_tests::shop::{Runs, add, api, worker};
 use catga_tests::{NAMES, TestCluster};
 
-use crate::backends::former_release::FormerRelease;
+use crate::backends::altered::{Alteration::FormerRelease, Altered};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
@@ -34,7 +34,7 @@ pub(crate) async fn start_node(
         Kind::Api => cluster.start(number, api(Catga::builder())).await,
         Kind::Former => {
             let builder = cluster.assign(number, worker());
-            let builder = builder.backend(FormerRelease(cluster.backend(number)));
+            let builder = builder.backend(Altered(cluster.backend(number), FormerRelease));
             Box::pin(builder.start()).await.expect("a node starts")
         }
     }

@@ -232,37 +232,26 @@ fn the_rehearsal_finds_a_renamed_step_and_warns_of_a_renamed_id() {
 
 #[test]
 fn a_release_that_does_not_match_the_recorded_steps_keeps_nothing() {
-    run(1, async |host| {
-        let mut app = asleep(&host).await;
-        let function = function!(|saga, partner, _| {
-            saga.run("a", || partner.call("a")).compensate(note("undo a")).await?;
-            saga.keep();
-            saga.send(note("B")).await
-        });
-        app.release(function).await;
-        app.reach(SagaState::Paused).await;
-        app.saga().cancel("obsolete").await.expect("open");
-        app.reach(SagaState::Ended).await;
-        assert_eq!(app.notes().await, ["b", "undo a"]);
+    async fn mismatch(saga: &Saga, partner: &Partner) -> Reply {
+        saga.run("a", || partner.call("a")).compensate(note("undo a")).await?;
+        saga.keep();
+        saga.send(note("B")).await
+    }
+    let after_a_new_step = function!(|saga, partner, _| {
+        saga.run("new", || partner.call("new")).await?;
+        mismatch(saga, partner).await
     });
-}
-
-#[test]
-fn a_release_that_runs_a_new_step_before_it_does_not_match_keeps_nothing() {
-    run(1, async |host| {
-        let mut app = asleep(&host).await;
-        let function = function!(|saga, partner, _| {
-            saga.run("new", || partner.call("new")).await?;
-            saga.run("a", || partner.call("a")).compensate(note("undo a")).await?;
-            saga.keep();
-            saga.send(note("B")).await
+    for function in [function!(|saga, partner, _| mismatch(saga, partner).await), after_a_new_step]
+    {
+        run(1, async |host| {
+            let mut app = asleep(&host).await;
+            app.release(function).await;
+            app.reach(SagaState::Paused).await;
+            app.saga().cancel("obsolete").await.expect("open");
+            app.reach(SagaState::Ended).await;
+            assert_eq!(app.notes().await, ["b", "undo a"]);
         });
-        app.release(function).await;
-        app.reach(SagaState::Paused).await;
-        app.saga().cancel("obsolete").await.expect("open");
-        app.reach(SagaState::Ended).await;
-        assert_eq!(app.notes().await, ["b", "undo a"]);
-    });
+    }
 }
 
 #[test]

@@ -187,19 +187,23 @@ fn a_saga_that_runs_at_each_crash_is_paused_until_an_operator_acts() {
     });
 }
 
+/// Counts its attempts, none of which ends.
+struct Renderer(&'static AtomicUsize);
+
+#[service]
+impl Renderer {
+    async fn render(&self, _cmd: Hang) -> Reply {
+        self.0.fetch_add(1, Relaxed);
+        pending().await
+    }
+}
+
 #[test]
 fn a_send_that_runs_at_each_crash_becomes_a_dead_letter() {
     static ATTEMPTS: AtomicUsize = AtomicUsize::new(0);
-    struct Renderer;
-    #[service]
-    impl Renderer {
-        async fn render(&self, _cmd: Hang) -> Reply {
-            ATTEMPTS.fetch_add(1, Relaxed);
-            pending().await
-        }
-    }
     run(1, async |host| {
-        let app = TestApp::start_with(&host, NO_SAGA, |it| it.service(|_| Renderer)).await;
+        let app =
+            TestApp::start_with(&host, NO_SAGA, |it| it.service(|_| Renderer(&ATTEMPTS))).await;
         let node = app.builder().data_dir("/data").start().await.expect("it starts");
         app.partner.set_transaction(|tx| {
             tx.send(Hang {});
@@ -239,17 +243,10 @@ fn a_step_that_was_queued_at_a_restart_has_all_its_time() {
 #[test]
 fn a_schedule_whose_occurrence_ends_the_process_waits_for_an_operator() {
     static ATTEMPTS: AtomicUsize = AtomicUsize::new(0);
-    struct Renderer;
-    #[service]
-    impl Renderer {
-        async fn render(&self, _cmd: Hang) -> Reply {
-            ATTEMPTS.fetch_add(1, Relaxed);
-            pending().await
-        }
-    }
     run(1, async |host| {
-        let configure =
-            |it: Builder| it.service(|_| Renderer).schedule("often", "* * * * * *", || Hang {});
+        let configure = |it: Builder| {
+            it.service(|_| Renderer(&ATTEMPTS)).schedule("often", "* * * * * *", || Hang {})
+        };
         let mut app = TestApp::start(&host, NO_SAGA).await;
         app.configure = configure;
         let node = app.builder().data_dir("/data").start().await.expect("it starts");

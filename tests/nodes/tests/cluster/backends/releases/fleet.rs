@@ -13,7 +13,7 @@ use catga_tests::{TestCluster, name};
 use futures_util::future::{join, join_all};
 
 use super::tills::{Parts, Pay, SCHEMAS, Total, builder};
-use crate::backends::former_release::FormerRelease;
+use crate::backends::altered::{Alteration::FormerRelease, Altered};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Log {
@@ -74,7 +74,7 @@ impl Fleet {
     /// Starts the first release on Raft, as a build that announces no schemas.
     pub(super) async fn start_former_build(&self, number: usize) {
         let builder = self.cluster.assign(number, builder(0, self.parts[number]));
-        let backend = FormerRelease(self.cluster.config(number));
+        let backend = Altered(self.cluster.config(number), FormerRelease);
         let node = Box::pin(builder.backend(backend).start()).await;
         self.serve(number, node.expect("a node starts"));
     }

@@ -1,16 +1,12 @@
 //! Upgrades that do not go as planned: downgrades, failed transfers and former builds.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use catga::prelude::*;
-use catga::{
-    Backend, Builder, Fault, FaultCode, MemberStatus, MembershipChange, MembershipError, NodeName,
-    PeerCalls, PeerError, PeerRequests,
-};
-use catga_host::{BoxFuture, Connection, Host};
+use catga::{Builder, FaultCode, MembershipError};
+use catga_host::Host;
 use catga_testkit::run;
 use catga_tests::name;
 use futures_util::future::{join, join3};
@@ -18,7 +14,8 @@ use futures_util::future::{join, join3};
 use super::fleet::{Fleet, Log};
 use super::tills::{PAY_RUNS, Parts, Pay, builder};
 use super::{WHOLE, assert_writes};
-use crate::backends::former_release::FormerRelease;
+use crate::backends::altered::Alteration::{FormerRelease, Refusing};
+use crate::backends::altered::{Altered, Transfers};
 
 /// Takes this many seconds, and records no event.
 #[derive(Command, Serialize, Deserialize)]
@@ -78,7 +75,7 @@ fn an_older_node_that_cannot_take_the_leadership_still_holds_the_events_back() {
         let fleet = Fleet::new(&host, Log::Raft, WHOLE);
         let transfers = Arc::new(Transfers::default());
         let start_newer = async |number: usize| {
-            let backend = Refusing(fleet.cluster.config(number), transfers.clone());
+            let backend = Altered(fleet.cluster.config(number), Refusing(transfers.clone()));
             let builder = with_chores(&fleet, number, 1, &Arc::default()).name(name(number));
             let node = Box::pin(builder.backend(backend).start()).await;
             fleet.serve(number, node.expect("a node starts"));
@@ -114,7 +111,7 @@ fn a_former_build_holds_nothing_back_while_it_drains() {
     run(10, async |host| {
         let fleet = Fleet::new(&host, Log::Raft, WHOLE);
         let builder = with_chores(&fleet, 0, 0, &Arc::default()).name(name(0));
-        let former = builder.backend(FormerRelease(fleet.cluster.config(0)));
+        let former = builder.backend(Altered(fleet.cluster.config(0), FormerRelease));
         let (former, (), ()) =
             join3(Box::pin(former.start()), fleet.start(1, 1), fleet.start(2, 1)).await;
         let former = former.expect("a node starts");
@@ -157,7 +154,7 @@ fn a_former_build_that_leads_counts_despite_an_earlier_registration() {
         assert_eq!(fleet.node(0).send(Pay(0)).await, Ok(100));
         fleet.take(0).await.shutdown().await;
         let former = fleet.cluster.assign(0, builder(1, Parts::All));
-        let former = former.backend(FormerRelease(fleet.cluster.config(0)));
+        let former = former.backend(Altered(fleet.cluster.config(0), FormerRelease));
         let former = Box::pin(former.start()).await.expect("a node starts");
         former.cluster().lead(name(0)).await.expect("it leads");
         fleet.replace(1, 2).await;
@@ -168,57 +165,4 @@ fn a_former_build_that_leads_counts_despite_an_earlier_registration() {
         let refused = fleet.node(1).cluster().lead(name(1)).await;
         assert_eq!(refused, Err(MembershipError::Refused(why.to_owned())));
     });
-}
-
-#[derive(Debug, Default)]
-struct Transfers {
-    are_refused: AtomicBool,
-    refused: AtomicU32,
-}
-
-/// Fails the transfers of the leadership, as a leader does for a member whose disk is full.
-#[derive(Debug)]
-struct Refusing<T>(T, Arc<Transfers>);
-
-impl<B: Backend> Backend for Refusing<B> {
-    async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<catga::Parts, Fault> {
-        let parts = self.0.open(host, node).await?;
-        let peers = parts.peers.clone().expect("it has peers");
-        Ok(parts.with_peers(Arc::new(Refusing(peers, self.1))))
-    }
-}
-
-impl PeerCalls for Refusing<Arc<dyn PeerCalls>> {
-    fn call(
-        &self,
-        to: &NodeName,
-        request: Bytes,
-        within: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, PeerError>> {
-        self.0.call(to, request, within)
-    }
-
-    fn serve(&self, handler: Arc<dyn PeerRequests>) {
-        self.0.serve(handler);
-    }
-
-    fn members(&self) -> Vec<MemberStatus> {
-        self.0.members()
-    }
-
-    fn change(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), MembershipError>> {
-        if !self.1.are_refused.load(Ordering::Relaxed) {
-            return self.0.change(change);
-        }
-        self.1.refused.fetch_add(1, Ordering::Relaxed);
-        Box::pin(async { Err(MembershipError::Refused("its disk is full".to_owned())) })
-    }
-
-    fn accept(&self, connection: Connection) -> BoxFuture<'static, ()> {
-        self.0.accept(connection)
-    }
-
-    fn hand_over(&self) -> BoxFuture<'_, ()> {
-        self.0.hand_over()
-    }
 }

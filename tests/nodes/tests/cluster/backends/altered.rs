@@ -1,6 +1,7 @@
-//! Makes a node treat the requests of balanced nodes as a release does that does not know them.
+//! Backends whose peers behave as those of a former release, or refuse to take the leadership.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,17 +12,31 @@ use catga::{
 use catga_host::{BoxFuture, Connection, Host};
 
 #[derive(Debug)]
-pub(crate) struct FormerRelease<T>(pub(crate) T);
+pub(crate) struct Altered<T>(pub(crate) T, pub(crate) Alteration);
 
-impl<B: Backend> Backend for FormerRelease<B> {
+#[derive(Debug)]
+pub(crate) enum Alteration {
+    /// Treats the requests of balanced nodes as a release does that does not know them.
+    FormerRelease,
+    /// Fails the transfers of the leadership, as a leader does for a member whose disk is full.
+    Refusing(Arc<Transfers>),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Transfers {
+    pub(crate) are_refused: AtomicBool,
+    pub(crate) refused: AtomicU32,
+}
+
+impl<B: Backend> Backend for Altered<B> {
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
         let parts = self.0.open(host, node).await?;
         let peers = parts.peers.clone().expect("it has peers");
-        Ok(parts.with_peers(Arc::new(FormerRelease(peers))))
+        Ok(parts.with_peers(Arc::new(Altered(peers, self.1))))
     }
 }
 
-impl PeerCalls for FormerRelease<Arc<dyn PeerCalls>> {
+impl PeerCalls for Altered<Arc<dyn PeerCalls>> {
     fn call(
         &self,
         to: &NodeName,
@@ -32,7 +47,10 @@ impl PeerCalls for FormerRelease<Arc<dyn PeerCalls>> {
     }
 
     fn serve(&self, handler: Arc<dyn PeerRequests>) {
-        self.0.serve(Arc::new(FormerRelease(handler)));
+        match self.1 {
+            Alteration::FormerRelease => self.0.serve(Arc::new(FormerHandler(handler))),
+            Alteration::Refusing(_) => self.0.serve(handler),
+        }
     }
 
     fn members(&self) -> Vec<MemberStatus> {
@@ -40,6 +58,14 @@ impl PeerCalls for FormerRelease<Arc<dyn PeerCalls>> {
     }
 
     fn change(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), MembershipError>> {
+        if let Alteration::Refusing(transfers) = &self.1
+            && transfers.are_refused.load(Ordering::Relaxed)
+        {
+            transfers.refused.fetch_add(1, Ordering::Relaxed);
+            return Box::pin(async {
+                Err(MembershipError::Refused("its disk is full".to_owned()))
+            });
+        }
         self.0.change(change)
     }
 
@@ -52,7 +78,10 @@ impl PeerCalls for FormerRelease<Arc<dyn PeerCalls>> {
     }
 }
 
-impl PeerRequests for FormerRelease<Arc<dyn PeerRequests>> {
+#[derive(Debug)]
+struct FormerHandler(Arc<dyn PeerRequests>);
+
+impl PeerRequests for FormerHandler {
     fn handle(&self, from: &NodeName, request: Bytes) -> BoxFuture<'static, Bytes> {
         let mut request = request.to_vec();
         hide_newer_fields(&mut request);
