@@ -51,7 +51,7 @@ pub trait Subscriber: Send + Sync + 'static {
     /// What happens to the events after a dead letter, with [`Each::Cluster`]. With [`Each::Node`] the subscriber
     /// pauses instead.
     const ON_FAILURE: OnFailure = OnFailure::Park;
-    /// The time limit of one attempt at a recorded event, in place of `limits.attempt_timeout`.
+    /// The time limit of one attempt at an event, in place of `limits.attempt_timeout`.
     const ATTEMPT_TIMEOUT: Option<Duration> = None;
 
     /// Processes one event. After an error it is delivered again.

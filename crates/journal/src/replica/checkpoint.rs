@@ -166,7 +166,7 @@ async fn write_layers(
     let time_ms = job.engine.time_ms();
     let is_expired = |key: &[u8], value: &[u8]| is_expired_key(key, value, time_ms);
     let index = durable.index.with_changes_expiring(changes, &is_expired).await?;
-    let new = DurableState { archive, index };
+    let new = DurableState::new(archive, index);
     let manifest = disk.checkpoints.write(incarnation, job.index, engine, &new).await?;
     Ok((new, manifest))
 }

@@ -16,7 +16,7 @@ use super::reads;
 use super::shared::{ReplicaShared, durable_state};
 use crate::Log;
 use crate::storage::archive::{RewrittenSegment, SealedSegment, SegmentName};
-use crate::storage::checkpoint::storage_fault;
+use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::compaction::{CompactionPlan, CompactionRequest, REQUESTS};
 use crate::storage::record::Record;
 use crate::storage::segment::SegmentError;
@@ -223,7 +223,7 @@ async fn replace(
     }
     let archive = current.install(rewritten).await.map_err(storage_fault)?;
     if let Some(durable) = &mut shared.write()?.durable {
-        durable.archive = archive;
+        *durable = DurableState::new(archive, durable.index.clone());
     }
     Ok(true)
 }

@@ -116,7 +116,7 @@ async fn rebuild(shared: &ReplicaShared, disk: &ReplicaDisk) -> Result<(), Fault
     let index = index.map_err(storage_fault)?;
     // Otherwise records are missing.
     disk.check_open()?;
-    let rebuilt = DurableState { archive: current.archive, index };
+    let rebuilt = DurableState::new(current.archive, index);
     disk.checkpoints.replace_tables(&rebuilt).await.map_err(storage_fault)?;
     {
         let mut state = shared.write()?;

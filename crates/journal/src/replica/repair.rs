@@ -24,7 +24,7 @@ impl Repairable for ReplicaChunks {
     }
 
     fn scrub(&self, after: u64) -> Option<u64> {
-        let DurableState { archive, index } = durable_state(&*self.shared().ok()?).ok()?;
+        let DurableState { archive, index, .. } = durable_state(&*self.shared().ok()?).ok()?;
         let scrubbed = archive.scrub(after);
         if scrubbed.is_none() {
             // A pass over the index follows each pass over the history.
@@ -105,7 +105,7 @@ impl SegmentRepair {
         repair.replace().await.map_err(storage_fault)?;
         let archive = archive.reopen_repaired(self.segment.first).map_err(storage_fault)?;
         disk.segment_repaired(&archive);
-        self.shared.write()?.durable = Some(DurableState { archive, index: current.index });
+        self.shared.write()?.durable = Some(DurableState::new(archive, current.index));
         let HistorySegment { first, last, .. } = self.segment;
         tracing::info!(node = %self.shared.node, first, last, "repaired a history segment");
         Ok(())

@@ -17,6 +17,7 @@ mod replacement;
 mod staging;
 mod store;
 mod verify;
+mod wide_records;
 
 #[cfg(test)]
 mod fuzz;
@@ -29,6 +30,7 @@ use bytes::Bytes;
 use catga_core::{Fault, FaultCode, Offset, Position, RecordedEvent, StreamName};
 use catga_engine::{KeyHead, RecordHead, State, StreamHead};
 
+use self::wide_records::WideRecords;
 use crate::storage::archive::{Archive, BackwardReader};
 use crate::storage::heads::{Memtable, forgotten_upto, stream_head};
 use crate::storage::history::pages::SCAN_MAX;
@@ -61,9 +63,15 @@ const RECORDS_MAX: usize = 2048;
 pub(crate) struct DurableState {
     pub(crate) archive: Archive,
     pub(crate) index: Index,
+    /// Belongs to `archive`: a state with another archive is a [`new`](Self::new) one.
+    wide_records: Arc<WideRecords>,
 }
 
 impl DurableState {
+    pub(crate) fn new(archive: Archive, index: Index) -> Self {
+        Self { archive, index, wide_records: Arc::default() }
+    }
+
     /// The offset of the last effect.
     pub(crate) fn offset(&self) -> Offset {
         self.archive.last()
@@ -75,6 +83,11 @@ impl DurableState {
 
     fn read_back(&self, reader: &mut BackwardReader<'_>, offset: Offset) -> Result<Bytes, Fault> {
         reader.read(offset).map_err(|error| self.fault(error))
+    }
+
+    /// Decodes a record for one of its streams, and keeps it for the others if they are many.
+    fn decode_shared(&self, offset: Offset, bytes: Bytes) -> Result<Arc<Record>, Fault> {
+        Ok(self.wide_records.offer(offset, bytes.len(), decode(offset, bytes)?))
     }
 
     /// The answer of the effect at `offset`.
@@ -106,14 +119,16 @@ impl DurableState {
         let mut next = head.filter(|head| head.version > after).map(|head| head.offset);
         let mut reader = BackwardReader::new(&self.archive);
         while let Some(offset) = next {
-            let record = decode(offset, self.read_back(&mut reader, offset)?)?;
+            let record = match self.wide_records.get(offset) {
+                Some(record) => record,
+                None => self.decode_shared(offset, self.read_back(&mut reader, offset)?)?,
+            };
             next = record.before(stream);
             if next.is_some_and(|before| before >= offset) {
                 return Err(unreadable(offset));
             }
             let position = Position { incarnation, partition: 0, offset };
-            let own = record.events(position).rev();
-            events.extend(own.filter(|event| event.meta.stream == *stream));
+            events.extend(record.events_of(stream, position).rev());
             while events.last().is_some_and(|oldest| oldest.meta.version <= after) {
                 events.pop();
             }
@@ -199,19 +214,24 @@ impl DurableState {
             if walk.passed >= turn_end {
                 return Ok(WalkEnd::Paused(offset));
             }
-            let bytes = self.read_back(&mut reader, offset)?;
-            // A stream link led to this record, so its only event belongs to the stream and need not be decoded.
-            if !walk.wants(offset)
-                && from != WalkFrom::Effect(offset)
-                && let Some(link) = Record::single_link(&bytes).filter(|it| it.previous < offset)
-            {
-                next = Some(link.previous).filter(|previous| *previous != Offset::ZERO);
-                if !walk.pass(offset, 1, Vec::new()) {
-                    return Ok(WalkEnd::Complete);
+            let record = if let Some(record) = self.wide_records.get(offset) {
+                record
+            } else {
+                let bytes = self.read_back(&mut reader, offset)?;
+                // A stream link led to this record, so its only event belongs to the stream and need not be decoded.
+                if !walk.wants(offset)
+                    && from != WalkFrom::Effect(offset)
+                    && let Some(link) =
+                        Record::single_link(&bytes).filter(|it| it.previous < offset)
+                {
+                    next = Some(link.previous).filter(|previous| *previous != Offset::ZERO);
+                    if !walk.pass(offset, 1, Vec::new()) {
+                        return Ok(WalkEnd::Complete);
+                    }
+                    continue;
                 }
-                continue;
-            }
-            let record = decode(offset, bytes)?;
+                self.decode_shared(offset, bytes)?
+            };
             let own = record.effect.events.iter().filter(|event| event.stream == *walk.stream);
             let count = own.count();
             if count == 0 {
@@ -229,8 +249,7 @@ impl DurableState {
             let mut events = Vec::new();
             if walk.wants(offset) {
                 let position = Position { incarnation, partition: 0, offset };
-                let own = record.events(position).rev();
-                events.extend(own.filter(|event| event.meta.stream == *walk.stream));
+                events.extend(record.events_of(walk.stream, position).rev());
             }
             if !walk.pass(offset, count, events) {
                 return Ok(WalkEnd::Complete);

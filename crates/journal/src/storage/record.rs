@@ -129,6 +129,32 @@ impl Record {
         })
     }
 
+    /// As [`events`](Self::events), but only those of `stream`.
+    pub(crate) fn events_of<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        position: Position,
+    ) -> impl DoubleEndedIterator<Item = RecordedEvent> + 'a {
+        let Self { effect, links, removed, .. } = self;
+        let events = effect.events.iter().zip(links).enumerate();
+        events.filter(move |(_, (event, _))| event.stream == *stream).map(
+            move |(index, (event, place))| {
+                let mut meta =
+                    EventMeta::new(position, event.stream.clone(), place.version, effect.at);
+                meta.index = removed.original_index(index);
+                meta.message_id = effect.id;
+                add_metadata(&mut meta, &effect.metadata);
+                RecordedEvent {
+                    name: (*event.name).into(),
+                    schema: event.schema,
+                    payload: event.payload.clone(),
+                    tags: event.tags[..].into(),
+                    meta,
+                }
+            },
+        )
+    }
+
     /// The offset of the stream's last event before this effect; none if there is none.
     pub(crate) fn before(&self, stream: &StreamName) -> Option<Offset> {
         let mut events = self.effect.events.iter().zip(&self.links);

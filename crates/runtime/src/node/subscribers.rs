@@ -23,6 +23,8 @@ impl Node {
     /// name is paused at an event on this node.
     ///
     /// With `each = "cluster"` the event becomes a dead letter. With `each = "node"` this node never gets it.
+    ///
+    /// A bridge need not be paused: a message or an event that it retries becomes a dead letter at its next failure.
     pub fn skip_event(&self, subscriber: &str) -> bool {
         self.subscriber_admin().skip_event(subscriber)
     }

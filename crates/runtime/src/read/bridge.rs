@@ -33,7 +33,7 @@ pub(crate) use self::execution::MessageEffect;
 pub(crate) use self::failed_message::{FAILED, FailedMessage};
 pub use self::inbox::Inbox;
 pub(crate) use self::intake::{InboxTarget, Intake};
-pub(crate) use self::monitor::BridgeMonitor;
+pub(crate) use self::monitor::{BridgeMonitor, Retried};
 pub use self::outbox::Outbox;
 pub(crate) use self::outbox_target::{OutboxTarget, Unpublishable};
 

@@ -395,3 +395,23 @@ fn a_search_reads_only_the_parts_of_a_long_history_that_may_match() {
         assert_eq!(found(between().backwards()).await, positions[2..4]);
     });
 }
+
+#[test]
+fn a_large_effect_on_disk_is_decoded_once_for_all_its_streams() {
+    catga_testkit::run(1, async |host| {
+        let start = async || {
+            let builder = Catga::builder().host(host.clone()).service(|_| Bank);
+            builder.data_dir("/data").start().await.expect("it starts")
+        };
+        let node = start().await;
+        deposit(&node, "ann", &Vec::from_iter(1..=100)).await;
+        let recorded = read(node.events().stream::<Account>("fifth"), 100).await;
+        node.shutdown().await;
+        let node = start().await;
+        let first = read(node.events().stream::<Account>("fifth"), 100).await;
+        assert_eq!(read(node.events().stream::<Account>("ann"), 100).await.len(), 80);
+        let second = read(node.events().stream::<Account>("fifth"), 100).await;
+        assert_eq!((&first, &second), (&recorded, &recorded));
+        assert_eq!(first[0].payload.as_ptr(), second[0].payload.as_ptr(), "one buffer");
+    });
+}

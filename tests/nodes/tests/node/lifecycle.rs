@@ -55,6 +55,13 @@ async fn start_with(limits: Limits) -> (Node, Arc<Semaphore>) {
 }
 
 #[tokio::test]
+async fn health_check_that_panics_is_a_finding() {
+    let node = Catga::builder().start().await.expect("starts");
+    node.register_check(|| panic!("a bug"));
+    assert!(node.health().findings.iter().any(|it| it.code == "check-panicked"));
+}
+
+#[tokio::test]
 async fn handler_panic_is_a_fault() {
     let (node, _) = start_with(Limits::default()).await;
     let durable = fault(node.send(Trouble::Panic).await);

@@ -105,6 +105,7 @@ impl Ticker {
         match event.0 {
             7 => Err("seven".into()),
             13 => panic!("thirteen"),
+            17 => std::future::pending().await,
             _ => Ok(()),
         }
     }
@@ -129,6 +130,18 @@ async fn ephemeral_event_is_handled_in_place() {
     }
     assert_eq!(sum.load(Ordering::Relaxed), 2 + 14 + 26, "the others had it all the same");
     assert_eq!(node.position(), before);
+}
+
+#[test]
+fn ephemeral_subscriber_that_hangs_fails_at_its_time_limit() {
+    catga_testkit::run(1, async |host| {
+        let sum = Arc::new(AtomicU32::new(0));
+        let service = Ticker(sum.clone());
+        let node = Catga::builder().host(host).service(|_| service).start().await.expect("starts");
+        let fault = node.publish(PriceTicked(17)).await.expect_err("one hangs");
+        assert!(fault.message().contains("`refuse-seven` timed out"), "{fault}");
+        assert_eq!(sum.load(Ordering::Relaxed), 34, "the next subscriber has the event");
+    });
 }
 
 #[tokio::test]

@@ -50,7 +50,7 @@ impl Staging {
         let (files, dir) = (Arc::clone(self.files()), checkpoints.history_dir());
         let archive = Archive::open(files, dir, checkpoints.options(), &segments.encode())?;
         let (files, dir) = (Arc::clone(self.files()), checkpoints.index_dir());
-        Ok(DurableState { archive, index: Index::open(files, dir, &tables)? })
+        Ok(DurableState::new(archive, Index::open(files, dir, &tables)?))
     }
 
     /// Reads the received engine.

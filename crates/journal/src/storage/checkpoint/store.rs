@@ -117,10 +117,10 @@ impl CheckpointStore {
             synced.map_err(|error| SegmentError::io(&dir, error))?;
         }
         let (files, options) = (&self.files, self.options.clone());
-        Ok(DurableState {
-            archive: Archive::empty(Arc::clone(files), self.history_dir(), options),
-            index: Index::empty(Arc::clone(files), self.index_dir())?,
-        })
+        Ok(DurableState::new(
+            Archive::empty(Arc::clone(files), self.history_dir(), options),
+            Index::empty(Arc::clone(files), self.index_dir())?,
+        ))
     }
 
     /// Opens the newest checkpoint whose files are intact. Falls back to the one before, with a
@@ -173,13 +173,13 @@ impl CheckpointStore {
                     let removed = index.remove_others(&tables);
                     removed.map_err(|error| SegmentError::io(&self.index_dir(), error))?;
                 }
-                let mut rebuilt = DurableState { archive, index: index.clone() };
+                let mut rebuilt = DurableState::new(archive, index.clone());
                 rebuilt.index = rebuilt.add_records(index, Offset::ZERO, &|| true).await?;
                 self.replace_tables(&rebuilt).await?;
                 return Ok((checkpoint, rebuilt));
             }
         };
-        Ok((checkpoint, DurableState { archive, index }))
+        Ok((checkpoint, DurableState::new(archive, index)))
     }
 
     /// Reads the checkpoint at `path` and its archive, without changes to the files.

@@ -31,7 +31,7 @@ use crate::node::modules::ModuleParts;
 use crate::node::peer_requests::PeerRequestHandler;
 use crate::node::remote_dispatch::RemoteDispatch;
 use crate::read::projector::Projections;
-use crate::read::subscription::{Subscription, Subscriptions};
+use crate::read::subscription::{Subscription, Subscriptions, TimeLimited};
 use crate::read::tables::{TableProjector, Tables};
 use crate::upkeep::backup::BackupMaker;
 use crate::upkeep::compaction::Compactions;
@@ -54,6 +54,7 @@ pub(super) struct Assembly {
     /// Handlers that are registered once the journal is open.
     durable: Vec<RegisterDurable>,
     sagas: Vec<RegisterSaga>,
+    ephemeral: Vec<RegisterEphemeral>,
     /// The commands whose handlers are on other nodes.
     pub(super) remote: Vec<&'static str>,
     pub(super) catalog: Catalog,
@@ -73,6 +74,9 @@ type RegisterDurable = Box<
 /// Registers a saga or a remote command. A remote command may be a saga.
 type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Arc<Agenda>, &Metrics) + Send>;
 
+/// Registers a subscriber of ephemeral events.
+type RegisterEphemeral = Box<dyn FnOnce(&mut Registry, &NodeContext) + Send>;
+
 impl Assembly {
     pub(super) fn new() -> Self {
         Self {
@@ -86,6 +90,7 @@ impl Assembly {
             registry: Registry::default(),
             durable: Vec::new(),
             sagas: Vec::new(),
+            ephemeral: Vec::new(),
             remote: Vec::new(),
             catalog: Catalog::default(),
             schedules: Vec::new(),
@@ -143,7 +148,9 @@ impl Assembly {
                 name: T::NAME,
                 event: <T::Event as Message>::NAME,
             }),
-            (true, _) => self.registry.subscribe(subscriber, layers),
+            (true, _) => self.ephemeral.push(Box::new(move |registry, node| {
+                registry.subscribe(TimeLimited::new(subscriber, node), layers);
+            })),
             (false, _) => {
                 self.subscriptions.push(Subscription::new(subscriber, layers, views));
             }
@@ -204,6 +211,9 @@ impl Assembly {
         metrics.register(|registry| commands.node.misses.register(registry));
         self.wiring.dependencies.start(host, &metrics);
         let mut registry = self.registry;
+        for register in self.ephemeral {
+            register(&mut registry, &context);
+        }
         let mut remote_handlers = RemoteHandlers::new();
         let mut joined = JoinedHandlers::new();
         for register in self.durable {

@@ -1,7 +1,9 @@
+use std::any::Any;
 use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_core::Timestamp;
+use catga_core::{Timestamp, panic_message};
 use parking_lot::Mutex;
 
 use crate::Finding;
@@ -18,6 +20,12 @@ pub(crate) struct Checks {
     began: Mutex<BTreeMap<Identity, Timestamp>>,
 }
 
+/// The finding of a check that has panicked, which must not hide the other findings.
+fn panicked(panic: &(dyn Any + Send)) -> Finding {
+    let message = format!("a health check of the program panicked: {}", panic_message(panic));
+    Finding::new("check-panicked", message)
+}
+
 impl Checks {
     pub(crate) fn add(&self, check: Check) {
         self.added.lock().push(check);
@@ -28,7 +36,9 @@ impl Checks {
         // A copy, so that a check may call the node.
         let (checks, mut findings) = (self.added.lock().clone(), Vec::new());
         for check in checks {
-            match check() {
+            match catch_unwind(AssertUnwindSafe(&*check))
+                .unwrap_or_else(|it| Some(vec![panicked(&*it)]))
+            {
                 Some(found) => findings.extend(found),
                 None => self.added.lock().retain(|other| !Arc::ptr_eq(other, &check)),
             }

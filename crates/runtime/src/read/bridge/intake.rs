@@ -13,7 +13,7 @@ use super::connection::Interruption;
 use super::identity::{MessageKey, Seen};
 use super::monitor::Lane;
 use super::partition::moved;
-use super::{BridgeMonitor, FailedMessage, Inbox, MessageEffect};
+use super::{BridgeMonitor, FailedMessage, Inbox, MessageEffect, Retried};
 use crate::base::race::unless;
 use crate::base::supervisor::{BACKOFF, Interrupted, Work, WorkKind};
 use crate::command::catalog::{Handlers, JoinedError};
@@ -125,7 +125,7 @@ impl Intake<'_> {
             },
             (None, None) => format!("inbox/{}/{:x}", inbox.name, self.host().random()),
         };
-        let (mut attempts, mut outage_since) = (0, None);
+        let (mut attempts, mut outage_since, mut retried) = (0, None, None);
         loop {
             while (self.is_paused)() {
                 self.sleep(PAUSE_INTERVAL).await?;
@@ -163,8 +163,17 @@ impl Intake<'_> {
                 }
             };
             let now = self.host().now();
+            let is_skipped = retried.as_ref().is_some_and(Retried::is_skipped);
+            if executed.is_err() {
+                retried.get_or_insert_with(|| self.target.monitor.retried());
+            }
             match executed {
                 Ok(offset) => return Ok(MessageOutcome::Recorded(offset)),
+                Err(AttemptError::Outage(error) | AttemptError::Failed(error))
+                    if is_skipped && command.is_ok() =>
+                {
+                    (attempts, command) = (attempts + 1, Err(error));
+                }
                 Err(AttemptError::Outage(error)) => {
                     self.wait_after(work, &error).await?;
                     // The handler may have a retryable fault for this message alone.
@@ -277,6 +286,7 @@ impl From<JoinedError> for AttemptError {
             (_, FaultKind::Invalid | FaultKind::Denied | FaultKind::TooLarge) => {
                 Self::Permanent(text)
             }
+            _ if fault.is_permanent() => Self::Permanent(text),
             _ => Self::Failed(text),
         }
     }

@@ -17,7 +17,7 @@ use super::owner::Owner;
 use super::progress::SubscriberProgress;
 use super::recording::Recorder;
 use crate::base::error_texts::ErrorWatch;
-use crate::read::bridge::{OutboxTarget, Unpublishable};
+use crate::read::bridge::{OutboxTarget, Retried, Unpublishable};
 
 /// The state of an event in the window.
 enum PublishState {
@@ -209,6 +209,7 @@ impl Publishing {
         let (work, host) =
             (outbox.work(&owner.commands.node.supervisor), &owner.commands.node.host);
         let give_up_at = host.now().saturating_add(owner.commands.node.limits.retry_period);
+        let mut retried = None;
         loop {
             match owner.unless_stopped(outbox.message(&work, event)).await? {
                 Ok(Some(message)) => return Ok(PublishState::Unconfirmed(Box::new(message))),
@@ -218,10 +219,16 @@ impl Publishing {
                     return Ok(PublishState::Unreadable(error));
                 }
                 // The mapping may have a retryable fault for this event alone.
-                Err(Unpublishable::NotNow(error)) if host.now() >= give_up_at => {
+                Err(Unpublishable::NotNow(error))
+                    if host.now() >= give_up_at
+                        || retried.as_ref().is_some_and(Retried::is_skipped) =>
+                {
                     return Ok(PublishState::Failed(error));
                 }
-                Err(Unpublishable::NotNow(error)) => Self::wait_after(owner, outbox, error).await?,
+                Err(Unpublishable::NotNow(error)) => {
+                    retried.get_or_insert_with(|| outbox.monitor.retried());
+                    Self::wait_after(owner, outbox, error).await?;
+                }
             }
         }
     }

@@ -6,6 +6,7 @@ use super::SubscriberAdmin;
 use super::Subscription;
 use crate::SubscriberState;
 use crate::base::supervisor::Work;
+use crate::read::bridge::BridgeMonitor;
 
 /// The reason for the pause of a subscriber on a node that was started with its jobs held.
 pub(super) const HELD: &str = "the jobs of this node are held";
@@ -20,8 +21,10 @@ pub(super) enum Skip {
 
 impl SubscriberAdmin<'_> {
     pub(crate) fn skip_event(&self, subscriber: &str) -> bool {
-        let paused = self.subscriptions.get(subscriber).filter(|it| it.is_paused());
-        let Some(subscription) = paused else { return false };
+        let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
+        if !subscription.is_paused() {
+            return subscription.target.monitor().is_some_and(BridgeMonitor::skip_retried);
+        }
         let mut skip = subscription.skip.lock();
         let is_possible = *skip != Skip::Impossible;
         if is_possible {

@@ -15,7 +15,7 @@ pub(crate) const OUT: &str = "out";
 pub(crate) const IN: &str = "in";
 
 /// The handler rejects the number zero, and fails for the note `fail` until it is repaired. It never
-/// finishes `hang`, and has a retryable fault for `busy`.
+/// finishes `hang`, and has a retryable fault for `busy` and a permanent one for `erased`.
 #[derive(Command, Clone, Serialize, Deserialize)]
 #[command(name = "ledger.book", error = Zero)]
 pub(crate) struct Book {
@@ -82,6 +82,7 @@ impl Ledger {
         match cmd.note.as_str() {
             "hang" => std::future::pending().await,
             "busy" => return Err(Fault::new(FaultCode::Overloaded, "the account is busy").into()),
+            "erased" => return Err(Fault::new(FaultCode::PersonErased, "it is so").into()),
             _ => {}
         }
         if cmd.note == "fail" && !self.is_repaired.load(Ordering::Relaxed) {

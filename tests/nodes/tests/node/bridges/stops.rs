@@ -4,10 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga::bridges::{Inbox, MemoryBroker, MemoryTopic, Queue, Source};
+use catga::bridges::{Inbox, MemoryBroker, MemoryTopic, Outbox, Queue, Source};
 use catga::host::{BoxFuture, Host};
 use catga::prelude::*;
-use catga::{DataDir, Limits};
+use catga::{DataDir, FaultCode, Limits};
 use catga_broker::{Deliveries, Unavailable};
 use futures_util::{StreamExt, stream};
 
@@ -128,6 +128,34 @@ fn a_command_that_hangs_or_always_asks_for_a_retry_ends_as_a_dead_letter() {
             wait_until_letters(&node, IN, 1).await;
         });
     }
+}
+
+#[test]
+fn an_operator_skips_what_a_bridge_retries_and_a_permanent_fault_is_not_retried() {
+    catga_testkit::run(5, async |host| {
+        let (topic, events) = (topic_of([]), MemoryBroker::new().topic("events"));
+        for (note, number) in ["erased", "busy", "", ""].into_iter().zip(1..) {
+            let command = Book { note: note.to_owned(), ..book(&number.to_string(), number) };
+            topic.push(message(&command.account, &command));
+        }
+        let outbox = Outbox::new(OUT, events.clone()).map(|event: &Booked, message| {
+            if event.number == 3 {
+                return Err(Fault::new(FaultCode::Overloaded, "not now").into());
+            }
+            Ok(message.set_json(event)?)
+        });
+        let builder = ledger().host(host.clone()).take(Inbox::new(IN, topic).command::<Book>());
+        let node = builder.publish(outbox.from_start()).start().await.expect("it starts");
+        assert_eq!(wait_until_letters(&node, IN, 1).await[0].attempts, 1);
+        for (bridge, letters) in [(IN, 2), (OUT, 1)] {
+            host.sleep(Duration::from_secs(10)).await;
+            assert!(events.messages().is_empty() && node.skip_event(bridge));
+            wait_until_letters(&node, bridge, letters).await;
+            assert!(!node.skip_event(bridge), "it retries nothing");
+        }
+        host.sleep(Duration::from_secs(10)).await;
+        assert_eq!((numbers(&node).await, numbers_of(&events.messages())), (vec![3, 4], vec![4]));
+    });
 }
 
 /// Each start gets the files as they were while the former one mapped the message, as after a crash at that moment.

@@ -115,8 +115,7 @@ impl WholeBackup {
         }
         let segments = archive::ArchiveManifest { sealed, tail }.encode();
         let archive = Archive::open(Arc::clone(files), history, checkpoints.options(), &segments)?;
-        let durable =
-            DurableState { archive, index: Index::open(Arc::clone(files), index, &tables)? };
+        let durable = DurableState::new(archive, Index::open(Arc::clone(files), index, &tables)?);
         let (index, engine) = (self.backup_manifest.manifest.index, self.engine.clone());
         let manifest = checkpoints.write(incarnation, index, engine, &durable).await?;
         Ok(LogSnapshot { upto: Some(manifest.index), data: manifest.encode() })

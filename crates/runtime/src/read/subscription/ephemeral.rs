@@ -1,0 +1,46 @@
+//! The time limit of a subscriber of ephemeral events, which runs in the task of the publisher.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{Delivery, Scope, Subscriber, SubscriberError};
+use catga_host::{Host, timeout};
+use futures_util::FutureExt;
+
+use crate::base::context::NodeContext;
+
+/// A subscriber that fails at its time limit, so that the next subscriber gets the event.
+pub(crate) struct TimeLimited<T> {
+    subscriber: T,
+    host: Arc<dyn Host>,
+    limit: Duration,
+}
+
+impl<T: Subscriber> TimeLimited<T> {
+    pub(crate) fn new(subscriber: T, node: &NodeContext) -> Self {
+        let limit = T::ATTEMPT_TIMEOUT.unwrap_or(node.limits.attempt_timeout);
+        Self { subscriber, host: node.host.clone(), limit }
+    }
+
+    #[cold]
+    fn timed_out(&self) -> SubscriberError {
+        let (name, limit) = (T::NAME, self.limit);
+        SubscriberError::new(format_args!("`{name}` timed out after {limit:?} (`attempt_timeout`)"))
+    }
+}
+
+impl<T: Subscriber> Subscriber for TimeLimited<T> {
+    type Event = T::Event;
+    type Scope = T::Scope;
+    const NAME: &'static str = T::NAME;
+
+    fn deliver<'a>(
+        &'a self,
+        event: &'a Self::Event,
+        delivery: &'a Delivery,
+        scope: <Self::Scope as Scope>::Argument<'a>,
+    ) -> impl Future<Output = Result<(), SubscriberError>> + Send + 'a {
+        timeout(&*self.host, self.limit, self.subscriber.deliver(event, delivery, scope))
+            .map(|delivered| delivered.unwrap_or_else(|_| Err(self.timed_out())))
+    }
+}
