@@ -1,15 +1,11 @@
 use std::fs::{self, File};
 use std::process::{Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use tempfile::TempDir;
 
 use crate::process::Process;
 use crate::program::KCAT;
-
-const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The mock broker of librdkafka in a process of `kcat`, on a free port of 127.0.0.1. It is stopped on drop.
 ///
@@ -35,7 +31,10 @@ impl MockKafka {
         let mut consumer = Command::new(&program);
         consumer.args(["-C", "-b", "127.0.0.1", "-X", "test.mock.num.brokers=1", "-t", "idle"]);
         let mut process = Process::start(&consumer, dir.path(), File::create(&log)?, None)?;
-        let address = wait_until_announced(&mut process, || Ok(fs::read_to_string(&log)?))?;
+        let address = process.wait_until("kcat", &log, || {
+            let log = fs::read_to_string(&log).ok()?;
+            Some(log.split_once("replaced with ")?.1.split_once('\n')?.0.to_owned())
+        })?;
         for topic in topics {
             // The broker creates each topic that a client asks for.
             let mut list = Command::new(&program);
@@ -49,20 +48,5 @@ impl MockKafka {
     /// The address that it listens on, as `host:port`.
     pub fn address(&self) -> String {
         self.address.clone()
-    }
-}
-
-fn wait_until_announced(process: &mut Process, log: impl Fn() -> Result<String>) -> Result<String> {
-    let since = Instant::now();
-    loop {
-        let log = log()?;
-        if let Some((_, rest)) = log.split_once("replaced with ")
-            && let Some((address, _)) = rest.split_once('\n')
-        {
-            return Ok(address.to_owned());
-        }
-        let is_starting = process.ended()?.is_none() && since.elapsed() < START_TIMEOUT;
-        ensure!(is_starting, "kcat does not start its broker: {log}");
-        sleep(Duration::from_millis(10));
     }
 }

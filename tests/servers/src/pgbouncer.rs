@@ -1,10 +1,7 @@
 use std::fs::{self, File};
-use std::net::{Ipv4Addr, TcpStream};
 use std::process::Command;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use tempfile::TempDir;
 
 use crate::postgres::{PASSWORD, USER};
@@ -12,16 +9,13 @@ use crate::process::Process;
 use crate::user::User;
 use crate::{PGBOUNCER, Port, Postgres};
 
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
-
 /// A private PgBouncer in transaction pooling mode, in front of a [`Postgres`]. It is stopped on drop.
 #[derive(Debug)]
 pub struct PgBouncer {
     /// Declared first, so that the process ends before its directory is removed.
-    process: Process,
+    _process: Process,
     port: Port,
-    dir: TempDir,
+    _dir: TempDir,
 }
 
 impl PgBouncer {
@@ -46,29 +40,15 @@ impl PgBouncer {
             user.own(dir.path())?;
         }
         let mut command = Command::new(PGBOUNCER.directory()?.join("pgbouncer"));
-        let log = File::create(dir.path().join("log"))?;
-        let process = Process::start(command.arg("pgbouncer.ini"), dir.path(), log, user)?;
-        let mut pooler = Self { process, port, dir };
-        pooler.wait_until_listening()?;
-        Ok(pooler)
+        let log = dir.path().join("log");
+        let mut process =
+            Process::start(command.arg("pgbouncer.ini"), dir.path(), File::create(&log)?, user)?;
+        process.wait_until_listening("PgBouncer", &log, port.number())?;
+        Ok(Self { _process: process, port, _dir: dir })
     }
 
     /// The URL of the database, for the superuser.
     pub fn url(&self) -> String {
         format!("postgres://{USER}:{PASSWORD}@127.0.0.1:{}/postgres", self.port.number())
-    }
-
-    fn wait_until_listening(&mut self) -> Result<()> {
-        let since = Instant::now();
-        while TcpStream::connect((Ipv4Addr::LOCALHOST, self.port.number())).is_err() {
-            if self.process.ended()?.is_some() || since.elapsed() > START_TIMEOUT {
-                bail!(
-                    "PgBouncer does not start: {}",
-                    fs::read_to_string(self.dir.path().join("log"))?
-                );
-            }
-            sleep(POLL_INTERVAL);
-        }
-        Ok(())
     }
 }

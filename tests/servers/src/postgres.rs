@@ -4,10 +4,8 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -17,9 +15,6 @@ use crate::user::User;
 
 pub(crate) const USER: &str = "catga";
 pub(crate) const PASSWORD: &str = "secret";
-
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The number of ports to try, since another program may bind a free port first.
 const PORT_ATTEMPTS: usize = 8;
@@ -139,8 +134,11 @@ impl Postgres {
         let own = ["listen_addresses=127.0.0.1", "unix_socket_directories=", "fsync=off"];
         let settings = own.into_iter().chain(self.settings.iter().map(String::as_str));
         server.args(settings.flat_map(|setting| ["-c", setting]));
-        self.process = Some(Process::start(&server, self.dir(), log, self.user)?);
-        self.wait_until_ready()
+        let process = Process::start(&server, self.dir(), log, self.user)?;
+        let (log, state) = (self.log(), self.state());
+        let ready =
+            || (fs::read_to_string(&state).ok()?.lines().nth(7)?.trim() == "ready").then_some(());
+        self.process.insert(process).wait_until("PostgreSQL", &log, ready)
     }
 
     /// Changes the settings for the next start.
@@ -183,24 +181,6 @@ impl Postgres {
     /// A file whose last line is the state of the server (`pidfile.h` of PostgreSQL).
     fn state(&self) -> PathBuf {
         self.dir().join("data/postmaster.pid")
-    }
-
-    fn wait_until_ready(&mut self) -> Result<()> {
-        let since = Instant::now();
-        loop {
-            let lines = fs::read_to_string(self.state()).unwrap_or_default();
-            if lines.lines().nth(7).is_some_and(|state| state.trim() == "ready") {
-                return Ok(());
-            }
-            let ended = match &mut self.process {
-                Some(process) => process.ended()?,
-                None => bail!("the server was not started"),
-            };
-            if ended.is_some() || since.elapsed() > START_TIMEOUT {
-                bail!("PostgreSQL does not start: {}", self.log_text()?);
-            }
-            sleep(POLL_INTERVAL);
-        }
     }
 }
 

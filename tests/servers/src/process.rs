@@ -1,13 +1,20 @@
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::Write;
+use std::net::{Ipv4Addr, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use crate::user::User;
+
+/// RabbitMQ needs this long on a busy machine.
+const START_TIMEOUT: Duration = Duration::from_secs(240);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A shell script that forks a watchdog and then execs the server. The watchdog reads a line from this process. End of
 /// input means that this process was killed: the watchdog then stops the server and removes its directory. The
@@ -58,6 +65,31 @@ impl Process {
         let mut child = shell.spawn().with_context(|| format!("cannot start {command:?}"))?;
         let input = child.stdin.take();
         Ok(Self { child, input })
+    }
+
+    /// Waits until `ready` finds something. If the server ends first or takes too long, the error has its `log`.
+    pub(crate) fn wait_until<T>(
+        &mut self,
+        name: &str,
+        log: &Path,
+        ready: impl Fn() -> Option<T>,
+    ) -> Result<T> {
+        let since = Instant::now();
+        loop {
+            if let Some(found) = ready() {
+                return Ok(found);
+            }
+            if self.ended()?.is_some() || since.elapsed() > START_TIMEOUT {
+                bail!("{name} does not start: {}", fs::read_to_string(log)?);
+            }
+            sleep(POLL_INTERVAL);
+        }
+    }
+
+    pub(crate) fn wait_until_listening(&mut self, name: &str, log: &Path, port: u16) -> Result<()> {
+        self.wait_until(name, log, || {
+            TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok().map(drop)
+        })
     }
 
     /// Returns the exit status, if the server has exited.

@@ -1,7 +1,6 @@
 use std::env;
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::sleep;
@@ -31,7 +30,6 @@ const PROGRAM: Program = Program {
 const ERLANG: &str = "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false \
                       -kernel inet_dist_use_interface {127,0,0,1}";
 
-const START_TIMEOUT: Duration = Duration::from_secs(240);
 const SAVE_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -151,26 +149,10 @@ impl RabbitMq {
         // With this variable the script execs the server, so that signals reach the server.
         server.arg("RUNNING_UNDER_SYSTEMD=true").arg(self.programs.join(PROGRAM.programs[0]));
         let mut process = Process::start(&server, dir, File::create(dir.join("log"))?, None)?;
-        wait_until_listening("RabbitMQ", &mut process, self.ports[0].number(), &dir.join("log"))?;
+        process.wait_until_listening("RabbitMQ", &dir.join("log"), self.ports[0].number())?;
         self.process = Some(process);
         Ok(())
     }
-}
-
-pub(crate) fn wait_until_listening(
-    name: &str,
-    process: &mut Process,
-    port: u16,
-    log: &Path,
-) -> Result<()> {
-    let since = Instant::now();
-    while TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() {
-        if process.ended()?.is_some() || since.elapsed() > START_TIMEOUT {
-            bail!("{name} does not start: {}", fs::read_to_string(log)?);
-        }
-        sleep(POLL_INTERVAL);
-    }
-    Ok(())
 }
 
 /// Installs RabbitMQ unless it is found.

@@ -1,18 +1,13 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::process::Process;
 use crate::{Port, REDIS};
-
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A private Redis server in a temporary directory, on a free port of 127.0.0.1. It is stopped on drop.
 ///
@@ -84,7 +79,10 @@ impl Redis {
         fs::write(self.dir().join("redis.conf"), configuration)?;
         let (mut server, log) = (Command::new(&self.program), File::create(self.log())?);
         self.process = Some(Process::start(server.arg("redis.conf"), self.dir(), log, None)?);
-        self.wait_until_ready()
+        let log = self.log();
+        let ready =
+            || fs::read_to_string(&log).ok()?.contains("Ready to accept connections").then_some(());
+        self.process()?.wait_until("Redis", &log, ready)
     }
 
     /// Kills the server (SIGKILL), and waits until it has ended.
@@ -117,19 +115,5 @@ impl Redis {
 
     fn log(&self) -> PathBuf {
         self.dir().join("log")
-    }
-
-    fn wait_until_ready(&mut self) -> Result<()> {
-        let since = Instant::now();
-        loop {
-            let log = fs::read_to_string(self.log())?;
-            if log.contains("Ready to accept connections") {
-                return Ok(());
-            }
-            if self.process()?.ended()?.is_some() || since.elapsed() > START_TIMEOUT {
-                bail!("Redis does not start: {}", fs::read_to_string(self.log())?);
-            }
-            sleep(POLL_INTERVAL);
-        }
     }
 }

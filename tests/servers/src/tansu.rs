@@ -11,7 +11,6 @@ use crate::Port;
 use crate::install::{run, say};
 use crate::process::Process;
 use crate::program::private_directory;
-use crate::rabbitmq::wait_until_listening;
 
 const PROGRAM: &str = "tansu";
 const VERSION: &str = "0.6.0";
@@ -128,7 +127,7 @@ impl Tansu {
         broker.args(self.has_users.then_some("--authentication"));
         let log = self.dir.path().join("log");
         let mut process = Process::start(&broker, self.dir.path(), File::create(&log)?, None)?;
-        wait_until_listening("Tansu", &mut process, self.port.number(), &log)?;
+        process.wait_until_listening("Tansu", &log, self.port.number())?;
         self.process = Some(process);
         Ok(())
     }

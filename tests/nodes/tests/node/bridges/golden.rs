@@ -10,6 +10,7 @@ use std::sync::atomic::AtomicBool;
 use catga::DataDir;
 use catga::bridges::{Inbox, MemoryBroker, Outbox};
 use catga::prelude::*;
+use catga_tests::copy_dir;
 
 use crate::bridges::ledger::*;
 
@@ -60,19 +61,9 @@ async fn write(path: &Path) {
     fs::write(path.join("ids.txt"), ids.join("\n") + "\n").expect("written");
 }
 
-pub(crate) fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a directory");
-    for entry in fs::read_dir(from).expect("a directory").map(|entry| entry.expect("an entry")) {
-        match entry.path().is_dir() {
-            true => copy(&entry.path(), &to.join(entry.file_name())),
-            false => drop(fs::copy(entry.path(), to.join(entry.file_name())).expect("copied")),
-        }
-    }
-}
-
 async fn check(path: &Path) {
     let (dir, broker) = (tempfile::tempdir().expect("a directory"), broker());
-    copy(&path.join("data"), dir.path());
+    copy_dir(&path.join("data"), dir.path());
     broker.topic("commands").push(message("d", &book("a", 4)));
     let node = start(dir.path(), &broker, &broker, true).await;
     retry(&node, IN, &wait_until_letters(&node, IN, 1).await[0]).await;

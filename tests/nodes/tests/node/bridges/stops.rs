@@ -11,7 +11,6 @@ use catga::{DataDir, FaultCode, Limits};
 use catga_broker::{Deliveries, Unavailable};
 use futures_util::{StreamExt, stream};
 
-use crate::bridges::golden::copy;
 use crate::bridges::ledger::*;
 
 fn topic_of(numbers: impl IntoIterator<Item = u64>) -> MemoryTopic {
@@ -168,7 +167,7 @@ async fn a_message_that_ends_each_process_is_a_dead_letter() {
         let inbox = Inbox::new(IN, topic_of([1, 2])).map(move |message| {
             let command = message.json::<Book>()?;
             if command.number == 1 {
-                copy(&dir, &next);
+                catga_tests::copy_dir(&dir, &next);
             }
             Ok(Some(command))
         });

@@ -1,17 +1,8 @@
 //! Rows that came from another journal or from other folds, and statements that can never run.
 
-use super::*;
+use catga_tests::copy_dir;
 
-fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).expect("created");
-    for entry in std::fs::read_dir(from).expect("a directory") {
-        let (path, name) = entry.map(|it| (it.path(), it.file_name())).expect("listed");
-        match path.is_dir() {
-            true => copy(&path, &to.join(name)),
-            false => _ = std::fs::copy(&path, to.join(name)).expect("copied"),
-        }
-    }
-}
+use super::*;
 
 async fn sell_and_stop(dir: &Path, skus: &[&str]) {
     let node = start(dir).await;
@@ -26,10 +17,10 @@ async fn rows_of_effects_that_the_journal_has_lost_stop_their_table() {
     let dir = tempfile::tempdir().expect("a directory");
     let [former, current] = ["former", "current"].map(|name| dir.path().join(name));
     sell_and_stop(&former, &["tea"]).await;
-    copy(&former, &current);
+    copy_dir(&former, &current);
     sell_and_stop(&former, &["lost"]).await;
     sell_and_stop(&current, &["milk", "rice"]).await;
-    copy(&former.join("tables"), &current.join("tables"));
+    copy_dir(&former.join("tables"), &current.join("tables"));
     let node = start(&current).await;
     let warning = node.health().degraded.pop().expect("a finding");
     assert!(warning.contains("effects that the journal does not have"), "{warning}");
