@@ -9,7 +9,7 @@ use catga_host::{Environment, VariableError};
 
 use crate::Setting;
 
-pub(crate) const TIME: &str = "it must be a time with a unit, such as 500ms, 5s or 2m";
+pub(crate) const TIME: &str = "it must be a time with a unit up to hours, such as 500ms, 5s or 48h";
 pub(crate) const BYTES: &str = "it must be a number of bytes, such as 4096, 64KiB or 32MiB";
 
 /// Parses the variable with this name.

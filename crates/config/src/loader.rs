@@ -1,7 +1,7 @@
 use std::ffi::OsString;
 use std::fmt;
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use catga_host::Environment;
@@ -98,6 +98,10 @@ impl Loader {
         faults.extend(empty_sections_of_callers(&empty_tables, &entries));
         let mut warnings = variables::misspellings_of_config(&variables);
         warnings.extend(ignored_tables(&empty_tables, &entries, &own));
+        warnings.extend(variables::misspellings_of_settings(&variables, &entries));
+        if file.is_none() && self.text.is_none() {
+            warnings.extend(misnamed_file(Path::new("")));
+        }
 
         let mut reader = SettingReader { faults, ..SettingReader::new(&entries) };
         let mut framework = SETTINGS.clone();
@@ -194,6 +198,13 @@ fn ignored_tables(
         )
     };
     empty_tables.iter().filter(is_ignored).map(warning).collect()
+}
+
+/// Returns a warning if `dir` has a file that was probably meant to be `catga.toml`.
+pub(crate) fn misnamed_file(dir: &Path) -> Option<String> {
+    let names = ["catga.toml.txt", "Catga.toml", "catga.tml", "catga.yaml", "catga.yml"];
+    let name = names.into_iter().find(|name| dir.join(name).exists())?;
+    Some(format!("the file {name} is not read; settings are in TOML, in {DEFAULT_FILE}"))
 }
 
 fn of_process() -> Variables {

@@ -62,7 +62,7 @@ fn all_errors_are_reported_at_once_with_their_places() {
         faults(&loader(text, &variables)),
         [
             "catga.toml:8: `node.data_dir` is `~/d`: no shell expands the `~` or `$` in it: write the whole path",
-            "catga.toml:3: `limits.deadline` is `5`: it must be a time with a unit, such as 500ms, 5s or 2m",
+            "catga.toml:3: `limits.deadline` is `5`: it must be a time with a unit up to hours, such as 500ms, 5s or 48h",
             "catga.toml:4: `limits.reruns` is `-1`: it must be a whole number from 0 to 2147483647",
             "catga.toml:1: there is no setting `port`; the nearest is `http.port`",
             "catga.toml:6: there is no setting `shop.title`; the program has not declared a section `shop`",
@@ -177,7 +177,7 @@ fn the_errors_of_a_section_name_the_field_and_the_origin() {
         faults(&loader(text, &[]).section::<Shop>("shop").section::<Zone>("a.zone")),
         [
             "catga.toml:2: `shop.max_items` is `70000`: it must be a whole number from 0 to 65535",
-            "catga.toml:3: `shop.wait` is `5`: it must be a time with a unit, such as 500ms, 5s or 2m",
+            "catga.toml:3: `shop.wait` is `5`: it must be a time with a unit up to hours, such as 500ms, 5s or 48h",
             "catga.toml:4: `shop.mode` is `dry`: unknown variant `dry`, expected `Live` or `Replay`",
             "`a.zone.name` is not set; set it in the file, or as CATGA__A__ZONE__NAME",
             "catga.toml:7: there is no setting `a.zone.nme`; the nearest is `a.zone.name`",
@@ -342,4 +342,13 @@ fn a_tuple_rejects_further_items() {
         faults(&pair("pairs.a = [1, 2, 3]")),
         ["catga.toml:1: `pairs.a` is `1,2,3`: it must have 2 items, and has 3"]
     );
+}
+
+#[test]
+fn a_file_with_a_similar_name_is_a_warning() {
+    let dir = tempfile::tempdir().expect("a directory");
+    assert_eq!(crate::loader::misnamed_file(dir.path()), None);
+    std::fs::write(dir.path().join("catga.toml.txt"), "").expect("written");
+    let warning = crate::loader::misnamed_file(dir.path()).expect("a warning");
+    assert!(warning.contains("catga.toml.txt is not read"), "{warning}");
 }

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use catga_host::{folded_name, visible_name};
 
 use crate::entry::{SettingKey, SourceEntry, Value};
-use crate::{Origin, SETTINGS};
+use crate::{AnySetting, Origin, SETTINGS};
 
 pub(crate) type Variables = BTreeMap<String, OsString>;
 
@@ -66,6 +66,46 @@ pub(crate) fn misspellings_of_config(variables: &Variables) -> Vec<String> {
         true => Vec::new(),
         false => variables.keys().filter(is_near).map(warning).collect(),
     }
+}
+
+/// Returns a warning for each variable that is not read, and resembles a variable of a setting that is not set.
+pub(crate) fn misspellings_of_settings(
+    variables: &Variables,
+    entries: &[SourceEntry],
+) -> Vec<String> {
+    let mut unset = SETTINGS.all();
+    unset.retain(|setting| {
+        let key = SettingKey::parse(setting.path());
+        !entries.iter().any(|entry| entry.key == key || entry.key == key.of_file())
+    });
+    let is_read = |name: &String| {
+        entries.iter().any(|entry| matches!(&entry.origin, Origin::Variable(it) if it == name))
+    };
+    // Kubernetes sets `NAME_PORT` to such an address for each service.
+    let is_of_service = |value: &OsString| value.as_encoded_bytes().starts_with(b"tcp://");
+    let unread = variables.iter().filter(|(name, value)| !is_read(name) && !is_of_service(value));
+    let warning = |(name, _): (&String, _)| {
+        let folded = folded_name(name);
+        let setting = unset.iter().find(|setting| resembles(&folded, setting))?;
+        Some(format!(
+            "the variable {} has no effect; to set `{}`, name it {}",
+            name.escape_default(),
+            setting.path(),
+            setting.variable()
+        ))
+    };
+    unread.filter_map(warning).collect()
+}
+
+/// True if the [folded](folded_name) `name` was probably meant for `setting`.
+fn resembles(name: &str, setting: &AnySetting) -> bool {
+    let variable = folded_name(setting.variable());
+    if let Some(rest) = name.strip_prefix("catga") {
+        return rest == variable || rest == folded_name(setting.path()).replace('.', "");
+    }
+    // Shorter names are close to those of other programs, as `CLUSTER_ID` is to `CLUSTER_IP`.
+    let typos_max = usize::from(variable.len() >= 10);
+    !setting.variable().contains("__") && strsim::osa_distance(name, &variable) <= typos_max
 }
 
 /// The setting of a short name, such as `PORT` or `ADMIN_TOKEN_FILE`.

@@ -36,7 +36,31 @@ fn a_misspelled_name_of_the_file_variable_is_a_warning() {
         assert!(warnings(&[(name, "a.toml")])[0].contains(name), "{name}");
         assert!(warnings(&[(name, "a.toml"), ("CATGA_CONFIG", "a.toml")]).is_empty());
     }
-    assert!(warnings(&[("CARGO_CONFIG", "a"), ("CATGA_PORT", "1"), ("CONFIG", "a")]).is_empty());
+    assert!(warnings(&[("CARGO_CONFIG", "a"), ("CONFIG", "a")]).is_empty());
+}
+
+#[test]
+fn a_misspelled_variable_of_a_setting_is_a_warning() {
+    let warnings = |variables: &[(&str, &str)]| {
+        loader("", variables).load().expect("valid").warnings().to_vec()
+    };
+    for (name, meant) in [
+        ("CLUSTER_MEMBER", "CLUSTER_MEMBERS"),
+        ("ADMIN_TOKN", "ADMIN_TOKEN"),
+        ("DATADIR", "DATA_DIR"),
+        ("CATGA_DATA_DIR", "DATA_DIR"),
+        ("CATGA_LIMITS_DEADLINE", "CATGA__LIMITS__DEADLINE"),
+    ] {
+        let found = warnings(&[(name, "hunter2")]);
+        assert!(
+            found.len() == 1 && found[0].contains(name) && found[0].ends_with(meant),
+            "{found:?}"
+        );
+        assert!(!found[0].contains("hunter2"), "{found:?}");
+        assert!(warnings(&[(name, "hunter2"), (meant, "5s")]).is_empty(), "{name}");
+    }
+    let of_others = [("CATGA_PORT", "tcp://10.0.0.1:80"), ("CLUSTER_IP", "a"), ("NATS_URL", "a")];
+    assert!(warnings(&of_others).is_empty());
 }
 
 #[test]
