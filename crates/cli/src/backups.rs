@@ -121,7 +121,7 @@ pub(crate) async fn restore(
              {}NODE_ID={} DATA_DIR={} {}\n\n{}\
              A program with the launcher needs `--nodes 1` for a single node. In its cluster, the name must be that of \
              a member, such as node1: otherwise restore again with such a name.\n\
-             A program with a fixed `.data_dir(…)` ignores DATA_DIR: move the directory there.\n\
+             A program without `.config(…)` ignores DATA_DIR: move the directory to its `.data_dir(…)`.\n\
              Erase again the people who were erased after the newest backup.\n\
              Its sagas, sends and schedules are held until you run `{} resume`.",
             into.display(),

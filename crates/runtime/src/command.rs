@@ -4,9 +4,12 @@
 //!
 //! 1. [`durable`] takes the call, and runs the handler again after each conflict.
 //! 2. [`admission`] gives it an id and a deadline, or sheds it.
-//! 3. `durable/routing.rs` chooses the node, and has the [`Forwarder`] send it there.
+//! 3. `durable/routing.rs` chooses the node, and has the [`Forwarder`] send it there. A leader skips this.
 //! 4. `durable/attempt.rs` runs the handler once, and makes an effect of its transaction.
 //! 5. [`commit`] proposes the effect, and waits for its verdict.
+//!
+//! Two fields of the admitted command select the rare branches. `joined` is set if a send or a saga runs the command,
+//! and `orderer` while the handler runs on a balanced follower. Skip both at first.
 
 pub(crate) mod admission;
 pub(crate) mod balance;

@@ -1,3 +1,5 @@
+//! The types with which a node reports its state, its cluster and its work.
+
 mod certificate;
 mod finding;
 

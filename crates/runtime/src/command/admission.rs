@@ -58,7 +58,8 @@ impl Admission {
         Self { node, ids, permits, in_flight: Arc::default(), backlog }
     }
 
-    /// Admits a command: waits a bounded time for a permit and sets its id, key and deadline.
+    /// Admits a command: waits a bounded time for a permit and sets its id, key and deadline. The command of a caller
+    /// comes here through [`admit_call`](Self::admit_call), which sheds load first.
     pub(crate) async fn admit(
         &self,
         name: &str,
@@ -120,7 +121,7 @@ impl Admission {
     }
 
     /// Admits a command that a peer forwarded.
-    pub(crate) async fn admit_command(
+    pub(crate) async fn admit_forwarded(
         &self,
         command: &ForwardedCommand,
         hashes: PayloadHashes,

@@ -113,6 +113,7 @@ where
                 let (stopwatch, report) = (observed.stopwatch.as_deref(), &mut report);
                 let mut current =
                     stopwatch.map_or(CurrentCall::NONE, |it| it.current_call(context));
+                // The innermost edge layer continues in `execute`.
                 let call = EdgeCall { dispatch: self, message, context, report, stopwatch };
                 // Avoids `CurrentCall::scope`, which would move the large future once more.
                 let mut call = pin!(CatchPanic::new(self.edge.around(call)));

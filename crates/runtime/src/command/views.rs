@@ -1,3 +1,5 @@
+//! How far the views of a service have folded. An offset goes in; the wait ends when all of them have reached it.
+
 mod guard;
 
 use std::sync::Arc;

@@ -1,3 +1,5 @@
+//! The port of backends. A host and the name of a node go in; its journal, stores and peers come out.
+
 mod open_listener;
 
 use std::fmt;

@@ -1,3 +1,5 @@
+//! Collects the services, layers and options of a node, checks them, and starts it.
+
 mod assembly;
 mod balancing;
 mod features;

@@ -1,3 +1,5 @@
+//! One attempt at a command: runs its handler, proposes the effect, and turns the verdict into a result or a conflict.
+
 use std::sync::Arc;
 
 use catga_core::saga::StepResult;

@@ -95,7 +95,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let remaining = context.deadline.unwrap_or(commands.node.limits.deadline);
         let hashes = command.hashes;
         let hashes = hashes.unwrap_or_else(|| PayloadHashes::of::<M::Format>(&command.payload));
-        let mut call = match commands.admission.admit_command(command, hashes, remaining).await {
+        let mut call = match commands.admission.admit_forwarded(command, hashes, remaining).await {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };

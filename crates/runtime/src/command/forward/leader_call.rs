@@ -1,3 +1,5 @@
+//! The attempts of one call at the leader. Failed attempts go in; the next target, or the final result, comes out.
+
 mod balanced;
 
 use std::future::poll_fn;
