@@ -238,11 +238,6 @@ impl Naive {
         self.time_ms - counted.time_ms < self.limits.key_retention_ms
     }
 
-    pub(crate) fn live_keys(&self) -> usize {
-        let keyed = self.counted.iter().filter(|counted| counted.effect.key.is_some());
-        keyed.filter(|counted| self.is_live(counted)).count()
-    }
-
     pub(crate) fn ids(&self, session: SessionId) -> usize {
         let mark = self.mark(session).0;
         let ids = self.counted.iter().map(|counted| counted.effect.id);
