@@ -24,29 +24,34 @@ enum Kind {
     Shipped,
 }
 
-/// The quantity has another type.
+/// The stream of the other release, which takes each event at any place.
+struct AnyOrder;
+
+impl catga::Stream for AnyOrder {
+    const CATEGORY: &'static str = "order";
+}
+
 #[derive(Event, Serialize, Deserialize)]
-#[event(name = "order.created", stream = Order, key = order_id)]
-struct CreatedByTheDozen {
+#[event(name = "order.cancelled", stream = AnyOrder, key = order_id)]
+struct Cancelled {
+    order_id: Uuid,
+    reason: String,
+}
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "order.created", stream = AnyOrder, key = order_id)]
+struct Created {
     order_id: Uuid,
     product_id: String,
-    quantity: String,
+    quantity: Value,
     customer_id: String,
 }
 
 /// The order service does not know it.
 #[derive(Event, Serialize, Deserialize)]
-#[event(name = "order.shipped", stream = ShippedOrder, key = order_id)]
+#[event(name = "order.shipped", stream = AnyOrder, key = order_id)]
 struct Shipped {
     order_id: Uuid,
-}
-
-#[derive(Clone, Default)]
-struct ShippedOrder;
-
-#[aggregate(name = "order")]
-impl ShippedOrder {
-    fn shipped(&mut self, _event: &Shipped) {}
 }
 
 struct Recorder;
@@ -58,17 +63,13 @@ impl Recorder {
         let (product_id, customer_id) = ("tea".to_owned(), "ann".to_owned());
         match kind {
             Kind::Created => {
-                let order_id = order_id.into();
-                tx.append(OrderCreated { order_id, product_id, quantity: 2, customer_id });
+                tx.append(Created { order_id, product_id, quantity: 2.into(), customer_id });
             }
             Kind::CreatedByTheDozen => {
-                let quantity = "one dozen".to_owned();
-                tx.append(CreatedByTheDozen { order_id, product_id, quantity, customer_id });
+                let quantity = "one dozen".into();
+                tx.append(Created { order_id, product_id, quantity, customer_id });
             }
-            Kind::Cancelled => {
-                let reason = "ordered twice".to_owned();
-                tx.append(OrderCancelled { order_id: order_id.into(), reason });
-            }
+            Kind::Cancelled => tx.append(Cancelled { order_id, reason: "twice".to_owned() }),
             Kind::Shipped => tx.append(Shipped { order_id }),
         }
         Ok(())

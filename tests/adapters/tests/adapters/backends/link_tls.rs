@@ -89,7 +89,7 @@ async fn wrong_tls_files_end_the_start_before_postgres_is_contacted() {
         let mut files = certificates.issue("api");
         files[index].clear();
         let error = refusal("api", with_variables(&url, &files)).await;
-        assert!(error.contains(&format!("{variable} is not set")), "{error}");
+        assert!(error.contains(&format!("{variable}: it is blank")), "{error}");
     }
 }
 

@@ -54,7 +54,15 @@ fn an_environment_is_parsed_or_its_errors_name_the_variables() {
                 }
                 let secret = variables.get("CLUSTER_SECRET");
                 let text = error.to_string();
-                assert!(secret.is_none_or(|it| it.len() < 8 || !text.contains(it)), "{text}");
+                let is_unique = |it: &String| {
+                    variables
+                        .values()
+                        .filter(|other| other.contains(it.trim_matches(is_trimmed)))
+                        .count()
+                        == 1
+                };
+                let secret = secret.filter(|it| it.len() >= 8 && is_unique(it));
+                assert!(secret.is_none_or(|it| !text.contains(it)), "{text}");
                 return;
             }
         };
