@@ -11,6 +11,18 @@ pub struct Inputs {
     pub bytes_max: usize,
 }
 
+impl Inputs {
+    /// The same random inputs in each run. Those of bolero have a seed from the operating system.
+    pub fn seeded(self) -> impl Iterator<Item = Vec<u8>> {
+        let mut rng = fastrand::Rng::with_seed(1);
+        std::iter::repeat_with(move || {
+            let mut input = vec![0; rng.usize(..=self.bytes_max)];
+            rng.fill(&mut input);
+            input
+        })
+    }
+}
+
 impl ValueGenerator for Inputs {
     type Output = Vec<u8>;
 

@@ -2,7 +2,7 @@
 //!
 //! A target is a test in a file or a folder called `fuzz` that consists of [`target!`], and must not panic
 //! for any input. `cargo test` runs it on its corpus, in `__fuzz__/<target>/corpus` beside its file, and on
-//! a bounded number of random inputs. `cargo xtask fuzz` runs it for any length of time.
+//! a bounded number of seeded inputs. `cargo xtask fuzz` runs it for any length of time.
 //!
 //! Random bytes never match a checksum, and rarely a tag. So a target reads its input as [`Choices`]: what
 //! to write, where to mutate it, and whether to correct the checksum.

@@ -1,4 +1,4 @@
-//! A target runs on every file of its corpus, before any random input.
+//! A target runs on every file of its corpus, and on random inputs.
 
 use std::sync::Mutex;
 
