@@ -128,8 +128,14 @@ struct SagaPath {
 
 impl SagaPath {
     /// Returns the saga for this path and the `principal` parameter.
-    fn saga<'n>(&self, node: &'n Node, query: &mut Parameters) -> SagaHandle<'n> {
-        node.sagas().get(self.command.trim(), &self.key, query.text(PRINCIPAL.name).as_deref())
+    async fn saga<'n>(&self, node: &'n Node, query: &mut Parameters) -> SagaHandle<'n> {
+        let of = |principal| node.sagas().get(self.command.trim(), &self.key, principal);
+        let principal = query.text(PRINCIPAL.name);
+        // The parameter cannot tell the empty principal from none.
+        let is_of_empty = principal.is_none()
+            && of(None).status().await.is_err()
+            && of(Some("")).status().await.is_ok();
+        of(if is_of_empty { Some("") } else { principal.as_deref() })
     }
 }
 
@@ -140,7 +146,7 @@ async fn list(mut request: AdminRequest) -> Response {
 }
 
 async fn status(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
-    let saga = path.saga(&request.node, &mut request.query);
+    let saga = path.saga(&request.node, &mut request.query).await;
     request.found(saga.status()).await
 }
 
@@ -149,22 +155,22 @@ async fn cancel(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Respon
         Ok(reason) => reason,
         Err(why) => return request.reject(why),
     };
-    let saga = path.saga(&request.node, &mut request.query);
+    let saga = path.saga(&request.node, &mut request.query).await;
     request.recorded(saga.cancel(&reason)).await
 }
 
 async fn retry(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
-    let saga = path.saga(&request.node, &mut request.query);
+    let saga = path.saga(&request.node, &mut request.query).await;
     request.recorded(saga.retry()).await
 }
 
 async fn skip(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
-    let saga = path.saga(&request.node, &mut request.query);
+    let saga = path.saga(&request.node, &mut request.query).await;
     request.recorded(saga.skip()).await
 }
 
 async fn accept(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
-    let saga = path.saga(&request.node, &mut request.query);
+    let saga = path.saga(&request.node, &mut request.query).await;
     request.recorded(saga.accept()).await
 }
 
@@ -181,7 +187,7 @@ async fn replace(
         Err(error) => return error.problem(request.trace).into_response(),
     };
     let command = required(&mut request.query, WITH.name);
-    let saga = path.saga(&request.node, &mut request.query);
+    let saga = path.saga(&request.node, &mut request.query).await;
     match (command, str::from_utf8(catga_host::without_mark(&json))) {
         (Ok(command), Ok(json)) => request.recorded(saga.replace_json(&command, json)).await,
         (Ok(_), Err(_)) => request.reject(Rejection::invalid("body", "is not UTF-8")),
