@@ -44,6 +44,8 @@ pub(super) struct Function {
     asked_later: BTreeSet<u32>,
     /// The highest order among the results that the function has got.
     latest_result: Option<u32>,
+    /// The same, before the function asked for the first of the new requests.
+    result_before_new: Option<u32>,
     stream: StreamName,
     names: BTreeSet<String>,
     /// True if this build planned all steps, so a replay must request all of them again.
@@ -94,6 +96,7 @@ impl Function {
             reordered: None,
             asked_later: BTreeSet::new(),
             latest_result: None,
+            result_before_new: None,
             stream: stream.clone(),
             names: BTreeSet::new(),
             is_same_build: false,
@@ -152,6 +155,9 @@ impl Function {
             self.driver.deliver(id, result, completion.at);
             self.stand_ins.delivered(number);
             self.latest_result = self.latest_result.max(Some(completion.order));
+            if self.new.is_empty() {
+                self.result_before_new = self.latest_result;
+            }
         }
     }
 

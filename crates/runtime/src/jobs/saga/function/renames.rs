@@ -111,12 +111,14 @@ impl Function {
     ) -> bool {
         let step = history.step(number);
         let (plan, is_same_kind) = (&step.plan, has_same_kind(request, &step.plan));
-        let is_passed = !is_midway
-            && step.completion.as_ref().is_some_and(|it| Some(it.order) < self.latest_result);
+        let precedes = |result| step.completion.as_ref().is_some_and(|it| Some(it.order) < result);
+        let is_passed = !is_midway && precedes(self.latest_result);
         let has_effect = plan.kind() == StepKind::Call || plan.command().is_some();
         !step.is_skipped
             && match request.action {
                 Action::Command(_) if has_same_input(request, plan) => true,
+                // It has another input and another place.
+                Action::Command(_) if precedes(self.result_before_new) => false,
                 Action::Call | Action::Command(_) => {
                     has_effect && !is_passed && (is_same_kind || step.has_succeeded())
                 }
