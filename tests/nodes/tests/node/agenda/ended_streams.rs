@@ -45,6 +45,7 @@ fn a_subscriber_that_appends_to_an_ended_stream_gets_a_dead_letter() {
     run(1, async |host| {
         let with_heirs = |builder| with_ledger(builder).service(|_| Heirs);
         let app = TestApp::start_with(&host, function!(|_, _, _| ok("")), with_heirs).await;
+        change(app.node(), 3, &[Create]).await.expect("created");
         for purse in [2, 1] {
             change(app.node(), purse, &[Create, End]).await.expect("ended");
         }
