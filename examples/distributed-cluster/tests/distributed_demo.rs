@@ -112,7 +112,7 @@ fn error_of(arguments: &[&str], journal: &str) -> String {
 
 #[test]
 fn contradicting_store_and_busy_port_name_their_flags() {
-    let error = error_of(&["--over", "postgres", "--role", "api"], "none");
+    let error = error_of(&["--over", "postgres", "--role", "api"], "redis");
     assert!(error.contains("Journal__In") && error.contains("--over postgres"), "{error}");
     let port = catga_fleet::free_port(3).to_string();
     let error = error_of(&["--over", "postgres", "--port", &port], "redis");
