@@ -8,7 +8,6 @@ use bytes::Bytes;
 use catga_cluster::{RaftLog, Rt};
 use catga_fuzz::by_tier;
 use catga_journal::conformance::{LogHarness, Recorder};
-use catga_journal::failpoints::{Failpoint, activate};
 use catga_journal::{AppendError, AppendRejection, Log};
 use catga_testkit::disk::Lost;
 use fastrand::Rng;
@@ -217,35 +216,6 @@ fn log_contract_holds_under_random_faults() {
     );
 }
 
-/// Checks that one of 200 seeds detects `bug`.
-fn assert_detected(bug: Failpoint) {
-    activate(Some(bug));
-    let shows = |seed: &u64| std::panic::catch_unwind(|| run(*seed)).is_err();
-    let seed = (0..200).find(shows);
-    activate(None);
-    let seed = seed.unwrap_or_else(|| panic!("no seed detects {bug:?}"));
-    // The seed passes without the bug.
-    run(seed);
-}
-
-/// Seed 1 detects it: a read misses an acknowledged entry.
-#[test]
-fn unconfirmed_read_index_is_detected() {
-    assert_detected(Failpoint::ReadIndexUnconfirmed);
-}
-
-/// Seed 1 detects it: a read misses an acknowledged entry.
-#[test]
-fn leadership_restored_after_restart_is_detected() {
-    assert_detected(Failpoint::LeaderRestore);
-}
-
-/// Seed 0 detects it: openraft stops when a follower lacks acknowledged entries.
-#[test]
-fn entry_acknowledged_before_quorum_is_detected() {
-    assert_detected(Failpoint::AckBeforeQuorum);
-}
-
 #[test]
 fn same_seed_repeats_the_run() {
     for seed in [3, 14].into_iter().take(by_tier(1, 2)) {
@@ -254,5 +224,41 @@ fn same_seed_repeats_the_run() {
         let same = same.count();
         let differ = (one.get(same), again.get(same));
         assert_eq!(differ, (None, None), "after {same} lines");
+    }
+}
+
+/// Searches for injected bugs, which test this test.
+mod searches {
+    use catga_journal::failpoints::{Failpoint, activate};
+
+    use super::run;
+
+    /// Checks that one of 200 seeds detects `bug`.
+    fn assert_detected(bug: Failpoint) {
+        activate(Some(bug));
+        let shows = |seed: &u64| std::panic::catch_unwind(|| run(*seed)).is_err();
+        let seed = (0..200).find(shows);
+        activate(None);
+        let seed = seed.unwrap_or_else(|| panic!("no seed detects {bug:?}"));
+        // The seed passes without the bug.
+        run(seed);
+    }
+
+    /// A read misses an acknowledged entry.
+    #[test]
+    fn unconfirmed_read_index_is_detected() {
+        assert_detected(Failpoint::ReadIndexUnconfirmed);
+    }
+
+    /// A read misses an acknowledged entry.
+    #[test]
+    fn leadership_restored_after_restart_is_detected() {
+        assert_detected(Failpoint::LeaderRestore);
+    }
+
+    /// openraft stops when a follower lacks acknowledged entries.
+    #[test]
+    fn entry_acknowledged_before_quorum_is_detected() {
+        assert_detected(Failpoint::AckBeforeQuorum);
     }
 }

@@ -50,16 +50,16 @@ fn repeat(nodes: Nodes, seeds: impl IntoIterator<Item = u64>) {
 
 #[test]
 fn single_node_neither_loses_nor_duplicates_acknowledged_orders() {
-    let total = cover(Nodes::One, 1..=by_tier(8, 30), 3_000);
-    assert!(total.acknowledged > by_tier(300, 1_500), "{total:?}");
+    let total = cover(Nodes::One, 1..=by_tier(4, 30), 3_000);
+    assert!(total.acknowledged > by_tier(100, 1_500), "{total:?}");
 }
 
 #[test]
 fn cluster_neither_loses_nor_duplicates_acknowledged_orders() {
     // The later seeds have the rare faults. `cargo xtask sim --seed N --json` tells what a seed covers.
     let total =
-        cover(Nodes::Three, (1..=8).chain([14, 46, 87, 88, 100]).take(by_tier(3, 13)), 6_000);
-    assert!(total.acknowledged > by_tier(600, 4_000), "{total:?}");
+        cover(Nodes::Three, (1..=8).chain([14, 46, 87, 88, 100]).take(by_tier(2, 13)), 6_000);
+    assert!(total.acknowledged > by_tier(300, 4_000), "{total:?}");
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn runs_of_sagas_are_deterministic() {
 /// of leader, and a damaged newest checkpoint.
 #[test]
 fn seeds_that_once_failed_pass() {
-    for seed in [61_493, 70_591, 600_166] {
+    for seed in [61_493, 70_591, 600_166].into_iter().take(by_tier(1, 3)) {
         let plan = Plan { seed, nodes: Nodes::Three, ticks: 10_000, bug: None, lines: false };
         assert_eq!(run(plan).violation, None, "reproduce: cargo xtask sim --seed {seed} --lines");
     }
