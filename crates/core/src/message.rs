@@ -148,8 +148,8 @@ pub trait Event: Message {
 
     /// The [`place_of`](Stream::place_of) the event in its stream.
     #[doc(hidden)]
-    fn place_in_stream() -> StreamPlace {
-        StreamPlace::Any
+    fn place_in_stream() -> Option<StreamPlace> {
+        Some(StreamPlace::Any)
     }
 
     /// Adds the tags of the event, for conditions across streams.

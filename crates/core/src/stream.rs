@@ -24,10 +24,11 @@ pub trait Stream: 'static {
     /// The name of the category, such as `order`.
     const CATEGORY: &'static str;
 
-    /// Where in its stream the event with this name may be. `Tx::append` and `publish` refuse any other place.
-    fn place_of(event: &str) -> StreamPlace {
+    /// Where in its stream the event with this name may be; none if nothing folds it. `Tx::append` and `publish`
+    /// refuse any other place.
+    fn place_of(event: &str) -> Option<StreamPlace> {
         let _ = event;
-        StreamPlace::Any
+        Some(StreamPlace::Any)
     }
 }
 

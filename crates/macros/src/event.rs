@@ -156,7 +156,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     });
     let place = options.stream.as_ref().map(|stream| {
         quote! {
-            fn place_in_stream() -> #root::StreamPlace {
+            fn place_in_stream() -> ::core::option::Option<#root::StreamPlace> {
                 <#stream as #root::Stream>::place_of(<Self as #root::Message>::NAME)
             }
         }
@@ -350,7 +350,7 @@ mod tests {
                         ::catga::StreamName::of::<Order>(&(&self.tenant, &self.order_id))
                     )
                 }
-                fn place_in_stream() -> ::catga::StreamPlace {
+                fn place_in_stream() -> ::core::option::Option<::catga::StreamPlace> {
                     <Order as ::catga::Stream>::place_of(<Self as ::catga::Message>::NAME)
                 }
                 fn tags(&self, tags: &mut ::std::vec::Vec<::catga::Tag>) {

@@ -16,27 +16,23 @@ pub enum StreamPlace {
     First,
     /// Only after the first event: another one creates the state.
     Later,
-    /// Nowhere: no method folds the event.
-    Nowhere,
 }
 
 impl StreamPlace {
     /// The place of the event `name` in `A`, which has no method for that name. It may still be a former name.
     #[doc(hidden)]
     #[cold]
-    pub fn of_other_name<A: Aggregate>(name: &str) -> Self {
-        struct Search<'a>(&'a str, StreamPlace);
+    pub fn of_other_name<A: Aggregate>(name: &str) -> Option<Self> {
+        struct Search<'a>(&'a str, bool);
 
         impl EventVisitor for Search<'_> {
             fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
-                if E::NAMES.contains(&self.0) {
-                    self.1 = StreamPlace::Any;
-                }
+                self.1 |= E::NAMES.contains(&self.0);
             }
         }
 
-        let mut search = Search(name, Self::Nowhere);
+        let mut search = Search(name, false);
         A::visit_events(&mut search);
-        search.1
+        search.1.then_some(Self::Any)
     }
 }

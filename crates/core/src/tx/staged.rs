@@ -117,13 +117,12 @@ impl Staged {
     /// Adds an event that was not folded, so that its aggregate can still be loaded after it.
     pub(super) fn push_at(
         &mut self,
-        place: StreamPlace,
+        place: Option<StreamPlace>,
         event: NewEvent,
         mut expected: ExpectedStream,
     ) -> Result<(), Fault> {
-        match place {
+        match place.ok_or_else(|| Fault::not_folded(&event.stream, &event.name))? {
             StreamPlace::Any => {}
-            StreamPlace::Nowhere => return Err(Fault::not_folded(&event.stream, &event.name)),
             StreamPlace::First => {
                 self.check_absent(&event.stream, &event.name)?;
                 expected = ExpectedStream::Absent;

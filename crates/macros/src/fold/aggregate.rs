@@ -132,13 +132,13 @@ fn place_of(root: &TokenStream, steps: &[FoldMethod]) -> TokenStream {
         quote! {
             #(#cfgs)*
             if event == <#event as #root::Message>::NAME {
-                return #root::StreamPlace::#place;
+                return ::core::option::Option::Some(#root::StreamPlace::#place);
             }
         }
     });
     quote! {
         #[inline]
-        fn place_of(event: &str) -> #root::StreamPlace {
+        fn place_of(event: &str) -> ::core::option::Option<#root::StreamPlace> {
             #(#arms)*
             #root::StreamPlace::of_other_name::<Self>(event)
         }

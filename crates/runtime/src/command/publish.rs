@@ -19,10 +19,7 @@ impl Commands {
         let (event, _) = new_event(event)?;
         self.gate.admit_published(&event).await?;
         let stream = event.stream.clone();
-        let place = E::place_in_stream();
-        if place == StreamPlace::Nowhere {
-            return Err(Fault::not_folded(&stream, E::NAME));
-        }
+        let place = E::place_in_stream().ok_or_else(|| Fault::not_folded(&stream, E::NAME))?;
         if place == StreamPlace::First {
             let absent = vec![Condition::StreamAbsent { stream: stream.clone() }];
             match self.append_on(event.clone(), Vec::new(), absent).await {

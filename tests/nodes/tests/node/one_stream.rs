@@ -246,6 +246,8 @@ fn a_key_never_gets_the_answer_of_another_tenant() {
     catga_testkit::run(7, async |host| {
         let cluster = catga_tests::TestCluster::on_raft(&host, 7, 3);
         let nodes = cluster.start_all(|_| lists_and_sorter()).await;
+        // A saga waits for an engine whose history keeps tenants.
+        nodes[0].send(Idle {}).await.expect("it ends");
         let refused = Err(Some(FaultCode::InvalidMessage));
         let code = |failure: Failure<NoError>| failure.fault().map(Fault::code);
         for (tenant, expected) in [("acme", Ok(())), ("beta", refused), ("acme", Ok(()))] {
