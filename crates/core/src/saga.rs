@@ -123,8 +123,10 @@ impl<F: Format> Saga<F> {
         &self,
         key: &(impl StreamKey + ?Sized),
     ) -> Step<'_, Result<E, Fault>> {
-        let request = StepRequest::event::<E>(StreamName::of::<E::Stream>(key));
-        Step::new(&self.link, Ok(request), StepResult::event::<E>)
+        let stream = StreamName::of::<E::Stream>(key);
+        let request = crate::stream::KeyCheck::of_event::<E>(&stream)
+            .map(|()| StepRequest::event::<E>(stream));
+        Step::new(&self.link, request, StepResult::event::<E>)
     }
 
     /// Ends this run and begins another one of the same saga with the input `command`. The future never completes.

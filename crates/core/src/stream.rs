@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+pub(crate) use self::key_kind::KeyCheck;
 pub use self::key_kind::{KeyKind, KindOf, NotAKey};
 use crate::StreamPlace;
 

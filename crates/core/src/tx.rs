@@ -30,6 +30,7 @@ pub use self::source::{AggregateSlice, AggregateState, AggregateType, Source, St
 use self::staged::ExpectedStream;
 pub use self::staged::Staged;
 use crate::id::delivery_id;
+use crate::stream::KeyCheck;
 use crate::{
     Aggregate, Condition, Context, Event, EventMeta, Fault, FaultCode, FoldError, Folds, MessageId,
     NewEvent, Offset, Position, RecordedEvent, Stream, StreamEvent, StreamKey, StreamName, Tag,
@@ -166,7 +167,8 @@ impl Tx {
     /// stream does not exist yet.
     ///
     /// # Errors
-    /// When the stream has [ended](Loaded::end), or cannot be read or folded.
+    /// When the stream has [ended](Loaded::end), or cannot be read or folded. When `key` has more or fewer
+    /// parts than the keys of the events.
     ///
     /// # Cancel safety
     /// Dropping the future leaves the transaction unchanged.
@@ -182,7 +184,8 @@ impl Tx {
     /// Like [`load`](Self::load), it makes the effect conflict if another event is appended to the stream before.
     ///
     /// # Errors
-    /// When the stream has [ended](Loaded::end), or cannot be read or folded.
+    /// When the stream has [ended](Loaded::end), or cannot be read or folded. When `key` has more or fewer
+    /// parts than the keys of the events.
     ///
     /// # Cancel safety
     /// Dropping the future leaves the transaction unchanged.
@@ -205,6 +208,9 @@ impl Tx {
         staged.keep(&stream, &folded);
         drop(staged);
         let loaded = folded.into_loaded(&stream, shared);
+        if loaded.is_none() {
+            KeyCheck::of_aggregate::<A>(&stream).map_err(Fault::internal)?;
+        }
         Ok(Opened { loaded, stream, shared: Arc::clone(shared) })
     }
 
