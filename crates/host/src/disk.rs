@@ -38,7 +38,11 @@ impl Files for Disk {
                 made.push(missing);
                 missing = missing.parent().unwrap_or(Path::new(""));
             }
-            fs::create_dir_all(&path)?;
+            let mut builder = fs::DirBuilder::new();
+            // The journal has the data of all callers, so other users of the machine get no access.
+            #[cfg(unix)]
+            std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o770);
+            builder.recursive(true).create(&path)?;
             // The parent directory makes the name of a directory durable.
             for dir in made {
                 sync_dir(dir.parent().unwrap_or(Path::new("")))?;
@@ -171,6 +175,8 @@ mod tests {
         let deep = dir.path().join("a/b");
         Disk.create_dir(&deep).await.expect("made");
         Disk.create_dir(&deep).await.expect("is there already");
+        #[cfg(unix)]
+        assert_eq!(std::os::unix::fs::MetadataExt::mode(&deep.metadata().expect("there")) & 0o7, 0);
         let (one, two) = (deep.join("one"), deep.join("two"));
         let file = Disk.open(&one, Open::Create).expect("new");
         assert_eq!(
