@@ -146,8 +146,8 @@ pub(crate) fn checked_name(name: &(impl StreamKey + ?Sized)) -> Result<String, S
 }
 
 fn push_escaped(out: &mut String, part: &str) {
-    // A search for one byte compares whole words.
-    if !part.as_bytes().contains(&b'/') && !part.as_bytes().contains(&b'%') {
+    // Without an early exit, the compiler compares many bytes at once.
+    if !part.bytes().fold(false, |found, byte| found | (byte == b'/') | (byte == b'%')) {
         return out.push_str(part);
     }
     for c in part.chars() {

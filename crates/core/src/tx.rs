@@ -130,9 +130,8 @@ impl Tx {
     where
         E::Stream: Aggregate + Folds<E>,
     {
-        let stream = event
-            .stream()
-            .ok_or_else(|| Fault::internal(format!("event `{}` has no stream", E::NAME)))?;
+        let event = new_event(&event)?;
+        let stream = event.0.stream.clone();
         self.shared.staged().check_absent(&stream, E::NAME)?;
         Loaded::begin(self.shared.clone(), stream, event)
     }

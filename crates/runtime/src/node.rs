@@ -38,7 +38,6 @@ pub use self::handle::NodeHandle;
 pub use self::handle::OwnNode;
 use self::metrics::Gauges;
 use crate::base::context::{NodeContext, check_incarnation, not_reached};
-use crate::base::lifecycle::shutting_down;
 use crate::base::metrics::Metrics;
 use crate::base::status::NodeState;
 use crate::command::forward::RemoteHandlers;
@@ -313,10 +312,26 @@ impl NodeInner {
         slot: Pin<&mut Slot<'a, Answer<M::Reply, M::Error>>>,
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
-        if self.context.lifecycle.takes_call() {
+        if self.context.lifecycle.is_running() {
             self.registry.start(message, envelope, slot, cx)
         } else {
-            Poll::Ready(Err(Failure::Fault(shutting_down())))
+            self.start_in_shutdown(message, envelope, slot, cx)
+        }
+    }
+
+    /// Apart from [`start`](Self::start), so that a running node keeps no arguments across the check.
+    #[cold]
+    #[inline(never)]
+    fn start_in_shutdown<'a, M: Request>(
+        &'a self,
+        message: M,
+        envelope: Option<Box<Envelope>>,
+        slot: Pin<&mut Slot<'a, Answer<M::Reply, M::Error>>>,
+        cx: &mut task::Context<'_>,
+    ) -> Poll<Answer<M::Reply, M::Error>> {
+        match self.context.lifecycle.check_call() {
+            Ok(()) => self.registry.start(message, envelope, slot, cx),
+            Err(fault) => Poll::Ready(Err(Failure::Fault(fault))),
         }
     }
 

@@ -40,6 +40,7 @@ impl FieldFaults {
     }
 
     /// A fault that names all invalid fields; none if there is none.
+    #[inline]
     pub fn into_fault(self) -> Option<Fault> {
         (!self.0.is_empty()).then(|| Fault::invalid_fields(self.0))
     }

@@ -115,7 +115,8 @@ impl<A: Aggregate> Loaded<A> {
         A: Folds<E>,
     {
         let version = self.version + 1;
-        let (state, bytes) = self.shared.append_to(&self.stream, state, version, event)?;
+        let (state, bytes) =
+            self.shared.append_to(&self.stream, state, version, super::new_event(event)?)?;
         (self.state, self.version, self.bytes) = (Arc::new(state), version, bytes);
         let mut staged = self.shared.staged();
         let known = staged.streams.entry(&self.stream);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::folded::Folded;
 use super::{AggregateState, ExpectedStream, TxState, new_event, unreadable};
-use crate::{Aggregate, Fault, Folds, StreamEvent, StreamName};
+use crate::{Aggregate, Fault, Folds, NewEvent, StreamEvent, StreamName};
 
 /// An aggregate that a transaction has loaded, with which it appends events to the stream.
 ///
@@ -38,12 +38,12 @@ impl<A: Aggregate> Loaded<A> {
     pub(super) fn begin<E: StreamEvent<Stream = A>>(
         shared: Arc<TxState>,
         stream: StreamName,
-        event: E,
+        event: (NewEvent, E),
     ) -> Result<Self, Fault>
     where
         A: Folds<E>,
     {
-        let (state, bytes) = shared.append_to(&stream, None, 1, &event)?;
+        let (state, bytes) = shared.append_to(&stream, None, 1, event)?;
         let state = Arc::new(state);
         let loaded = Self { state, former: None, version: 1, bytes, stream, shared };
         loaded.stage_state();
@@ -56,7 +56,8 @@ impl<A: Aggregate> Loaded<A> {
     {
         let state = Some(self.take_state()?);
         let version = self.version + 1;
-        let (state, bytes) = self.shared.append_to(&self.stream, state, version, &event)?;
+        let (state, bytes) =
+            self.shared.append_to(&self.stream, state, version, new_event(&event)?)?;
         (self.state, self.version) = (Arc::new(state), version);
         self.bytes += bytes;
         self.stage_state();
@@ -108,20 +109,18 @@ impl<A: Aggregate> Loaded<A> {
 
 impl TxState {
     /// Records `event` as version `version` of `stream`, which has a condition already or is absent. Returns the
-    /// state after it, and the length of its payload.
+    /// state after it, and the length of its payload. It folds the decoded event, as later readers do.
     pub(super) fn append_to<A, E>(
         &self,
         stream: &StreamName,
         state: Option<A>,
         version: u64,
-        event: &E,
+        (recorded, event): (NewEvent, E),
     ) -> Result<(A, usize), Fault>
     where
         A: Aggregate + Folds<E>,
         E: StreamEvent<Stream = A>,
     {
-        // Folds the decoded event, as later readers do.
-        let (recorded, event) = new_event(event)?;
         if recorded.stream != *stream {
             let own = &recorded.stream;
             let message = format!("event `{}` belongs to stream {own}, not to {stream}", E::NAME);

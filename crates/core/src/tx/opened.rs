@@ -40,7 +40,7 @@ impl<A: Aggregate> Opened<A> {
                 loaded.push(event)?;
                 Ok(loaded)
             }
-            None => Loaded::begin(self.shared, self.stream, event),
+            None => Loaded::begin(self.shared, self.stream, super::new_event(&event)?),
         }
     }
 

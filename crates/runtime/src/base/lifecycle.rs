@@ -20,21 +20,14 @@ impl Lifecycle {
         self.0.load(Ordering::Relaxed) == RUNNING
     }
 
-    /// True if the node takes a call from the current code. A draining node waits for its attempts and transactions,
-    /// so it takes their calls.
-    #[inline]
-    pub(crate) fn takes_call(&self) -> bool {
-        self.is_running() || self.drains_caller()
-    }
-
-    #[cold]
-    fn drains_caller(&self) -> bool {
-        self.0.load(Ordering::Relaxed) == DRAINING && CallSite::current() != CallSite::Other
-    }
-
-    /// Fails unless the node [takes the call](Self::takes_call).
+    /// Fails unless the node takes a call from the current code. A draining node waits for its attempts and
+    /// transactions, so it takes their calls.
     pub(crate) fn check_call(&self) -> Result<(), Fault> {
-        if self.takes_call() { Ok(()) } else { Err(shutting_down()) }
+        match self.0.load(Ordering::Relaxed) {
+            RUNNING => Ok(()),
+            DRAINING if CallSite::current() != CallSite::Other => Ok(()),
+            _ => Err(shutting_down()),
+        }
     }
 
     /// Fails once the node drains.

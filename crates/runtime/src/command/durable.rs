@@ -238,10 +238,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     call.enter(Stage::CatchUp);
                     self.metrics.reruns.inc();
                     // Wait before reading the views, so that they include the changes of the previous command.
-                    let permit = commands
-                        .streams
-                        .wait_for_stream(conflict.stream.as_ref(), call.until)
-                        .await;
+                    let turn =
+                        commands.streams.wait_for_stream(conflict.stream.as_ref(), call.until);
+                    let permit = Box::pin(turn).await;
                     StreamReader::after_conflict(commands.streams.clone(), call.until, permit)
                 }
             };
@@ -257,7 +256,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     Err(error) => return Execution::Failed(undecodable::<M>(call, &error)),
                 }
             }
-            match self.attempt::<M>(message, context, call, reader, &inspect).await {
+            match self.attempt::<M>(message, context, call, Arc::new(reader), &inspect).await {
                 // An unrecorded rejection bypasses the log, so leadership must be confirmed separately.
                 Ok(Execution::Completed(Err(Failure::Domain(_)), None)) if !is_current => {
                     if let Err(fault) = commands.forwarder.confirm_leadership(call).await {

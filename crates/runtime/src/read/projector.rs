@@ -216,19 +216,22 @@ impl Projector {
 
 /// Splits a page into chunks of about [`CHUNK`] events, each with the offset that it reaches. An effect is
 /// never split.
-fn chunks(events: &[RecordedEvent], upto: Offset) -> Vec<(&[RecordedEvent], Offset)> {
-    let mut chunks = Vec::new();
-    let mut rest = events;
-    while rest.len() > CHUNK {
+fn chunks(
+    events: &[RecordedEvent],
+    upto: Offset,
+) -> impl Iterator<Item = (&[RecordedEvent], Offset)> {
+    let mut unread = Some(events);
+    std::iter::from_fn(move || {
+        let rest = unread.take()?;
+        if rest.len() <= CHUNK {
+            return Some((rest, upto));
+        }
         let last = rest[CHUNK - 1].meta.position.offset;
         let cut =
             CHUNK + rest[CHUNK..].iter().take_while(|e| e.meta.position.offset == last).count();
-        let (chunk, tail) = rest.split_at(cut);
-        chunks.push((chunk, last));
-        rest = tail;
-    }
-    chunks.push((rest, upto));
-    chunks
+        unread = Some(&rest[cut..]);
+        Some((&rest[..cut], last))
+    })
 }
 
 /// Restores all `projectors` from their checkpoints in `store`, each on a thread of its own, since reading
@@ -354,12 +357,12 @@ mod tests {
         events.extend((0..10).map(|_| event(61)));
         events.push(event(62));
         let chunks = chunks(&events, Offset(70));
-        let lens: Vec<_> = chunks.iter().map(|(events, upto)| (events.len(), upto.0)).collect();
+        let lens: Vec<_> = chunks.map(|(events, upto)| (events.len(), upto.0)).collect();
         assert_eq!(lens, [(70, 61), (1, 70)]);
     }
 
     #[test]
     fn a_page_without_events_still_has_an_offset() {
-        assert_eq!(chunks(&[], Offset(9)), [(&[][..], Offset(9))]);
+        assert_eq!(Vec::from_iter(chunks(&[], Offset(9))), [(&[][..], Offset(9))]);
     }
 }

@@ -1,5 +1,5 @@
 use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The maximum number of interned names, more than any program declares. Names come with entries,
@@ -9,7 +9,7 @@ const NAMES_MAX: usize = 4096;
 /// Interns the names of event types.
 #[derive(Debug, Default)]
 pub(super) struct Interner {
-    known: HashSet<Arc<str>>,
+    known: BTreeSet<Arc<str>>,
     /// The last name: a run of equal names needs no lookup.
     last: Option<Arc<str>>,
 }

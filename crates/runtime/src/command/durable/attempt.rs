@@ -57,7 +57,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         message: &mut Option<M>,
         context: &Context,
         call: &mut AdmittedCommand<'_>,
-        reader: StreamReader,
+        reader: Arc<StreamReader>,
         inspect: InspectPayload<'_>,
     ) -> Result<Execution<M::Reply, M::Error>, Conflict>
     where
@@ -70,7 +70,6 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let has_digest = call.joined.is_none() && commands.committer.records_digests();
         let order = message.as_ref().filter(|_| has_digest).map_or(0, list_order);
         let guard = self.views.guarded.begin(commands.node.journal.applied().get());
-        let reader = Arc::new(reader);
         let source: Arc<dyn Source> = reader.clone();
         let incarnation = commands.node.journal.incarnation();
         let mut tx = Tx::new(call.id, incarnation, call.at, guard.offset, context.clone(), source);

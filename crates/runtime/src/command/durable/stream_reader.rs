@@ -76,7 +76,7 @@ impl StreamReader {
             return true;
         }
         for effect in started_from {
-            if !self.streams.has_counted(&effect, self.until).await {
+            if !Box::pin(self.streams.has_counted(&effect, self.until)).await {
                 return false;
             }
         }
