@@ -16,6 +16,8 @@ pub(super) struct RecordWatches(Mutex<Watches>);
 #[derive(Debug, Default)]
 struct Watches {
     by_key: BTreeMap<String, Vec<Weak<RecordWatch>>>,
+    /// The lengths of the prefixes that were ever watched, so that a write looks up only these.
+    prefix_lengths: Vec<usize>,
     /// The number of new watches after which the dropped ones are removed.
     until_sweep: usize,
 }
@@ -31,6 +33,9 @@ impl RecordWatches {
             watches.until_sweep = SWEEP_MIN.max(watches.by_key.values().map(Vec::len).sum());
         }
         watches.until_sweep -= 1;
+        if key.ends_with('/') && !watches.prefix_lengths.contains(&key.len()) {
+            watches.prefix_lengths.push(key.len());
+        }
         let watch = Arc::default();
         watches.by_key.entry(key.to_owned()).or_default().push(Arc::downgrade(&watch));
         watch
@@ -43,7 +48,8 @@ impl RecordWatches {
         let watches = self.0.lock();
         for write in writes {
             let key = write.key.as_str();
-            let watched = key.match_indices('/').map(|(at, _)| &key[..=at]).chain([key]);
+            let prefixes = watches.prefix_lengths.iter().filter_map(|length| key.get(..*length));
+            let watched = prefixes.filter(|prefix| prefix.ends_with('/')).chain([key]);
             let found = watched.filter_map(|key| watches.by_key.get(key)).flatten();
             for watch in found.filter_map(Weak::upgrade) {
                 match write.value {

@@ -75,8 +75,12 @@ impl StreamReader {
         if Failpoint::UndecidedStateAnswered.is_active() {
             return true;
         }
-        for effect in started_from {
-            if !Box::pin(self.streams.has_counted(&effect, self.until)).await {
+        started_from.is_empty() || Box::pin(self.have_counted(started_from)).await
+    }
+
+    async fn have_counted(&self, effects: Vec<UndecidedEffect>) -> bool {
+        for effect in effects {
+            if !self.streams.has_counted(&effect, self.until).await {
                 return false;
             }
         }
