@@ -13,7 +13,9 @@ use tower_http::compression::CompressionLayer;
 
 use crate::client::{Headers, WAIT, request};
 use crate::pages::check_references;
-use crate::store::{GetOrder, Order, PageOrders, Served, add_to, builder, by_header, routes};
+use crate::store::{
+    GetOrder, Order, PageOrders, Place, Served, add_to, builder, by_header, routes,
+};
 
 const ANN: (&str, &str) = ("x-user", "ann,acme");
 const BOB: (&str, &str) = ("x-user", "bob,acme");
@@ -175,9 +177,13 @@ async fn only_the_owner_gets_the_streams_of_an_order() {
     let error = unchecked().callers(by_header).into_router(served.node.clone()).expect_err("open");
     assert!(error.to_string().contains("use `events_if`"), "{error}");
     let served = Served::start(unchecked()).await;
-    served.ship(&order).await;
+    let place = json!({ "customer": "ann", "tenant": "acme", "item": "tea" });
+    let place: Place = serde_json::from_value(place).expect("a command");
+    let placed = json!(served.node.send(place).await.expect("placed"));
+    let order = placed["order"].as_str().expect("an id");
+    served.ship(order).await;
     let events = served.get(&format!("/orders/{order}/events"), &[]).await.json();
-    assert_eq!(events["items"][0]["data"], json!({ "order": order }));
+    assert_eq!(events["items"][1]["data"], json!({ "order": order }));
 }
 
 #[tokio::test]
