@@ -1,3 +1,5 @@
+//! The subscribers of a service. A method with `#[subscriber]` goes in; its type and its registration come out.
+
 mod settings;
 
 use proc_macro2::{Ident, Span, TokenStream};
