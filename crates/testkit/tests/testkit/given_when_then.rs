@@ -170,9 +170,15 @@ fn timers_of_a_handler_are_virtual() {
     assert!(start.elapsed() < Duration::from_secs(600));
 }
 
+struct Counts;
+
+impl catga::Stream for Counts {
+    const CATEGORY: &'static str = "counts";
+}
+
 /// Has a map whose iteration order is random.
 #[derive(Event, Clone, Serialize, Deserialize)]
-#[event(name = "order.counted", stream = Order, key = id)]
+#[event(name = "order.counted", stream = Counts, key = id)]
 struct OrderCounted {
     id: OrderId,
     by_product: HashMap<String, u32>,
