@@ -53,8 +53,17 @@ pub(crate) async fn subscribers_of(
     peers: &dyn PeerCalls,
     member: &NodeName,
 ) -> Option<Vec<String>> {
+    Some(ask_subscribers(peers, member).await?.names)
+}
+
+/// True if `member` answers that it reads a queue of dead letters which is stored with its changes.
+pub(crate) async fn reads_queue_changes(peers: &dyn PeerCalls, member: &NodeName) -> bool {
+    ask_subscribers(peers, member).await.is_some_and(|it| it.reads_queue_changes)
+}
+
+async fn ask_subscribers(peers: &dyn PeerCalls, member: &NodeName) -> Option<SubscriberNames> {
     let response = peers.call(member, encode(Body::Release(()), WAIT), WAIT).await.ok()?;
-    Some(ReleaseResponse::decode(response).ok()?.subscribers?.names)
+    ReleaseResponse::decode(response).ok()?.subscribers
 }
 
 /// A command without a name. Every build decodes it, and none has a handler for it.
@@ -68,7 +77,7 @@ pub(crate) fn release_response(
     reason_to_yield: Option<String>,
     subscribers: Vec<String>,
 ) -> Bytes {
-    let subscribers = Some(SubscriberNames { names: subscribers });
+    let subscribers = Some(SubscriberNames { names: subscribers, reads_queue_changes: true });
     ReleaseResponse { release: Some(release.clone()), reason_to_yield, subscribers }
         .encode_to_vec()
         .into()

@@ -356,6 +356,9 @@ pub(super) struct ReleaseResponse {
 pub(super) struct SubscriberNames {
     #[prost(string, repeated, tag = "1")]
     pub(super) names: Vec<String>,
+    /// False from a build that reads a queue of dead letters only as one record.
+    #[prost(bool, tag = "2")]
+    pub(super) reads_queue_changes: bool,
 }
 
 /// The response to [`Body::WallClock`]. Its tag does not overlap with [`Response`], which a stopped node sends

@@ -90,7 +90,14 @@ impl MessageKey {
                 matches!(journal.lookup(id, key, self.content), Lookup::Known { .. })
             }
         };
-        if is_same {
+        // These builds have also derived the key of a dead letter from the content.
+        let former = || IdempotencyKey {
+            scope: self.key.scope.clone(),
+            key: derived_key(&format!("{}/{:x}", self.key.key, self.content)),
+        };
+        if is_same
+            || matches!(journal.lookup(id, Some(&former()), self.content), Lookup::Known { .. })
+        {
             return Ok(Seen::Before);
         }
         self.key.key = derived_key(&format!("{}/{:x}", self.key.key, self.body));

@@ -17,7 +17,7 @@ use super::records::RecordKeys;
 use crate::SubscriberState;
 use crate::command::commit::{InternalEffect, Writes};
 use crate::command::faults::invalid_effect;
-use crate::command::forward::subscribers_of;
+use crate::command::forward::reads_queue_changes;
 use crate::command::sends::Cause;
 
 /// The maximum number of processed events before the cursor is recorded. A failover redelivers up to this many.
@@ -311,11 +311,11 @@ impl<'o> Recorder<'o> {
     }
 }
 
-/// True if all other members list their subscribers, which earlier builds do not.
+/// True if all other members read the changes of a queue, which earlier builds do not.
 async fn has_no_earlier_build(owner: &Owner) -> bool {
     let Some(peers) = &owner.commands.node.peers else { return true };
     let members = peers.members();
     let others = members.iter().filter(|member| member.name != owner.commands.node.name);
-    let answers = join_all(others.map(|member| subscribers_of(&**peers, &member.name))).await;
-    answers.iter().all(Option::is_some)
+    let answers = join_all(others.map(|member| reads_queue_changes(&**peers, &member.name))).await;
+    !answers.contains(&false)
 }
