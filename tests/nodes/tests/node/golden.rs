@@ -4,6 +4,7 @@
 //! golden::data_of`. That also writes `NAME-on-servers`, with the records of its store. They are
 //! never changed, because a release that cannot read them would lose data.
 
+mod dead_letters;
 mod jobs;
 mod retention;
 mod tape;
@@ -31,6 +32,8 @@ struct Seen {
     has_saga_versions: bool,
     #[serde(default)]
     has_retention: bool,
+    #[serde(default)]
+    has_dead_letters: bool,
 }
 
 fn key(place: usize) -> String {
@@ -45,7 +48,7 @@ async fn start(dir: &Path, tape: Option<&Tape>, is_writing: bool) -> Node {
         .checkpoint_bytes(1024)
         .checkpoint_interval(Duration::ZERO)
         .log_kept_bytes(0);
-    let builder = shop().name("golden");
+    let builder = dead_letters::add(shop().name("golden"), is_writing);
     let builder = retention::add(jobs::add(builder, is_writing)).data_dir(data);
     let started = match tape {
         Some(tape) => Box::pin(builder.servers(tape.servers("golden")).start()).await,
@@ -85,6 +88,7 @@ async fn write(path: &Path, tape: Option<&Tape>) {
     let node = start(&path.join("data"), tape, true).await;
     retention::write(&node).await;
     jobs::write(&node).await;
+    dead_letters::write(&node).await;
     retention::wait_until_forgotten(&node).await;
     if tape.is_none() && std::env::var_os("GOLDEN").is_some() {
         retention::wait_until_compacted(&path.join("data")).await;
@@ -114,6 +118,7 @@ async fn write(path: &Path, tape: Option<&Tape>) {
         has_jobs: true,
         has_saga_versions: true,
         has_retention: true,
+        has_dead_letters: true,
     })
     .expect("JSON");
     fs::write(path.join("seen.json"), seen).expect("written");
@@ -152,6 +157,9 @@ async fn expect_whole(path: &Path) {
     }
     if written.has_retention {
         retention::expect_whole(&node).await;
+    }
+    if written.has_dead_letters {
+        dead_letters::expect_whole(&node).await;
     }
     // A new order, under a new session.
     let more = place(&node, written.orders.len()).await.expect("it goes on");
