@@ -40,7 +40,9 @@ impl EventVisitor for KeyCheck<'_> {
         }
         let fields = E::key_fields();
         let parts = self.stream.as_str().bytes().filter(|byte| *byte == b'/').count();
+        // A past schema may have had another key.
         self.fits = fields.len() == parts
+            || E::NAMES.len() > 1
             || fields.is_empty()
             || fields.iter().any(|(_, kind)| *kind == KeyKind::Unknown);
         if !self.fits {

@@ -5,6 +5,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Method};
 use axum::response::Response;
 use axum::routing::{MethodRouter, get, post};
+use catga_core::FaultCode;
 use catga_runtime::{Node, SagaHandle, SagaState};
 use serde::Deserialize;
 use utoipa::openapi::schema::Type;
@@ -133,7 +134,7 @@ impl SagaPath {
         let principal = query.text(PRINCIPAL.name);
         // The parameter cannot tell the empty principal from none.
         let is_of_empty = principal.is_none()
-            && of(None).status().await.is_err()
+            && of(None).status().await.is_err_and(|it| it.code() == FaultCode::NotFound)
             && of(Some("")).status().await.is_ok();
         of(if is_of_empty { Some("") } else { principal.as_deref() })
     }

@@ -106,6 +106,7 @@ impl OwnershipEpoch<'_> {
                 }
                 Err(reason) => return Err(reason),
             };
+            owner.check_not_draining()?;
             return Ok(DeliveryOutcome::Failed(error));
         }
         if is_outage {
