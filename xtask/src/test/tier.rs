@@ -29,8 +29,8 @@ const STANDARD: &[&str] = &[
     "sim",
 ];
 
-/// The modules that wait for a later tier than their programs.
-const MODULES: [(&str, Tier); 10] = [
+/// The modules and tests that wait for a later tier than their programs.
+const MODULES: &[(&str, Tier)] = &[
     ("random_faults::", Tier::Standard),
     ("failpoints::", Tier::Standard),
     ("on_servers::", Tier::Standard),
@@ -38,8 +38,16 @@ const MODULES: [(&str, Tier); 10] = [
     ("backends::releases::", Tier::Standard),
     ("certificate_rotation::", Tier::Standard),
     ("frozen_nodes::", Tier::Standard),
+    ("conformance::three_nodes", Tier::Standard),
+    ("on_disk::catch_up::", Tier::Standard),
     ("on_disk::repair::", Tier::Standard),
+    ("raft_over_transport::", Tier::Standard),
     ("slow_disks::", Tier::Standard),
+    // Days of virtual time.
+    ("agenda::compaction::", Tier::Standard),
+    ("agenda::forgetting::", Tier::Standard),
+    ("agenda::holds::", Tier::Standard),
+    ("agenda::provenance::nothing_is_forgotten", Tier::Standard),
     ("searches::", Tier::Long),
     ("tansu::", Tier::Long),
 ];
@@ -51,7 +59,7 @@ pub(super) fn is_quick(program: &str) -> bool {
 impl Tier {
     /// The modules that this tier leaves out of its programs.
     pub(super) fn skipped(self) -> impl Iterator<Item = &'static str> {
-        MODULES.into_iter().filter(move |(_, first)| self < *first).map(|(module, _)| module)
+        MODULES.iter().copied().filter(move |(_, first)| self < *first).map(|(module, _)| module)
     }
 }
 
