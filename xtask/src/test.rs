@@ -189,9 +189,7 @@ mod tests {
     #[test]
     fn a_tier_runs_its_test_programs_with_either_runner() {
         assert!(line(Tier::Quick, true).contains("--bins --test model -- --skip"));
-        assert!(
-            line(Tier::Standard, true).ends_with("--tests -- --skip searches:: --skip tansu::")
-        );
+        assert!(line(Tier::Standard, true).contains("--tests -- --skip searches:: --skip tansu::"));
         assert!(line(Tier::Long, false).starts_with("test "));
         assert!(line(Tier::Long, false).ends_with("--tests --"));
     }

@@ -50,6 +50,12 @@ const MODULES: &[(&str, Tier)] = &[
     ("agenda::provenance::nothing_is_forgotten", Tier::Standard),
     ("searches::", Tier::Long),
     ("tansu::", Tier::Long),
+    // Other moments for the same kills, and other seeds.
+    ("killed_in_bursts_loses_nothing", Tier::Long),
+    ("killed_again_during_startup", Tier::Long),
+    ("cluster_passes_all_checks_under_faults", Tier::Long),
+    ("seeds::runs_of_a_", Tier::Long),
+    ("seeds::seeds_that_once_failed", Tier::Long),
 ];
 
 pub(super) fn is_quick(program: &str) -> bool {
