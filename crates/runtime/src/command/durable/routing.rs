@@ -105,7 +105,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 Routed::Here(Execution::Completed(answer, offset))
             }
             Routed::Here(Execution::Recorded(at, outcome)) => {
-                Routed::Here(Execution::Recorded(at, outcome))
+                Routed::Here(Execution::Recorded(at, outcome).for_caller(context))
             }
             Routed::Here(Execution::Failed(fault)) => Routed::Here(Execution::Failed(fault)),
             Routed::Elsewhere(answer) => Routed::Elsewhere(answer),

@@ -7,6 +7,7 @@ use catga_core::{Context, Fault, FaultCode, NodeName, ReadLevel, Report};
 
 use crate::base::context::NodeContext;
 use crate::command::admission::AdmittedCommand;
+use crate::command::admission::call_context::check_tenant;
 use crate::command::balance::Balancer;
 use crate::command::faults::too_late;
 use crate::command::forward::{
@@ -158,11 +159,9 @@ impl Forwarder {
         };
         let offset = resolution?;
         call.set_in_doubt(false);
-        Ok(EncodedAnswer {
-            outcome: self.node.outcome(offset).await?,
-            offset: Some(offset),
-            stages: None,
-        })
+        let outcome = self.node.outcome(offset).await?;
+        check_tenant(command.3, outcome.tenant.as_deref())?;
+        Ok(EncodedAnswer { outcome, offset: Some(offset), stages: None })
     }
 
     /// Waits a bounded time until the effect of a peer's answer is visible on this node, and reports its position.
