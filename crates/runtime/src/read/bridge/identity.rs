@@ -143,7 +143,14 @@ fn long_numbers_hash(body: &[u8]) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use catga_core::{AttemptId, NodeName, SessionId};
+    use catga_engine::{Directive, Effect};
+    use catga_host::TokioHost;
+
     use super::*;
+    use crate::{Backend, Memory};
 
     #[test]
     fn an_effect_has_the_hash_that_earlier_releases_compare() {
@@ -152,5 +159,26 @@ mod tests {
         message.body = "no JSON".into();
         let key = MessageKey::of(String::new(), &message, Some("order.place")).expect("an id");
         assert_eq!(key.for_effect().1.exact, xxh3_64(b"no JSON"));
+    }
+
+    #[tokio::test]
+    async fn a_dead_letter_whose_key_an_earlier_build_derived_from_the_content_is_known() {
+        let parts = Memory.open(Arc::new(TokioHost::current()), NodeName::new("node")).await;
+        let journal = parts.expect("it opens").journal;
+        let effect = |session, sequence| {
+            let message = MessageId::new(SessionId(session), sequence);
+            Effect::new(message, AttemptId { message, term: 0, sequence: 0 })
+        };
+        let directive = Some(Directive::OpenSession { node: "node".to_owned(), nonce: 1 });
+        journal.commit(Effect { directive, ..effect(0, 1) }).await.expect("a session");
+        let (session, key) = (journal.applied().get().0, key_of("in".to_owned(), "", "id"));
+        let of_letter =
+            IdempotencyKey { key: derived_key(&format!("{}/2", key.key)), ..key.clone() };
+        for (payload_hash, key) in [(1, Some(key.clone())), (2, Some(of_letter))] {
+            let effect = Effect { key, payload_hash, ..effect(session, payload_hash) };
+            journal.commit(effect).await.expect("recorded");
+        }
+        let seen = MessageKey { key, body: 9, content: 2 }.look_up(&*journal).await;
+        assert!(matches!(seen, Ok(Seen::Before)));
     }
 }
