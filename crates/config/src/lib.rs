@@ -5,6 +5,7 @@
 //! sections of the program. Components need only [`SETTINGS`], so they build without TOML.
 
 mod kind;
+mod limits;
 mod origin;
 mod setting;
 mod settings;
@@ -37,11 +38,12 @@ mod fuzz;
 mod tests;
 
 pub use kind::{JournalKind, parse_bytes, parse_duration};
+pub use limits::{LimitSettings, Limits};
 pub use origin::Origin;
 pub use setting::{AnySetting, Setting, with_origins};
 pub use settings::{
-    ApiKeySettings, BackupSettings, ClusterSettings, HttpSettings, JournalSettings, LimitSettings,
-    NatsSettings, NodeSettings, PostgresSettings, RateSettings, RedisSettings, SETTINGS, Settings,
+    ApiKeySettings, BackupSettings, ClusterSettings, HttpSettings, JournalSettings, NatsSettings,
+    NodeSettings, PostgresSettings, RateSettings, RedisSettings, SETTINGS, Settings,
     StorageSettings, TokenSettings, TraceSettings,
 };
 #[cfg(feature = "loader")]

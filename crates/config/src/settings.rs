@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use crate::LimitSettings;
 use crate::kind::{
     JournalKind, bind, bytes, connection, count, journal, list, number, path, port, positive,
     secret, shared_secret, text, time, unchecked,
@@ -137,28 +138,5 @@ sections! {
     BackupSettings {
         dir: PathBuf = path().variable("BACKUP_DIR"), "Where backups go";
         keep: NonZeroUsize = positive().variable("BACKUP_KEEP"), "How many backups are kept, in place of all";
-    }
-    LimitSettings {
-        command_bytes: usize = bytes().default("1MiB"), "The most bytes of a command's payload";
-        answer_bytes: usize = bytes().default("1MiB"), "The most bytes of an answer, and of each of its events";
-        in_flight: usize = positive().default("16384"), "The most durable commands in flight";
-        queue_wait: Duration = time().default("1s"), "How long a command waits for admission";
-        free_backlog: usize = count().default("1024"), "The backlog above which an overloaded node rejects early";
-        deadline: Duration = time().default("10s"), "The deadline of a call that sets none";
-        visible_wait: Duration = time().default("1s"), "The wait for a position, or until a view shows an effect";
-        reruns: u32 = count().default("32"), "How often a handler runs again after conflicts";
-        delivery_attempts: u32 = positive().default("10"), "The attempts to deliver an event";
-        dead_letters: usize = positive().default("256"), "The most dead letters of a subscriber";
-        parked: usize = positive().default("4096"), "The most events that wait behind dead letters";
-        start_wait: Duration = time().default("60s"), "The wait for a leader at the start";
-        drain_wait: Duration = time().default("30s"), "The wait for commands and deliveries at the stop";
-        keys: usize = positive().default("1000000"), "The most idempotency keys in memory";
-        sends: usize = positive().default("1000000"), "The most sends that wait or are dead letters";
-        sends_running: usize = positive().default("256"), "The most sends that run at once";
-        sagas_running: usize = positive().default("4096"), "The most sagas that run steps at once";
-        attempt_timeout: Duration = time().default("5m"), "The timeout of one attempt at a delivery, send or step";
-        stall_wait: Duration = time().default("30s"), "How long background work may be due without progress";
-        retry_period: Duration = time().default("24h"), "How long a failing send or step is retried";
-        ended_sagas: Duration = time().default("720h"), "How long the steps of an ended saga are kept";
     }
 }

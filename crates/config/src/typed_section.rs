@@ -14,7 +14,7 @@ macro_rules! sections {
         }
 
         impl $name {
-            fn declare(prefix: &str) -> Self {
+            pub(crate) fn declare(prefix: &str) -> Self {
                 Self {
                     $($field: $kind.declare(prefix, stringify!($field), $meaning),)*
                     $($inner: <$inner_type>::declare(&format!("{prefix}{}.", stringify!($inner))),)*

@@ -14,7 +14,6 @@ mod node;
 mod read;
 mod upkeep;
 
-pub use base::limits::Limits;
 pub use base::payload_json::payload_json;
 pub use base::peers::{PeerCalls, PeerRequests};
 pub use base::start_error::{StartError, StartFault};
@@ -22,6 +21,7 @@ pub use base::status::{
     CertificateStatus, ClusterStatus, Finding, NodeState, ProjectionStatus, SubscriberState,
     SubscriberStatus,
 };
+pub use catga_config::Limits;
 pub use catga_journal::{
     Backup, BackupError, Backups, MemberState, MemberStatus, MembershipChange, MembershipError,
     PeerError,

@@ -52,7 +52,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         }
         let Overridable { name, backend, settings, mut faults } = node;
         options.name = name;
-        let applied = settings.as_ref().and_then(|it| options.limits.apply(&it.limits).err());
+        let applied = settings.as_ref().and_then(|it| it.limits.assign(&mut options.limits).err());
         faults.extend(applied.map(StartFault::from));
         steps.push(Box::new(|assembly| {
             assembly.wiring.faults.extend(faults);

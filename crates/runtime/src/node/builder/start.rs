@@ -13,6 +13,7 @@ use super::{Builder, DEFAULT_NAME, Options, balancing};
 use crate::base::context::NodeContext;
 use crate::base::error_texts::ErrorTexts;
 use crate::base::lifecycle::Lifecycle;
+use crate::base::limits::check_limits;
 use crate::base::misses::Misses;
 use crate::base::supervisor::{Supervisor, is_hold_requested};
 use crate::command::Commands;
@@ -96,7 +97,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     }
 
     fn check_options(&mut self, faults: &mut Vec<StartFault>) {
-        self.options.limits.check(faults);
+        check_limits(&self.options.limits, faults);
         if let Some(name) = &self.options.name
             && name.as_str().trim().is_empty()
         {

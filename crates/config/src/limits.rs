@@ -1,0 +1,88 @@
+//! The limits of a node. One line declares both a setting and the field of [`Limits`] that it overrides.
+
+use std::time::Duration;
+
+use catga_host::VariableError;
+
+use crate::SETTINGS;
+use crate::kind::{bytes, count, positive, time};
+use crate::typed_section::sections;
+
+macro_rules! limits {
+    ($($(#[$details:meta])* $name:ident: $type:ty = $kind:ident($default:literal $(, $check:ident)?), $meaning:literal;)*) => {
+        sections! { LimitSettings { $($name: $type = $kind().default($default), $meaning;)* } }
+
+        /// The limits of a node. Each queue and each wait has one.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub struct Limits {
+            $(#[doc = concat!($meaning, ": ", $default, ".")] $(#[$details])* pub $name: $type,)*
+        }
+
+        impl Default for Limits {
+            fn default() -> Self {
+                Self { $($name: SETTINGS.limits.$name.built_in()),* }
+            }
+        }
+
+        impl LimitSettings {
+            /// Overrides each of `limits` that is set here.
+            ///
+            /// # Errors
+            /// When a value is invalid.
+            pub fn assign(&self, limits: &mut Limits) -> Result<(), VariableError> {
+                $(self.$name.assign(&mut limits.$name)?;)*
+                Ok(())
+            }
+
+            /// The paths of those `limits` that are zero, and must not be.
+            pub fn invalid_zeros(limits: &Limits) -> impl Iterator<Item = &'static str> {
+                let checked = [$($((concat!("limits.", stringify!($name)), $check(limits.$name)),)?)*];
+                checked.into_iter().filter(|(_, is_valid)| !is_valid).map(|(path, _)| path)
+            }
+        }
+    };
+}
+
+limits! {
+    command_bytes: usize = bytes("1MiB", above_zero), "The most bytes of a command's payload";
+    answer_bytes: usize = bytes("1MiB", above_zero), "The most bytes of an answer, and of each of its events";
+    /// A command counts once more for every 16 KiB of its payload. That bounds the bytes of all payloads.
+    in_flight: usize = positive("16384", above_zero), "The most durable commands in flight";
+    queue_wait: Duration = time("1s"), "How long a command waits for admission";
+    /// The backlog is the number of waiting or running durable commands. Zero disables early rejection.
+    free_backlog: usize = count("1024"), "The backlog above which an overloaded node rejects early";
+    deadline: Duration = time("10s", above_zero), "The deadline of a call that sets none";
+    visible_wait: Duration = time("1s"), "The wait for a position, or until a view shows an effect";
+    reruns: u32 = count("32"), "How often a handler runs again after conflicts";
+    /// The event then becomes a dead letter, or its subscriber pauses.
+    delivery_attempts: u32 = positive("10", above_zero), "The attempts to deliver an event";
+    dead_letters: usize = positive("256", above_zero), "The most dead letters of a subscriber";
+    parked: usize = positive("4096", above_zero), "The most events that wait behind dead letters";
+    /// It includes catching up with the cluster. With [`Duration::MAX`] the node waits without a limit, and logs each
+    /// minute why.
+    start_wait: Duration = time("60s", above_zero), "The wait for a leader at the start";
+    drain_wait: Duration = time("30s"), "The wait for commands and deliveries at the stop";
+    /// Each takes about 300 bytes. Past the limit, commands with new keys are rejected. The limit covers the keys of a
+    /// node without a data directory, and keys recorded before engine version 5. All others are on disk.
+    keys: usize = positive("1000000", above_zero), "The most idempotency keys in memory";
+    /// Past the limit, commands that add sends are rejected.
+    sends: usize = positive("1000000", above_zero), "The most sends that wait or are dead letters";
+    /// The others wait in the journal. While all these slots are taken, each command may still run an eighth as many, as
+    /// long as it stays within the limit itself.
+    sends_running: usize = positive("256", above_zero), "The most sends that run at once";
+    /// A saga that waits for a timer, an event, a child or a retry does not count. Each command has a reserve, as for
+    /// `sends_running`.
+    sagas_running: usize = positive("4096", above_zero), "The most sagas that run steps at once";
+    /// `within` replaces it for a step.
+    attempt_timeout: Duration = time("5m", above_zero), "The timeout of one attempt at a delivery, send or step";
+    stall_wait: Duration = time("30s", above_zero), "How long background work may be due without progress";
+    /// The send is then a dead letter, and the saga is paused or stuck.
+    retry_period: Duration = time("24h"), "How long a failing send or step is retried";
+    /// Its answer stays. [`Duration::MAX`] keeps everything.
+    ended_sagas: Duration = time("720h"), "How long the steps of an ended saga are kept";
+}
+
+fn above_zero<T: Default + PartialOrd>(limit: T) -> bool {
+    limit > T::default()
+}
