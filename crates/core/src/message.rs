@@ -173,4 +173,10 @@ pub trait StreamEvent: Event {
     fn key_fields() -> Vec<(&'static str, crate::KeyKind)> {
         Vec::new()
     }
+
+    /// The name and the kind of each of its tags. They are known if the fields of its key are.
+    #[doc(hidden)]
+    fn tag_fields() -> Vec<(&'static str, crate::KeyKind)> {
+        Vec::new()
+    }
 }

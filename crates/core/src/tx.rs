@@ -215,7 +215,8 @@ impl Tx {
 
     /// Makes the effect conflict if an event with `tag` is newer than the views that this handler reads.
     ///
-    /// That includes the views and tables of other services, which it reads through queries.
+    /// That includes the views and tables of other services, which it reads through queries. A tag that none of their
+    /// events can have, such as a misspelt one, is the finding `tag-unmatched` of the node's health.
     ///
     /// Reading a view alone adds no condition: two commands may decide from the same state (write skew).
     pub fn require(&mut self, tag: Tag) {

@@ -144,13 +144,17 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let past = past_of(&root, schemas);
     let check = check_past(&root, "check_shapes", ident, schemas);
     let message = options.message.implementation(&root, ident);
-    let key_fields = key_fields_of(&root, &item, &options);
+    let key = options.key.iter().flat_map(Key::fields).cloned();
+    let key_fields = kinds_of(&root, &item, quote!(key_fields), key);
+    let tagged = options.tags.iter().cloned().map(Member::Named);
+    let tag_fields = kinds_of(&root, &item, quote!(tag_fields), tagged);
     let stream_event = options.stream.as_ref().map(|stream| {
         quote! {
             #[automatically_derived]
             impl #root::StreamEvent for #ident {
                 type Stream = #stream;
                 #key_fields
+                #tag_fields
             }
         }
     });
@@ -208,11 +212,12 @@ fn stream_of(
     }
 }
 
-/// Generates `StreamEvent::key_fields`, if the event has all fields of its key.
-fn key_fields_of(
+/// Generates the `function` that describes `fields`, if the event has all of them.
+fn kinds_of(
     root: &TokenStream,
     item: &DeriveInput,
-    options: &EventOptions,
+    function: TokenStream,
+    fields: impl Iterator<Item = Member>,
 ) -> Option<TokenStream> {
     let Data::Struct(data) = &item.data else { return None };
     let describe = |wanted: &Member| {
@@ -221,10 +226,10 @@ fn key_fields_of(
         let name = name.trim_start_matches("r#");
         Some(quote!((#name, #root::__private::KindOf::<#ty>::get())))
     };
-    let fields: Vec<_> =
-        options.key.as_ref()?.fields().into_iter().map(describe).collect::<Option<_>>()?;
+    let fields: Vec<_> = fields.map(|it| describe(&it)).collect::<Option<_>>()?;
+    fields.first()?;
     Some(quote! {
-        fn key_fields() -> ::std::vec::Vec<(&'static str, #root::__private::KeyKind)> {
+        fn #function() -> ::std::vec::Vec<(&'static str, #root::__private::KeyKind)> {
             use #root::__private::NotAKey as _;
             ::std::vec![#(#fields),*]
         }
@@ -366,6 +371,10 @@ mod tests {
                         ("tenant", ::catga::__private::KindOf::<String>::get()),
                         ("order_id", ::catga::__private::KindOf::<OrderId>::get())
                     ]
+                }
+                fn tag_fields() -> ::std::vec::Vec<(&'static str, ::catga::__private::KeyKind)> {
+                    use ::catga::__private::NotAKey as _;
+                    ::std::vec![("customer_id", ::catga::__private::KindOf::<CustomerId>::get())]
                 }
             }
         };
