@@ -24,10 +24,11 @@ pub use memory_log::{LogLimits, MemoryLog};
 pub use port::answer_version::AnswerVersion;
 pub use port::compaction::Compaction;
 pub use port::entry_times::EntryTimes;
+pub use port::event_scan::EventScan;
 pub use port::fill_level::FillLevel;
 pub use port::filter::Filter;
 pub use port::guarantees::{Guarantees, Survives};
-pub use port::journal::{Journal, RecordedOutcome};
+pub use port::journal::Journal;
 pub use port::kept_from::KeptFrom;
 pub use port::log::{
     AppendError, AppendRejection, Applier, Delivered, Leadership, Log, PendingSnapshot, Role,
@@ -40,6 +41,7 @@ pub use port::pending::{Committed, Counted, Pending};
 pub use port::pieces::{
     HistoryPart, HistorySegment, Incoming, Outgoing, PieceOffset, Repairable, SnapshotChunks,
 };
+pub use port::recorded_outcome::RecordedOutcome;
 pub use port::records::{RecordPage, RecordWatch};
 pub use port::search::Search;
 pub use port::status::{CheckpointStatus, EngineVersions};

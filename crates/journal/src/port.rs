@@ -2,8 +2,9 @@
 
 pub(crate) mod answer_version;
 pub(crate) mod compaction;
-mod default_reads;
+pub(crate) mod default_reads;
 pub(crate) mod entry_times;
+pub(crate) mod event_scan;
 pub(crate) mod fill_level;
 pub(crate) mod filter;
 pub(crate) mod guarantees;
@@ -16,6 +17,7 @@ pub(crate) mod members;
 pub(crate) mod page;
 pub(crate) mod pending;
 pub(crate) mod pieces;
+pub(crate) mod recorded_outcome;
 pub(crate) mod records;
 pub(crate) mod search;
 pub(crate) mod status;

@@ -15,3 +15,4 @@ pub(crate) mod rolling_hash;
 pub mod segment;
 pub(crate) mod stream_walk;
 pub(crate) mod summaries;
+pub(crate) mod wide_effect;

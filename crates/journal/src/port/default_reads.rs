@@ -3,7 +3,7 @@
 use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_host::BoxFuture;
 
-use crate::{Filter, Journal, PAGE_BYTES, Page};
+use crate::{EventScan, Filter, Journal, PAGE_BYTES, Page};
 
 /// The number of offsets that a backward page reads forward and then reverses.
 const BLOCK: u64 = 512;
@@ -55,6 +55,22 @@ pub(super) fn stream_page_before<'a, J: Journal + ?Sized>(
         let events = journal.stream(stream).await?.events.into_iter().rev();
         let events = events.filter(|event| event.meta.position.offset < before);
         Ok(page(events, limit, Offset(1)))
+    })
+}
+
+pub(crate) fn scan<'a, J: Journal + ?Sized>(
+    journal: &'a J,
+    scan: &'a mut EventScan,
+    limit: usize,
+) -> BoxFuture<'a, Result<Vec<RecordedEvent>, Fault>> {
+    Box::pin(async move {
+        let page = match (&scan.stream, scan.is_back) {
+            (Some(stream), true) => journal.stream_page_before(stream, scan.at, limit).await?,
+            (Some(stream), false) => journal.stream_page(stream, scan.at, limit).await?,
+            (None, true) => journal.page_before(scan.at, &scan.filter, limit).await?,
+            (None, false) => journal.page(scan.at, &scan.filter, limit).await?,
+        };
+        Ok(scan.pass(page, None))
     })
 }
 

@@ -2,7 +2,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use catga_core::{
     Fault, MessageId, Offset, Position, ReadLevel, RecordedEvent, SessionId, StreamName,
     StreamSlice,
@@ -12,9 +11,9 @@ use catga_host::BoxFuture;
 
 use super::default_reads;
 use crate::{
-    Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, FillLevel,
-    Filter, Guarantees, Leadership, LogIndex, Page, Pending, RecordPage, RecordWatch, Search,
-    Watermark,
+    Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, EventScan,
+    FillLevel, Filter, Guarantees, Leadership, LogIndex, Page, Pending, RecordPage, RecordWatch,
+    RecordedOutcome, Search, Watermark,
 };
 
 /// The journal as the runtime uses it: effects in, verdicts and events out.
@@ -234,6 +233,19 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         default_reads::stream_page_before(self, stream, before, limit)
     }
 
+    /// Reads about `limit` events, possibly none, and moves `scan` past them. Unlike a page, it may end within a large
+    /// effect, so that reading one in parts does not cost all of it for each part. The default reads whole pages.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    fn scan<'a>(
+        &'a self,
+        scan: &'a mut EventScan,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Vec<RecordedEvent>, Fault>> {
+        default_reads::scan(self, scan, limit)
+    }
+
     /// Returns an offset at or above `after`, such that no event in `(after, offset]` matches `search`. The work of a
     /// call is bounded, so another call may skip more.
     fn skip_after(&self, after: Offset, search: &Search) -> Offset {
@@ -378,20 +390,4 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
 
     /// Completes pending commits and closes the log.
     fn shutdown(&self) -> BoxFuture<'_, ()>;
-}
-
-/// The recorded answer of an effect.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecordedOutcome {
-    /// The id of the command that counted. A call with the same idempotency key may have another
-    /// id.
-    pub message_id: MessageId,
-    /// True for a rejection; `payload` is then the domain error.
-    pub refused: bool,
-    /// The encoded reply or rejection.
-    pub payload: Bytes,
-    /// None if the command had no past schemas, or an earlier build has recorded the answer.
-    pub version: Option<crate::AnswerVersion>,
-    /// The tenant of the command that counted. Peers do not send it.
-    pub tenant: Option<Arc<str>>,
 }

@@ -19,9 +19,9 @@ use super::{
     stream_pages,
 };
 use crate::{
-    Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, FillLevel,
-    Filter, Guarantees, Journal, Leadership, Log, LogIndex, Page, Pending, RecordPage, RecordWatch,
-    RecordedOutcome, Search, Watermark,
+    Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, EventScan,
+    FillLevel, Filter, Guarantees, Journal, Leadership, Log, LogIndex, Page, Pending, RecordPage,
+    RecordWatch, RecordedOutcome, Search, Watermark,
 };
 
 impl<L: Log> Journal for Replica<L> {
@@ -167,7 +167,7 @@ impl<L: Log> Journal for Replica<L> {
         after: Offset,
         limit: usize,
     ) -> BoxFuture<'a, Result<Page, Fault>> {
-        Box::pin(stream_pages::page(&self.shared, stream, after, limit))
+        Box::pin(stream_pages::page(&self.shared, stream, after, limit, None))
     }
 
     fn stream_page_before<'a>(
@@ -176,7 +176,21 @@ impl<L: Log> Journal for Replica<L> {
         before: Offset,
         limit: usize,
     ) -> BoxFuture<'a, Result<Page, Fault>> {
-        Box::pin(stream_pages::page_before(&self.shared, stream, before, limit))
+        Box::pin(stream_pages::page_before(&self.shared, stream, before, limit, None))
+    }
+
+    fn scan<'a>(
+        &'a self,
+        scan: &'a mut EventScan,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Vec<RecordedEvent>, Fault>> {
+        let is_within = scan.index.is_some()
+            && (Offset(1)..=self.applied().get()).contains(&scan.next_offset());
+        match scan.stream.clone() {
+            Some(stream) => Box::pin(stream_pages::scan(&self.shared, stream, scan, limit)),
+            None if is_within => Box::pin(ready(reads::part(&self.shared, scan, limit))),
+            None => crate::port::default_reads::scan(self, scan, limit),
+        }
     }
 
     fn skip_after(&self, after: Offset, search: &Search) -> Offset {

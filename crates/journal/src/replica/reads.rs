@@ -1,13 +1,13 @@
 //! Reads: from memory under the lock, from disk without it.
 
-use catga_core::{Fault, FaultCode, MessageId, Offset, StreamName, StreamSlice};
+use catga_core::{Fault, FaultCode, MessageId, Offset, RecordedEvent, StreamName, StreamSlice};
 use catga_engine::RecordHead;
 
 use super::shared::ReplicaShared;
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::heads::{MarkLookups, RecordLookup, record_head};
 use crate::storage::history::History;
-use crate::{Filter, Page, RecordPage, RecordedOutcome};
+use crate::{EventScan, Filter, Page, RecordPage, RecordedOutcome};
 
 pub(super) fn outcome(shared: &ReplicaShared, offset: Offset) -> Result<RecordedOutcome, Fault> {
     effect(shared, offset, History::outcome, DurableState::outcome)
@@ -21,6 +21,22 @@ pub(super) fn message_id(shared: &ReplicaShared, offset: Offset) -> Result<Messa
 /// The digest of the command whose effect is at `offset`.
 pub(super) fn digest(shared: &ReplicaShared, offset: Offset) -> Result<u64, Fault> {
     effect(shared, offset, History::digest, DurableState::digest)
+}
+
+/// Reads on within the next effect of `scan`.
+pub(super) fn part(
+    shared: &ReplicaShared,
+    scan: &mut EventScan,
+    limit: usize,
+) -> Result<Vec<RecordedEvent>, Fault> {
+    let upto = scan.next_offset();
+    let recent = |history: &History, _| history.part(scan, limit);
+    let (mut events, rest) =
+        effect(shared, upto, recent, |older, _| older.part(shared.incarnation, scan, limit))?;
+    if scan.is_back {
+        events.reverse();
+    }
+    Ok(scan.pass(without_forgotten(shared, Page { events, upto })?, rest))
 }
 
 /// Reads the effect at `offset` from memory, or from disk if a checkpoint has it.

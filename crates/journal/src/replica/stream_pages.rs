@@ -1,12 +1,29 @@
 //! Pages of one stream, from memory and from disk.
 
-use catga_core::{Fault, Offset, StreamName};
+use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 
 use super::shared::ReplicaShared;
 use crate::storage::checkpoint::storage_fault;
 use crate::storage::history::History;
-use crate::storage::stream_walk::{PageStart, StreamWalk, WalkEnd, WalkFrom};
-use crate::{KeptFrom, Page};
+use crate::storage::stream_walk::{PageStart, Part, StreamWalk, WalkEnd, WalkFrom};
+use crate::{EventScan, KeptFrom, Page};
+
+/// See [`Journal::scan`](crate::Journal::scan).
+pub(super) async fn scan(
+    shared: &ReplicaShared,
+    stream: StreamName,
+    scan: &mut EventScan,
+    limit: usize,
+) -> Result<Vec<RecordedEvent>, Fault> {
+    let mut part = Part { scan: scan.clone(), ..Part::default() };
+    let page = match scan.is_back {
+        true => page_before(shared, &stream, scan.at, limit, Some(&mut part)).await?,
+        false => page(shared, &stream, scan.at, limit, Some(&mut part)).await?,
+    };
+    // A part of an effect fills a page, so only the last effect can be cut.
+    let rest = part.cut.filter(|(offset, _)| *offset == page.upto).map(|(_, rest)| rest);
+    Ok(scan.pass(page, rest))
+}
 
 /// See [`Journal::stream_page`](crate::Journal::stream_page).
 pub(super) async fn page(
@@ -14,6 +31,7 @@ pub(super) async fn page(
     stream: &StreamName,
     after: Offset,
     limit: usize,
+    mut part: Option<&mut Part>,
 ) -> Result<Page, Fault> {
     loop {
         let (applied, kept) = applied_and_kept(shared, stream)?;
@@ -23,13 +41,15 @@ pub(super) async fn page(
         let after = after.max(before_kept(kept));
         let landmark = shared.stream_landmarks.after(stream, after);
         let mut upto = landmark.unwrap_or(applied);
-        let mut walk = StreamWalk::new(stream, (after, upto), PageStart::Oldest, limit);
+        let mut walk =
+            StreamWalk::new(stream, (after, upto), PageStart::Oldest, limit, part.as_deref_mut());
         let from = landmark.map_or(WalkFrom::Last, WalkFrom::Effect);
         walk.may_skim = true;
         let mut is_found = run(shared, &mut walk, from).await?;
         if let Some(restart) = walk.restart().filter(|_| is_found) {
-            (upto, walk) =
-                (restart, StreamWalk::new(stream, (after, restart), PageStart::Oldest, limit));
+            upto = restart;
+            walk =
+                StreamWalk::new(stream, (after, upto), PageStart::Oldest, limit, walk.part.take());
             is_found = run(shared, &mut walk, WalkFrom::Effect(restart)).await?;
         }
         if is_found {
@@ -37,6 +57,7 @@ pub(super) async fn page(
             events.retain(|event| event.meta.version >= kept.version);
             return Ok(Page { events, upto: last.unwrap_or(upto) });
         }
+        part.iter_mut().for_each(|part| part.trail.clear());
         // With a newer mark, a compaction may have removed the landmark's event.
         if applied_and_kept(shared, stream)?.1 == kept {
             return Err(Fault::internal(format!("stream {stream} has no event at offset {upto}")));
@@ -65,13 +86,15 @@ pub(super) async fn page_before(
     stream: &StreamName,
     before: Offset,
     limit: usize,
+    part: Option<&mut Part>,
 ) -> Result<Page, Fault> {
     let (applied, kept) = applied_and_kept(shared, stream)?;
     let last = Offset(before.0.saturating_sub(1)).min(applied);
     if last < kept.offset {
         return Ok(Page { events: Vec::new(), upto: Offset(1) });
     }
-    let mut walk = StreamWalk::new(stream, (before_kept(kept), last), PageStart::Newest, limit);
+    let mut walk =
+        StreamWalk::new(stream, (before_kept(kept), last), PageStart::Newest, limit, part);
     // If this page continues an earlier one, one of these offsets has an event of the stream.
     let mut is_found = false;
     for known in [before, last] {

@@ -30,7 +30,7 @@ use bytes::Bytes;
 use catga_core::{Fault, FaultCode, Offset, Position, RecordedEvent, StreamName};
 use catga_engine::{KeyHead, RecordHead, State, StreamHead};
 
-use self::wide_records::WideRecords;
+use self::wide_records::{SharedRecord, WideRecords};
 use crate::storage::archive::{Archive, BackwardReader};
 use crate::storage::heads::{Memtable, forgotten_upto, stream_head};
 use crate::storage::history::pages::SCAN_MAX;
@@ -38,7 +38,8 @@ use crate::storage::index::{Index, is_table_path};
 use crate::storage::record::Record;
 use crate::storage::segment::SegmentError;
 use crate::storage::stream_walk::{StreamWalk, WalkEnd, WalkFrom};
-use crate::{Filter, PAGE_BYTES, Page, RecordedOutcome};
+use crate::storage::wide_effect::next_part;
+use crate::{EventScan, Filter, PAGE_BYTES, Page, RecordedOutcome};
 
 pub use self::backups::{
     Backup, BackupError, Backups, ErasedPeople, ParseWhichError, Which, WholeBackup,
@@ -85,14 +86,38 @@ impl DurableState {
         reader.read(offset).map_err(|error| self.fault(error))
     }
 
-    /// Decodes a record for one of its streams, and keeps it for the others if they are many.
-    fn decode_shared(&self, offset: Offset, bytes: Bytes) -> Result<Arc<Record>, Fault> {
+    /// Decodes a record for some of its events, and keeps it for the others if they are many.
+    fn decode_shared(&self, offset: Offset, bytes: Bytes) -> Result<Arc<SharedRecord>, Fault> {
         Ok(self.wide_records.offer(offset, bytes.len(), decode(offset, bytes)?))
+    }
+
+    fn shared_record(&self, offset: Offset) -> Result<Arc<SharedRecord>, Fault> {
+        match self.wide_records.get(offset) {
+            Some(shared) => Ok(shared),
+            None => {
+                self.decode_shared(offset, self.archive.read(offset).map_err(|it| self.fault(it))?)
+            }
+        }
+    }
+
+    /// The [`next_part`] of the next effect of `scan`.
+    pub(crate) fn part(
+        &self,
+        incarnation: u64,
+        scan: &EventScan,
+        limit: usize,
+    ) -> Result<(Vec<RecordedEvent>, Option<u32>), Fault> {
+        let offset = scan.next_offset();
+        let record = &self.shared_record(offset)?.record;
+        let (places, rest) =
+            next_part((scan, limit), offset, record.links.len(), |it| record.index_and_version(it));
+        let position = Position { incarnation, partition: 0, offset };
+        Ok((places.map(|place| record.event(place, position)).collect(), rest))
     }
 
     /// The answer of the effect at `offset`.
     pub(crate) fn outcome(&self, offset: Offset) -> Result<RecordedOutcome, Fault> {
-        let record = self.record(offset)?;
+        let record = &self.shared_record(offset)?.record;
         if record.removed.answer {
             let message = format!(
                 "the command was executed at offset {offset}, and a compaction has removed its answer"
@@ -123,12 +148,13 @@ impl DurableState {
                 Some(record) => record,
                 None => self.decode_shared(offset, self.read_back(&mut reader, offset)?)?,
             };
-            next = record.before(stream);
+            let (own, record) = (record.places_of(stream), &record.record);
+            next = record.before(&own);
             if next.is_some_and(|before| before >= offset) {
                 return Err(unreadable(offset));
             }
             let position = Position { incarnation, partition: 0, offset };
-            events.extend(record.events_of(stream, position).rev());
+            events.extend(own.iter().rev().map(|place| record.event(*place as usize, position)));
             while events.last().is_some_and(|oldest| oldest.meta.version <= after) {
                 events.pop();
             }
@@ -232,9 +258,8 @@ impl DurableState {
                 }
                 self.decode_shared(offset, bytes)?
             };
-            let own = record.effect.events.iter().filter(|event| event.stream == *walk.stream);
-            let count = own.count();
-            if count == 0 {
+            let (own, record) = (record.places_of(walk.stream), &record.record);
+            if own.is_empty() {
                 return match from == WalkFrom::Effect(offset) {
                     true => Ok(WalkEnd::NotInStream),
                     // The stream was forgotten and compacted during the walk.
@@ -242,16 +267,14 @@ impl DurableState {
                     false => Err(unreadable(offset)),
                 };
             }
-            next = record.before(walk.stream);
+            next = record.before(&own);
             if next.is_some_and(|before| before >= offset) {
                 return Err(unreadable(offset));
             }
-            let mut events = Vec::new();
-            if walk.wants(offset) {
-                let position = Position { incarnation, partition: 0, offset };
-                events.extend(record.events_of(walk.stream, position).rev());
-            }
-            if !walk.pass(offset, count, events) {
+            let position = Position { incarnation, partition: 0, offset };
+            let places = walk.select(offset, &own, |place| record.index_and_version(place));
+            let events = places.iter().rev().map(|place| record.event(*place as usize, position));
+            if !walk.pass(offset, own.len(), events.collect()) {
                 return Ok(WalkEnd::Complete);
             }
         }

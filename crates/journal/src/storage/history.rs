@@ -6,6 +6,7 @@ mod interner;
 mod last_events;
 pub(crate) mod pages;
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
@@ -15,11 +16,13 @@ use catga_core::{
     Timestamp,
 };
 use catga_engine::{Effect, IdempotencyKey, Metadata, RecordWrite, RecordedAnswer};
+use parking_lot::Mutex;
 
 use self::chunked_list::ChunkedList;
 use self::interner::Interner;
 use self::last_events::LastEvents;
 use crate::storage::record::{Record, StreamLink, add_metadata};
+use crate::storage::wide_effect::ByStream;
 use crate::{AnswerVersion, RecordedOutcome};
 
 /// All effects that counted after the base offset, and their events.
@@ -36,6 +39,8 @@ pub(crate) struct History {
     effects: ChunkedList<StoredEffect>,
     events: ChunkedList<StoredEvent>,
     last_events: LastEvents,
+    /// Of the wide effects in which a reader has looked for a stream.
+    by_stream: Mutex<BTreeMap<Offset, Arc<ByStream>>>,
     interner: Interner,
     /// Shared by all events without tags.
     no_tags: Arc<[Tag]>,
@@ -103,6 +108,7 @@ impl History {
             effects: ChunkedList::default(),
             events: ChunkedList::default(),
             last_events: LastEvents::default(),
+            by_stream: Mutex::default(),
             interner: Interner::default(),
             no_tags: Arc::from([]),
         }

@@ -13,7 +13,7 @@ mod removed;
 use std::path::Path;
 
 use bytes::{Buf, BufMut, Bytes};
-use catga_core::{EventMeta, Offset, Position, RecordedEvent, StreamName};
+use catga_core::{EventMeta, Offset, Position, RecordedEvent};
 use catga_engine::{Effect, Entry, Metadata, RecordedAnswer};
 
 use crate::storage::segment::SegmentError;
@@ -129,37 +129,25 @@ impl Record {
         })
     }
 
-    /// As [`events`](Self::events), but only those of `stream`.
-    pub(crate) fn events_of<'a>(
-        &'a self,
-        stream: &'a StreamName,
-        position: Position,
-    ) -> impl DoubleEndedIterator<Item = RecordedEvent> + 'a {
-        let Self { effect, links, removed, .. } = self;
-        let events = effect.events.iter().zip(links).enumerate();
-        events.filter(move |(_, (event, _))| event.stream == *stream).map(
-            move |(index, (event, place))| {
-                let mut meta =
-                    EventMeta::new(position, event.stream.clone(), place.version, effect.at);
-                meta.index = removed.original_index(index);
-                meta.message_id = effect.id;
-                add_metadata(&mut meta, &effect.metadata);
-                RecordedEvent {
-                    name: (*event.name).into(),
-                    schema: event.schema,
-                    payload: event.payload.clone(),
-                    tags: event.tags[..].into(),
-                    meta,
-                }
-            },
-        )
+    /// The one of its [`events`](Self::events) at `place`.
+    pub(crate) fn event(&self, place: usize, position: Position) -> RecordedEvent {
+        let (effect, (index, version)) = (&self.effect, self.index_and_version(place));
+        let event = &effect.events[place];
+        let mut meta = EventMeta::new(position, event.stream.clone(), version, effect.at);
+        (meta.index, meta.message_id) = (index, effect.id);
+        add_metadata(&mut meta, &effect.metadata);
+        let (name, tags) = ((*event.name).into(), event.tags[..].into());
+        RecordedEvent { name, schema: event.schema, payload: event.payload.clone(), tags, meta }
     }
 
-    /// The offset of the stream's last event before this effect; none if there is none.
-    pub(crate) fn before(&self, stream: &StreamName) -> Option<Offset> {
-        let mut events = self.effect.events.iter().zip(&self.links);
-        let (_, first) = events.find(|(event, _)| event.stream == *stream)?;
-        (first.previous != Offset::ZERO).then_some(first.previous)
+    /// Of the event at `place`. Its index counts the events that a compaction has removed.
+    pub(crate) fn index_and_version(&self, place: usize) -> (u32, u64) {
+        (self.removed.original_index(place), self.links[place].version)
+    }
+
+    /// The offset of the last event before this effect, in the stream that has the events at `places`.
+    pub(crate) fn before(&self, places: &[u32]) -> Option<Offset> {
+        Some(self.links[*places.first()? as usize].previous).filter(|it| *it != Offset::ZERO)
     }
 }
 

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 
 use catga_core::{Offset, RecordedEvent, StreamName};
 
-use crate::PAGE_BYTES;
+use super::wide_effect::next_part;
+use crate::{EventScan, PAGE_BYTES};
 
 /// The number of events between two landmarks.
 const LANDMARK_EVENTS: usize = 512;
@@ -31,6 +32,18 @@ pub(crate) struct StreamWalk<'a> {
     pub(crate) passed: usize,
     /// True if the walk may stop gathering, and only find its [`restart`](Self::restart).
     pub(crate) may_skim: bool,
+    /// Some if the page may begin and end within an effect.
+    pub(crate) part: Option<&'a mut Part>,
+}
+
+/// What the walks for one read of a scan need besides a page.
+#[derive(Debug, Default)]
+pub(crate) struct Part {
+    pub(crate) scan: EventScan,
+    /// The last effect that was gathered only in part, and the index of the scan after that part.
+    pub(crate) cut: Option<(Offset, u32)>,
+    /// The oldest effects that a skimming walk has visited, one more than its limit.
+    pub(crate) trail: VecDeque<Offset>,
 }
 
 /// The end of the range at which a page begins.
@@ -76,6 +89,7 @@ impl<'a> StreamWalk<'a> {
         (after, upto): (Offset, Offset),
         start: PageStart,
         limit: usize,
+        part: Option<&'a mut Part>,
     ) -> Self {
         Self {
             stream,
@@ -90,6 +104,7 @@ impl<'a> StreamWalk<'a> {
             since_landmark: 0,
             passed: 0,
             may_skim: false,
+            part,
         }
     }
 
@@ -98,9 +113,32 @@ impl<'a> StreamWalk<'a> {
         offset > self.after && offset <= self.upto && self.restart().is_none()
     }
 
-    /// The landmark from which a second walk collects the page. Some once this walk has visited more events than the
+    /// Those of the stream's `places` in the effect at `offset` that the page needs. `key` returns the index and the
+    /// version of the event at a place.
+    pub(crate) fn select<'p>(
+        &mut self,
+        offset: Offset,
+        places: &'p [u32],
+        key: impl Fn(usize) -> (u32, u64),
+    ) -> &'p [u32] {
+        if !self.wants(offset) {
+            return &[];
+        }
+        let Some(part) = &mut self.part else { return places };
+        let key = |number: usize| key(places[number] as usize);
+        let (range, rest) = next_part((&part.scan, self.limit), offset, places.len(), key);
+        part.cut = rest.map(|rest| (offset, rest)).or(part.cut);
+        &places[range]
+    }
+
+    /// The effect from which a second walk collects the page. Some once this walk has visited more events than the
     /// page needs; it then collects no more events and only records landmarks.
     pub(crate) fn restart(&self) -> Option<Offset> {
+        if let Some(part) = &self.part
+            && part.trail.len() > self.limit
+        {
+            return part.trail.front().copied().filter(|_| self.may_skim);
+        }
         let below = self.limit.div_ceil(LANDMARK_EVENTS);
         self.landmarks.iter().rev().nth(below).copied().filter(|_| self.may_skim)
     }
@@ -118,8 +156,18 @@ impl<'a> StreamWalk<'a> {
         }
         // A page ends at the next landmark, so landmarks must stay far apart. The first effect of a walk is therefore
         // skipped. So are the effects of a newest-first page, whose start moves as the stream grows.
-        let is_first = self.passed == 0;
-        if !is_first && (self.start == PageStart::Oldest || offset > self.upto) {
+        let mut is_skipped = self.passed == 0;
+        if let Some(part) = &mut self.part
+            && self.start == PageStart::Oldest
+        {
+            // The second walk of a scan begins between two landmarks.
+            is_skipped |= !self.may_skim;
+            if part.trail.len() > self.limit {
+                part.trail.pop_front();
+            }
+            part.trail.push_back(offset);
+        }
+        if !is_skipped && (self.start == PageStart::Oldest || offset > self.upto) {
             self.since_landmark += count;
             if self.since_landmark >= LANDMARK_EVENTS {
                 self.since_landmark = 0;

@@ -6,13 +6,16 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, NodeName, Offset, Outcome, Position, ReadLevel};
+use catga_core::{
+    Fault, FaultCode, NodeName, Offset, Outcome, Position, ReadLevel, RecordedEvent, StreamName,
+};
 use catga_host::{Backoff, Deadlines, Host, timeout};
-use catga_journal::{Journal, RecordedOutcome, Role};
+use catga_journal::{EventScan, Journal, RecordedOutcome, Role};
 use catga_telemetry::NodeTracer;
 
 pub(crate) use self::engine::Feature;
 use crate::base::error_texts::ErrorTexts;
+use crate::base::followers::Followers;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::misses::Misses;
 use crate::base::supervisor::Supervisor;
@@ -34,6 +37,7 @@ pub(crate) struct NodeContext {
     pub(crate) lifecycle: Lifecycle,
     pub(crate) supervisor: Arc<Supervisor>,
     pub(crate) misses: Misses,
+    pub(crate) followers: Followers,
     pub(crate) error_texts: ErrorTexts,
     /// None without telemetry.
     pub(crate) tracer: Option<Arc<NodeTracer>>,
@@ -120,6 +124,16 @@ pub(crate) async fn leadership_changed(journal: &dyn Journal, changes: Offset) {
         // The journal is closed: there will be no change.
         pending().await
     }
+}
+
+/// Reads the newest event of `stream`, however large its effect is.
+pub(crate) async fn last_event(
+    journal: &dyn Journal,
+    stream: &StreamName,
+) -> Result<Option<RecordedEvent>, Fault> {
+    let mut scan = EventScan::default();
+    (scan.stream, scan.is_back, scan.at) = (Some(stream.clone()), true, Offset(u64::MAX));
+    Ok(journal.scan(&mut scan, 1).await?.into_iter().next())
 }
 
 /// Rejects a position of another incarnation of the journal.

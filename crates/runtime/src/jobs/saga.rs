@@ -22,11 +22,13 @@ mod rehearsal;
 mod repair;
 mod resting;
 pub(crate) mod run_history;
+mod searched;
 mod stand_ins;
 mod status;
 mod unclaimed;
 mod unread_events;
 mod upcast;
+mod wait_index;
 mod worker;
 
 pub(crate) use self::dispatch::{SagaDispatch, call_saga};

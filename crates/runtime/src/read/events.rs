@@ -17,13 +17,14 @@ use std::time::Duration;
 use catga_core::{
     Event, Fault, Offset, RecordedEvent, Stream, StreamKey, StreamName, Tag, Timestamp,
 };
-use catga_journal::{Journal, PAGE_BYTES, Page, Search};
+use catga_journal::{EventScan, Journal, PAGE_BYTES, Search};
 
 pub use self::cursor::{HistoryCursor, ParseCursorError};
 pub use self::live::LiveEvents;
 pub use self::past_state::{At, PastState, StateError, StateHistory};
 use self::selection::{EventKind, Selection};
 use crate::base::context::check_incarnation;
+use crate::base::followers::Follower;
 use crate::command::Running;
 
 /// The maximum number of events in a page.
@@ -43,8 +44,6 @@ pub struct Events {
     after: Option<HistoryCursor>,
     before: Option<HistoryCursor>,
     is_back: bool,
-    /// True if the reader has caught up with the stream. It then tails the journal instead of the stream.
-    is_at_end: bool,
 }
 
 /// A page of events, with the cursor of the next page.
@@ -62,7 +61,7 @@ pub struct EventPage {
 impl Events {
     pub(crate) fn all(node: Arc<dyn Running>) -> Self {
         let selection = Selection::default();
-        Self { node, selection, after: None, before: None, is_back: false, is_at_end: false }
+        Self { node, selection, after: None, before: None, is_back: false }
     }
 
     /// The events of one stream.
@@ -128,14 +127,13 @@ impl Events {
 
     /// Resumes where a page of the same selection [ended](EventPage::next).
     pub fn resume(mut self, next: HistoryCursor) -> Self {
-        self.go_on(next, false);
+        self.go_on(next);
         self
     }
 
-    fn go_on(&mut self, next: HistoryCursor, is_at_end: bool) {
+    fn go_on(&mut self, next: HistoryCursor) {
         let bound = if self.is_back { &mut self.before } else { &mut self.after };
         *bound = Some(next);
-        self.is_at_end = is_at_end;
     }
 
     /// Reads at most `limit` events. A page has at most 1,000 events, and at most 1 MiB of payloads unless one
@@ -164,7 +162,7 @@ impl Events {
         let limit = limit.clamp(1, PAGE_EVENTS);
         let started = host.now();
         let (low, high) = self.range(journal)?;
-        let mut at = if self.is_back { high.next() } else { low };
+        let at = if self.is_back { high.next() } else { low };
         let bound = if self.is_back { self.before } else { self.after };
         let mut next = bound.unwrap_or_else(|| self.node.commands().node.position(at).into());
         let is_end = |at: Offset| if self.is_back { at <= low.next() } else { at >= high };
@@ -172,15 +170,19 @@ impl Events {
         let search = self.selection.search();
         // A stream is read by its links. Summaries help only to pass the old part of a long stream.
         let mut skips = self.selection.stream.is_none();
-        while !is_end(at) {
-            let page = match if skips { self.skip(journal, at, (low, high), &search) } else { at } {
-                upto if upto != at => Page { events: Vec::new(), upto },
-                _ => self.read(journal, at, read).await?,
-            };
-            at = page.upto;
+        let mut scan = EventScan::default();
+        (scan.stream, scan.filter) = (self.selection.stream.clone(), self.selection.filter());
+        (scan.is_back, scan.at) = (self.is_back, at);
+        scan.index = bound.and_then(|bound| bound.index_for(&scan));
+        while !is_end(scan.at) {
+            let mut found = Vec::new();
+            match skips.then(|| self.skip(journal, scan.at, (low, high), &search)) {
+                Some(upto) if upto != scan.at => (scan.at, scan.index) = (upto, None),
+                _ => found = journal.scan(&mut scan, read).await?,
+            }
             skips |= search.since.is_some();
-            next = self.node.commands().node.position(at).into();
-            for event in page.events.into_iter().filter(|event| self.has(event)) {
+            next = next.moved_to(&scan);
+            for event in found.into_iter().filter(|event| self.has(event, self.after)) {
                 let would_be = bytes + event.payload.len();
                 if let Some(last) = events.last()
                     && (events.len() >= limit || would_be > PAGE_BYTES)
@@ -198,7 +200,7 @@ impl Events {
             read = (2 * read).min(PAGE_EVENTS);
             tokio::task::yield_now().await;
         }
-        Ok(EventPage { events, next, has_more: !is_end(at) })
+        Ok(EventPage { events, next, has_more: !is_end(scan.at) })
     }
 
     /// Reads events live: first the recorded events, then each new event, without gaps or repeats.
@@ -245,30 +247,26 @@ impl Events {
         }
     }
 
-    async fn read(&self, journal: &dyn Journal, at: Offset, limit: usize) -> Result<Page, Fault> {
-        match &self.selection.stream {
-            Some(stream) if self.is_back => journal.stream_page_before(stream, at, limit).await,
-            Some(stream) if !self.is_at_end => journal.stream_page(stream, at, limit).await,
-            _ if self.is_back => journal.page_before(at, &self.selection.filter(), limit).await,
-            _ => journal.page(at, &self.selection.filter(), limit).await,
-        }
-    }
-
-    fn has(&self, event: &RecordedEvent) -> bool {
-        self.after.is_none_or(|after| after.is_before(&event.meta))
+    fn has(&self, event: &RecordedEvent, after: Option<HistoryCursor>) -> bool {
+        after.is_none_or(|after| after.is_before(&event.meta))
             && self.before.is_none_or(|before| before.is_after(&event.meta))
             && self.selection.has(event)
     }
 
-    /// Waits until the journal advances past the cursor. Returns false if no more events can follow.
-    async fn wait_for_more(&self) -> bool {
+    /// Waits until there may be events past the cursor. Returns false if no more events can follow.
+    async fn wait_for_more(&self, follower: &mut Option<Follower>) -> bool {
         let (Some(after), false) = (self.after, self.is_back) else { return false };
         // A cursor may point into an effect that has more events, or is not applied yet.
         let next = after.offset_after().next();
         if self.before.is_some_and(|before| before.offset_upto() < next) {
             return false;
         }
-        self.node.commands().node.journal.applied().reach(next).await
+        let node = &self.node.commands().node;
+        let (Some(stream), None) = (&self.selection.stream, self.before) else {
+            return node.journal.applied().reach(next).await;
+        };
+        let follower = follower.get_or_insert_with(|| Follower::new(node, stream.clone()));
+        follower.reach(&*node.journal, next).await
     }
 }
 

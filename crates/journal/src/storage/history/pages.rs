@@ -1,8 +1,12 @@
-use catga_core::{Offset, StreamName};
+use std::ops::Range;
+use std::sync::Arc;
+
+use catga_core::{Offset, RecordedEvent, StreamName};
 
 use super::{History, StoredEvent};
 use crate::storage::stream_walk::{StreamWalk, WalkEnd, WalkFrom};
-use crate::{Filter, PAGE_BYTES, Page};
+use crate::storage::wide_effect::{ByStream, WIDE_EVENTS, next_part};
+use crate::{EventScan, Filter, PAGE_BYTES, Page};
 
 /// The maximum number of events or effects that one call scans when few match the filter, about a
 /// millisecond's worth: the reader's lock delays the applier.
@@ -86,6 +90,18 @@ impl History {
             }
             let stored = self.effects.get(effect).filter(|_| walk.wants(offset));
             let (mut events, mut count) = (Vec::new(), 0);
+            if walk.part.is_some() && newest.index as usize >= WIDE_EVENTS {
+                let (start, by_stream) = (self.events_at(offset).start, self.by_stream(offset));
+                let event = |place: usize| self.event(start + place);
+                let own = by_stream.of(walk.stream, |place| &event(place).stream);
+                for place in
+                    walk.select(offset, own, |it| (event(it).index, event(it).version)).iter().rev()
+                {
+                    events.extend(stored.map(|it| self.recorded_event(event(*place as usize), it)));
+                }
+                count = own.len();
+                next = event(own[0] as usize).previous().map(|index| self.event(index));
+            }
             while let Some(event) = next.filter(|event| event.effect == effect) {
                 events.extend(stored.map(|effect| self.recorded_event(event, effect)));
                 count += 1;
@@ -100,8 +116,40 @@ impl History {
 
     /// The index of the stream's last event in the effect at `offset`.
     fn last_in_effect(&self, stream: &StreamName, offset: Offset) -> Option<usize> {
-        let start = self.events_end(Offset(offset.0.checked_sub(1)?));
-        let own = start..self.events_end(offset);
-        own.rev().find(|index| self.events.get(*index).is_some_and(|event| event.stream == *stream))
+        let all = self.events_at(offset);
+        if all.len() < WIDE_EVENTS {
+            return all.rev().find(|index| self.event(*index).stream == *stream);
+        }
+        let name = |place: usize| &self.event(all.start + place).stream;
+        self.by_stream(offset).of(stream, name).last().map(|place| all.start + *place as usize)
+    }
+
+    /// The [`next_part`] of the next effect of `scan`; none if that is not in this history.
+    pub(crate) fn part(
+        &self,
+        scan: &EventScan,
+        limit: usize,
+    ) -> Option<(Vec<RecordedEvent>, Option<u32>)> {
+        let offset = scan.next_offset();
+        let (effect, all) = (self.effects.get(self.index_of(offset)?)?, self.events_at(offset));
+        let event = |place: usize| self.event(all.start + place);
+        let (places, rest) =
+            next_part((scan, limit), offset, all.len(), |it| (event(it).index, event(it).version));
+        Some((places.map(|place| self.recorded_event(event(place), effect)).collect(), rest))
+    }
+
+    fn by_stream(&self, offset: Offset) -> Arc<ByStream> {
+        let all = self.events_at(offset);
+        let new = || Arc::new(ByStream::new(all.len(), |it| &self.event(all.start + it).stream));
+        Arc::clone(self.by_stream.lock().entry(offset).or_insert_with(new))
+    }
+
+    /// The indexes of the events of the effect at `offset`.
+    fn events_at(&self, offset: Offset) -> Range<usize> {
+        self.events_end(Offset(offset.0.saturating_sub(1)))..self.events_end(offset)
+    }
+
+    fn event(&self, index: usize) -> &StoredEvent {
+        self.events.get(index).expect("an effect or a link of this history names the event")
     }
 }

@@ -7,7 +7,8 @@ use serde::Serialize;
 use crate::base::race::yield_now;
 use crate::command::stored::decode;
 
-/// The number of records per read.
+/// The number of records in the first read, since some scans need only one, and in each later read.
+const FIRST_PAGE: usize = 8;
 const PAGE: usize = 256;
 
 /// The most items of a [`Listing`].
@@ -60,10 +61,11 @@ impl<'a> RecordScan<'a> {
                 }));
             }
             let Some(from) = &self.next else { return Ok(None) };
+            let limit = if self.is_first { FIRST_PAGE } else { PAGE };
             if !std::mem::take(&mut self.is_first) {
                 yield_now().await;
             }
-            let page = self.journal.records(self.prefix, from, PAGE).await?;
+            let page = self.journal.records(self.prefix, from, limit).await?;
             (self.page, self.next) = (page.records.into_iter(), page.next);
         }
     }

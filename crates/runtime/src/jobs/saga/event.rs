@@ -36,6 +36,9 @@ pub(crate) struct SagaEvent {
 /// The name of the event with the answer. Retention keeps the saga's events from this one on.
 pub(crate) const ANSWERED: &str = "catga.saga.answered";
 
+/// The name of the event with the plan of a step.
+pub(super) const PLANNED: &str = "catga.saga.step-planned";
+
 /// The fields of the last run's start that outlive retention.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct RunSummary {
@@ -355,7 +358,7 @@ impl SagaEvent {
     pub(super) fn to_event(&self, stream: &StreamName) -> NewEvent {
         let name = match self.change.as_ref().expect("a new event has a change") {
             SagaChange::Began(_) => "catga.saga.began",
-            SagaChange::Planned(_) => "catga.saga.step-planned",
+            SagaChange::Planned(_) => PLANNED,
             SagaChange::Completed(_) => "catga.saga.step-completed",
             SagaChange::Deferred(_) => "catga.saga.result-deferred",
             SagaChange::Abandoned(()) => "catga.saga.step-abandoned",

@@ -4,19 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use catga_core::saga::EventMatcher;
-use catga_core::{Boundary, Fault, NO_CONTEXT, Offset, RecordedEvent, StreamName};
+use catga_core::{Fault, NO_CONTEXT, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use tokio::sync::SetOnce;
 
 use super::SagaId;
+use super::searched::Searched;
+use super::wait_index::WaitIndex;
 use crate::base::race::yield_now;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 use crate::jobs::agenda::Agenda;
-use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
+use crate::jobs::agenda::listing::RecordScan;
 
 pub(crate) const WAIT_PREFIX: &str = "catga.wait/";
 
@@ -36,7 +38,7 @@ pub(super) struct WaitRecord {
     /// The build that recorded the wait. Another build may have renamed the event, so it wakes the saga for any event,
     /// and then renews the wait.
     #[prost(fixed64, optional, tag = "2")]
-    build: Option<u64>,
+    pub(super) build: Option<u64>,
     /// The offset at which the wait was first recorded, if it was renewed since.
     #[prost(uint64, optional, tag = "3")]
     pub(super) since: Option<u64>,
@@ -52,7 +54,7 @@ impl WaitRecord {
     }
 
     /// True if the event `name` must wake the saga.
-    fn is_woken_by(&self, name: &str, build: Option<u64>) -> bool {
+    pub(super) fn is_woken_by(&self, name: &str, build: Option<u64>) -> bool {
         (build.is_none() || self.idle_in != build) && self.may_await(name, build)
     }
 
@@ -99,6 +101,7 @@ pub(crate) struct EventWaits {
     categories: Mutex<BTreeSet<String>>,
     /// The applied offset at the first call of [`watch`](Self::watch).
     first_watched: SetOnce<Offset>,
+    pub(super) searched: Searched,
 }
 
 impl EventWaits {
@@ -120,9 +123,10 @@ impl EventWaits {
             true => Offset(recorded),
             false => *self.first_watched.wait().await,
         };
+        let mut index = WaitIndex::default();
         while journal.applied().reach(cursor.next()).await {
             let page = commands.releases.page(journal, cursor, &Filter::All, BATCH).await?;
-            let mut writes = self.wake_ups(commands, &page.events).await?;
+            let mut writes = self.wake_ups(commands, &mut index, &page.events).await?;
             cursor = page.upto;
             if !writes.records.is_empty() || cursor.0 > recorded + SKIPPED_MAX {
                 writes.put(key.clone(), encode(&cursor.0));
@@ -138,31 +142,19 @@ impl EventWaits {
     async fn wake_ups(
         &self,
         commands: &Commands,
+        index: &mut WaitIndex,
         events: &[RecordedEvent],
     ) -> Result<Writes, Fault> {
         let (mut writes, build) = (Writes::default(), commands.node.host.build_id());
+        let mut woken = BTreeSet::new();
+        index.add_planned(events);
         for (stream, events) in self.watched(events) {
-            let prefix = waits_of(stream.as_str());
-            let mut waits = RecordScan::new(&*commands.node.journal, &prefix, "");
-            while let Some(ScannedRecord { name, offset, record }) =
-                waits.next::<WaitRecord>().await?
-            {
-                let is_awaited = |event: &&RecordedEvent| {
-                    event.meta.position.offset > offset
-                        && (record.is_woken_by(&event.name, build)
-                            || event.boundary() == Some(Boundary::End))
-                };
-                if let Some((_, saga)) =
-                    name.split_once('/').filter(|_| events.iter().any(is_awaited))
-                {
-                    SagaId::of_job(saga).wake(commands, &mut writes);
-                }
-                if writes.records.len() == BATCH {
-                    commands
-                        .committer
-                        .commit_writes(std::mem::take(&mut writes), &NO_CONTEXT)
-                        .await?;
-                }
+            index.find((&*commands.node.journal, build), (stream, &events), &mut woken).await?;
+        }
+        for saga in woken {
+            SagaId::of_job(&saga).wake(commands, &mut writes);
+            if writes.records.len() == BATCH {
+                commands.committer.commit_writes(std::mem::take(&mut writes), &NO_CONTEXT).await?;
             }
         }
         Ok(writes)

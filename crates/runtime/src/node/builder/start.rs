@@ -213,6 +213,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             lifecycle: Lifecycle::running(),
             supervisor,
             misses: Misses::default(),
+            followers: Default::default(),
             error_texts: ErrorTexts::watching(&mut person_cipher),
         });
         let is_new = journal.applied().get() == Offset::ZERO;

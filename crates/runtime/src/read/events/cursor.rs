@@ -2,6 +2,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use catga_core::{EventMeta, Offset, Position, RecordedEvent};
+use catga_journal::EventScan;
 
 /// A point between two events of the history, from which a reader resumes.
 ///
@@ -33,6 +34,19 @@ impl HistoryCursor {
     /// The index of the event within its effect; none if the cursor stands for all events there.
     pub fn index(self) -> Option<u32> {
         self.index
+    }
+
+    /// The index at which `scan` resumes, if this cursor points into its next effect.
+    pub(super) fn index_for(self, scan: &EventScan) -> Option<u32> {
+        let index = self.index.filter(|_| self.position.offset == scan.next_offset())?;
+        Some(index.saturating_add((!scan.is_back).into()))
+    }
+
+    /// The cursor in the same journal that resumes where `scan` does.
+    pub(super) fn moved_to(self, scan: &EventScan) -> Self {
+        let index = scan.index.and_then(|index| index.checked_sub((!scan.is_back).into()));
+        let offset = if index.is_some() { scan.next_offset() } else { scan.at };
+        Self { position: Position { offset, ..self.position }, index }
     }
 
     /// The exclusive lower bound as an offset. The range includes the cursor's effect if the cursor points into it.

@@ -7,6 +7,7 @@ use catga_core::{Fault, Offset, RecordedEvent};
 use futures_util::stream::{Stream, StreamExt, unfold};
 
 use super::{Events, HistoryCursor};
+use crate::base::followers::Follower;
 use crate::base::misses::MissCheck;
 use crate::read::projector::{HISTORY_RETRY_WAIT, is_retried_read};
 
@@ -29,13 +30,25 @@ struct Reader {
     is_at_end: bool,
     has_ended: bool,
     miss_check: MissCheck,
+    /// The cursor up to which misses are reported.
+    checked: Option<HistoryCursor>,
+    /// Some once the reader of one stream has waited.
+    follower: Option<Follower>,
 }
 
 impl LiveEvents {
     pub(super) fn new(events: Events) -> Self {
         let read = VecDeque::new();
         let miss_check = events.node.commands().node.misses.check_of("live", "");
-        let reader = Reader { events, read, is_at_end: false, has_ended: false, miss_check };
+        let reader = Reader {
+            checked: events.after,
+            follower: None,
+            events,
+            read,
+            is_at_end: false,
+            has_ended: false,
+            miss_check,
+        };
         let next = async |mut reader: Box<Reader>| Some((reader.next().await?, reader));
         Self(Box::pin(unfold(Box::new(reader), next)))
     }
@@ -53,16 +66,21 @@ impl LiveEvents {
 }
 
 impl Reader {
-    /// Reports forgotten events in the page that ends at `next`.
+    /// Reports forgotten events up to `next`. A check reads whole effects, so the pages within one share it.
     async fn check_misses(&mut self, next: HistoryCursor) {
         let events = &self.events;
-        if !events.is_back {
-            let after = events.after.map_or(Offset::ZERO, HistoryCursor::offset_after);
+        let is_within = next.index().is_some()
+            && self.checked.is_some_and(|it| it.position() == next.position());
+        if !events.is_back && !is_within {
+            let checked = self.checked.replace(next);
+            let after = checked.map_or(Offset::ZERO, HistoryCursor::offset_after);
             let (journal, stream) =
                 (&*events.node.commands().node.journal, events.selection.stream.as_ref());
             let range =
                 (after, next.position().offset.min(Offset(after.0.saturating_add(CHECKED_MAX))));
-            self.miss_check.selected_page(journal, range, stream, &|event| events.has(event)).await;
+            self.miss_check
+                .selected_page(journal, range, stream, &|it| events.has(it, checked))
+                .await;
         }
     }
 
@@ -71,7 +89,9 @@ impl Reader {
             if let Some(event) = self.read.pop_front() {
                 return Some(Ok(event));
             }
-            if self.has_ended || self.is_at_end && !self.events.wait_for_more().await {
+            if self.has_ended
+                || self.is_at_end && !self.events.wait_for_more(&mut self.follower).await
+            {
                 self.has_ended = true;
                 return None;
             }
@@ -80,7 +100,7 @@ impl Reader {
                     self.check_misses(page.next).await;
                     self.read = page.events.into();
                     self.is_at_end = !page.has_more;
-                    self.events.go_on(page.next, self.is_at_end);
+                    self.events.go_on(page.next);
                 }
                 Err(fault) if is_retried_read(&fault) => {
                     self.events.node.commands().node.host.sleep(HISTORY_RETRY_WAIT).await;

@@ -1,5 +1,5 @@
 use catga_core::{Fault, Offset, RecordedEvent};
-use catga_journal::{Filter, Journal};
+use catga_journal::{EventScan, Journal};
 
 /// The position of one event: the offset of its effect and its index within it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,8 +40,9 @@ impl EventPosition {
 
     /// Reads the event; none if it is forgotten.
     pub(super) async fn read(self, journal: &dyn Journal) -> Result<Option<RecordedEvent>, Fault> {
-        let page = journal.page(Offset(self.offset.0.saturating_sub(1)), &Filter::All, 1).await?;
-        Ok(page.events.into_iter().find(|event| Self::of(event) == self))
+        let mut scan = EventScan::default();
+        (scan.at, scan.index) = (Offset(self.offset.0.saturating_sub(1)), Some(self.index));
+        Ok(journal.scan(&mut scan, 1).await?.into_iter().find(|event| Self::of(event) == self))
     }
 }
 

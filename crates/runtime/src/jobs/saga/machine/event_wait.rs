@@ -1,16 +1,19 @@
 //! Reads the stream of one wait for an event.
 
 use catga_core::{Boundary, Fault, FaultCode, Offset, RecordedEvent, StreamName, Timestamp};
-use catga_journal::{Journal, KeptFrom};
+use catga_journal::{EventScan, Journal, KeptFrom};
 
+use crate::base::context::last_event;
 use crate::base::race::yield_now;
 use crate::command::stored::read;
 use crate::jobs::saga::SagaId;
 use crate::jobs::saga::event::EventCursor;
 use crate::jobs::saga::event_waits::{WaitRecord, wait_key};
+use crate::jobs::saga::searched::Searched;
 
-/// The number of events in one read.
-pub(super) const PAGE: usize = 64;
+/// The number of events in the first read of a search. Each further read doubles it, up to the maximum.
+const READ_MIN: usize = 8;
+const READ_MAX: usize = 1024;
 
 /// The first open step that waits for some events.
 pub(super) struct EventWait {
@@ -28,8 +31,9 @@ impl EventWait {
         end: Offset,
     ) -> Result<Option<(Offset, Timestamp, Fault)>, Fault> {
         let stream = &self.stream;
-        let page = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
-        let last = page.events.iter().find(|event| event.boundary() == Some(Boundary::End));
+        let last = last_event(journal, stream)
+            .await?
+            .filter(|event| event.boundary() == Some(Boundary::End));
         let last = last.map(|event| (event.meta.position.offset, event.meta.at));
         let Some((offset, at)) = last.filter(|(offset, _)| *offset <= end) else { return Ok(None) };
         let (code, what) = match self.forgotten_at(journal).await?.is_some() {
@@ -68,19 +72,32 @@ impl EventWait {
     pub(super) async fn find(
         &self,
         journal: &dyn Journal,
-        searched: Offset,
+        searched: &Searched,
         end: Offset,
     ) -> Result<Option<RecordedEvent>, Fault> {
-        let mut after = Offset(self.cursor.offset.saturating_sub(1)).max(searched);
+        let (mut scan, mut limit, mut first) = (EventScan::default(), READ_MIN, None);
+        (scan.stream, scan.after_version) = (Some(self.stream.clone()), self.cursor.version);
+        scan.at = Offset(self.cursor.offset.saturating_sub(1));
         loop {
-            let page = journal.stream_page(&self.stream, after, PAGE).await?;
-            let mut later =
-                page.events.into_iter().filter(|event| event.meta.version > self.cursor.version);
-            let found = later.find(self.matches);
-            if found.is_some() || page.upto >= end {
+            let mut others = journal.scan(&mut scan, limit).await?;
+            let found =
+                others.iter().position(self.matches).and_then(|at| others.drain(at..).next());
+            first = first.or(others.first().map(|event| event.meta.version));
+            limit = READ_MAX.min(2 * limit);
+            let is_done = found.is_some() || scan.at >= end;
+            if let Some((first, last)) = first.zip(others.last().map(|event| &event.meta))
+                && last.version + 1 >= first + READ_MIN as u64
+            {
+                let last = EventCursor { offset: last.position.offset.0, version: last.version };
+                let known = searched.add((self.stream.clone(), self.matches as usize), first, last);
+                if known.version > last.version {
+                    (scan.at, scan.index) = (Offset(known.offset - 1), None);
+                    (scan.after_version, limit) = (known.version, READ_MIN);
+                }
+            }
+            if is_done {
                 return Ok(found);
             }
-            after = page.upto;
             yield_now().await;
         }
     }

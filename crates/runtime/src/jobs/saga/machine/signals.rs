@@ -7,7 +7,7 @@ use catga_core::saga::{Action, AttemptError, EventMatcher, StepResult};
 use catga_core::{Fault, Offset, StreamName, Timestamp, payload_hash};
 use catga_journal::{Filter, Journal};
 
-use super::event_wait::{EventWait, PAGE};
+use super::event_wait::EventWait;
 use crate::command::catalog::AttemptResult;
 use crate::command::stored::{encode, read, unreadable};
 use crate::jobs::agenda::Agenda;
@@ -20,6 +20,9 @@ use crate::jobs::saga::instance::Instance;
 use crate::jobs::saga::run_history::RunHistory;
 use crate::jobs::saga::upcast::current_result;
 use crate::jobs::saga::{EventWaits, PREFIX, SagaId};
+
+/// The number of events in one read of the changes.
+const PAGE: usize = 64;
 
 /// Up to this number of waits, each read checks them all.
 const FEW_WAITS: usize = 16;
@@ -42,8 +45,6 @@ pub(in crate::jobs::saga) struct Signals {
     /// The streams to read next. The others had no signal up to `read_upto`.
     stale: BTreeSet<u64>,
     read_upto: Option<Offset>,
-    /// The offset up to which the stream of a wait has no event for it.
-    searched: BTreeMap<u32, Offset>,
     /// The time of the last read.
     pub(super) read_at: Now,
     /// The waits that the function did not await at that read.
@@ -68,7 +69,6 @@ impl Signals {
             waits: steps.map(|step| key_of(step, &history.step(step).plan)).collect(),
             stale: BTreeSet::new(),
             read_upto: None,
-            searched: BTreeMap::new(),
             read_at: now,
             held: Vec::new(),
             has_aliases: false,
@@ -84,7 +84,6 @@ impl Signals {
         }
         let (is_event, key) = (step.plan.kind() == StepKind::Event, key_of(number, &step.plan));
         self.stale.insert(key.0);
-        self.searched.remove(&number);
         if history.children.contains(&number) || (is_event && step.is_open()) {
             self.waits.insert(key);
         } else if self.waits.remove(&key) && is_event {
@@ -156,9 +155,7 @@ impl Signals {
         }
         saga.tidy_cursors(journal).await?;
         for wait in waits {
-            let searched = self.searched.insert(wait.step, watched_from).unwrap_or_default();
-            if let Some(event) = wait.find(journal, searched, watched_from).await? {
-                self.searched.insert(wait.step, searched);
+            if let Some(event) = wait.find(journal, &watcher.searched, watched_from).await? {
                 let place = (event.meta.position.offset, event.meta.index);
                 signals.push((place, wait.step, Ok(StepResult::Event(Box::new(event)))));
             } else if let Some((offset, at, fault)) = wait.ended(journal, watched_from).await? {

@@ -1,0 +1,37 @@
+//! Remembers the parts of streams in which a wait has found no event, so that other waits pass them unread.
+
+use std::collections::BTreeMap;
+
+use catga_core::StreamName;
+use parking_lot::Mutex;
+
+use super::event::EventCursor;
+
+/// The most parts. With more, all are dropped, which costs each of them one more read.
+const PARTS_MAX: usize = 65_536;
+
+/// A stream, and the address of the function that matches the awaited events.
+pub(super) type Search = (StreamName, usize);
+
+/// The last event of each part, by the version of its first event. The parts of one search do not touch.
+#[derive(Debug, Default)]
+pub(super) struct Searched(Mutex<BTreeMap<(Search, u64), EventCursor>>);
+
+impl Searched {
+    /// Notes that no event matches from the version `first` up to `last`. Returns how far that is known to go on.
+    pub(super) fn add(&self, search: Search, mut first: u64, mut last: EventCursor) -> EventCursor {
+        let (mut parts, key) = (self.0.lock(), |version| (search.clone(), version));
+        while let Some((&(_, start), &end)) =
+            parts.range(key(0)..=key(last.version + 1)).next_back()
+            && end.version + 1 >= first
+        {
+            parts.remove(&key(start));
+            (first, last) = (first.min(start), std::cmp::max_by_key(last, end, |it| it.version));
+        }
+        if parts.len() == PARTS_MAX {
+            parts.clear();
+        }
+        parts.insert(key(first), last);
+        last
+    }
+}
