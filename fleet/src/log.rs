@@ -10,10 +10,18 @@ const BYTES_MAX: u64 = 16 << 20;
 
 /// Opens the log at `path` for appending. Returns its current length too.
 pub(super) fn open(path: &Path) -> io::Result<(File, u64)> {
-    fs::create_dir_all(path.parent().unwrap_or(Path::new(".")))?;
+    create_private_dir(path.parent().unwrap_or(Path::new(".")))?;
     let log = OpenOptions::new().create(true).append(true).open(path)?;
     let len = log.metadata()?.len();
     Ok((log, len))
+}
+
+/// Creates `dir` if it is missing, without access for other users: it gets the data of all callers.
+pub(super) fn create_private_dir(dir: &Path) -> io::Result<()> {
+    let mut builder = fs::DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o770);
+    builder.recursive(true).create(dir)
 }
 
 /// Reads the log from the byte `from` on.
@@ -55,6 +63,15 @@ mod tests {
     use std::io::Write;
 
     use super::*;
+
+    #[cfg(unix)]
+    #[test]
+    fn a_new_directory_is_closed_to_other_users() {
+        use std::os::unix::fs::MetadataExt;
+        let dir = tempfile::tempdir().expect("a directory");
+        open(&dir.path().join("data/node1.log")).expect("opened");
+        assert_eq!(dir.path().join("data").metadata().expect("made").mode() & 0o7, 0);
+    }
 
     #[test]
     fn a_long_log_is_rotated_and_one_old_file_is_kept() {
