@@ -79,7 +79,7 @@ pub struct Routes {
 }
 
 /// Puts a layer around the routes of a router.
-type ApplyLayer = Box<dyn FnOnce(Router) -> Router + Send>;
+type ApplyLayer = Box<dyn Fn(Router) -> Router + Send>;
 
 /// A route without the type of its message.
 struct ErasedRoute {
@@ -200,6 +200,9 @@ impl Routes {
     /// Puts a layer of tower around all routes, whether they are added before or after it. The last layer is the
     /// outermost. Layers run before authentication. Probes, `/health` and peers are outside of them.
     ///
+    /// If the layers refuse a request without a credential, only operators see the reasons of `/health`. To find that
+    /// out, an unhealthy server without callers sends such a request through them for each route. It reaches no handler.
+    ///
     /// As in axum, a layer must not fail, runs after routing, and has one instance for each route.
     ///
     /// ```
@@ -217,7 +220,7 @@ impl Routes {
         <L::Service as Service<Request>>::Error: Into<Infallible> + 'static,
         <L::Service as Service<Request>>::Future: Send + 'static,
     {
-        self.layers.push(Box::new(move |router| router.layer(layer)));
+        self.layers.push(Box::new(move |router| router.layer(layer.clone())));
         self
     }
 

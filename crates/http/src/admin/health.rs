@@ -10,6 +10,7 @@ use catga_runtime::{Finding, Node, NodeState};
 use serde::Serialize;
 
 use crate::auth::access::{Access, Audience, Guard};
+use crate::auth::layer_probe::LayerProbe;
 use crate::routes::RouteSettings;
 use crate::server::connections::Encryption;
 use crate::server::drain::DrainState;
@@ -64,6 +65,7 @@ struct HealthState {
     version: String,
     drain: DrainState,
     access: Arc<Access>,
+    layers: Option<Arc<LayerProbe>>,
 }
 
 /// `/health` reports everything; each probe of an orchestrator has a route of its own.
@@ -72,12 +74,14 @@ pub(crate) fn router(
     version: String,
     settings: &RouteSettings,
     access: &Arc<Access>,
+    layers: Option<LayerProbe>,
 ) -> Router {
     let state = HealthState {
         node: node.clone(),
         version,
         drain: settings.drain.clone(),
         access: Arc::clone(access),
+        layers: layers.map(Arc::new),
     };
     register_checks(node, access, settings.tls.as_ref());
     let (ready, started, alive) = (state.clone(), state.clone(), state.clone());
@@ -138,11 +142,19 @@ impl HealthState {
     /// Replaces the `reasons` by their number and returns true, unless the sender of `request` may see them. A reason
     /// may quote the data of any caller, or name files and addresses.
     async fn hide(&self, reasons: &mut Vec<String>, request: &Parts) -> bool {
-        if reasons.is_empty() || !self.access.knows_callers || self.is_of_operator(request).await {
+        if reasons.is_empty() || self.is_of_operator(request).await || self.is_open().await {
             return false;
         }
         *reasons = vec![format!("checks that fail: {}; only operators see why", reasons.len())];
         true
+    }
+
+    /// True if neither the server nor its layers tell callers from strangers.
+    async fn is_open(&self) -> bool {
+        match &self.layers {
+            Some(layers) => layers.admits_strangers(&**self.node.host()).await,
+            None => !self.access.knows_callers,
+        }
     }
 
     async fn is_of_operator(&self, request: &Parts) -> bool {

@@ -110,7 +110,11 @@ fn create_file(path: &Path) -> io::Result<String> {
     getrandom::fill(&mut random).map_err(io::Error::other)?;
     let token: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
     if let Some(dir) = path.parent() {
-        std::fs::create_dir_all(dir)?;
+        // It may become the data directory.
+        let mut builder = std::fs::DirBuilder::new();
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o770);
+        builder.recursive(true).create(dir)?;
     }
     let unfinished = path.with_extension("new");
     // A crash may have left this file behind, with unknown permissions.

@@ -37,6 +37,8 @@ pub(crate) struct Access {
     pub(crate) ids_are_global: bool,
     /// True if the server authenticates callers or reads their principal.
     pub(crate) knows_callers: bool,
+    /// True if the program has tower layers, which may authenticate callers.
+    pub(crate) has_layers: bool,
     /// Who may read OpenAPI and Swagger UI.
     pub(crate) api_page: Audience,
     /// Who may read the metrics and the status.

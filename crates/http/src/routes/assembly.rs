@@ -15,6 +15,7 @@ use super::policy_faults::policy_faults;
 use super::{ErasedRoute, RouteSettings, Routes, fallback, metrics_page, swagger};
 use crate::admin::{cluster_status, health};
 use crate::auth::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
+use crate::auth::layer_probe::LayerProbe;
 use crate::auth::principal::private_for_principals;
 use crate::openapi::document;
 use crate::openapi::document::BuiltIn;
@@ -71,10 +72,12 @@ impl Routes {
     ) -> Result<Routers, RoutesError> {
         let settings = RouteSettings { principal: self.principal.take(), ..settings.clone() };
         let mut faults = Vec::new();
-        let access = std::mem::take(&mut self.access).start(&node, &settings, &mut faults);
+        let has_layers = !self.layers.is_empty();
+        let access =
+            std::mem::take(&mut self.access).start(&node, &settings, has_layers, &mut faults);
         let document = self.describe(&node, &access, faults)?;
         let observer = Observer::new(node.clone());
-        let within = if self.layers.is_empty() { observer.clone() } else { observer.deferring() };
+        let within = if has_layers { observer.deferring() } else { observer.clone() };
         Assembly { node, observer: within, access, settings, streams: OnceCell::new() }
             .apps(self, document, &observer)
     }
@@ -133,11 +136,14 @@ impl Routes {
     fn conflicts(&self, built_in: &[BuiltIn], has_operators: bool) -> Vec<String> {
         let served = built_in.iter().filter(|it| has_operators || !it.for_operators);
         let served: Vec<(&Method, &str)> = served.map(|it| (&it.method, it.path)).collect();
+        path_conflicts(&served, self.paths())
+    }
+
+    /// The routes of messages and events.
+    fn paths(&self) -> impl Iterator<Item = (&Method, &str)> {
         let messages = self.routes.iter().map(|route| &route.operation);
         let messages = messages.map(|it| (&it.method, it.path.as_str()));
-        let get = Method::GET;
-        let events = self.events.iter().map(|it| (&get, it.path.as_str()));
-        path_conflicts(&served, messages.chain(events))
+        messages.chain(self.events.iter().map(|it| (&Method::GET, it.path.as_str())))
     }
 }
 
@@ -158,18 +164,23 @@ impl Assembly {
     ) -> Result<Routers, RoutesError> {
         let Self { node, access, settings, .. } = self;
         let (layers, version) = (std::mem::take(&mut routes.layers), routes.version.clone());
+        let paths =
+            routes.paths().map(|(method, path)| (method.clone(), path.to_owned())).collect();
         let mut regular = self.service_routes(routes, document)?;
         if self.streams.get().is_some() {
             regular = reconnect::allow(regular);
         }
         access.rates.report_to(node, access.callers.is_some());
+        let mut probe = None;
         if !layers.is_empty() {
-            // This turns handlers into services. Otherwise axum would apply the layers again for each request.
-            regular = regular.with_state(());
-            regular = layers.into_iter().fold(regular, |router, layer| layer(router));
-            regular = regular.layer(from_fn_with_state(outer.clone(), observe_layers));
+            // The state turns handlers into services. Otherwise axum would apply the layers again for each request.
+            let layered = |router: Router| {
+                layers.iter().fold(router.with_state(()), |router, layer| layer(router))
+            };
+            regular = layered(regular).layer(from_fn_with_state(outer.clone(), observe_layers));
+            probe = (!access.knows_callers).then(|| LayerProbe::new(paths, layered));
         }
-        let (health, peers) = (health::router(node, version, settings, access), peers(node));
+        let (health, peers) = (health::router(node, version, settings, access, probe), peers(node));
         let spare = connection_limiter::router(node.host(), health.clone().merge(peers.clone()));
         // Peer connections are long-lived, so they are not observed.
         let always = observed(health, outer).merge(peers);

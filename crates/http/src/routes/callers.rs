@@ -153,6 +153,7 @@ impl AccessOptions {
         self,
         node: &Node,
         settings: &RouteSettings,
+        has_layers: bool,
         faults: &mut Vec<String>,
     ) -> Arc<Access> {
         let has_callers = self.has_callers();
@@ -205,6 +206,7 @@ impl AccessOptions {
             operator_grant: settings.operator_grant.clone(),
             ids_are_global: self.ids_are_global,
             knows_callers: has_callers || settings.principal.is_some(),
+            has_layers,
             api_page: unless(self.has_open_api_page, Audience::CallersAndOperators),
             metrics: unless(self.has_open_metrics, Audience::Monitors),
         })

@@ -16,7 +16,7 @@ use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use catga_core::{Answer, CatchPanic, Decryption, Failure, Fault, FaultCode, Outcome, Report};
 
-pub(crate) use self::stream_check::{ReplyCheck, StreamCheck};
+pub(crate) use self::stream_check::{Doubt, ReplyCheck, StreamCheck};
 use crate::auth::access::{AccessError, AdmittedClient, CallerFields, Guard};
 use crate::auth::principal::PrincipalReader;
 use crate::request::body;

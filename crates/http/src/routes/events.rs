@@ -7,12 +7,12 @@ use axum::routing::{MethodRouter, get};
 use catga_core::{Aggregate, Query};
 use utoipa::ToSchema;
 
-use self::verdict::{says_no, unclear_reply};
+use self::verdict::{Unclear, doubt, says_no, unclear_reply};
 use super::policy_faults::policy_faults;
 use super::{Assembly, Routes};
 use crate::Route;
 use crate::auth::access::{Access, Policy};
-use crate::routes::endpoint::{Endpoint, ReplyCheck, StreamCheck};
+use crate::routes::endpoint::{Doubt, Endpoint, ReplyCheck, StreamCheck};
 use crate::routes::event_route::{EventRoute, EventWriters, KeyShape};
 use crate::routes::operation::Operation;
 use crate::routes::route_path::{has_shape, path_faults, path_params};
@@ -47,9 +47,9 @@ impl Routes {
     /// `None`, `false` or an empty list gives 403, and a rejection becomes the response. The query's fields come from
     /// the path and the credential, and the options of its route apply.
     ///
-    /// The query runs before events are sent, on views that include them. A reply that may say no by a variant
-    /// or a flag, such as `Verdict::Denied` or `allowed: false`, is an error at the start: use
-    /// [`events_where`](Self::events_where).
+    /// The query runs before events are sent, on views that include them. With `caller_is` or `tenant_is` it also runs
+    /// for a caller that does not exist, to see how it says no. A query that does so by a variant or a flag, such as
+    /// `Verdict::Denied` or `allowed: false`, gives an error at the start or 403: use [`events_where`](Self::events_where).
     ///
     /// ```
     /// # use catga_core::{Aggregate, Query};
@@ -64,8 +64,16 @@ impl Routes {
         Q: Query + ToSchema,
         Q::Reply: ToSchema,
     {
-        let mut routes = self.events_where::<A, Q>(path, query, |reply| !says_no::<Q>(reply));
-        routes.events.last_mut().expect("it was just added").unclear = unclear_reply::<Q>();
+        let unclear = unclear_reply::<Q>();
+        let has_caller = query.policy.fields.names().next().is_some();
+        let doubt = doubt::<Q>(unclear.is_some()).filter(|_| has_caller);
+        let unclear = match unclear {
+            Some(Unclear::ByShape(_)) if doubt.is_some() => None,
+            other => other.map(|(Unclear::ByName(what) | Unclear::ByShape(what))| what),
+        };
+        let mut routes =
+            self.checked_events::<A, Q>(path, query, |reply| !says_no::<Q>(reply), doubt);
+        routes.events.last_mut().expect("it was just added").unclear = unclear;
         routes
     }
 
@@ -80,7 +88,7 @@ impl Routes {
     /// # }
     /// ```
     pub fn events_where<A: Aggregate, Q>(
-        mut self,
+        self,
         path: &str,
         query: Route<Q>,
         admits: fn(&Q::Reply) -> bool,
@@ -89,8 +97,19 @@ impl Routes {
         Q: Query + ToSchema,
         Q::Reply: ToSchema,
     {
+        self.checked_events::<A, Q>(path, query, admits, None)
+    }
+
+    fn checked_events<A: Aggregate, Q: Query<Reply: ToSchema> + ToSchema>(
+        mut self,
+        path: &str,
+        query: Route<Q>,
+        admits: fn(&Q::Reply) -> bool,
+        doubt: Option<Doubt<Q>>,
+    ) -> Self {
         let make: MakeCheck = Box::new(move |query, assembly| {
-            Box::new(ReplyCheck { endpoint: Endpoint::<Q>::new(query, None, assembly), admits })
+            let endpoint = Endpoint::<Q>::new(query, None, assembly);
+            Box::new(ReplyCheck { endpoint, admits, doubt })
         });
         let check = Some((Operation::of(path, &query), make));
         self.events.push(EventsOperation {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{MatchedPath, Request, State};
+use axum::http::header::CACHE_CONTROL;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
@@ -19,7 +20,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Unit;
 
 use self::conventions::ServerDurations;
-use crate::response::reply::{POSITION, set_position};
+use crate::response::reply::{POSITION, keep_private, set_position};
 
 /// The target of the log line of each request, so that a filter can exclude it.
 const ACCESS: &str = "catga_http::access";
@@ -188,7 +189,8 @@ pub(crate) async fn observe(
     response
 }
 
-/// Records the responses of the program's layers.
+/// Records the responses of the program's layers, and keeps those that a layer may have authorized out of shared
+/// caches.
 pub(crate) async fn observe_layers(
     State(observer): State<Arc<Observer>>,
     request: Request,
@@ -197,7 +199,13 @@ pub(crate) async fn observe_layers(
     let started = observer.node.host().now();
     let (method, trace) = (request.method().clone(), trace_of(&request));
     let path = request.extensions().get::<MatchedPath>().cloned();
+    let has_credential = ["cookie", "authorization", "x-api-key"]
+        .into_iter()
+        .any(|it| request.headers().contains_key(it));
     let mut response = next.run(request).await;
+    if has_credential && path.is_some() && !response.headers().contains_key(CACHE_CONTROL) {
+        keep_private(&mut response);
+    }
     let status = response.status();
     let DeferredRecord { metrics, trace, message } =
         response.extensions_mut().remove().unwrap_or_else(|| {

@@ -93,6 +93,22 @@ queries! {
     Count "note.count" u32;
     MayUse "note.may-use" ();
     Check "note.check" Access;
+    Peek "note.peek" Option<Cover>;
+    Role "note.role" String;
+    Progress "note.progress" Stage;
+    Public "note.public" Option<String>;
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(crate) struct Cover {
+    title: String,
+    yours: bool,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(crate) enum Stage {
+    Draft,
+    Done,
 }
 
 #[derive(Serialize, Deserialize, ToSchema)]
@@ -142,6 +158,24 @@ impl Notes {
 
     async fn check(&self, query: Check) -> Answer<Access> {
         Ok(Access { allowed: self.own(query.title, &query.owner)?.is_some() })
+    }
+
+    async fn peek(&self, query: Peek) -> Answer<Option<Cover>> {
+        let yours = self.own(query.title.clone(), &query.owner)?.is_some();
+        Ok(Some(Cover { title: query.title, yours }))
+    }
+
+    async fn role(&self, query: Role) -> Answer<String> {
+        Ok(self.own(query.title, &query.owner)?.map_or("guest", |_| "author").to_owned())
+    }
+
+    async fn progress(&self, query: Progress) -> Answer<Stage> {
+        self.own(query.title, &query.owner)?.ok_or_else(|| Fault::denied("not yours"))?;
+        Ok(Stage::Draft)
+    }
+
+    async fn public(&self, query: Public) -> Answer<Option<String>> {
+        Ok(Some(query.title))
     }
 
     /// A note that does not exist belongs to no other caller.

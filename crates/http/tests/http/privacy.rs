@@ -1,11 +1,15 @@
 //! No caller gets the events, replies or error texts of another one.
 
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::middleware::{Next, from_fn};
 use catga_http::{Routes, get, post};
 
 use crate::admin::TOKEN;
 use crate::client::request;
 use crate::notes::{
-    Check, Count, Fail, Find, List, MayUse, Note, Owns, Pages, SECRET, Write, builder as notes,
+    Check, Count, Fail, Find, List, MayUse, Note, Owns, Pages, Peek, Progress, Public, Role,
+    SECRET, Write, builder as notes,
 };
 use crate::reads::{EventSource, STREAM};
 use crate::store::{Served, by_header};
@@ -49,6 +53,31 @@ async fn a_reply_that_says_no_by_a_flag_needs_a_predicate() {
         with_callers().events_if::<Note, _>("/notes/{title}", get::<Check>().caller_is("owner"));
     let error = routes.into_router(notes().start().await.expect("it starts")).expect_err("a leak");
     assert!(error.to_string().contains("field `allowed`; use `events_where`"), "{error}");
+}
+
+#[tokio::test]
+async fn a_reply_that_a_stranger_gets_too_admits_only_if_it_is_public() {
+    let routes = with_callers()
+        .events_if::<Note, _>("/peek/{title}", get::<Peek>().caller_is("owner"))
+        .events_if::<Note, _>("/role/{title}", get::<Role>().caller_is("owner"))
+        .events_if::<Note, _>("/public/{title}", get::<Public>().caller_is("owner"));
+    let served = serve(routes).await;
+    served.node.send(Write::new("tea", "ann")).await.expect("written");
+    for (path, user) in [("/peek/tea", BOB), ("/role/tea", BOB), ("/peek/tea", ANN)] {
+        let got = served.get(path, &[user]).await;
+        assert!(got.status == 403 && got.text().contains("events_where"), "{path}: {got:?}");
+    }
+    assert_eq!(served.get("/public/tea", &[BOB]).await.status, 200);
+}
+
+#[tokio::test]
+async fn a_query_that_refuses_strangers_may_reply_with_an_enum() {
+    let query = get::<Progress>().caller_is("owner");
+    let served = serve(with_callers().events_if::<Note, _>("/notes/{title}", query)).await;
+    served.node.send(Write::new("tea", "ann")).await.expect("written");
+    for (user, status) in [(ANN, 200), (BOB, 403)] {
+        assert_eq!(served.get("/notes/tea", &[user]).await.status, status);
+    }
 }
 
 #[tokio::test]
@@ -156,4 +185,49 @@ async fn a_caller_reads_the_text_of_a_fault_only_if_it_is_about_the_request() {
     assert!(
         quotes("fail", "denied", "ann").await && quotes("fail", "invalid-message", "ann").await
     );
+}
+
+/// A server without callers, whose layer asks for a cookie at the paths below `guarded`.
+async fn behind_a_layer(guarded: &'static str) -> Served {
+    let login = from_fn(move |request: Request, next: Next| async move {
+        match request.uri().path().starts_with(guarded) && !request.headers().contains_key("cookie")
+        {
+            true => Err(StatusCode::UNAUTHORIZED),
+            false => Ok(next.run(request).await),
+        }
+    });
+    let routes = Routes::new("Notes").route("/fail/{code}", post::<Fail>()).layer(login);
+    Served::start_with(notes(), routes, |server| server).await
+}
+
+#[tokio::test]
+async fn only_a_layer_that_refuses_strangers_closes_the_reasons_of_health() {
+    for (guarded, is_open) in [("/", false), ("/fail", false), ("nothing", true)] {
+        let served = behind_a_layer(guarded).await;
+        served.node.register_table("secrets", || Some((9, 10)));
+        for headers in [&[][..], &[("cookie", "ann")]] {
+            let health = served.get("/health", headers).await.text();
+            assert_eq!(health.contains("secrets"), is_open, "{guarded}: {health}");
+        }
+        assert!(served.health().await.contains("secrets"));
+    }
+}
+
+#[tokio::test]
+async fn callers_of_a_layer_get_private_responses_and_no_texts_of_faults() {
+    let served = behind_a_layer("/").await;
+    let got = served.send("POST /fail/overloaded", &[("cookie", "ann")], "").await;
+    assert_eq!(
+        (got.text().contains(SECRET), got.header("cache-control")),
+        (false, Some("private"))
+    );
+}
+
+#[cfg(unix)]
+#[test]
+fn the_directory_of_a_new_admin_token_is_closed_to_other_users() {
+    use std::os::unix::fs::MetadataExt;
+    let dir = tempfile::tempdir().expect("a directory");
+    catga_http::AdminToken::kept_in(&dir.path().join("data/admin-token")).expect("created");
+    assert_eq!(dir.path().join("data").metadata().expect("made").mode() & 0o7, 0);
 }

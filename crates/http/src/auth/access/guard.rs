@@ -50,7 +50,7 @@ pub(crate) struct Guard {
     /// The name of the route in error messages.
     subject: String,
     /// A caller needs all of these grants.
-    grants: Vec<String>,
+    pub(crate) grants: Vec<String>,
     limits: Vec<Limit>,
 }
 
@@ -81,7 +81,7 @@ impl Guard {
 
     /// The response to `fault`, with as much of its text as the clients of this route may read.
     pub(crate) fn problem(&self, fault: &Fault, has_key: bool, trace: u128) -> Problem {
-        match self.access.knows_callers && !self.is_for_operators() {
+        match (self.access.knows_callers || self.access.has_layers) && !self.is_for_operators() {
             true => Problem::fault_for_caller(fault, has_key, trace),
             false => Problem::fault(fault, has_key, trace),
         }

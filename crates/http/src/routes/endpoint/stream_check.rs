@@ -2,7 +2,7 @@
 
 use axum::http::Uri;
 use axum::http::request::Parts;
-use catga_core::{Context, Query};
+use catga_core::{Context, DomainError, Failure, Query};
 use catga_host::BoxFuture;
 use catga_runtime::CallOptions;
 
@@ -10,6 +10,9 @@ use super::{CallError, Endpoint};
 use crate::Problem;
 use crate::auth::access::{AccessError, AdmittedClient};
 use crate::request::dispatch::AskQuery;
+
+/// Ids that no caller has, for a field that is a text or a UUID, and for a number.
+const STRANGERS: [&str; 2] = ["ffffffff-ffff-4fff-bfff-ffffffffffff", "2147483647"];
 
 /// A type-erased query that authorizes the readers of a stream.
 pub(crate) trait StreamCheck: Send + Sync {
@@ -27,6 +30,56 @@ pub(crate) trait StreamCheck: Send + Sync {
 pub(crate) struct ReplyCheck<M: Query> {
     pub(crate) endpoint: Endpoint<M>,
     pub(crate) admits: fn(&M::Reply) -> bool,
+    /// Set if `admits` is not the program's own rule, and may miss how the query says no.
+    pub(crate) doubt: Option<Doubt<M>>,
+}
+
+/// What is known of a reply that `admits`.
+pub(crate) struct Doubt<M: Query> {
+    /// True if its type may be a verdict.
+    pub(crate) is_unclear: bool,
+    /// True if the replies to the reader and to a stranger show that the stream is for all callers.
+    pub(crate) is_public: fn(&M::Reply, &M::Reply) -> bool,
+}
+
+impl<M: Query> ReplyCheck<M> {
+    /// Asks the query for a caller that does not exist. If that one is admitted too, `reply` may be a no.
+    async fn is_sure(
+        &self,
+        reply: M::Reply,
+        request: &mut Parts,
+        admitted: &AdmittedClient,
+        mut context: Context,
+    ) -> Result<bool, CallError<M::Error>> {
+        let (Some(doubt), AdmittedClient::Caller(reader)) = (&self.doubt, admitted) else {
+            return Ok(true);
+        };
+        let endpoint = &self.endpoint;
+        for id in STRANGERS {
+            let mut stranger = reader.clone().with_grants(endpoint.guard.grants.clone());
+            match endpoint.caller_fields.caller {
+                Some(_) => stranger.id = id.into(),
+                None => stranger.tenant = Some(id.into()),
+            }
+            stranger.write_to(&mut context);
+            let stranger = AdmittedClient::Caller(stranger);
+            let Ok(query) = endpoint.message::<AskQuery>(request, &[], &stranger, Vec::new()).await
+            else {
+                continue;
+            };
+            return match endpoint.observer.node.ask(query).context(context).await {
+                Ok(other) if (self.admits)(&other) => {
+                    Ok(!doubt.is_unclear && (doubt.is_public)(&reply, &other))
+                }
+                Err(Failure::Fault(fault)) if fault.is_retryable() => Err(CallError::Fault(fault)),
+                Err(Failure::Domain(error)) if error.is_transient() => {
+                    Err(CallError::Domain(error))
+                }
+                _ => Ok(true),
+            };
+        }
+        Ok(!doubt.is_unclear)
+    }
 }
 
 impl<M: Query> StreamCheck for ReplyCheck<M> {
@@ -45,9 +98,16 @@ impl<M: Query> StreamCheck for ReplyCheck<M> {
             let checked = async {
                 let query =
                     endpoint.message::<AskQuery>(&mut request, &[], admitted, Vec::new()).await?;
-                let reply = endpoint.observer.node.ask(query).context(context).await?;
+                let reply = endpoint.observer.node.ask(query).context(context.clone()).await?;
                 if !(self.admits)(&reply) {
                     let why = format!("`{}` has nothing for this caller at this path", M::NAME);
+                    return Err(AccessError::Denied(why).into());
+                }
+                if !self.is_sure(reply, &mut request, admitted, context).await? {
+                    let why = format!(
+                        "the reply of `{}` may be a refusal: the service must use `events_where`",
+                        M::NAME
+                    );
                     return Err(AccessError::Denied(why).into());
                 }
                 Ok::<_, CallError<M::Error>>(())

@@ -6,6 +6,7 @@ use catga_core::{NoError, Query};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use crate::routes::endpoint::Doubt;
 use crate::routes::fields::Schemas;
 
 /// The beginnings of the words by which fields and variants say who may read.
@@ -56,6 +57,31 @@ pub(super) fn says_no<M: Query + ToSchema>(reply: &M::Reply) -> bool {
     is_blank(&json) || json.is_object() && only_repeats(&json, &query()["properties"])
 }
 
+/// None for `()` and `bool`, which cannot say no in another way.
+pub(super) fn doubt<M: Query>(is_unclear: bool) -> Option<Doubt<M>> {
+    let is_plain = size_of::<M::Reply>() == 0 || TypeId::of::<M::Reply>() == TypeId::of::<bool>();
+    (!is_plain).then_some(Doubt { is_unclear, is_public: is_public::<M> })
+}
+
+/// True if a query that could have said no gives the reader and a stranger the same content.
+fn is_public<M: Query>(reply: &M::Reply, other: &M::Reply) -> bool {
+    let [Ok(reply), Ok(other)] = [reply, other].map(serde_json::to_value) else { return false };
+    let is_found = is_option::<M>() || reply.is_array() || has_other_no::<M>() && reply.is_object();
+    is_found && reply == other && !has_false(&reply)
+}
+
+fn has_false(json: &Value) -> bool {
+    match json {
+        Value::Array(items) => items.iter().any(has_false),
+        Value::Object(fields) => fields.values().any(has_false),
+        other => *other == Value::Bool(false),
+    }
+}
+
+fn is_option<M: Query>() -> bool {
+    serde_json::from_str::<M::Reply>("null").is_ok()
+}
+
 /// True for a struct that is blank, apart from the fields that repeat the `query` or describe a page.
 fn only_repeats(reply: &Value, query: &Value) -> bool {
     let is_paging = |name: &str| words(name).iter().any(|it| PAGE_WORDS.contains(&&**it));
@@ -70,8 +96,7 @@ fn only_repeats(reply: &Value, query: &Value) -> bool {
 
 /// True if the query can say no by a rejection or by `None`.
 fn has_other_no<M: Query>() -> bool {
-    TypeId::of::<M::Error>() != TypeId::of::<NoError>()
-        || serde_json::from_str::<M::Reply>("null").is_ok()
+    TypeId::of::<M::Error>() != TypeId::of::<NoError>() || is_option::<M>()
 }
 
 /// True for `null`, `false`, a denial, and an empty list, map or page.
@@ -98,15 +123,23 @@ fn is_blank(json: &Value) -> bool {
     }
 }
 
+/// The part of a reply that may say no.
+pub(super) enum Unclear {
+    /// It is named after access.
+    ByName(String),
+    /// It may as well be content, such as the status of an order.
+    ByShape(String),
+}
+
 /// Why the reply of `M` may say no in a way that [`says_no`] cannot know.
-pub(super) fn unclear_reply<M: Query<Reply: ToSchema> + ToSchema>() -> Option<String> {
+pub(super) fn unclear_reply<M: Query<Reply: ToSchema> + ToSchema>() -> Option<Unclear> {
     let query = serde_json::to_value(M::schema()).unwrap_or_default();
     let is_echo = |name: &str| !has_other_no::<M>() && !query["properties"][name].is_null();
     unclear::<M::Reply>(&is_echo)
 }
 
 /// `is_echo` is true for the fields that only repeat the query.
-fn unclear<Reply: ToSchema>(is_echo: &dyn Fn(&str) -> bool) -> Option<String> {
+fn unclear<Reply: ToSchema>(is_echo: &dyn Fn(&str) -> bool) -> Option<Unclear> {
     let mut named = Schemas::new();
     Reply::schemas(&mut named);
     let json = |schema| serde_json::to_value(schema).unwrap_or_default();
@@ -126,27 +159,26 @@ impl Named {
         schema: &Value,
         is_echo: &dyn Fn(&str) -> bool,
         depth: u32,
-    ) -> Option<String> {
+    ) -> Option<Unclear> {
         let (schema, depth) = (self.content(schema), depth.checked_sub(1)?);
         if is_enum(schema) {
-            return Some("a variant".to_owned());
+            let by = if has_grant(schema) { Unclear::ByName } else { Unclear::ByShape };
+            return Some(by("a variant".to_owned()));
         }
         let fields = self.fields(schema, depth);
         let is_choice =
             |field: &Value| is_flag(self.content(field)) || is_enum(self.content(field));
         let is_about_access = |name: &str, field: &Value| {
             let field = self.content(field);
-            let variants = field["enum"].as_array().into_iter().flatten().filter_map(Value::as_str);
-            let is_grant = |it: &str| ["allow", "allowed", "granted", "forbidden"].contains(&it);
             words(name).iter().any(|word| {
                 ACCESS_WORDS.iter().any(|it| word.starts_with(it))
                     || is_flag(field) && FLAG_WORDS.contains(&&**word)
-            }) || variants.flat_map(words).any(|word| is_grant(&word))
+            }) || has_grant(field)
         };
         if let Some((name, _)) =
             fields.iter().find(|(name, field)| is_choice(field) && is_about_access(name, field))
         {
-            return Some(format!("its field `{name}`"));
+            return Some(Unclear::ByName(format!("its field `{name}`")));
         }
         // A reply that need not have any content of its own.
         let own = fields.iter().filter(|(name, _)| !is_echo(name));
@@ -157,7 +189,7 @@ impl Named {
         };
         match (own.clone().next(), &fields[..]) {
             (Some((name, _)), _) if !own.clone().any(is_content) => {
-                Some(format!("its field `{name}`"))
+                Some(Unclear::ByShape(format!("its field `{name}`")))
             }
             (_, [(_, only)]) => self.unclear(only, is_echo, depth),
             _ => None,
@@ -185,6 +217,14 @@ impl Named {
         }
         schema
     }
+}
+
+/// True for an enum with a variant such as `Allowed`.
+fn has_grant(schema: &Value) -> bool {
+    let all = |key: &str| schema[key].as_array().into_iter().flatten();
+    let mut names = all("enum").filter_map(Value::as_str).flat_map(words);
+    names.any(|it| ["allow", "allowed", "granted", "forbidden"].contains(&&*it))
+        || all("oneOf").any(has_grant)
 }
 
 fn has_type(schema: &Value, name: &str) -> bool {

@@ -1,0 +1,63 @@
+//! Finds out whether the program's tower layers authenticate, which a layer does not declare.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::http::header::{CACHE_CONTROL, HOST, USER_AGENT};
+use axum::http::{Method, Request, StatusCode};
+use axum::routing::any;
+use catga_core::CatchPanic;
+use catga_host::{Host, timeout};
+use tower::ServiceExt;
+
+/// The response behind the layers. No layer takes it for a success, and none refuses with it.
+const REACHED: StatusCode = StatusCode::MISDIRECTED_REQUEST;
+
+/// Less than the second that an orchestrator gives its own probe.
+const WAIT: Duration = Duration::from_millis(500);
+
+/// Sends a request without a credential through the layers, once for each route. It reaches no handler.
+pub(crate) struct LayerProbe {
+    layers: Router,
+    routes: Vec<(Method, String)>,
+    /// How many of the routes have let it pass. The next one is tried again: a rate limit may have refused it.
+    passed: AtomicUsize,
+}
+
+impl LayerProbe {
+    /// `layered` puts the layers around a router.
+    pub(crate) fn new(
+        mut routes: Vec<(Method, String)>,
+        layered: impl Fn(Router) -> Router,
+    ) -> Self {
+        let reached = async || (REACHED, [(CACHE_CONTROL, "no-store")]);
+        // A layer may decide by the matched path.
+        let paths: BTreeSet<_> = routes.iter().map(|(_, path)| path).collect();
+        let router =
+            paths.into_iter().fold(Router::new(), |all, path| all.route(path, any(reached)));
+        routes.extend(["/", "/metrics"].map(|path| (Method::GET, path.to_owned())));
+        Self { layers: layered(router.fallback(reached)), routes, passed: AtomicUsize::new(0) }
+    }
+
+    /// True if the layers let a stranger reach each route.
+    pub(crate) async fn admits_strangers(&self, host: &dyn Host) -> bool {
+        let probe = async {
+            let untried = self.routes.iter().enumerate().skip(self.passed.load(Ordering::Relaxed));
+            for (index, (method, path)) in untried {
+                let request = Request::builder().method(method).uri(path.replace(['{', '}'], ""));
+                let request = request.header(HOST, "localhost").header(USER_AGENT, "catga-health");
+                let Ok(request) = request.body(Body::empty()) else { return false };
+                let Ok(response) = self.layers.clone().oneshot(request).await;
+                if response.status() != REACHED {
+                    return false;
+                }
+                self.passed.fetch_max(index + 1, Ordering::Relaxed);
+            }
+            true
+        };
+        matches!(timeout(host, WAIT, CatchPanic::new(probe)).await, Ok(Ok(true)))
+    }
+}
