@@ -15,7 +15,7 @@ pub use self::file::{EventFile, EventSample};
 pub use self::visitor::{EventVisitor, StreamPlace};
 use crate::{
     Context, DecodeError, Event, Format, Message, MessageId, Position, StreamName, Tag, Timestamp,
-    TraceContext,
+    TraceContext, next_past,
 };
 
 /// The metadata of a recorded event.
@@ -93,8 +93,29 @@ pub struct RecordedEvent {
 }
 
 impl RecordedEvent {
-    /// True if this is an `E`, by its current name or a past schema.
+    /// True if this is an `E`: it has its name or a past schema, and its stream has one of its
+    /// [categories](Event::CATEGORIES).
+    ///
+    /// A former name counts in any stream, unless the event lists past categories.
     pub fn is<E: Event>(&self) -> bool {
+        self.has_name_of::<E>()
+            && (self.is_in(E::CATEGORIES) || (E::CATEGORIES.len() == 1 && *self.name != *E::NAME))
+    }
+
+    /// True if its stream has one of `categories`, or there are none.
+    #[doc(hidden)]
+    #[inline]
+    pub fn is_in(&self, categories: &[&str]) -> bool {
+        let stream = &self.meta.stream;
+        let is_own = |category: &&str| {
+            stream.as_str().strip_prefix(*category).is_some_and(|key| key.starts_with('/'))
+                || crate::stream::key_text(stream.category()) == *category
+        };
+        categories.is_empty() || categories.iter().any(is_own)
+    }
+
+    /// As [`is`](Self::is), in any stream. It serves readers that have chosen their stream, such as aggregates.
+    pub fn has_name_of<E: Event>(&self) -> bool {
         *self.name == *E::NAME || E::past(&self.name, self.schema).is_some()
     }
 
@@ -105,6 +126,12 @@ impl RecordedEvent {
     pub fn decode<E: Event>(&self) -> Result<E, FoldError> {
         if let Some(read) = E::past(&self.name, self.schema) {
             return read(&self.payload).map_err(|error| FoldError::unreadable(self, error));
+        }
+        if E::NAMES.len() > 1
+            && let Some(read) = next_past(self.schema, E::VERSION, |it| E::past(&self.name, it))
+            && let Ok(event) = read(&self.payload)
+        {
+            return Ok(event);
         }
         if self.schema > E::VERSION {
             let reason = DecodeError::new(format_args!(

@@ -59,7 +59,7 @@ pub use id::{
 pub use message::{
     Command, CommandKind, EncodedCommand, Event, FieldFaults, Kind, MadeOf, Message, Past, Query,
     QueryKind, ReadLevel, ReadPast, Request, StreamEvent, check_command_shapes, check_folded_names,
-    check_shapes, count_names, join_names,
+    check_shapes, count_names, join_names, next_past,
 };
 pub use personal::{
     CipherError, Decryption, Person, PersonCipher, Personal, person_id, person_record,

@@ -9,7 +9,7 @@ pub use self::check::FieldFaults;
 pub use self::encoded_command::EncodedCommand;
 pub use self::past::{
     MadeOf, Past, ReadPast, check_command_shapes, check_folded_names, check_shapes, count_names,
-    join_names,
+    join_names, next_past,
 };
 use crate::{DomainError, Format, Stream, StreamName, StreamPlace, Tag, Wire};
 
@@ -135,6 +135,14 @@ pub trait Event: Message {
 
     /// The names under which such events may be recorded: the current one, and those of past schemas.
     const NAMES: &'static [&'static str] = &[Self::NAME];
+
+    /// The categories of the streams that may have such events: the current one, and then past ones. If it is empty,
+    /// readers take each event of its name, also that of another aggregate.
+    const CATEGORIES: &'static [&'static str] = &[];
+
+    /// The fields of each past schema.
+    #[doc(hidden)]
+    const PAST_FIELDS: &'static [&'static [&'static str]] = &[];
 
     /// The upcaster for events that were recorded as `name` with the version `schema`; none if that is not a past
     /// schema of this event.

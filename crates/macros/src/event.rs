@@ -5,16 +5,17 @@ use quote::{ToTokens, quote, quote_spanned};
 use syn::parse::{Parse, ParseStream};
 use syn::punctuated::Punctuated;
 use syn::spanned::Spanned;
-use syn::{Data, DeriveInput, Index, Member, Token, Type, parenthesized, token};
+use syn::{Data, DeriveInput, Index, LitStr, Member, Token, Type, parenthesized, token};
 
 use crate::message::MessageOptions;
 use crate::past::check_past;
 use crate::syntax::errors::Errors;
 use crate::syntax::names::{did_you_mean, listed};
-use crate::syntax::options::{Options, value};
+use crate::syntax::options::{Options, stored_name, value};
 use crate::syntax::spans::located;
 
-const KNOWN: &[&str] = &["name", "stream", "key", "tag", "ephemeral", "format", "version", "past"];
+const KNOWN: &[&str] =
+    &["name", "stream", "key", "tag", "ephemeral", "format", "version", "past", "past_stream"];
 
 /// The largest tuple that implements `StreamKey`.
 const KEY_PARTS_MAX: usize = 4;
@@ -26,6 +27,7 @@ struct EventOptions {
     key: Option<Key>,
     tags: Vec<Ident>,
     past: Vec<Type>,
+    past_streams: Vec<LitStr>,
     ephemeral: Option<Span>,
 }
 
@@ -39,6 +41,9 @@ impl EventOptions {
             "key" => self.key = Some(value(name, input, "key = order_id")?),
             "tag" => self.tags.push(value(name, input, "tag = customer_id")?),
             "past" => self.past.push(value(name, input, "past = OrderCreatedV1")?),
+            "past_stream" => {
+                self.past_streams.push(stored_name(name, input, "past_stream = \"cart\"")?)
+            }
             _ => self.ephemeral = Some(name.span()),
         }
         Ok(())
@@ -126,7 +131,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     };
     let mut errors = Errors::default();
     let mut options = EventOptions::default();
-    let mut attribute = Options::new("event", KNOWN).repeatable(&["tag", "past"]);
+    let mut attribute = Options::new("event", KNOWN).repeatable(&["tag", "past", "past_stream"]);
     attribute.read_attributes(&item.attrs, &mut errors, |name, input| options.read(name, input));
     options.message.check(&attribute, &item, &mut errors);
     options.check(&item, &mut errors);
@@ -159,7 +164,10 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         }
     });
     let place = options.stream.as_ref().map(|stream| {
+        let past = &options.past_streams;
         quote! {
+            const CATEGORIES: &'static [&'static str] =
+                &[<#stream as #root::Stream>::CATEGORY #(, #past)*];
             fn place_in_stream() -> ::core::option::Option<#root::StreamPlace> {
                 <#stream as #root::Stream>::place_of(<Self as #root::Message>::NAME)
             }
@@ -279,6 +287,8 @@ fn past_of(root: &TokenStream, past: &[Type]) -> Option<TokenStream> {
         quote! {
             const NAMES: &'static [&'static str] =
                 &[<Self as #root::Message>::NAME, #(<#past as #root::Past>::NAME),*];
+            const PAST_FIELDS: &'static [&'static [&'static str]] =
+                &[#(<#past as #root::Past>::FIELDS),*];
             fn past(name: &str, schema: u32) -> ::core::option::Option<#root::ReadPast<Self>> {
                 #(#upcasters)*
                 ::core::option::Option::None
@@ -355,6 +365,7 @@ mod tests {
                         ::catga::StreamName::of::<Order>(&(&self.tenant, &self.order_id))
                     )
                 }
+                const CATEGORIES: &'static [&'static str] = &[<Order as ::catga::Stream>::CATEGORY];
                 fn place_in_stream() -> ::core::option::Option<::catga::StreamPlace> {
                     <Order as ::catga::Stream>::place_of(<Self as ::catga::Message>::NAME)
                 }

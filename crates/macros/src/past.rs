@@ -3,7 +3,7 @@
 use proc_macro2::{Ident, TokenStream};
 use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
-use syn::{DeriveInput, LitInt, LitStr, Type};
+use syn::{Data, DeriveInput, LitInt, LitStr, Type};
 
 use crate::syntax::errors::Errors;
 use crate::syntax::options::{Options, stored_name, value, version};
@@ -43,12 +43,18 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let name = name.map_or_else(|| quote!(""), |name| quote!(#name));
     let number = number.map_or_else(|| quote!(1), |number| quote!(#number));
     let format = format.map_or_else(|| quote!(#root::MessagePack), |format| quote!(#format));
+    let fields = match &item.data {
+        Data::Struct(data) => data.fields.members().map(|it| quote!(#it).to_string()).collect(),
+        _ => Vec::new(),
+    };
+    let fields = fields.iter().map(|name| name.trim_start_matches("r#"));
     quote! {
         #errors
         #[automatically_derived]
         impl #root::Past for #ident {
             const NAME: &'static str = #name;
             const VERSION: u32 = #number;
+            const FIELDS: &'static [&'static str] = &[#(#fields),*];
             type Format = #format;
         }
     }
@@ -98,6 +104,7 @@ mod tests {
             impl ::catga::Past for PlacedV2 {
                 const NAME: &'static str = "order.placed";
                 const VERSION: u32 = 2;
+                const FIELDS: &'static [&'static str] = &["order"];
                 type Format = ::catga::MessagePack;
             }
         };

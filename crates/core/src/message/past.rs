@@ -17,6 +17,9 @@ pub trait Past: DeserializeOwned + 'static {
     const NAME: &'static str;
     /// The schema version.
     const VERSION: u32;
+    /// The names of its fields; empty if they are not known.
+    #[doc(hidden)]
+    const FIELDS: &'static [&'static str] = &[];
     /// The format of the payloads.
     type Format: Format;
 
@@ -49,6 +52,20 @@ impl<P, E: From<P>> MadeOf<P> for E {
 
 /// Decodes the payload of a past schema and upcasts it.
 pub type ReadPast<E> = fn(payload: &[u8]) -> Result<E, DecodeError>;
+
+/// The most versions that [`next_past`] tries, since a version may be a date.
+const NEXT_VERSIONS_MAX: usize = 1024;
+
+/// The upcaster of the first past schema between `version` and `current`. A version without a past schema of its own
+/// was read as that one, while that was current.
+#[doc(hidden)]
+pub fn next_past<T>(
+    version: u32,
+    current: u32,
+    past: impl Fn(u32) -> Option<ReadPast<T>>,
+) -> Option<ReadPast<T>> {
+    (version..current).take(NEXT_VERSIONS_MAX).find_map(past)
+}
 
 /// Checks the past schemas of the event `name` with the current `version`: each is a name and a version.
 /// Called at compile time.

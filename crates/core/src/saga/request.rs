@@ -87,7 +87,8 @@ impl StepRequest {
 
     pub(super) fn event<E: Event>(stream: StreamName) -> Self {
         let digest = payload_hash(stream.as_str().as_bytes());
-        let matcher = EventMatcher { stream, names: E::NAMES, matches: RecordedEvent::is::<E> };
+        let matcher =
+            EventMatcher { stream, names: E::NAMES, matches: RecordedEvent::has_name_of::<E> };
         Self::new(Action::Event(matcher), E::NAME, digest)
     }
 

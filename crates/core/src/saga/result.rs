@@ -106,7 +106,7 @@ impl StepResult {
 
     pub(super) fn event<E: Event>(self) -> Result<Result<E, Fault>, String> {
         match self {
-            Self::Event(event) if event.is::<E>() => {
+            Self::Event(event) if event.has_name_of::<E>() => {
                 event.decode().map(Ok).map_err(|error| error.to_string())
             }
             Self::Fault(fault) => Ok(Err(fault)),

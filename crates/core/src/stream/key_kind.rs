@@ -29,7 +29,9 @@ impl<'a> KeyCheck<'a> {
     fn result(self) -> Result<(), String> {
         let Some(fields) = self.other.filter(|_| !self.fits) else { return Ok(()) };
         let (stream, fields) = (self.stream, fields.join(", "));
-        Err(format!("no event has the stream {stream}; pass the key as ({fields})"))
+        Err(format!(
+            "no event has the stream {stream}; pass the key as ({fields}), or add `past_stream` to an event whose key has changed"
+        ))
     }
 }
 
@@ -40,9 +42,10 @@ impl EventVisitor for KeyCheck<'_> {
         }
         let fields = E::key_fields();
         let parts = self.stream.as_str().bytes().filter(|byte| *byte == b'/').count();
-        // A past schema may have had another key.
+        let had_other_key = |past: &&[&str]| fields.iter().any(|(name, _)| !past.contains(name));
         self.fits = fields.len() == parts
-            || E::NAMES.len() > 1
+            || E::PAST_FIELDS.iter().any(had_other_key)
+            || E::CATEGORIES.len() > 1
             || fields.is_empty()
             || fields.iter().any(|(_, kind)| *kind == KeyKind::Unknown);
         if !self.fits {

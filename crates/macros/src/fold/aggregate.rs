@@ -54,7 +54,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         let FoldMethod { event, cfgs, .. } = step;
         quote! {
             #(#cfgs)*
-            if event.is::<#event>() {
+            if event.has_name_of::<#event>() {
                 let read = event.decode::<#event>()?;
                 let next = <Self as #root::Folds<#event>>::fold_event(state, &read, &event.meta)?;
                 state = ::core::option::Option::Some(next);
@@ -249,7 +249,7 @@ mod tests {
                     event: &::catga::RecordedEvent,
                 ) -> ::core::result::Result<Self, ::catga::FoldError> {
                     let mut is_folded = false;
-                    if event.is::<OrderCreated>() {
+                    if event.has_name_of::<OrderCreated>() {
                         let read = event.decode::<OrderCreated>()?;
                         let next = <Self as ::catga::Folds<OrderCreated>>::fold_event(
                             state,

@@ -4,6 +4,7 @@
 
 mod assessment;
 mod gate;
+mod namesakes;
 mod registrations;
 mod schema;
 mod survey;
@@ -12,11 +13,12 @@ mod survey;
 mod fuzz;
 
 pub(crate) use self::gate::ReleaseGate;
+pub(crate) use self::namesakes::Namesakes;
 pub(crate) use self::registrations::is_registration;
 pub(crate) use self::schema::{EventSchemas, Release};
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use catga_core::{Fault, FaultCode, Offset};
 use catga_journal::{Filter, Journal, Page, Watermark};
@@ -33,6 +35,8 @@ use crate::base::context::NodeContext;
 pub(crate) struct Releases {
     node: Arc<NodeContext>,
     pub(crate) own: Release,
+    /// Set before the readers start.
+    pub(crate) namesakes: OnceLock<Namesakes>,
     /// None without peers.
     registrations: Option<Registrations>,
     /// True while a changed schema of this node has no registration.
@@ -65,6 +69,7 @@ impl Releases {
         Self {
             node,
             own,
+            namesakes: OnceLock::new(),
             registrations,
             has_unregistered: has_unregistered.into(),
             outdated: SetOnce::new(),
@@ -105,6 +110,9 @@ impl Releases {
         limit: usize,
     ) -> Result<Page, Fault> {
         let page = journal.page(after, filter, limit).await?;
+        if let (Filter::Names(_), Some(namesakes)) = (filter, self.namesakes.get()) {
+            namesakes.check(&page.events);
+        }
         // A registration is in an earlier entry than its events, so its watch has been notified.
         self.read_registrations(journal).await?;
         self.outdated().map_or(Ok(page), |fault| Err(fault.clone()))

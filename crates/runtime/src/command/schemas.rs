@@ -3,7 +3,7 @@
 use std::panic::catch_unwind;
 
 use bytes::Bytes;
-use catga_core::{Format, ReadPast, Request, Wire, panic_message, read_back};
+use catga_core::{Format, ReadPast, Request, Wire, next_past, panic_message, read_back};
 
 use super::stored::StoredCommand;
 use crate::command::payload_order::{PayloadOrder, tuple_order, tuples_differ};
@@ -38,10 +38,8 @@ impl CommandSchemas {
                 decoded.ok().flatten()
             },
             completed: |payload| upcast::<M::Format, M>(|it| M::Format::decode(it), payload),
-            past_command: |schema, payload| {
-                Some(upcast::<M::Format, _>(M::past_command(schema)?, payload))
-            },
-            past_reply: |schema, reply| Some(upcast::<M::Format, _>(M::past_reply(schema)?, reply)),
+            past_command: |schema, it| upcast_stored::<M, _>(M::past_command, schema, it),
+            past_reply: |schema, it| upcast_stored::<M, _>(M::past_reply, schema, it),
             unversioned_reply: unversioned_reply::<M>,
         }
     }
@@ -67,13 +65,19 @@ impl CommandSchemas {
         .map_err(|why| format!("the recorded reply of `{name}` {why}"))
     }
 
-    /// True if `stored` is the command `other` of the current schema. Fails if it cannot be upcast.
-    pub(crate) fn is_same(&self, stored: &StoredCommand, other: &[u8]) -> Result<bool, String> {
+    /// True if `stored` is the command `other` of the current schema, and has the same `order`. Fails if it cannot be
+    /// upcast.
+    pub(crate) fn is_same(
+        &self,
+        stored: &StoredCommand,
+        other: &[u8],
+        order: fn(PayloadOrder) -> u64,
+    ) -> Result<bool, String> {
         let (payload, digest) = (self.payload_of(stored)?, (self.digest)(other));
         let has_digest = |payload: &[u8]| (self.digest)(payload) == digest;
-        let tuples = |payload: &[u8]| (self.order)(payload).map_or(0, |order| order.tuples);
+        let order = |payload: &[u8]| (self.order)(payload).map_or(0, order);
         Ok((has_digest(&payload) || (self.completed)(&payload).is_ok_and(|it| has_digest(&it)))
-            && !tuples_differ(tuples(&payload), tuples(other)))
+            && !tuples_differ(order(&payload), order(other)))
     }
 
     /// Upcasts a command from the past schema `version` and returns its digest; none if the upcast fails.
@@ -91,6 +95,23 @@ impl CommandSchemas {
         let upcast = past(schema, payload).unwrap_or_else(|| Ok(payload.clone()));
         upcast.map_err(|why| format!("cannot be upcast from version {schema}: {why}"))
     }
+}
+
+/// Upcasts by the past schema of `version`, or else by the next one, if that decodes the payload.
+fn upcast_stored<M: Request, T: Wire>(
+    past: impl Fn(u32) -> Option<ReadPast<T>>,
+    version: u32,
+    payload: &[u8],
+) -> Option<Result<Bytes, String>> {
+    let next = || next_past(version, M::VERSION, &past).filter(|read| decodes(*read, payload));
+    // Zero stands for a version that is not recorded.
+    let read = past(version).or_else(|| (version > 0).then(next)?)?;
+    Some(upcast::<M::Format, T>(read, payload))
+}
+
+/// A panic comes from the conversion, so that schema did decode the payload.
+fn decodes<T>(read: ReadPast<T>, payload: &[u8]) -> bool {
+    catch_unwind(|| read(payload).is_ok()).unwrap_or(true)
 }
 
 /// The first version of `M` with the current reply schema; zero if that schema has never changed.
@@ -113,8 +134,7 @@ pub(crate) fn unversioned<F: Format, T: Wire>(
     }
     readers.push(F::decode);
     let payload: &[u8] = payload;
-    // A panic comes from the conversion, so that schema did decode the payload.
-    readers.retain(|read| catch_unwind(|| read(payload).is_ok()).unwrap_or(true));
+    readers.retain(|read| decodes(*read, payload));
     let readings = readers.into_iter().map(|read| upcast::<F, T>(read, payload));
     let readings: Result<Vec<_>, _> = readings.collect();
     let mut readings = readings.map_err(|why| format!("cannot be upcast: {why}"))?;

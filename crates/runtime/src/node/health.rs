@@ -139,6 +139,7 @@ fn degradations(node: &Node) -> Vec<Finding> {
     findings.extend(nearly_full::findings(node));
     findings.extend(inner.projections.warnings());
     findings.extend(inner.tables.warnings());
+    findings.extend(commands.releases.namesakes.get().into_iter().flat_map(|it| it.findings()));
     findings.extend(inner.dependencies.warnings());
     findings.extend(inner.subscriptions.warnings());
     findings.extend(inner.subscriptions.ownerless_findings(&inner.commands));

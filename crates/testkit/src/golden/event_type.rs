@@ -38,7 +38,7 @@ impl EventType {
             type_name: type_name::<E>().rsplit("::").next().unwrap_or_default(),
             name: E::NAME,
             version: E::VERSION,
-            reads: RecordedEvent::is::<E>,
+            reads: RecordedEvent::has_name_of::<E>,
             has_past: |name, version| E::past(name, version).is_some(),
             decode: Value::read::<E::Format>,
             digest: E::Format::digest,

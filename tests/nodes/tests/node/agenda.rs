@@ -17,6 +17,7 @@ mod ledger;
 mod long_lives;
 mod matching;
 mod misses;
+mod namesakes;
 mod past_schemas;
 mod pauses;
 mod provenance;

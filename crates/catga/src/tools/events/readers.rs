@@ -59,6 +59,7 @@ struct EventType {
     id: TypeId,
     name: &'static str,
     is: fn(&RecordedEvent) -> bool,
+    has_name: fn(&RecordedEvent) -> bool,
     read: fn(&RecordedEvent) -> Result<(), FoldError>,
 }
 
@@ -166,8 +167,12 @@ impl EventReaders {
         let begins_again = event.boundary() == Some(Boundary::BeginAgain);
         let (mut has_state, mut is_folded) = (meta.version > 1 && !begins_again, false);
         for (index, place) in steps {
-            if !(self.types[*index].is)(event) {
+            let ty = &self.types[*index];
+            if !(ty.has_name)(event) {
                 continue;
+            }
+            if !(ty.is)(event) {
+                read(ty, event)?;
             }
             let misplaced = match place {
                 StreamPlace::First if has_state => Some(FoldError::not_again(name, meta)),
@@ -189,7 +194,8 @@ impl EventReaders {
             return index;
         }
         let read = |event: &RecordedEvent| event.decode::<E>().map(drop);
-        self.types.push(EventType { id, name: E::NAME, is: RecordedEvent::is::<E>, read });
+        let (is, has_name) = (RecordedEvent::is::<E>, RecordedEvent::has_name_of::<E>);
+        self.types.push(EventType { id, name: E::NAME, is, has_name, read });
         let index = self.types.len() - 1;
         for name in E::NAMES {
             let indexes = self.by_name.entry(name).or_default();

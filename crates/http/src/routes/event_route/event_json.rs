@@ -39,7 +39,7 @@ impl EventVisitor for EventWriters {
     fn visit<E: StreamEvent>(&mut self, _: StreamPlace) {
         self.writers.push(|event| {
             let unreadable = |error| Fault::new(FaultCode::Unreadable, format!("{error}"));
-            let data = event.is::<E>().then(|| event.decode::<E>().map_err(unreadable))?;
+            let data = event.has_name_of::<E>().then(|| event.decode::<E>().map_err(unreadable))?;
             Some(data.and_then(|data| write(event, E::NAME, data)))
         });
     }

@@ -25,7 +25,7 @@ use crate::command::admission::call_context::{check_tenant, tenant_beside_key};
 use crate::command::admission::{AdmittedCommand, PayloadHashes};
 use crate::command::commit::Writes;
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
-use crate::command::payload_order::{list_order, tuple_order, tuples_differ};
+use crate::command::payload_order::{list_order, tuples_differ};
 use crate::command::schemas::CommandSchemas;
 use crate::command::sends::Cause;
 use crate::command::stored::{StoredContext, read};
@@ -89,11 +89,7 @@ impl<M: Request> Call for SagaCall<'_, M> {
     async fn proceed(self) -> Self::Outcome {
         check(&self.message)?;
         let input = EncodedCommand::of(&self.message)?;
-        // Earlier builds have recorded the order of tuples alone.
-        let order = match tuple_order(&self.message) {
-            0 => list_order(&self.message),
-            tuples => tuples,
-        };
+        let order = list_order(&self.message);
         decode_answer::<M>(&self.caller.call(input, order).await?)
     }
 }
@@ -123,7 +119,7 @@ struct Caller<'a> {
 struct Input<'a> {
     payload: &'a [u8],
     digest: u64,
-    tuple_order: u64,
+    order: u64,
 }
 
 /// A saga as its caller sees it.
@@ -144,15 +140,11 @@ impl<'a> Caller<'a> {
     }
 
     /// Boxed, so that it is compiled once in this crate and not in each program.
-    fn call(
-        self,
-        input: EncodedCommand,
-        tuple_order: u64,
-    ) -> BoxFuture<'a, Result<StoredResult, Fault>> {
+    fn call(self, input: EncodedCommand, order: u64) -> BoxFuture<'a, Result<StoredResult, Fault>> {
         Box::pin(async move {
             let (commands, context) = (&self.agenda.commands, self.context);
             let digest = (self.schemas.digest)(&input.payload);
-            let asked = Input { payload: &input.payload, digest, tuple_order };
+            let asked = Input { payload: &input.payload, digest, order };
             self.check_context()?;
             // A draining node runs no steps, so an attempt that it waits for could not get the answer.
             commands.node.lifecycle.check()?;
@@ -246,7 +238,7 @@ impl<'a> Caller<'a> {
             input: input.into(),
             context: StoredContext::new(self.context, call.id),
             digest: asked.digest,
-            tuple_order: asked.tuple_order,
+            tuple_order: asked.order,
             cause: Some(Cause::default()),
             ..RunStart::default()
         };
@@ -328,8 +320,12 @@ impl<'a> Caller<'a> {
         let journal = &*self.agenda.commands.node.journal;
         let unknown = |fault: Fault| fault.with_outcome(Outcome::Unknown);
         let record = read::<SagaRecord>(journal, id.stream()).await.map_err(unknown)?;
-        let is_input =
-            |digest, order| digest == input.digest && !tuples_differ(order, input.tuple_order);
+        // Earlier builds have recorded the order of tuples alone.
+        let has_tuples =
+            |order| (self.schemas.order)(input.payload).is_some_and(|it| it.tuples == order);
+        let is_input = |digest, order| {
+            digest == input.digest && (!tuples_differ(order, input.order) || has_tuples(order))
+        };
         if record.is_some_and(|(_, it)| !it.is_compensating && is_input(it.digest, it.tuple_order))
         {
             return Ok(Progress::Open);
@@ -347,7 +343,8 @@ impl<'a> Caller<'a> {
                 return Err(unknown(Fault::new(FaultCode::Unreadable, message)));
             }
             let first = saga.first_input(journal).await.map_err(unknown)?;
-            let is_same = self.schemas.is_same(&first, input.payload).map_err(|why| {
+            let is_same = self.schemas.is_same(&first, input.payload, |order| order.lists);
+            let is_same = is_same.map_err(|why| {
                 let message = format!("cannot compare this call with saga {id}: {why}");
                 unknown(Fault::new(FaultCode::Unreadable, message))
             })?;

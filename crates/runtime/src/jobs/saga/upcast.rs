@@ -72,7 +72,7 @@ pub(super) fn may_be_same(
 ) -> bool {
     let is_same = || {
         let schemas = catalog.get(&stored.name)?.schemas;
-        schemas.is_same(stored, &command.payload)
+        schemas.is_same(stored, &command.payload, |order| order.tuples)
     };
     stored.name == command.name && is_same() != Ok(false)
 }

@@ -140,6 +140,7 @@ impl Assembly {
         }
         self.wiring.name::<T::Event>();
         self.wiring.schemas.add::<T::Event>();
+        self.wiring.namesakes.add::<T::Event>();
         if !self.subscribers.insert(T::NAME) {
             self.wiring.faults.push(StartFault::TwoSubscribers { name: T::NAME });
         }
@@ -206,6 +207,7 @@ impl Assembly {
     ) -> Node {
         let context = commands.node.clone();
         let NodeContext { name, host, journal, .. } = &*context;
+        commands.releases.namesakes.get_or_init(|| self.wiring.namesakes);
         self.wiring.views.link(&self.views);
         let metrics = Arc::new(Metrics::new(commands.node.tracer.clone()));
         metrics.register(|registry| commands.node.misses.register(registry));

@@ -53,6 +53,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     pub fn publish(mut self, outbox: Outbox) -> Self {
         self.steps.push(Box::new(|assembly| {
             outbox.messages().for_each(|message| assembly.wiring.claim_name(message));
+            outbox.declare(&mut assembly.wiring.namesakes);
             outbox.check(&mut assembly.wiring.faults);
             assembly.claim_bridge(outbox.name);
             assembly.subscriptions.push(Subscription::of_outbox(outbox, assembly.wiring.people()));

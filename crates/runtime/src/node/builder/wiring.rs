@@ -13,7 +13,7 @@ use catga_journal::Watermark;
 use crate::base::late::Late;
 use crate::base::message_type::MessageType;
 use crate::command::Running;
-use crate::command::releases::EventSchemas;
+use crate::command::releases::{EventSchemas, Namesakes};
 use crate::command::views::{ViewReach, Views};
 use crate::jobs::outside::Dependencies;
 use crate::node::NodeInner;
@@ -34,6 +34,7 @@ pub struct Wiring {
     pub(crate) dependencies: Dependencies,
     /// The event types that the node reads.
     pub(crate) schemas: EventSchemas,
+    pub(crate) namesakes: Namesakes,
     /// The Rust type of each message name.
     names: BTreeMap<&'static str, MessageType>,
     /// The contracts of all clients.
@@ -54,6 +55,7 @@ impl Wiring {
             table_backend: None,
             dependencies: Dependencies::default(),
             schemas: EventSchemas::default(),
+            namesakes: Namesakes::default(),
             names: BTreeMap::new(),
             contracts: Vec::new(),
             views: ViewReach::default(),
@@ -75,6 +77,7 @@ impl Wiring {
             self.faults.push(StartFault::TwoProjections { name: P::NAME });
         }
         P::visit_events(&mut self.schemas);
+        P::visit_events(&mut self.namesakes);
         let cell = Arc::new(ViewCell::new(P::default()));
         let projector = Projector::new(cell.clone());
         let folded = projector.folded.clone();
@@ -105,6 +108,7 @@ impl Wiring {
                     });
                 }
                 T::visit_events(&mut self.schemas);
+                T::visit_events(&mut self.namesakes);
                 let table = Arc::new(TableState::of::<T>());
                 self.tables.push(table.clone());
                 self.cells.insert::<TableOf<T>, _>(table.clone());
@@ -137,6 +141,7 @@ impl Wiring {
     /// ```
     pub fn aggregate<A: Aggregate>(&mut self) {
         A::visit_events(&mut self.schemas);
+        self.namesakes.add_aggregate::<A>();
     }
 
     fn has_projection(&self, name: &str) -> bool {

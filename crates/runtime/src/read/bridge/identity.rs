@@ -2,6 +2,9 @@
 //!
 //! The journal stores the keys and the hashes, so neither may change. The hash of an effect is that of the body without
 //! any order, which is all that earlier releases compare. Its digest is the hash of the whole content.
+//!
+//! A `map` may also read headers. The digest then has two halves: the content with the headers, and the content with
+//! the command. One equal half proves a duplicate, since producers add headers to a retry, and a `map` may read a clock.
 
 use catga_broker::{BrokerMessage, bytes_of};
 use catga_core::{Fault, MessageId};
@@ -17,11 +20,32 @@ use crate::command::stored::derived_key;
 /// A number with more digits may be rounded in a [`Value`].
 const EXACT_DIGITS: usize = 15;
 
+/// The prefixes of headers that brokers and tracers add or change on the way.
+const TRANSIT_HEADERS: &[&str] = &[
+    "nats-",
+    "traceparent",
+    "tracestate",
+    "x-acquired-count",
+    "x-death",
+    "x-delivery-count",
+    "x-first-death-",
+    "x-last-death-",
+];
+
+/// The attributes and headers that are part of the key or the content, or say nothing about the command.
+const STANDARD_HEADERS: &[&str] = &["id", "message-id", "source", "specversion", "time", "type"];
+
+const LOW_HALF: u64 = u32::MAX as u64;
+
 /// The idempotency key of a message, and its hashes.
 pub(super) struct MessageKey {
     key: IdempotencyKey,
     body: u64,
     content: u64,
+    /// The digest of two halves.
+    halves: u64,
+    /// What the effect records: `content` or `halves`.
+    digest: u64,
 }
 
 /// What the journal knows of a [`MessageKey`].
@@ -33,15 +57,18 @@ pub(super) enum Seen {
 }
 
 impl MessageKey {
-    /// None if `message` has no id, or a blank one. `command` is the name of its command, if it has one.
+    /// None if `message` has no id, or a blank one. `command` is the name and the hash of its command, if it has one.
     ///
     /// Source and id together identify a CloudEvent. The content is the type, the key and the body. Without a type,
-    /// the route and the command stand for it. Headers do not count, since brokers change them.
+    /// the route and the command stand for it.
     pub(super) fn of(
         scope: String,
         message: &BrokerMessage,
-        command: Option<&str>,
+        command: Option<(&str, u64)>,
+        has_map: bool,
     ) -> Option<Self> {
+        let mapped = command.map(|(name, hash)| xxh3_64_with_seed(name.as_bytes(), hash));
+        let command = command.map(|(name, _)| name);
         let id = message.id.as_ref().filter(|id| !id.trim().is_empty())?;
         let key = key_of(scope, message.attribute("source").unwrap_or_default(), id);
         let kind =
@@ -50,11 +77,14 @@ impl MessageKey {
         // The id of an outbox's event proves its content, whose sets change their order after a failover.
         let body = body_hash(&message.body, !is_from_outbox(message));
         let body = body.wrapping_add(long_numbers_hash(&message.body));
-        Some(Self {
-            key,
-            body: body_hash(&message.body, false),
-            content: texts.fold(body, |hash, it| xxh3_64_with_seed(it.as_bytes(), hash)),
-        })
+        let content = texts.fold(body, |hash, it| xxh3_64_with_seed(it.as_bytes(), hash));
+        let headers = headers_hash(message);
+        let half = |hash: u64| xxh3_64_with_seed(&hash.to_le_bytes(), content) & LOW_HALF;
+        let halves = (half(headers) << 32) | half(mapped.unwrap_or(headers));
+        // Earlier builds compare the digest with the content, so it has halves only where headers can matter.
+        let needs_halves = has_map && headers != 0 && !is_from_outbox(message);
+        let digest = if needs_halves { halves } else { content };
+        Some(Self { key, body: body_hash(&message.body, false), content, halves, digest })
     }
 
     /// True if an earlier release has recorded `message`. It kept only the valid bytes of an id, and of the content
@@ -69,7 +99,7 @@ impl MessageKey {
         let key =
             key_of(scope, &lossy(message.attribute("source").unwrap_or_default()), &lossy(id));
         let body = body_hash(&message.body, false);
-        let mut earlier = Self { key, body, content: body };
+        let mut earlier = Self { key, body, content: body, halves: body, digest: body };
         Ok(match earlier.look_up(journal).await? {
             Seen::WithOtherContent => matches!(earlier.look_up(journal).await?, Seen::Before),
             seen => matches!(seen, Seen::Before),
@@ -82,8 +112,10 @@ impl MessageKey {
             Lookup::New | Lookup::Expired => return Ok(Seen::Never),
             Lookup::Known { .. } => {
                 let digest = journal.recorded(id, key).await?.map_or(0, |(_, digest)| digest);
+                let changed = digest ^ self.halves;
+                let has_half = changed <= LOW_HALF || changed & LOW_HALF == 0;
                 // An earlier release may have recorded no digest.
-                digest == 0 || digest == self.content.max(1)
+                digest == 0 || digest == self.content.max(1) || has_half
             }
             // Some builds have recorded the content as the hash.
             Lookup::PayloadMismatch => {
@@ -109,13 +141,24 @@ impl MessageKey {
     }
 
     pub(super) fn for_effect(&self) -> (IdempotencyKey, PayloadHashes) {
-        (self.key.clone(), PayloadHashes { exact: self.body, digest: self.content.max(1) })
+        (self.key.clone(), PayloadHashes { exact: self.body, digest: self.digest.max(1) })
     }
 }
 
 /// The scope cannot collide with a caller's, which always contains a line break.
 fn key_of(scope: String, source: &str, id: &str) -> IdempotencyKey {
     IdempotencyKey { scope, key: derived_key(&format!("{}/{source}/{id}", source.len())) }
+}
+
+/// Hashes the headers and attributes of the producer's own; zero if there are none.
+fn headers_hash(message: &BrokerMessage) -> u64 {
+    let hashes = message.attributes.iter().chain(&message.headers).filter_map(|(name, value)| {
+        let name = name.to_ascii_lowercase();
+        let is_own = !STANDARD_HEADERS.contains(&&*name)
+            && !TRANSIT_HEADERS.iter().any(|prefix| name.starts_with(prefix));
+        is_own.then(|| xxh3_64_with_seed(value.as_bytes(), xxh3_64(name.as_bytes())))
+    });
+    hashes.fold(0, u64::wrapping_add)
 }
 
 /// Ignores the blanks of JSON and the order of its fields, and that of its lists unless `has_order`.
@@ -157,7 +200,8 @@ mod tests {
         let mut message = BrokerMessage::default();
         (message.id, message.key) = (Some("1".to_owned()), Some("ann".to_owned()));
         message.body = "no JSON".into();
-        let key = MessageKey::of(String::new(), &message, Some("order.place")).expect("an id");
+        let key = MessageKey::of(String::new(), &message, Some(("order.place", 1)), false)
+            .expect("an id");
         assert_eq!(key.for_effect().1.exact, xxh3_64(b"no JSON"));
     }
 

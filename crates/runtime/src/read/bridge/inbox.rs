@@ -8,6 +8,7 @@ use catga_core::{Command, Context, EncodedCommand, StreamName, panic_message};
 
 use super::MapError;
 use super::cloud_event::{context_of, type_of};
+use super::identity::MessageKey;
 use crate::StartFault;
 use crate::base::message_type::MessageType;
 use crate::command::admission::check_key_retention;
@@ -182,6 +183,27 @@ impl Inbox {
                 Err("it has no type, and the inbox has no command for such messages".to_owned())
             }
         }
+    }
+
+    /// The idempotency key of `message`; none if it has no id, or the inbox does not deduplicate.
+    pub(super) fn key_of(
+        &self,
+        message: &BrokerMessage,
+        command: Option<&EncodedCommand>,
+        catalog: &Catalog,
+    ) -> Option<MessageKey> {
+        if !self.deduplicates {
+            return None;
+        }
+        let has_map = self.mappings.iter().any(|mapping| !mapping.is_by_type);
+        let command = command.map(|EncodedCommand { name, payload, .. }| {
+            let hash = catalog.get(name).ok().filter(|_| has_map).map_or(0, |entry| {
+                let order = (entry.schemas.order)(payload).map_or(0, |order| order.lists);
+                (entry.schemas.digest)(payload) ^ order
+            });
+            (&**name, hash)
+        });
+        MessageKey::of(self.stream().to_string(), message, command, has_map)
     }
 
     pub(crate) fn context_of(&self, message: &BrokerMessage) -> Context {

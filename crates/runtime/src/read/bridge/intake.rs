@@ -107,8 +107,7 @@ impl Intake<'_> {
         };
         let Some(mut command) = mapped.transpose() else { return Ok(MessageOutcome::Ignored) };
         let scope = || inbox.stream().to_string();
-        let name = command.as_ref().ok().map(|command| &*command.name);
-        let mut key = inbox.deduplicates.then(|| MessageKey::of(scope(), message, name)).flatten();
+        let mut key = inbox.key_of(message, command.as_ref().ok(), &self.handlers.catalog);
         if inbox.deduplicates && key.is_none() && !inbox.allows_missing_ids {
             command = command.and(Err(NO_ID.to_owned()));
         }
@@ -273,7 +272,8 @@ const NO_ID: &str = "it has no id, so it could take effect twice; let its produc
 const NO_KEYS: &str = "all idempotency keys are in use; the inbox waits until some expire, or until \
                        `limits.keys` is raised on every node";
 
-const OTHER_CONTENT: &str = "an earlier message had its id and another body, type or key";
+const OTHER_CONTENT: &str =
+    "an earlier message had its id and another body, type or key, or other headers";
 
 impl From<JoinedError> for AttemptError {
     fn from(error: JoinedError) -> Self {

@@ -7,6 +7,7 @@ use catga_host::BoxFuture;
 
 use super::{EventSet, MapError};
 use crate::base::message_type::MessageType;
+use crate::command::releases::Namesakes;
 use crate::{People, StartFault};
 
 /// Publishes recorded events to a broker, at least once and in order for each stream.
@@ -40,6 +41,7 @@ pub(super) struct EventMapping {
     /// The current and the former names of the event.
     names: &'static [&'static str],
     message: MessageType,
+    declare: fn(&mut Namesakes),
     pub(super) matches: fn(&RecordedEvent) -> bool,
     pub(super) map: Box<Map>,
 }
@@ -89,6 +91,7 @@ impl Outbox {
             name: E::NAME,
             names: E::NAMES,
             message: MessageType::of::<E>(),
+            declare: Namesakes::add_with_stream::<E>,
             matches: RecordedEvent::is::<E>,
             map: Box::new(move |event, message, people| {
                 Ok(Box::pin(map(event.decode()?, message, people.clone())))
@@ -110,6 +113,10 @@ impl Outbox {
     /// The types of its messages.
     pub(crate) fn messages(&self) -> impl Iterator<Item = MessageType> {
         self.mappings.iter().map(|mapping| mapping.message)
+    }
+
+    pub(crate) fn declare(&self, namesakes: &mut Namesakes) {
+        self.mappings.iter().for_each(|mapping| (mapping.declare)(namesakes));
     }
 
     /// Adds the configuration errors to `faults`.

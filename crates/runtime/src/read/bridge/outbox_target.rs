@@ -49,9 +49,15 @@ impl OutboxTarget {
         event: &RecordedEvent,
     ) -> Result<Option<BrokerMessage>, Unpublishable> {
         let Outbox { mappings, app, .. } = &self.outbox;
-        let Some(mapping) = mappings.iter().find(|mapping| (mapping.matches)(event)) else {
-            return Ok(None);
-        };
+        let mut matching = mappings.iter().filter(|mapping| (mapping.matches)(event));
+        let Some(mapping) = matching.next() else { return Ok(None) };
+        if let Some(other) = matching.next() {
+            return Err(Unpublishable::Failed(format!(
+                "the event is upcast to `{}` and to `{}`, and an outbox publishes one message for it; give one of \
+                 them an outbox of its own",
+                mapping.name, other.name
+            )));
+        }
         let message = envelope(app, mapping.name, event);
         let id = message.id.clone();
         let failed = |why| Unpublishable::Failed(format!("cannot map the event: {why}"));

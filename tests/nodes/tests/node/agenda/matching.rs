@@ -309,7 +309,7 @@ fn steps_with_sets_and_with_lists_made_of_sets_are_replayed() {
 }
 
 #[test]
-fn a_key_does_not_match_a_tuple_an_array_or_bytes_in_another_order() {
+fn a_key_does_not_match_a_list_a_tuple_or_an_array_in_another_order() {
     run(1, async |host| {
         let app = TestApp::start_with(&host, function!(|_, _, _| ok("")), with_routes).await;
         let node = app.node();
@@ -317,7 +317,8 @@ fn a_key_does_not_match_a_tuple_an_array_or_bytes_in_another_order() {
             assert_eq!(node.send(route(0)).key("k").await, ok("(1, 2) [7, 8]"));
             assert_eq!(node.send(Drive(route(0))).key("k").await, ok("driven"));
         }
-        let others: [fn() -> PlanRoute; 3] = [
+        let others: [fn() -> PlanRoute; 4] = [
+            || PlanRoute { stops: vec![8, 7], ..route(0) },
             || PlanRoute { ends: (2, 1), ..route(0) },
             || PlanRoute { point: [4, 3], ..route(0) },
             || PlanRoute { seal: vec![6, 5], ..route(0) },

@@ -134,3 +134,21 @@ fn an_open_call_is_not_repeated_with_another_id() {
         assert!(app.answer().await.is_ok());
     });
 }
+
+#[test]
+fn an_open_call_is_not_repeated_with_another_name_and_id() {
+    async fn pay(saga: &Saga, partner: &Partner, name: &str) -> Reply {
+        let id = format!("slow {}", saga.id::<Uuid>(name));
+        saga.run(name, || partner.call(&id)).await
+    }
+    run(1, async |host| {
+        let mut app =
+            TestApp::start(&host, function!(|it, partner, _| pay(it, partner, "x").await)).await;
+        app.begin().await;
+        app.release(function!(|it, partner, _| pay(it, partner, "y").await)).await;
+        app.assert_blocked(SagaState::Paused, "has not asked for the recorded step `x`").await;
+        assert_eq!(app.partner.calls().len(), 1);
+        app.saga().skip().await.expect("paused");
+        assert!(app.answer().await.is_ok());
+    });
+}

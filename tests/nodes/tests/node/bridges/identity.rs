@@ -1,5 +1,7 @@
 //! Which messages an inbox takes for the same one, and for which command.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use catga::bridges::{BrokerMessage, Inbox, MemoryBroker};
 use serde_json::json;
 
@@ -7,10 +9,14 @@ use crate::bridges::ledger::*;
 
 /// Returns the numbers that `messages` book, and the errors of their dead letters.
 fn take(messages: Vec<BrokerMessage>) -> (Vec<u64>, Vec<String>) {
+    take_as(Inbox::command::<Book>, messages)
+}
+
+fn take_as(read: fn(Inbox) -> Inbox, messages: Vec<BrokerMessage>) -> (Vec<u64>, Vec<String>) {
     catga_testkit::run(1, async |host| {
         let queue = MemoryBroker::new().queue("commands");
         messages.iter().for_each(|message| queue.push(message.clone()));
-        let builder = ledger().host(host).take(Inbox::new(IN, queue.clone()).command::<Book>());
+        let builder = ledger().host(host).take(read(Inbox::new(IN, queue.clone())));
         let node = builder.start().await.expect("it starts");
         wait_until(&node, "all are acknowledged", async || queue.messages().is_empty()).await;
         node.host().sleep(std::time::Duration::from_secs(1)).await;
@@ -95,4 +101,21 @@ fn a_structured_event_without_its_content_type_has_its_type() {
     };
     let (numbers, letters) = take(vec![event("ledger.book"), event("ledger.cancel")]);
     assert_eq!((numbers, letters.len()), (vec![1], 1));
+}
+
+#[test]
+fn a_header_counts_if_it_changes_the_command() {
+    let with = |name: &str, values: [&str; 4]| {
+        values.map(|value| booking(|it| drop(it.headers.insert(name.into(), value.into())))).into()
+    };
+    let by_header =
+        |inbox: Inbox| inbox.map(|it| Ok(Some(book(it.header("account").unwrap_or("a"), 1))));
+    let (numbers, letters) = take_as(by_header, with("account", ["ann", "bob", "ann", "bob"]));
+    assert_eq!((numbers, letters.len()), (vec![1], 1));
+    assert_eq!(take_as(by_header, with("attempt", ["1", "2", "3", "4"])), (vec![1], vec![]));
+    let changing = |inbox: Inbox| {
+        let calls = AtomicU64::new(1);
+        inbox.map(move |_| Ok(Some(book("a", calls.fetch_add(1, Ordering::Relaxed)))))
+    };
+    assert_eq!(take_as(changing, with("account", ["ann"; 4])), (vec![1], vec![]));
 }

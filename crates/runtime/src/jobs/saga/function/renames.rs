@@ -64,7 +64,13 @@ impl Function {
                     };
                     let is_open_child =
                         step.plan.kind() == StepKind::Child && is_child(request.operation);
-                    match is_open_child || step.plan.kind() == StepKind::Compensation {
+                    // The external system could not tell that the new step repeats the open one.
+                    let has_other_id = step.plan.kind().is_external()
+                        && self.ids.in_place_of(&step.plan.ids).is_some();
+                    match is_open_child
+                        || has_other_id
+                        || step.plan.kind() == StepKind::Compensation
+                    {
                         true => return Err(renamed(number, &step.plan, request)),
                         false => continue,
                     }

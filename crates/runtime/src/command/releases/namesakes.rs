@@ -1,0 +1,123 @@
+//! Reports events and aggregates that share a name, if the node cannot prove whether they are the same.
+
+use std::any::{TypeId, type_name};
+use std::collections::BTreeMap;
+
+use catga_core::{Aggregate, Event, EventVisitor, RecordedEvent, Stream, StreamEvent, StreamPlace};
+use parking_lot::Mutex;
+
+use crate::Finding;
+
+/// The most findings about events. Further ones show once these are corrected.
+const DOUBTS_MAX: usize = 16;
+
+/// The event types of a node, and their aggregates.
+#[derive(Debug, Default)]
+pub(crate) struct Namesakes {
+    /// By each current and former name.
+    events: BTreeMap<&'static str, Vec<EventType>>,
+    /// By category, the Rust types that events name as their stream.
+    streams: BTreeMap<&'static str, Vec<&'static str>>,
+    /// For each declared aggregate, those types of its own events. They are views of one stream.
+    views: Vec<Vec<&'static str>>,
+    /// By the name, the version and the category of the event.
+    doubts: Mutex<BTreeMap<(&'static str, u32, String), Finding>>,
+}
+
+#[derive(Debug)]
+struct EventType {
+    id: TypeId,
+    rust_name: &'static str,
+    categories: &'static [&'static str],
+    has_name: fn(&RecordedEvent) -> bool,
+    is: fn(&RecordedEvent) -> bool,
+}
+
+impl Namesakes {
+    pub(crate) fn add<E: Event>(&mut self) {
+        let (id, rust_name, categories) = (TypeId::of::<E>(), type_name::<E>(), E::CATEGORIES);
+        let (has_name, is) = (RecordedEvent::has_name_of::<E>, RecordedEvent::is::<E>);
+        for name in E::NAMES.iter().filter(|_| !E::EPHEMERAL) {
+            let types = self.events.entry(name).or_default();
+            if types.iter().all(|known| known.id != id) {
+                types.push(EventType { id, rust_name, categories, has_name, is });
+            }
+        }
+    }
+
+    pub(crate) fn add_with_stream<E: StreamEvent>(&mut self) {
+        self.add::<E>();
+        let types = self.streams.entry(E::Stream::CATEGORY).or_default();
+        if !types.contains(&type_name::<E::Stream>()) {
+            types.push(type_name::<E::Stream>());
+        }
+    }
+
+    pub(crate) fn add_aggregate<A: Aggregate>(&mut self) {
+        let mut own = Self::default();
+        A::visit_events(&mut own);
+        A::visit_events(self);
+        self.views.extend(own.streams.remove(A::CATEGORY));
+    }
+
+    /// Notes each event with a known name that no type reads, or that one reads in an undeclared stream.
+    pub(crate) fn check(&self, events: &[RecordedEvent]) {
+        for event in events {
+            let Some((name, types)) = self.events.get_key_value(&*event.name) else { continue };
+            let mut readers = types.iter().filter(|it| (it.is)(event)).peekable();
+            let in_doubt = match readers.peek() {
+                Some(_) => readers.find(|it| !event.is_in(it.categories)),
+                None => types.iter().find(|it| event.is_in(it.categories)).or(types.first()),
+            };
+            if let Some(reader) = in_doubt {
+                self.doubt(name, event, reader);
+            }
+        }
+    }
+
+    #[cold]
+    fn doubt(&self, name: &'static str, event: &RecordedEvent, reader: &EventType) {
+        let (version, category) = (event.schema, event.meta.stream.category());
+        let (key, mut doubts) = ((name, version, category.to_owned()), self.doubts.lock());
+        if doubts.len() == DOUBTS_MAX || doubts.contains_key(&key) {
+            return;
+        }
+        let if_same = match (reader.has_name)(event) {
+            true => format!("`past_stream = \"{category}\"`"),
+            false => "a past schema of this version".to_owned(),
+        };
+        let (verb, if_other) = match (reader.is)(event) {
+            true => ("get", "name its own category in `past_stream`"),
+            false => ("skip", "declare the aggregate of these events with `.aggregate::<A>()`"),
+        };
+        let message = format!(
+            "the readers of `{}` {verb} `{name}` version {version} in the streams `{category}`, which may be this \
+             event or another; if it is the same, add {if_same}; otherwise {if_other}",
+            reader.rust_name
+        );
+        tracing::warn!("{message}");
+        let finding = Finding::new("event-in-doubt", message).with("event", name);
+        doubts.insert(key, finding.with("version", version).with("category", category));
+    }
+
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        let shared = self.streams.iter().filter_map(|(category, types)| {
+            let folds_all = |view: &Vec<_>| types.iter().all(|it| view.contains(it));
+            (types.len() > 1 && !self.views.iter().any(folds_all)).then(|| {
+                let message = format!(
+                    "the aggregates `{}` are called `{category}`, so equal keys share a stream; give each its own \
+                     name, or if they are views of one stream, give their events the same `stream`",
+                    types.join("` and `")
+                );
+                Finding::new("aggregate-name-shared", message).with("category", category)
+            })
+        });
+        shared.chain(self.doubts.lock().values().cloned()).collect()
+    }
+}
+
+impl EventVisitor for Namesakes {
+    fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
+        self.add_with_stream::<E>();
+    }
+}
