@@ -47,7 +47,7 @@ const MODULES: &[(&str, Tier)] = &[
     ("agenda::compaction::", Tier::Standard),
     ("agenda::forgetting::", Tier::Standard),
     ("agenda::holds::", Tier::Standard),
-    ("agenda::provenance::nothing_is_forgotten", Tier::Standard),
+    ("agenda::provenance::forgotten_events::nothing_is_forgotten", Tier::Standard),
     ("searches::", Tier::Long),
     ("tansu::", Tier::Long),
     // Other moments for the same kills, and other seeds.

@@ -6,6 +6,7 @@
 #[cfg(test)]
 mod fuzz;
 
+use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -89,8 +90,8 @@ impl ViewStore {
         Ok(Some(proof).filter(|it| (it.version, it.incarnation) == (key.version, key.incarnation)))
     }
 
-    /// Replaces the proof, after its checkpoint: an older proof causes a needless rebuild at worst. It has a file of
-    /// its own, so that earlier releases can read the checkpoint. Blocks.
+    /// Replaces the proof, after its checkpoint. It has a file of its own, so that
+    /// earlier releases can read the checkpoint. Blocks.
     pub(crate) async fn write_proof(
         &self,
         key: &CheckpointKey,
@@ -98,6 +99,19 @@ impl ViewStore {
     ) -> Result<(), WriteError> {
         let (path, content) = (self.proof_path(key), proof.encode_to_vec());
         Ok(write_whole(&*self.0.files, &path, FileKind::View, proof.offset, &content).await?)
+    }
+
+    /// Removes the proof before the first checkpoint of a rebuild. Otherwise a crash between that checkpoint and its own
+    /// proof would leave one that names other folds, or does not say what the view lacks. Blocks.
+    pub(crate) async fn remove_proof(&self, key: &CheckpointKey) -> Result<(), WriteError> {
+        let path = self.proof_path(key);
+        let dir = path.parent().expect("it is in the store's directory");
+        let removed = match self.0.files.remove(&path) {
+            Ok(()) => self.0.files.sync_dir(dir).await,
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            Err(error) => Err(error),
+        };
+        removed.map_err(|source| WriteError::Dir { dir: dir.to_owned(), source })
     }
 
     fn proof_path(&self, key: &CheckpointKey) -> PathBuf {

@@ -218,6 +218,9 @@ impl Checkpointer {
         self.schedule().saved(state.len() as u64);
         let written = async {
             let proof = self.provenance.proof(&*self.journal, offset).await;
+            if self.checkpointed().is_none() {
+                self.store.remove_proof(&self.key).await?;
+            }
             self.store.write(&self.key, (offset, proof.stamp), &state).await?;
             self.store.write_proof(&self.key, &proof).await
         };

@@ -1,0 +1,158 @@
+//! Rebuilds that need forgotten events.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use catga::Builder;
+use catga_core::{
+    Cancelled, Offset, RowSet, Statement, TableBackend, TableError, TableFuture, TablePlace,
+    TableQuery, TableStore,
+};
+use catga_tests::{TestCluster, leader};
+
+use super::*;
+
+#[test]
+fn a_view_that_is_rebuilt_without_forgotten_events_stays_a_finding() {
+    run(1, async |host| {
+        let mut app = app_on_disk(&host).await;
+        change(app.node(), 1, &[Create, Fill(2), End]).await.expect("ended");
+        app.pass(2 * MINUTE).await;
+        let mut files = files_after_stop(&mut app, "deposits.view").await;
+        app.restart().await;
+        assert_eq!((app.node().ask(GetDeposits {}).await, findings(app.node())), (Ok(2), vec![]));
+        app.power_cut().await;
+        files.iter_mut().for_each(|(_, content)| content[100] ^= 1);
+        restart_with(&mut app, &files).await;
+        assert_eq!(findings(app.node()), ["view-incomplete"]);
+        files_after_stop(&mut app, "").await;
+        app.restart().await;
+        assert_eq!(findings(app.node()), ["view-incomplete"], "its new checkpoint lacks them too");
+    });
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Opened(u64);
+
+#[projection(name = "opened")]
+impl Opened {
+    fn carried(&mut self, _event: &Carried) {
+        self.0 += 1;
+    }
+}
+
+#[test]
+fn a_compaction_of_events_that_a_view_does_not_fold_is_no_finding() {
+    run(1, async |host| {
+        let start = async || {
+            let data = catga::DataDir::new("/data").history_segment_bytes(4096);
+            let builder = Catga::builder().host(host.clone()).data_dir(data).service(|n| {
+                n.projection::<Opened>();
+                Ledger::default()
+            });
+            builder.start().await.expect("it starts")
+        };
+        let node = start().await;
+        change(&node, 2, &[Create]).await.expect("created");
+        change(&node, 1, &[Create]).await.expect("created");
+        node.shutdown().await;
+        host.power_cut().await;
+        let node = start().await;
+        change(&node, 1, &[Fill(100), Fill(100), Fill(100), End]).await.expect("ended");
+        change(&node, 2, &[Fill(100), Fill(100)]).await.expect("filled");
+        host.sleep(10 * MINUTE).await;
+        assert_eq!(versions(&node, 1).await, [302]);
+        host.power_cut().await;
+        assert_eq!(findings(&start().await), [""; 0]);
+    });
+}
+
+/// SQLite, which cannot be written while the flag is set.
+#[derive(Clone, Debug, Default)]
+struct Database(Arc<AtomicBool>);
+
+#[derive(Debug)]
+struct Store(Arc<dyn TableStore>, Database);
+
+type Done<'a, T> = TableFuture<'a, Result<T, TableError>>;
+
+impl TableBackend for Database {
+    fn open(&self, place: TablePlace) -> Done<'_, Arc<dyn TableStore>> {
+        Box::pin(async move {
+            let store = catga_sqlite::Sqlite.open(place).await?;
+            Ok(Arc::new(Store(store, self.clone())) as Arc<dyn TableStore>)
+        })
+    }
+}
+
+impl TableStore for Store {
+    fn position(&self) -> Done<'_, Offset> {
+        self.0.position()
+    }
+
+    fn begin(&self, from: Offset, to: Offset) -> Done<'_, ()> {
+        match self.1.0.load(Ordering::Relaxed) {
+            true => Box::pin(std::future::ready(Err(TableError::Unavailable("down".to_owned())))),
+            false => self.0.begin(from, to),
+        }
+    }
+
+    fn run<'a>(&'a self, statements: &'a [Statement]) -> Done<'a, ()> {
+        self.0.run(statements)
+    }
+
+    fn commit(&self) -> Done<'_, ()> {
+        self.0.commit()
+    }
+
+    fn query<'a>(&'a self, query: &'a TableQuery, cancelled: &'a Cancelled) -> Done<'a, RowSet> {
+        self.0.query(query, cancelled)
+    }
+}
+
+struct DepositRows;
+
+#[table(name = "deposit-rows", schema = "create table deposits (purse integer)")]
+impl DepositRows {
+    fn filled(event: &Filled) -> Rows {
+        rows!("insert into deposits values ($1)", event.purse)
+    }
+}
+
+fn with_table(database: &Database) -> Builder {
+    with_ledger(Catga::builder()).tables(database.clone()).service(|n| {
+        let _: Table<DepositRows> = n.table();
+        Auditors::default()
+    })
+}
+
+#[test]
+fn nothing_is_forgotten_on_the_report_of_a_former_process_while_its_node_rebuilds() {
+    run(1, async |host| {
+        let (cluster, databases) = (TestCluster::on_raft(&host, 1, 3), <[Database; 3]>::default());
+        let nodes = cluster.start_all(|number| with_table(&databases[number])).await;
+        let leader = leader(&nodes);
+        let (late, rebuilding) = ((leader + 1) % 3, (leader + 2) % 3);
+        let set_down =
+            |number: usize, is_down| databases[number].0.store(is_down, Ordering::Relaxed);
+        set_down(late, true);
+        change(&nodes[leader], 1, &[Create, Fill(2), End]).await.expect("ended");
+        host.sleep(35 * SECOND).await;
+        assert_eq!(findings(&nodes[late]), ["work-failing"]);
+
+        // A simulated machine loses the rows of its tables.
+        cluster.power_cycle(rebuilding).await;
+        set_down(rebuilding, true);
+        set_down(late, false);
+        let meanwhile = async {
+            // A round of the leader and its pause take two minutes.
+            host.sleep(2 * MINUTE).await;
+            assert_eq!(versions(&nodes[leader], 1).await.len(), 4);
+            assert_eq!(findings(&nodes[late]), [""; 0]);
+            set_down(rebuilding, false);
+        };
+        let start = cluster.start(rebuilding, with_table(&databases[rebuilding]));
+        let (rebuilt, ()) = join(start, meanwhile).await;
+        host.sleep(2 * MINUTE).await;
+        assert_eq!((versions(&nodes[leader], 1).await, findings(&rebuilt)), (vec![4], vec![]));
+    });
+}
