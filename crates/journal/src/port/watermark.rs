@@ -66,7 +66,12 @@ impl Watermark {
         wakers.into_values().for_each(Waker::wake);
     }
 
-    /// True if [`close`](Self::close) was called.
+    /// Undoes [`close`](Self::close): tasks wait again.
+    pub fn reopen(&self) {
+        self.waiting.lock().closed = false;
+    }
+
+    /// True while it is [closed](Self::close).
     pub fn is_closed(&self) -> bool {
         self.waiting.lock().closed
     }

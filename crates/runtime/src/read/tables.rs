@@ -17,6 +17,7 @@ mod opening;
 mod projector;
 mod queries;
 mod requests;
+mod stop;
 mod transaction;
 
 use std::fmt;
@@ -37,6 +38,7 @@ pub(crate) use self::opening::open;
 pub(crate) use self::projector::TableProjector;
 use self::queries::Queries;
 pub(crate) use self::requests::TableRequests;
+use self::stop::Stop;
 use crate::command::views::Gaps;
 use crate::read::provenance::Provenance;
 use crate::{Finding, ProjectionStatus};
@@ -65,12 +67,12 @@ pub(crate) struct TableDefinition {
 /// The state of one table on this node, shared by its projector and its readers.
 pub(crate) struct TableState {
     pub(crate) definition: TableDefinition,
-    /// The offset up to which rows are committed, by any node. Closed when the table has stopped.
+    /// The offset up to which rows are committed, by any node. Closed while the table is stopped.
     pub(crate) folded: Arc<Watermark>,
     /// The position in the database, after which the next start begins to fold. It is behind `folded` by effects
     /// that change no rows.
     stored: AtomicU64,
-    stopped: OnceLock<Quarantined>,
+    stopped: Stop,
     /// The position that the database must reach even without rows: for a new proof, for retention, or since queries wait
     /// for it after the database has lost its newest transactions.
     least: AtomicU64,
@@ -95,7 +97,7 @@ impl TableState {
             definition,
             folded: Arc::default(),
             stored: AtomicU64::new(0),
-            stopped: OnceLock::new(),
+            stopped: Stop::default(),
             least: AtomicU64::new(0),
             provenance: Arc::new(Provenance::of_table::<T>()),
             dead_letters: Mutex::default(),
@@ -146,15 +148,6 @@ impl TableState {
 
     fn set_stored(&self, offset: Offset) {
         self.stored.store(offset.0, Ordering::Release);
-    }
-
-    /// Stops the table. Its rows stay as they are.
-    fn stop(&self, why: Quarantined) {
-        let Quarantined { projection, position, reason } = &why;
-        tracing::error!(table = projection, %position, reason, "table stopped");
-        // Only its projector stops it, once.
-        let _ = self.stopped.set(why);
-        self.folded.close();
     }
 
     fn findings(&self) -> impl Iterator<Item = Finding> {

@@ -11,13 +11,13 @@ use super::TableState;
 use super::batch::Batch;
 use super::folder::Folder;
 use super::notes::{Notes, REBUILD};
-use super::requests::with_requests;
+use super::requests::{Request, with_requests};
+use super::stop::Setback;
 use super::transaction::Transaction;
 use crate::StartFault;
 use crate::base::misses::MissCheck;
 use crate::base::race::yield_now;
 use crate::command::Commands;
-use crate::read::projector::is_retried_read;
 use crate::read::provenance::{Origin, Proof};
 
 /// The maximum number of events in one read from the journal.
@@ -29,6 +29,9 @@ const POSITION_GAP: u64 = 10_000;
 /// How often the position in the database is read while there are no events. Another node may have moved it, and a
 /// database that was restored has an older one.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How often a table whose dead letters are full looks for a retry or a discard.
+const REQUEST_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How often a standby reads the position in the database.
 const STANDBY_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -58,35 +61,6 @@ pub(crate) struct TableProjector {
     is_standby: bool,
     /// The newest effect whose statements the rows have.
     last_stored: Offset,
-}
-
-/// Why the table does not advance.
-enum Setback {
-    /// It may succeed later.
-    Outage(String),
-    /// It cannot succeed.
-    Stop(String),
-    /// The journal has closed.
-    Closed,
-}
-
-impl From<TableError> for Setback {
-    fn from(error: TableError) -> Self {
-        match error {
-            TableError::Unavailable(_) | TableError::Fenced => Self::Outage(error.to_string()),
-            error => Self::Stop(error.to_string()),
-        }
-    }
-}
-
-impl From<Fault> for Setback {
-    fn from(fault: Fault) -> Self {
-        if is_retried_read(&fault) {
-            Self::Outage(fault.to_string())
-        } else {
-            Self::Stop(fault.to_string())
-        }
-    }
 }
 
 impl TableProjector {
@@ -134,16 +108,32 @@ impl TableProjector {
         Ok(())
     }
 
-    /// Folds all events until the table stops or the journal closes. Blocks.
+    /// Folds all events until the table stops for good or the journal closes. Blocks.
     pub(crate) async fn run(mut self, commands: Arc<Commands>) {
         let mut check = commands.node.misses.check_of("table", self.table.definition.name);
-        while self.table.stopped.get().is_none() {
+        if self.table.stopped.get().is_some() {
+            return;
+        }
+        let journal = &*commands.node.journal;
+        loop {
             match self.advance(&commands, &mut check).await {
-                Ok(()) => self.folder.work.advanced(),
+                Ok(()) => {
+                    self.folder.work.advanced();
+                    self.table.stopped.end_if_caught_up(&self.table.folded, journal);
+                }
                 Err(Setback::Outage(why)) => {
                     commands.node.host.sleep(self.folder.work.failed(&why)).await
                 }
-                Err(Setback::Stop(why)) => self.stop(why, &*commands.node.journal),
+                Err(Setback::Full(why)) if self.store.keeps_notes() => {
+                    self.stop(why, journal);
+                    self.folder.work.advanced();
+                    self.folder.work.set_waiting(false);
+                    let newest = || Request::newest(journal, &self.table.definition);
+                    while !newest().await.is_ok_and(|at| at > self.folded) {
+                        commands.node.host.sleep(REQUEST_POLL_INTERVAL).await;
+                    }
+                }
+                Err(Setback::Full(why) | Setback::Stop(why)) => return self.stop(why, journal),
                 Err(Setback::Closed) => return,
             }
             // So that the task can be aborted while it is behind.
@@ -275,7 +265,7 @@ impl TableProjector {
             }
             (self.folded, self.last_stored) = (upto, last_stored);
             self.table.folded.advance(upto);
-            return stop.map_or(Ok(None), |why| Err(Setback::Stop(why)));
+            return stop.map_or(Ok(None), |why| Err(Setback::Full(why)));
         }
     }
 
@@ -375,7 +365,8 @@ impl TableProjector {
             partition: 0,
             offset: self.folded.next(),
         };
-        self.table.stop(Quarantined { projection: self.table.definition.name, position, reason });
+        let why = Quarantined { projection: self.table.definition.name, position, reason };
+        self.table.stopped.set(why, &self.table.folded);
     }
 }
 

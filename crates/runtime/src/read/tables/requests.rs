@@ -4,6 +4,7 @@
 use bytes::Buf;
 use catga_core::{Fault, FaultCode, NewEvent, Offset, Position, RecordedEvent, StreamName};
 use catga_host::timeout;
+use catga_journal::Journal;
 use parking_lot::Mutex;
 
 use super::{TableDefinition, TableState};
@@ -40,12 +41,23 @@ impl Request {
 
     /// The effects of `table` that any request discards.
     pub(super) async fn discarded(
-        journal: &dyn catga_journal::Journal,
+        journal: &dyn Journal,
         table: &TableDefinition,
     ) -> Result<Vec<Offset>, Fault> {
         let recorded = journal.stream(&StreamName::new(CATEGORY, table.name)).await?;
         let requests = recorded.events.iter().filter_map(|event| Self::decode(event, table));
         Ok(requests.filter(|it| it.is_discard).map(|it| it.effect).collect())
+    }
+
+    /// The offset of the newest request for `table`; zero if there is none.
+    pub(super) async fn newest(
+        journal: &dyn Journal,
+        table: &TableDefinition,
+    ) -> Result<Offset, Fault> {
+        let stream = StreamName::new(CATEGORY, table.name);
+        let page = journal.stream_page_before(&stream, Offset(u64::MAX), 1).await?;
+        let own = page.events.first().filter(|event| Self::decode(event, table).is_some());
+        Ok(own.map_or(Offset::ZERO, |event| event.meta.position.offset))
     }
 
     fn event(self, table: &TableDefinition) -> NewEvent {
@@ -104,13 +116,6 @@ impl TableRequests<'_> {
         let (commands, table) = (self.commands, &self.table.definition);
         commands.node.lifecycle.check()?;
         check_incarnation(&*commands.node.journal, position)?;
-        if self.table.stopped.get().is_some() {
-            let message = format!(
-                "table `{}` has stopped on this node, and handles no retry or discard: see `table-stopped` in /health",
-                table.name
-            );
-            return Err(Fault::new(FaultCode::WrongState, message));
-        }
         if !self.list().await?.iter().any(|it| it.position == position && it.index == index) {
             let message = format!(
                 "`{}` has no dead letter at position {position}, index {index}",

@@ -74,9 +74,12 @@ impl<'a> Transaction<'a> {
                 }
                 Some(failure)
             };
-            this.stop = this.no_room_for(failure.as_ref(), can_keep);
-            if this.stop.is_some() {
-                this.upto = Offset(at.0 - 1);
+            // The limits do not hold before a request, or the table would never reach the one that makes room.
+            if let Some(why) = this.no_room_for(failure.as_ref(), can_keep)
+                && (!can_keep
+                    || Request::newest(&*commands.node.journal, &folder.definition).await? < at)
+            {
+                (this.stop, this.upto) = (Some(why), Offset(at.0 - 1));
                 break;
             }
             this.change.at = at.0;
@@ -153,8 +156,7 @@ impl<'a> Transaction<'a> {
 
     /// Why the table stops instead of holding one more effect, which has failed with `failure` or must be parked.
     fn no_room_for(&self, failure: Option<&FailedEvent>, can_keep: bool) -> Option<String> {
-        const REMEDY: &str =
-            "raise it and restart the node, or correct the fold and raise the table's version";
+        const REMEDY: &str = "retry or discard the dead letters with `letters`";
         let counts = self.held().map(DeadLetters::counts);
         let (failed, parked) = counts.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
         let limits = &self.commands.node.limits;

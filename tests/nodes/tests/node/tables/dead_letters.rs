@@ -4,9 +4,9 @@ use super::*;
 
 type V2 = Shop<SalesV2>;
 
-async fn start_v2(dir: &Path, dead_letters: usize) -> Node {
+async fn start_v2(dir: &Path, held_max: usize) -> Node {
     let mut limits = catga::Limits::default();
-    limits.dead_letters = dead_letters;
+    (limits.dead_letters, limits.parked) = (held_max, held_max);
     let builder = Catga::builder().service(|n| V2 { sales: n.table(), in_memory: n.projection() });
     builder.limits(limits).data_dir(dir).start().await.expect("starts")
 }
@@ -94,13 +94,26 @@ async fn too_many_dead_letters_stop_a_table_until_the_limit_is_raised() {
     assert!(fault.contains("stopped") && !fault.contains("insert"), "callers get no SQL: {fault}");
     assert!(node.health().degraded.iter().any(|it| it.contains("`limits.dead_letters`")));
     assert_eq!(node.ask(GetOldSales {}).await, Ok(vec![sale("tea", 1, 1)]));
-    let letter = node.dead_letters("sales").await.expect("listed").remove(0);
-    let discarded = node.discard_dead_letter("sales", letter.position, letter.index).await;
-    assert_eq!(discarded.map_err(|fault| fault.code()), Err(FaultCode::WrongState));
     node.send(SellAlone { sku: "salt".into() }).await.expect("no view is behind");
     node.shutdown().await;
     let node = start_v2(dir.path(), 2).await;
     assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("salt", 1, 1), sale("tea", 1, 1)]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_discard_ends_the_stop_of_a_table_whose_dead_letters_are_full() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start_v2(dir.path(), 1).await;
+    for last in [3, 4] {
+        for cents in [-1, 1, 2, last] {
+            sell(&node, "tea", &[cents]).await;
+        }
+        assert_eq!(findings(&node), ["table-stopped", "table-dead-letters"]);
+        let letter = node.dead_letters("sales").await.expect("listed").remove(0);
+        node.discard_dead_letter("sales", letter.position, letter.index).await.expect("requested");
+        wait_until("the table runs again", || findings(&node).is_empty()).await;
+        assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("tea", 1, last)]));
+    }
 }
 
 /// A table whose last dead letter is stored while a query runs.
