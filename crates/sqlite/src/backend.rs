@@ -11,7 +11,7 @@ use crate::store::SqliteStore;
 /// data on disk has them in memory.
 ///
 /// The file of the table `sales` is `sales.VERSION-INCARNATION.db`. It may be removed while the node is stopped: the
-/// next start makes it again. A damaged file is replaced at the start.
+/// next start makes it again. A damaged file is replaced at the start, and kept as `….damaged`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sqlite;
 
@@ -32,7 +32,7 @@ fn open(place: &TablePlace) -> Result<SqliteStore, TableError> {
         Err(TableError::Damaged(reason)) => {
             let file = path.display();
             tracing::warn!(%file, reason, "replacing a damaged table: all events are folded again");
-            files.remove(&path)?;
+            files.set_aside()?;
             SqliteStore::open(Location::File(path), place)?
         }
         opened => opened?,

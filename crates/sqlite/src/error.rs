@@ -11,10 +11,7 @@ pub(crate) fn statement_error(error: &Error, index: usize, location: &Location) 
     };
     let reason = reason(error);
     match error.sqlite_error_code() {
-        Some(DatabaseCorrupt | NotADatabase) => TableError::Damaged(format!(
-            "{reason}; stop the node, remove {} and start it again, which rebuilds the table from all events",
-            location.name()
-        )),
+        Some(DatabaseCorrupt | NotADatabase) => damaged(&reason, location),
         Some(
             CannotOpen
             | DatabaseBusy
@@ -36,6 +33,14 @@ pub(crate) fn statement_error(error: &Error, index: usize, location: &Location) 
 /// Returns the error of a call that has no statement of the user.
 pub(crate) fn store_error(error: &Error, location: &Location) -> TableError {
     statement_error(error, 0, location)
+}
+
+/// Returns the error of a database whose content cannot be trusted.
+pub(crate) fn damaged(reason: &str, location: &Location) -> TableError {
+    TableError::Damaged(format!(
+        "{reason}; stop the node, remove {} and start it again, which rebuilds the table from all events",
+        location.name()
+    ))
 }
 
 /// The message of SQLite alone, such as `no such column: day`.

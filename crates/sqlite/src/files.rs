@@ -35,8 +35,16 @@ impl<'a> TableFiles<'a> {
         fs::create_dir_all(self.dir).map_err(|error| unavailable(self.dir, &error))
     }
 
+    /// Renames a damaged database. It is kept, since it may have rows of events that are forgotten.
+    pub(crate) fn set_aside(&self) -> Result<(), TableError> {
+        let path = self.path();
+        fs::rename(&path, path.with_extension("damaged"))
+            .map_err(|error| unavailable(&path, &error))?;
+        self.remove(&path)
+    }
+
     /// Removes a database.
-    pub(crate) fn remove(&self, path: &Path) -> Result<(), TableError> {
+    fn remove(&self, path: &Path) -> Result<(), TableError> {
         // The database first: SQLite deletes the log of an empty one ("pagerOpenWalIfPresent" in sqlite3.c), while
         // a database without its log may be damaged.
         for file in files_of(path) {

@@ -4,11 +4,13 @@
 //! `sqlite` of the crate `catga`.
 
 mod backend;
+mod checksum;
 mod error;
 mod files;
 mod location;
 mod log_limit;
 mod query;
+mod scrub;
 mod statement_timer;
 mod store;
 mod values;

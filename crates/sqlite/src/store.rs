@@ -11,10 +11,12 @@ use catga_core::{
 use parking_lot::Mutex;
 use rusqlite::{Connection, OptionalExtension, Result};
 
+use crate::checksum::{self, RunningSum};
 use crate::error::{reason, statement_error, store_error};
 use crate::location::Location;
 use crate::log_limit::LogLimit;
 use crate::query;
+use crate::scrub::Scrub;
 use crate::statement_timer::StatementTimer;
 use crate::values::bind;
 
@@ -22,6 +24,8 @@ use crate::values::bind;
 pub(crate) struct SqliteStore {
     name: &'static str,
     location: Location,
+    scrub: Scrub,
+    sum: Option<RunningSum>,
     /// Connections for queries that are not in use. Closed before the writer, which then removes the log.
     readers: Mutex<Vec<Connection>>,
     writer: Mutex<Connection>,
@@ -38,6 +42,7 @@ impl SqliteStore {
     /// Opens the database at `location`, and creates the table if it does not exist.
     pub(crate) fn open(location: Location, place: &TablePlace) -> Result<Self, TableError> {
         let failed = |error: rusqlite::Error| store_error(&error, &location);
+        let scrub = Scrub::start(&location)?;
         let mut writer = location.writer().map_err(failed)?;
         let schema = format!("{:016x}", place.schema_hash());
         let create = writer.transaction().map_err(failed)?;
@@ -62,10 +67,16 @@ impl SqliteStore {
             }
         }
         create.commit().map_err(failed)?;
+        let sum = match location {
+            Location::File(_) => checksum::seal(&mut writer)
+                .and_then(|()| RunningSum::follow(&writer))
+                .map_err(failed)?,
+            Location::Memory(_) => None,
+        };
         let (readers, writer) = (Mutex::default(), Mutex::new(writer));
         let log_limit = LogLimit::new(&location);
         let TablePlace { name, statement_timeout, .. } = *place;
-        Ok(Self { name, location, readers, writer, log_limit, statement_timeout })
+        Ok(Self { name, location, scrub, sum, readers, writer, log_limit, statement_timeout })
     }
 
     /// When the table was created, in milliseconds since the Unix epoch.
@@ -75,16 +86,19 @@ impl SqliteStore {
     }
 
     fn progress(&self, select: &str) -> Result<i64, TableError> {
+        self.scrub.check()?;
         let value = self.writer.lock().query_row(select, [self.name], |row| row.get(0));
         value.map_err(|error| store_error(&error, &self.location))
     }
 
     fn begin_at(&self, from: Offset, to: Offset) -> Result<(), TableError> {
+        self.scrub.check()?;
         let writer = self.writer.lock();
         roll_back(&writer);
         self.log_limit.apply(&writer);
         let begin = || {
             writer.prepare_cached("begin immediate")?.execute([])?;
+            self.sum.iter().try_for_each(|sum| sum.load(&writer))?;
             let update =
                 "update catga_progress set position = ?1 where name = ?2 and position = ?3";
             writer.prepare_cached(update)?.execute((to.0 as i64, self.name, from.0 as i64))
@@ -129,6 +143,7 @@ impl SqliteStore {
                     .prepare_cached("replace into catga_notes values (?1, ?2)")?
                     .execute((name, value))?;
             }
+            self.sum.iter().try_for_each(|sum| sum.store(&writer))?;
             writer.prepare_cached("commit")?.execute([])
         };
         commit().map(drop).map_err(|error| {
@@ -140,6 +155,7 @@ impl SqliteStore {
     /// Syncs the log file directly, since a checkpoint would wait for queries. A committed transaction is in the log
     /// or in the synced database. Closing the file is safe: SQLite holds no lock on the log.
     fn sync_log(&self) -> Result<(), TableError> {
+        self.scrub.check()?;
         let Some(log) = self.location.log() else { return Ok(()) };
         match OpenOptions::new().write(true).open(&log).and_then(|file| file.sync_all()) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -150,6 +166,7 @@ impl SqliteStore {
     }
 
     fn read(&self, query: &TableQuery, cancelled: &Cancelled) -> Result<RowSet, TableError> {
+        self.scrub.check()?;
         let idle = self.readers.lock().pop();
         let mut reader = match idle {
             Some(reader) => reader,
@@ -159,7 +176,7 @@ impl SqliteStore {
         };
         let result = query::run(&mut reader, query, cancelled, &self.location);
         self.readers.lock().push(reader);
-        result
+        result.inspect_err(|error| self.scrub.note(error))
     }
 }
 
@@ -213,6 +230,17 @@ impl TableStore for SqliteStore {
         cancelled: &'a Cancelled,
     ) -> TableFuture<'a, Result<RowSet, TableError>> {
         Box::pin(ready(self.read(query, cancelled)))
+    }
+}
+
+impl Drop for SqliteStore {
+    fn drop(&mut self) {
+        let Location::File(_) = self.location else { return };
+        let writer = self.writer.get_mut();
+        roll_back(writer);
+        if let Err(error) = checksum::seal(writer) {
+            tracing::warn!(table = self.name, %error, "cannot store the checksum of a table");
+        }
     }
 }
 

@@ -178,3 +178,74 @@ fn a_damaged_file_is_replaced() {
     let store = open(Some(dir.path()));
     assert_eq!((skus(&*store).len(), position(&*store)), (0, 0));
 }
+
+/// Flips a bit in the `nth` copy of `text` in the closed database.
+fn flip(dir: &Path, text: &str, nth: usize) {
+    let file = dir.join("sales.1-abc.db");
+    let mut bytes = fs::read(&file).expect("readable");
+    let at = (0..bytes.len()).filter(|&at| bytes[at..].starts_with(text.as_bytes())).nth(nth);
+    bytes[at.expect("it is there")] ^= 1;
+    fs::write(file, bytes).expect("written");
+}
+
+#[test]
+fn a_flipped_bit_in_a_value_an_index_or_the_position_sets_the_file_aside() {
+    const WITH_TRIGGER: &str = "create table sales (sku text primary key, cents integer);
+        create trigger again after update on sales begin update sales set cents = cents; end";
+    for schema in [SCHEMA, WITH_TRIGGER] {
+        for (text, nth) in [("cost", 0), ("oolong", 1), ("upto", 0)] {
+            let dir = tempfile::tempdir().expect("a directory");
+            let open = || done(Sqlite.open(place(Some(dir.path()), 1, schema))).expect("opened");
+            let [cost, upto] = [*b"cost", *b"upto"].map(u32::from_be_bytes);
+            let rows = sold("oolong").and(rows!("update sales set cents = $1", cost));
+            write(&*open(), 0, upto.into(), &rows).expect("written");
+            assert_eq!(skus(&*open()), ["oolong"]);
+            flip(dir.path(), text, nth);
+            assert_eq!(position(&*open()), 0, "{text} in {schema}");
+            assert_eq!(files(dir.path()), ["sales.1-abc.damaged", "sales.1-abc.db"]);
+        }
+    }
+}
+
+#[test]
+fn the_checksum_follows_each_kind_of_change() {
+    let schema = "create table sales (id integer primary key autoincrement, sku text unique, cents real,
+            twice as (cents * 2) stored, half as (cents / 2), \"a \"\"b\" numeric default '1.0');
+        create table parts (sku text primary key references sales (sku) on delete cascade on update cascade,
+            picture blob) without rowid";
+    let dir = tempfile::tempdir().expect("a directory");
+    let open = || done(Sqlite.open(place(Some(dir.path()), 1, schema))).expect("opened");
+    let changes = [
+        rows!(
+            "insert into sales (sku, cents) values (1, '2'), (2.5, -0.0), ('c', 9007199254740993)"
+        ),
+        rows!("insert into parts select sku, zeroblob(9000) from sales"),
+        rows!("insert or ignore into parts values (1, null)"),
+        rows!(
+            "insert into sales (sku) values (1) on conflict do update set cents = '0.5', sku = 7"
+        ),
+        rows!("insert or replace into sales (sku) values (7)"),
+        rows!("update or replace sales set sku = 'c', id = '9' where sku = '2.5'"),
+        rows!("delete from sales"),
+    ];
+    for (from, rows) in (0..).zip(changes) {
+        let store = open();
+        let failing = rows!("delete from sales"; "insert into parts values ('none', null)");
+        write(&*store, from, 99, &failing).expect_err("it is rolled back");
+        write(&*store, from, from + 1, &rows).expect("written");
+        assert_eq!(position(&*open()), from + 1, "{rows:?}");
+    }
+}
+
+#[test]
+fn rows_that_a_release_without_checksums_has_written_are_adopted() {
+    let dir = tempfile::tempdir().expect("a directory");
+    write(&*open(Some(dir.path())), 0, 1, &sold("tea")).expect("written");
+    let earlier = rusqlite::Connection::open(dir.path().join("sales.1-abc.db")).expect("opened");
+    let sql = "update catga_progress set position = 2; update sales set cents = 'cost'";
+    earlier.execute_batch(sql).expect("written");
+    drop(earlier);
+    assert_eq!(position(&*open(Some(dir.path()))), 2);
+    flip(dir.path(), "cost", 0);
+    assert_eq!(position(&*open(Some(dir.path()))), 0);
+}

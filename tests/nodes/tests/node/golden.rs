@@ -62,8 +62,9 @@ fn golden() -> Vec<PathBuf> {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden");
     let mut found: Vec<_> =
         fs::read_dir(golden).expect("they are there").map(|it| it.expect("one").path()).collect();
-    // The tests of personal data and of bridges open these.
-    found.retain(|path| !path.ends_with("backups") && !path.ends_with("bridges"));
+    // The tests of personal data, of bridges and of tables open these.
+    let others = ["backups", "bridges", "bridges-encrypted", "tables"];
+    found.retain(|path| !others.iter().any(|name| path.ends_with(name)));
     assert!(!found.is_empty(), "there is none");
     found
 }

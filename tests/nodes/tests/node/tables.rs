@@ -2,6 +2,7 @@
 
 mod dead_letters;
 mod failures;
+mod golden;
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -291,7 +292,9 @@ async fn a_start_folds_only_what_came_since_and_a_lost_file_is_made_again() {
     assert!(names[0].starts_with("sales.1-") && names[0].ends_with(".db"), "{names:?}");
     // Events that were folded into the file are not folded again.
     let changed = rusqlite::Connection::open(&file).expect("a database");
-    changed.execute("update sales set cents = 77", []).expect("changed");
+    changed
+        .execute_batch("update sales set cents = 77; delete from catga_checksum")
+        .expect("changed");
     drop(changed);
     let node = start(dir.path()).await;
     assert_eq!(node.projections().pop().expect("the table").checkpointed, stored);

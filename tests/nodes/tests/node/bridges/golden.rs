@@ -1,4 +1,4 @@
-//! Opens the data of bridges that an earlier release has stored in `tests/golden/bridges/`. It is never changed.
+//! Opens the data of bridges that earlier releases have stored in `tests/golden/bridges*/`. It is never changed.
 //!
 //! `GOLDEN_BRIDGES=DIR` makes the test of this build write such a directory.
 
@@ -7,12 +7,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use catga::DataDir;
 use catga::bridges::{Inbox, MemoryBroker, Outbox};
 use catga::prelude::*;
+use catga::{DataDir, RootKeys};
 use catga_tests::copy_dir;
 
 use crate::bridges::ledger::*;
+
+/// Encrypts the bodies of dead letters.
+const ROOT_KEY: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
 
 /// A broker with the same messages each time.
 fn broker() -> MemoryBroker {
@@ -37,6 +40,7 @@ async fn start(
     let builder = builder.take(Inbox::new("queue", broker.queue("commands")).command::<Book>());
     let builder = builder.publish(Outbox::new(OUT, events.topic("events")).event::<Booked>());
     let builder = builder.publish(Outbox::new("ids", broker.topic("ids")).event::<Booked>());
+    let builder = builder.personal_data(RootKeys::parse(ROOT_KEY).expect("a key"));
     builder.data_dir(DataDir::new(dir).segment_bytes(4096)).start().await.expect("it starts")
 }
 
@@ -82,7 +86,9 @@ async fn check(path: &Path) {
 
 #[tokio::test]
 async fn data_of_earlier_releases_is_readable() {
-    check(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/bridges")).await;
+    for name in ["../golden/bridges", "../golden/bridges-encrypted"] {
+        check(&Path::new(env!("CARGO_MANIFEST_DIR")).join(name)).await;
+    }
 }
 
 #[tokio::test]
