@@ -3,9 +3,8 @@
 //! Each effect of a saga rewrites its record. With all failures in it, one failed attempt would record the errors of
 //! all steps again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use catga_core::{Fault, StreamName};
 use catga_journal::Journal;
 
@@ -14,6 +13,7 @@ use crate::command::commit::Writes;
 use crate::command::stored::{derived_key, encode};
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
+use crate::jobs::agenda::time::{Now, Time};
 
 /// The most failures that stay in the saga's record.
 const INLINE_MAX: usize = 2;
@@ -23,65 +23,99 @@ fn prefix(id: &SagaId) -> String {
     format!("catga.agenda/step-failures/{}/", derived_key(id.job()))
 }
 
-impl SagaRecord {
-    /// Adds the failures that have records of their own.
-    pub(super) async fn load_failures(
-        &mut self,
+/// The failed attempts of the steps of a saga, indexed so that no effect walks them all. Most sagas have none.
+#[derive(Debug, Default)]
+pub(super) struct StepFailures(Option<Box<Table>>);
+
+#[derive(Debug, Default)]
+struct Table {
+    by_step: BTreeMap<u32, Failures>,
+    /// By the journal time of the next attempt.
+    by_time: BTreeSet<(u64, u32)>,
+    by_attempts: BTreeSet<(u32, u32)>,
+    /// The steps that the next effect must write.
+    changed: BTreeSet<u32>,
+}
+
+impl StepFailures {
+    pub(super) async fn load(
         journal: &dyn Journal,
         id: &SagaId,
-    ) -> Result<(), Fault> {
-        if self.has_failure_records {
+        record: &SagaRecord,
+    ) -> Result<Self, Fault> {
+        let mut all = Self::default();
+        for (step, failures) in &record.failures {
+            all.change(*step, |it| it.clone_from(failures));
+        }
+        if record.has_failure_records {
             let prefix = prefix(id);
             let mut scan = RecordScan::new(journal, &prefix, "");
             while let Some(ScannedRecord { name, record, .. }) = scan.next::<Failures>().await? {
-                self.failures.extend(name.parse().ok().map(|step: u32| (step, record)));
+                if let Ok(step) = name.parse() {
+                    all.change(step, |it| *it = record);
+                }
             }
         }
-        Ok(())
+        all.0.iter_mut().for_each(|table| table.changed.clear());
+        Ok(all)
     }
 
-    /// Decides where the failures are stored when this record is written.
-    pub(super) fn place_failures(&mut self) {
-        self.has_failure_records = self.failures.len() > INLINE_MAX;
+    pub(super) fn get(&self, step: u32) -> Option<&Failures> {
+        self.0.as_ref()?.by_step.get(&step)
     }
 
-    /// Writes the records of the failures that have changed since the `stored` record.
-    pub(super) fn write_failures(
-        &mut self,
-        stored: Option<&Self>,
-        id: &SagaId,
-        writes: &mut Writes,
-    ) {
-        self.place_failures();
-        let (former, current) =
-            (stored.and_then(Self::separate_failures), self.separate_failures());
-        let key = |step: &u32| StreamName::from_stored(format!("{}{step}", prefix(id)));
-        for step in former.into_iter().flat_map(BTreeMap::keys) {
-            if !current.is_some_and(|current| current.contains_key(step)) {
-                writes.delete(key(step));
+    /// The time of the first retry that is not due yet.
+    pub(super) fn next_retry(&self, now: Now) -> Option<Time> {
+        let (_, step) = self.0.as_ref()?.by_time.range((now.journal_ms + 1, 0)..).next()?;
+        Some(self.get(*step)?.next_attempt)
+    }
+
+    pub(super) fn change<T>(&mut self, step: u32, change: impl FnOnce(&mut Failures) -> T) -> T {
+        let mut failures = self.remove(step).unwrap_or_default();
+        let (result, table) = (change(&mut failures), self.0.get_or_insert_default());
+        table.by_time.insert((failures.next_attempt.ms, step));
+        table.by_attempts.insert((failures.attempts, step));
+        table.by_step.insert(step, failures);
+        table.changed.insert(step);
+        result
+    }
+
+    pub(super) fn remove(&mut self, step: u32) -> Option<Failures> {
+        let table = self.0.as_mut()?;
+        let failures = table.by_step.remove(&step)?;
+        table.by_time.remove(&(failures.next_attempt.ms, step));
+        table.by_attempts.remove(&(failures.attempts, step));
+        table.changed.insert(step);
+        Some(failures)
+    }
+
+    pub(super) fn clear(&mut self) {
+        while let Some(&(_, step)) = self.0.as_ref().and_then(|table| table.by_time.first()) {
+            self.remove(step);
+        }
+    }
+
+    pub(super) fn has_changes(&self) -> bool {
+        self.0.as_ref().is_some_and(|table| !table.changed.is_empty())
+    }
+
+    /// Writes the changes. Of separate failures, the saga's `record` gets the most frequent one, for the census.
+    pub(super) fn write(&mut self, id: &SagaId, record: &mut SagaRecord, writes: &mut Writes) {
+        let Some(table) = self.0.as_deref_mut().filter(|it| !it.changed.is_empty()) else { return };
+        let is_separate = table.by_step.len() > INLINE_MAX;
+        let was_separate = std::mem::replace(&mut record.has_failure_records, is_separate);
+        if is_separate != was_separate {
+            table.changed.extend(table.by_step.keys());
+        }
+        for step in std::mem::take(&mut table.changed) {
+            let key = || StreamName::from_stored(format!("{}{step}", prefix(id)));
+            match table.by_step.get(&step) {
+                Some(failures) if is_separate => writes.put(key(), encode(failures)),
+                _ if was_separate => writes.delete(key()),
+                _ => {}
             }
         }
-        for (step, failures) in current.into_iter().flatten() {
-            if former.and_then(|former| former.get(step)) != Some(failures) {
-                writes.put(key(step), encode(failures));
-            }
-        }
-    }
-
-    /// The stored value. Of separate failures it has the most frequent one, for the census.
-    pub(super) fn encoded(&mut self) -> Bytes {
-        if !self.has_failure_records {
-            return encode(self);
-        }
-        let all = std::mem::take(&mut self.failures);
-        let worst = all.iter().max_by_key(|(_, failures)| failures.attempts);
-        self.failures.extend(worst.map(|(step, failures)| (*step, failures.clone())));
-        let encoded = encode(self);
-        self.failures = all;
-        encoded
-    }
-
-    fn separate_failures(&self) -> Option<&BTreeMap<u32, Failures>> {
-        self.has_failure_records.then_some(&self.failures)
+        let inline = table.by_attempts.iter().rev().take(if is_separate { 1 } else { INLINE_MAX });
+        record.failures = inline.map(|(_, step)| (*step, table.by_step[step].clone())).collect();
     }
 }

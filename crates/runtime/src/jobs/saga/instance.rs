@@ -3,11 +3,12 @@ use catga_journal::Journal;
 
 use super::cursors::CursorRecords;
 use super::event::{RunStart, RunSummary, SagaChange, SagaEvent};
+use super::failure_records::StepFailures;
 use super::run_history::RunHistory;
 use super::{SagaId, SagaRecord};
 use crate::command::Commands;
 use crate::command::commit::{Writes, changed_meanwhile};
-use crate::command::stored::{StoredCommand, decode, read, unreadable};
+use crate::command::stored::{StoredCommand, decode, encode, read, unreadable};
 use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
 use crate::jobs::agenda::time::{Clock, Now, Time};
@@ -25,6 +26,7 @@ pub(super) struct Instance {
     pub(super) id: SagaId,
     pub(super) history: RunHistory,
     pub(super) record: SagaRecord,
+    pub(super) failures: StepFailures,
     /// The record in the journal; none before the saga begins and after it ends.
     stored: Option<(Offset, SagaRecord)>,
     /// The offset of the last event that was loaded.
@@ -64,6 +66,7 @@ impl Instance {
             id,
             history: RunHistory::default(),
             record: stored.clone().unwrap_or_default().1,
+            failures: StepFailures::default(),
             stored,
             loaded_upto: Offset::ZERO,
             pending: Writes::default(),
@@ -87,11 +90,9 @@ impl Instance {
     /// Reads the current run of a saga; none if the saga does not exist.
     pub(super) async fn load(journal: &dyn Journal, id: &SagaId) -> Result<Option<Self>, Fault> {
         let stream = id.stream();
-        let mut stored = read::<SagaRecord>(journal, stream).await?;
-        if let Some((_, record)) = &mut stored {
-            record.load_failures(journal, id).await?;
-        }
+        let stored = read::<SagaRecord>(journal, stream).await?;
         let mut saga = Self::of_record(id.clone(), stored);
+        saga.failures = StepFailures::load(journal, id, &saga.record).await?;
         if saga.stored.is_none() {
             let page = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
             let Some(last) = page.events.first() else { return Ok(None) };
@@ -200,7 +201,7 @@ impl Instance {
 
     /// Resumes a paused or stuck saga.
     pub(super) fn unblock(&mut self, now: Now) {
-        self.record.failures.clear();
+        self.failures.clear();
         (self.record.block, self.record.alarms) = (None, vec![now.ready()]);
     }
 
@@ -208,6 +209,7 @@ impl Instance {
     pub(super) fn has_changes(&self) -> bool {
         let is_changed = self.stored.as_ref().is_some_and(|(_, stored)| *stored != self.record);
         is_changed
+            || self.failures.has_changes()
             || !self.pending.records.is_empty()
             || !(self.pointers.is_empty() || self.record.is_running())
     }
@@ -218,15 +220,14 @@ impl Instance {
         self.pending_bytes = 0;
         writes.require(key.clone(), self.stored.as_ref().map(|(offset, _)| *offset));
         if self.has_ended() {
-            self.record.failures.clear();
+            self.failures.clear();
         }
-        let stored = self.stored.as_ref().map(|(_, stored)| stored);
-        self.record.write_failures(stored, &self.id, &mut writes);
+        self.failures.write(&self.id, &mut self.record, &mut writes);
         if self.has_ended() {
             self.record.alarms.clear();
             writes.delete(key.clone());
         } else {
-            writes.put(key.clone(), self.record.encoded());
+            writes.put(key.clone(), encode(&self.record));
         }
         let former = self.stored.as_ref().map_or(&[][..], |(_, stored)| &stored.alarms);
         let mut removed = std::mem::take(&mut self.pointers);
@@ -286,7 +287,6 @@ impl Instance {
         self.pending_bytes = 0;
         if let Some((at, stored)) = &mut self.stored {
             (*at, stored.version) = (offset, self.record.version);
-            stored.place_failures();
         }
         Ok(())
     }

@@ -73,7 +73,7 @@ impl Machine {
             error_watch: agenda.commands.node.error_texts.watch(),
             agenda: Arc::clone(agenda),
             context: saga.history.began.context.to_context(),
-            open: OpenSteps::of(&saga.history),
+            open: OpenSteps::of(&saga),
             signals: Signals::of(&saga.history, now),
             saga,
             function: None,
@@ -134,6 +134,7 @@ impl Machine {
     /// Applies new results, and runs the function as far as possible without an effect.
     pub(super) fn advance(&mut self) {
         (self.now, self.has_more, self.is_woken) = (Now::of(&self.agenda.commands), false, false);
+        self.open.resume_retries(self.now.journal_ms, &self.saga.history);
         loop {
             match self.advance_once() {
                 Ok(true) => {}
@@ -238,6 +239,7 @@ impl Machine {
         if self.saga.has_ended() {
             return;
         }
+        self.open.resume_retries(u64::MAX, &self.saga.history);
         let (history, is_by_crash) = (&self.saga.history, matches!(why, Interrupted::Crashed(_)));
         let steps = self.open.commands.iter().chain(&self.open.external).copied();
         let steps: Vec<_> = steps.filter(|step| history.step(*step).is_open()).take(2).collect();
@@ -285,7 +287,7 @@ impl Machine {
             return Some((step, Ok(StepResult::Reply(Default::default()))));
         }
         let mut message = format!("step `{}` had no result in time", plan.label());
-        if let Some(failures) = self.saga.record.failures.get(&step) {
+        if let Some(failures) = self.saga.failures.get(step) {
             message = format!("{message}; the last error was: {}", failures.last_error);
         }
         Some((step, Ok(StepResult::Fault(Fault::new(FaultCode::StepTimedOut, message)))))
@@ -317,12 +319,10 @@ impl Machine {
 
     /// The next time on each clock at which there is something to do.
     pub(super) fn next_times(&self) -> Vec<Time> {
-        let record = &self.saga.record;
-        let retries = record.failures.values().filter(|_| record.block.is_none());
+        let retry =
+            self.saga.failures.next_retry(self.now).filter(|_| self.saga.record.block.is_none());
         let times = self.timers().map(|(_, due)| due).chain(self.deadline());
-        let times = times
-            .chain(retries.map(|failures| failures.next_attempt))
-            .chain(self.attempt_timeouts());
+        let times = times.chain(retry).chain(self.attempt_timeouts());
         let times: Vec<_> = times.filter(|time| !self.now.has_reached(*time)).collect();
         let first = |clock| {
             times.iter().copied().filter(|time| time.clock() == clock).min_by_key(|time| time.ms)

@@ -21,7 +21,7 @@ pub(crate) struct SagaRecord {
     /// The times of the saga's own pointers: a ready pointer while it runs, else the next due time of each clock.
     #[prost(message, repeated, tag = "3")]
     pub(super) alarms: Vec<Time>,
-    /// The failed attempts, by step.
+    /// The failed attempts, by step, as far as they are [stored here](super::failure_records).
     #[prost(btree_map = "uint32, message", tag = "4")]
     pub(crate) failures: BTreeMap<u32, Failures>,
     #[prost(message, optional, tag = "5")]

@@ -5,6 +5,7 @@ use catga_core::{Command, EncodedCommand, Fault, FaultCode, NO_CONTEXT};
 use futures_util::future::try_join_all;
 
 use super::event::{Plan, SagaChange};
+use super::failure_records::StepFailures;
 use super::instance::Instance;
 use super::record::Blocker;
 use super::{PREFIX, SagaHandle, SagaId, SagaRecord};
@@ -132,12 +133,13 @@ pub(crate) async fn retry_blocked_by_code(agenda: &Agenda) -> Result<(), Fault> 
     let commands = &agenda.commands;
     let (mut scan, mut commits) =
         (RecordScan::new(&*commands.node.journal, PREFIX, ""), Vec::new());
-    while let Some(ScannedRecord { name, offset, mut record }) = scan.next::<SagaRecord>().await? {
+    while let Some(ScannedRecord { name, offset, record }) = scan.next::<SagaRecord>().await? {
         if record.block.as_ref().is_some_and(|block| block.is_by_code) {
             let id = SagaId::of_job(&name);
-            // So that the effect removes them.
-            record.load_failures(&*commands.node.journal, &id).await?;
             let mut saga = Instance::of_record(id, Some((offset, record)));
+            // So that the effect removes them.
+            saga.failures =
+                StepFailures::load(&*commands.node.journal, &saga.id, &saga.record).await?;
             saga.unblock(Now::of(commands));
             commits.push(commands.committer.commit_writes(saga.take_writes(), &NO_CONTEXT));
         }

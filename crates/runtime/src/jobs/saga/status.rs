@@ -234,8 +234,7 @@ impl SagaAnswer {
 
 impl StepStatus {
     fn of(saga: &Instance, step: &RecordedStep, number: u32, now: Now) -> Self {
-        let (history, plan, failures) =
-            (&saga.history, &step.plan, saga.record.failures.get(&number));
+        let (history, plan, failures) = (&saga.history, &step.plan, saga.failures.get(number));
         let is_over = history.outcome.is_some() || step.is_abandoned;
         let compensation_state = step.compensation.unwrap_or(match &history.outcome {
             Some(_) if history.needs_compensation(step) => CompensationState::Due,

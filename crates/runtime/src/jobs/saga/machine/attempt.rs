@@ -42,7 +42,7 @@ impl Attempt {
                 | AttemptError::Postponed { error, .. },
             ) => Some(error.as_str()),
         };
-        let (history, failures) = (&saga.history, saga.record.failures.get(&step));
+        let (history, failures) = (&saga.history, saga.failures.get(step));
         let (label, trace) =
             (history.step(step).plan.label(), history.began.context.to_context().trace);
         if let Some(mut span) = job_span(tracer, label, (trace, started), error) {

@@ -71,7 +71,7 @@ impl Machine {
     }
 
     pub(in crate::jobs::saga) fn span(&self, step: u32) -> Span {
-        let (history, failures) = (&self.saga.history, self.saga.record.failures.get(&step));
+        let (history, failures) = (&self.saga.history, self.saga.failures.get(step));
         let (step, compensation) = (history.step(step).plan.label(), history.outcome.is_some());
         let attempt = failures.map_or(0, |failures| failures.attempts) + 1;
         tracing::debug_span!("saga_step", step, compensation, attempt)
@@ -180,12 +180,14 @@ impl Machine {
             Err(AttemptError::Transient(error)) => self.fail(step, &error),
             Err(AttemptError::Postponed { error, wait }) => {
                 self.agenda.metrics.count_step("postponed");
-                let failures = self.saga.record.failures.entry(step).or_default();
-                failures.postpone(&error, wait, &self.agenda.commands);
+                self.saga
+                    .failures
+                    .change(step, |it| it.postpone(&error, wait, &self.agenda.commands));
                 Ok(())
             }
             Err(AttemptError::Permanent(error)) => Err(self.unrecordable(step, &error)),
         };
+        self.open.set_aside(step, &self.saga);
         if let Err(block) = finished {
             self.block(block);
         }
@@ -207,7 +209,7 @@ impl Machine {
         let is_timeout =
             matches!(&result, StepResult::Fault(it) if it.code() == FaultCode::StepTimedOut);
         if !is_timeout && self.attempts.remove(&step).is_some() {
-            self.saga.record.failures.remove(&step);
+            self.saga.failures.remove(step);
             match self.checked(self.saga.history.step(step).plan.command(), result) {
                 Ok(result) => self.push(step, SagaChange::Deferred(result)),
                 Err(why) => self.block(self.unrecordable(step, &why)),
@@ -285,7 +287,7 @@ impl Machine {
                 StepState::of(result).as_str()
             }
             _ => {
-                self.saga.record.failures.remove(&step);
+                self.saga.failures.remove(step);
                 self.repeat_compensation_later(step);
                 "compensated"
             }
@@ -301,9 +303,10 @@ impl Machine {
     fn fail(&mut self, step: u32, error: &str) -> Result<(), Blocker> {
         self.agenda.metrics.count_step("failed");
         let what = self.describe(step);
-        let failures = self.saga.record.failures.entry(step).or_default();
-        let (is_retried, attempts) =
-            (failures.add(error, &self.agenda.commands), failures.attempts);
+        let (is_retried, attempts) = self
+            .saga
+            .failures
+            .change(step, |it| (it.add(error, &self.agenda.commands), it.attempts));
         if !is_retried && !self.has_own_time(step) {
             return Err(Blocker::by_step(
                 step,

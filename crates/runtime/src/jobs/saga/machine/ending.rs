@@ -60,7 +60,7 @@ impl Machine {
         self.function = None;
         self.results.clear();
         self.signals.stream_ends.clear();
-        self.saga.record.failures.clear();
+        self.saga.failures.clear();
         for step in 0..self.saga.history.steps.len() as u32 {
             if self.saga.history.step(step).is_open() {
                 self.release(step);

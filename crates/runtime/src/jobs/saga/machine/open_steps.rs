@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::jobs::agenda::time::Clock;
 use crate::jobs::saga::event::StepKind;
+use crate::jobs::saga::instance::Instance;
 use crate::jobs::saga::run_history::{RecordedStep, RunHistory};
 
 /// The steps that a function may hold, by what they wait for. Whether it awaits them is for the caller to check.
@@ -13,6 +14,8 @@ pub(super) struct OpenSteps {
     pub(super) external: BTreeSet<u32>,
     /// The steps that need an attempt at a command with a `Tx`.
     pub(super) commands: BTreeSet<u32>,
+    /// The steps that are in neither group until the journal time of their retry.
+    pub(super) retries: BTreeSet<(u64, u32)>,
     /// The steps with a recorded result, which the function must await.
     pub(super) deferred: BTreeSet<u32>,
     /// The time and the step of each timer and each running `within`, for each [`Clock`].
@@ -21,11 +24,12 @@ pub(super) struct OpenSteps {
 
 impl OpenSteps {
     /// Includes the abandoned steps, which a new release may await again.
-    pub(super) fn of(history: &RunHistory) -> Self {
+    pub(super) fn of(saga: &Instance) -> Self {
         let mut open = Self::default();
-        for (step, number) in history.steps.iter().zip(0..) {
+        for (step, number) in saga.history.steps.iter().zip(0..) {
             if step.plan.kind().has_result() && step.completion.is_none() {
                 open.insert(number, step);
+                open.set_aside(number, saga);
             }
         }
         open
@@ -46,6 +50,25 @@ impl OpenSteps {
         }
         if let Some(due) = step.plan.due {
             self.timers[due.clock() as usize].remove(&(due.signed_ms(), number));
+        }
+    }
+
+    /// Takes a step out of its group if it waits for a retry.
+    pub(super) fn set_aside(&mut self, number: u32, saga: &Instance) {
+        if let Some(failures) = saga.failures.get(number)
+            && (self.commands.remove(&number) || self.external.remove(&number))
+        {
+            self.retries.insert((failures.next_attempt.ms, number));
+        }
+    }
+
+    /// Puts the steps whose retries are due at `now_ms` back.
+    pub(super) fn resume_retries(&mut self, now_ms: u64, history: &RunHistory) {
+        while let Some(&(_, number)) = self.retries.first().filter(|(ms, _)| *ms <= now_ms) {
+            self.retries.pop_first();
+            if history.step(number).is_open() {
+                self.insert(number, history.step(number));
+            }
         }
     }
 

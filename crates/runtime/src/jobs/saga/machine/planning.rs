@@ -90,8 +90,8 @@ impl Machine {
     /// Drops the attempt and the wait of an open step, and cancels its child.
     pub(super) fn release(&mut self, step: u32) {
         self.attempts.remove(&step);
-        let Instance { id, history, record, pending, .. } = &mut self.saga;
-        record.failures.remove(&step);
+        let Instance { id, history, failures, pending, .. } = &mut self.saga;
+        failures.remove(step);
         let plan = &history.step(step).plan;
         if plan.kind() == StepKind::Event {
             pending.delete(wait_key(&plan.target, step, id));

@@ -16,7 +16,11 @@ impl Machine {
         let (history, record) = (&self.saga.history, &self.saga.record);
         let is_due = move |step: &u32| {
             !self.attempts.contains_key(step)
-                && record.failures.get(step).is_none_or(|it| self.now.has_reached(it.next_attempt))
+                && self
+                    .saga
+                    .failures
+                    .get(*step)
+                    .is_none_or(|it| self.now.has_reached(it.next_attempt))
         };
         let (first, free) = if self.function.is_some() && self.cancel.is_none() {
             let command = self.awaited_in(&self.open.commands).find(is_due);
@@ -39,9 +43,11 @@ impl Machine {
     /// True if a new step may have to wait for its first attempt: behind other steps, or for the next owner.
     pub(super) fn may_be_queued(&self, kind: StepKind) -> bool {
         let is_crowded = match kind {
-            StepKind::Command => !self.open.commands.is_empty(),
+            StepKind::Command => !self.open.commands.is_empty() || !self.open.retries.is_empty(),
             // A command may take one of the slots.
-            _ if kind.is_external() => self.open.external.len() + 1 >= PARALLEL_MAX,
+            _ if kind.is_external() => {
+                self.open.external.len() + self.open.retries.len() + 1 >= PARALLEL_MAX
+            }
             _ => return false,
         };
         is_crowded || self.agenda.is_draining()
