@@ -222,7 +222,8 @@ mod tests {
             let effect = Effect { key, payload_hash, ..effect(session, payload_hash) };
             journal.commit(effect).await.expect("recorded");
         }
-        let seen = MessageKey { key, body: 9, content: 2 }.look_up(&*journal).await;
+        let seen =
+            MessageKey { key, body: 9, content: 2, halves: 3, digest: 2 }.look_up(&*journal).await;
         assert!(matches!(seen, Ok(Seen::Before)));
     }
 }
