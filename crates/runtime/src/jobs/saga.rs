@@ -10,6 +10,8 @@ pub(crate) mod event;
 mod event_waits;
 mod failure_records;
 mod function;
+#[cfg(test)]
+mod golden;
 mod handle;
 mod handover;
 pub(crate) mod hook;

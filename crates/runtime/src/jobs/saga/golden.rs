@@ -1,0 +1,24 @@
+//! Stored bytes of the fields that no directory in `tests/golden` has. They are never changed.
+
+use prost::Message;
+
+use super::event::Plan;
+use super::record::Blocker;
+use crate::command::sends::Cause;
+use crate::jobs::agenda::failures::Failures;
+
+fn read<T: Message + Default>(stored: &[u8]) -> T {
+    let value = T::decode(stored).expect("it is decoded");
+    assert_eq!(value.encode_to_vec(), stored, "no field is unknown");
+    value
+}
+
+#[test]
+fn fields_of_earlier_releases_keep_their_meaning() {
+    assert!(read::<Plan>(b"\x70\x01").is_queued);
+    assert!(read::<Failures>(b"\x22\x00\x28\x01").is_by_crash);
+    assert!(read::<Blocker>(b"\x78\x01").is_by_crash);
+    assert_eq!(read::<Blocker>(b"\x32\x05\x12\x03pay").asked.expect("a plan").operation, "pay");
+    let linked = read::<Cause>(b"\x2a\x10\x0a\x0cpaid order/1\x10\x07");
+    assert_eq!(linked.version_in("order/1", &["paid order/1".to_owned()]), 7);
+}
