@@ -8,6 +8,7 @@
 mod backlogs;
 mod census;
 pub(crate) mod downtime;
+mod drain;
 pub(crate) mod failures;
 #[cfg(test)]
 mod fuzz;
@@ -28,10 +29,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use catga_core::{Offset, Timestamp};
-use catga_journal::Watermark;
 use parking_lot::{Mutex, MutexGuard};
 
 use self::downtime::LastReading;
+use self::drain::Drain;
 use self::metrics::AgendaMetrics;
 pub(crate) use self::supervision::NO_TIME_LIMIT;
 use crate::base::metrics::Metrics;
@@ -58,9 +59,7 @@ pub(crate) struct Agenda {
     /// The reading of the clocks before this process, until its first owner has counted the downtime.
     pub(crate) last_reading: Mutex<Option<LastReading>>,
     warnings: Mutex<Warnings>,
-    callers_released: Watermark,
-    draining: Watermark,
-    stopped: Watermark,
+    drain: Drain,
 }
 
 /// The health warnings of the agenda.
@@ -97,9 +96,7 @@ impl Agenda {
             waits_to_forget: AtomicBool::new(false),
             last_reading: Mutex::default(),
             warnings: Mutex::default(),
-            callers_released: Watermark::default(),
-            draining: Watermark::default(),
-            stopped: Watermark::default(),
+            drain: Drain::default(),
         })
     }
 
@@ -107,31 +104,6 @@ impl Agenda {
     pub(crate) fn handlers(&self) -> Arc<Handlers> {
         let (catalog, joined) = (self.catalog.clone(), self.joined_handlers.clone());
         Arc::new(Handlers { commands: self.commands.clone(), catalog, joined })
-    }
-
-    /// Stops starting attempts, and waits until the results of running attempts are recorded.
-    pub(crate) async fn stop(&self) {
-        self.release_callers();
-        self.draining.advance(SIGNALLED);
-        self.stopped.reach(SIGNALLED).await;
-    }
-
-    pub(crate) fn release_callers(&self) {
-        self.callers_released.advance(SIGNALLED);
-    }
-
-    /// Ready once callers must stop waiting for the answers of sagas.
-    pub(crate) async fn callers_released(&self) {
-        self.callers_released.reach(SIGNALLED).await;
-    }
-
-    pub(crate) fn is_draining(&self) -> bool {
-        self.draining.get() >= SIGNALLED
-    }
-
-    /// Ready once the node drains.
-    pub(crate) async fn draining(&self) {
-        self.draining.reach(SIGNALLED).await;
     }
 
     pub(crate) fn health_warnings(&self) -> Vec<Finding> {

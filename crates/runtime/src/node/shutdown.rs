@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use catga_host::{BoxFuture, timeout};
-use futures_util::future::{join, join_all};
+use futures_util::future::join_all;
 
 use super::Node;
 
@@ -17,7 +17,7 @@ impl Node {
     ///
     /// 1. The node rejects new calls. Calls, sends and steps in flight and deliveries with `each = "cluster"` have
     ///    [`Limits::drain_wait`](crate::Limits::drain_wait) to complete; those subscribers then record their cursors.
-    ///    These sends, steps and deliveries can still call the node, except for its sagas.
+    ///    These sends, steps and deliveries can still call the node, and its sagas in the first half of that time.
     /// 2. A leader transfers its leadership within 5 s, and the listener for peers closes.
     /// 3. Deliveries to subscribers with `each = "node"` have the rest of that time to complete.
     /// 4. The node writes their cursors and the last checkpoints of its projections, and closes its tables, within
@@ -42,7 +42,7 @@ impl Node {
         let until = inner.context.host.now().saturating_add(inner.context.limits.drain_wait);
         // Sends, steps and deliveries may need the admission of commands, so they end first.
         let idle = async {
-            join(inner.agenda.stop(), inner.subscriptions.stop_owned()).await;
+            inner.agenda.stop(inner.subscriptions.stop_owned()).await;
             inner.commands.admission.idle().await;
         };
         let drained =

@@ -313,6 +313,10 @@ struct NoteMail;
 #[command(name = "mail.campaign")]
 struct Campaign;
 
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "mail.announce")]
+struct Announce;
+
 struct Mailer {
     node: NodeHandle,
     mails: Arc<AtomicU32>,
@@ -331,12 +335,18 @@ impl Mailer {
         Ok(())
     }
 
+    async fn announce(&self, _cmd: Announce) -> Answer<()> {
+        self.mail().await;
+        self.node.get()?.send(Campaign).await
+    }
+
     async fn campaign(&self, _cmd: Campaign, saga: &Saga) -> Answer<()> {
         let mail = || async {
             self.mail().await;
             self.node.get()?.send(NoteMail).await
         };
-        saga.run("mail", mail).await
+        saga.run("mail", mail).await?;
+        saga.send(NoteMail).await
     }
 
     #[subscriber(name = "mailer", each = "cluster", from = "start")]
@@ -344,6 +354,13 @@ impl Mailer {
         if event.to == "unreachable" {
             tokio::time::sleep(Duration::from_secs(4)).await;
             return Err(Fault::internal("timed out").into());
+        }
+        if event.to == "running saga" {
+            return self.node.get()?.send(Campaign).await;
+        }
+        if event.to == "send with saga" {
+            tx.send(Announce);
+            return Ok(());
         }
         self.mail().await;
         match event.to.as_str() {
@@ -358,8 +375,11 @@ impl Mailer {
 
 #[test]
 fn shutdown_neither_repeats_running_work_nor_makes_it_a_dead_letter() {
-    // The saga is not begun while the node drains. The next owner mails again, and then the saga does.
-    for (case, expected) in [("call", 1), ("send", 1), ("beside", 1), ("step", 1), ("saga", 3)] {
+    // A saga that is called mails too.
+    let sagas = [("saga", 2), ("running saga", 1), ("send with saga", 2)];
+    for (case, expected) in
+        [("call", 1), ("send", 1), ("beside", 1), ("step", 1)].into_iter().chain(sagas)
+    {
         catga_testkit::run(1, async |host| {
             let cluster = TestCluster::on_raft(&host, 1, 1);
             let mails = Arc::new(AtomicU32::new(0));

@@ -1,5 +1,6 @@
 //! The tasks of the agenda, which run while this node owns jobs.
 
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -8,7 +9,7 @@ use catga_core::{Fault, NO_CONTEXT};
 use catga_host::BoxFuture;
 use catga_journal::{Survives, Watermark};
 use futures_util::StreamExt;
-use futures_util::future::join;
+use futures_util::future::{join, join_all};
 use futures_util::stream::FuturesUnordered;
 
 use super::downtime::{DOWNTIMES, Downtimes, record_clocks};
@@ -43,10 +44,10 @@ pub(crate) struct Owner {
 impl Agenda {
     /// Runs an `Owner` whenever this node owns jobs, until the node drains or is outdated.
     pub(crate) async fn run(self: Arc<Self>) {
-        let _stopped = SignalOnDrop(&self.stopped);
+        let _stopped = SignalOnDrop(&self.drain.stopped);
         let (commands, journal) = (&self.commands, &self.commands.node.journal);
         let changes = commands.balancer.ownership_changes();
-        while journal.time_ms().is_some() && !self.is_draining() && !changes.is_closed() {
+        while journal.time_ms().is_some() && !self.drain.has_begun() && !changes.is_closed() {
             if commands.releases.outdated().is_some() {
                 break;
             }
@@ -138,9 +139,29 @@ impl Owner {
             }
         };
         unless(agenda.draining(), join(tasks.count(), clock)).await;
-        self.sends.idle().await;
-        self.sagas.idle().await;
+        let idle = async {
+            agenda.drain.delivered.reach(SIGNALLED).await;
+            self.sends.idle().await;
+            self.sagas.idle().await;
+        };
+        unless(idle, self.run_awaited_sagas(owns_sagas)).await;
         self.record_time(&scanners).await;
+    }
+
+    /// Dispatches sagas while an attempt of the draining node waits for one. Never ends.
+    async fn run_awaited_sagas(self: &Arc<Self>, owns_sagas: bool) {
+        let scanners = Clock::ALL.map(|clock| Scanner::new(self, JobKind::Saga, clock));
+        loop {
+            let run = async {
+                if owns_sagas && !self.agenda.is_draining() {
+                    // After a fault, the next owner goes on.
+                    let scans = join_all(scanners.iter().map(Scanner::run));
+                    let _ = join(scans, self.event_waits.run(&self.agenda)).await;
+                }
+                pending::<()>().await;
+            };
+            unless(self.agenda.drain.calls_changed.notified(), run).await;
+        }
     }
 
     /// Dispatches the timers that a downtime has brought forward, until a read fails.
@@ -171,7 +192,7 @@ impl Owner {
         let (agenda, mut writes) = (&self.agenda, Writes::default());
         if scanners.iter().any(Scanner::has_timers) || !self.sagas.are_idle() {
             record_clocks(Now::of(&agenda.commands), &mut writes);
-        } else if !(agenda.is_draining() && agenda.waits_to_forget.load(Ordering::Relaxed)) {
+        } else if !(agenda.drain.has_begun() && agenda.waits_to_forget.load(Ordering::Relaxed)) {
             return;
         }
         if let Err(fault) = agenda.commands.committer.commit_writes(writes, &NO_CONTEXT).await {
@@ -197,11 +218,13 @@ impl Owner {
             }
         };
         while !self.workers(kind).release(mailbox) {
-            if self.agenda.is_draining() {
+            let is_stopped = match kind {
+                JobKind::Send => self.agenda.drain.has_begun(),
+                JobKind::Saga => self.agenda.is_draining(),
+            };
+            if is_stopped || self.agenda.retrying(&mailbox.work, run).await.is_none() {
                 // The pointers stay in the journal, for the next owner.
                 mailbox.take();
-            } else {
-                self.agenda.retrying(&mailbox.work, run).await;
             }
         }
     }

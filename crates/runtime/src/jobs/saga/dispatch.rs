@@ -146,8 +146,7 @@ impl<'a> Caller<'a> {
             let digest = (self.schemas.digest)(&input.payload);
             let asked = Input { payload: &input.payload, digest, order };
             self.check_context()?;
-            // A draining node runs no steps, so an attempt that it waits for could not get the answer.
-            commands.node.lifecycle.check()?;
+            let _awaited = self.agenda.admit_caller()?;
             // The saga's stream deduplicates by key and digest, so the engine does not.
             let hashes = PayloadHashes::default();
             if let Some(overload) =

@@ -53,7 +53,7 @@ impl<'n> Sagas<'n> {
     }
 
     /// Makes callers fail with `saga-running` instead of waiting for an answer. A draining server calls this, and so
-    /// does [`Node::shutdown`](crate::Node::shutdown).
+    /// does [`Node::shutdown`](crate::Node::shutdown). Deliveries, sends and steps keep waiting.
     pub fn release_callers(self) {
         self.0.release_callers();
     }
