@@ -79,7 +79,8 @@ pub(crate) async fn run(
         "/cluster/subscribers/{}/dead-letters",
         utf8_percent_encode(subscriber, NON_ALPHANUMERIC)
     );
-    let mut queue = Queue { api: NodeApi::new(at, TIMEOUT).await?, path, data_dirs };
+    let mut queue =
+        Queue { api: NodeApi::new(at, TIMEOUT).await?, path, data_dirs, is_held: false };
     let letters = queue.list().await?;
     match command {
         LettersCommand::Causes => show_causes(&letters, output),
@@ -106,6 +107,8 @@ struct Queue<'a> {
     api: NodeApi,
     path: String,
     data_dirs: &'a Path,
+    /// True if the last list said that the node holds its jobs.
+    is_held: bool,
 }
 
 /// The state of a dead letter after a retry request.
@@ -122,9 +125,12 @@ impl Queue<'_> {
         #[serde(rename_all = "camelCase")]
         struct DeadLetters {
             dead_letters: Vec<DeadLetter>,
+            #[serde(default)]
+            held: bool,
         }
         let answer = self.api.send_as_operator(Call::get(&*self.path), self.data_dirs).await?;
         let letters = answer.json::<DeadLetters>().filter(|_| answer.status == StatusCode::OK);
+        self.is_held = letters.as_ref().is_some_and(|letters| letters.held);
         letters.map(|letters| letters.dead_letters).ok_or_else(|| rejection(&answer))
     }
 
@@ -185,6 +191,10 @@ impl Queue<'_> {
             });
             if failed.is_some() {
                 return Ok(failed);
+            }
+            if self.is_held && !waiting.is_empty() {
+                let why = "the node holds its jobs: one retry is recorded, and runs after a start without CATGA_HOLD_JOBS";
+                return Ok(Some(why.to_owned()));
             }
             polls -= 1;
             if polls == 0 {

@@ -62,6 +62,9 @@ const DISCARD: BuiltIn = BuiltIn {
 struct DeadLetters {
     /// Oldest first.
     dead_letters: Vec<DeadLetterBody>,
+    /// True if this node holds its jobs, and so makes no retry.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    held: bool,
 }
 
 /// An event that a subscriber could not process.
@@ -106,7 +109,10 @@ async fn list(Path(subscriber): Path<String>, request: AdminRequest) -> Response
     match request.node.dead_letters(&subscriber).await {
         Ok(letters) => {
             let dead_letters = letters.into_iter().map(DeadLetterBody::from).collect();
-            Json(DeadLetters { dead_letters }).into_response()
+            // A hold does not stop tables.
+            let held = request.node.subscribers().iter().any(|it| it.name == subscriber)
+                && request.node.health().findings.iter().any(|it| it.code == "jobs-held");
+            Json(DeadLetters { dead_letters, held }).into_response()
         }
         Err(fault) => problem(&fault, request.trace),
     }

@@ -61,3 +61,19 @@ async fn subscribers_are_resumed_handed_over_and_removed() -> Result<(), Box<dyn
     node.prints("letters greet retry", "1 delivered");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retry_does_not_wait_for_held_jobs() -> Result<(), Box<dyn Error>> {
+    if std::env::var_os("CATGA_HOLD_JOBS").is_none() {
+        let mut test = std::process::Command::new(std::env::current_exe()?);
+        test.arg("retry_does_not_wait_for_held_jobs").env("CATGA_HOLD_JOBS", "true");
+        assert!(test.status()?.success());
+        return Ok(());
+    }
+    let node = Served::start(Catga::builder().service(|_| Renamed)).await;
+    node.0.publish(Counted { page: "home".into() }).await?;
+    WAIT.until("it is skipped", || node.0.skip_event("greet")).await;
+    WAIT.until("it is a dead letter", || node.0.subscribers()[0].dead_letters == 1).await;
+    node.fails("letters greet retry", "without CATGA_HOLD_JOBS");
+    Ok(())
+}
