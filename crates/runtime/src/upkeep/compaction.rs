@@ -7,6 +7,7 @@ use catga_core::{Condition, Context, Fault, Offset, Timestamp};
 use catga_engine::{RecordWrite, Verdict};
 use catga_journal::Compaction;
 
+use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::command::commit::InternalEffect;
 
@@ -33,8 +34,10 @@ impl Compactions {
         let (mut after, mut has_requested) = (Offset::ZERO, false);
         loop {
             self.0.node.host.sleep(FIRST_PASS).await;
+            let work = self.0.node.supervisor.work(WorkKind::Task, "compaction");
             while self.0.node.leads() {
-                let pause = match self.0.node.journal.plan_compaction(after).await {
+                let planned = self.0.node.journal.plan_compaction(after).await;
+                let pause = match planned.inspect(|_| work.recovered()) {
                     Ok(Some(compaction)) => {
                         after = compaction.last;
                         has_requested |= !compaction.records.is_empty();
@@ -47,10 +50,7 @@ impl Compactions {
                         }
                         PASS_INTERVAL
                     }
-                    Err(fault) => {
-                        warn(after.next(), &fault);
-                        PASS_INTERVAL
-                    }
+                    Err(fault) => work.failed(&fault),
                 };
                 self.0.node.host.sleep(pause).await;
             }
@@ -69,7 +69,9 @@ impl Compactions {
             }
             // Another leader has requested one.
             Ok(_) => {}
-            Err(fault) => warn(first, &fault),
+            Err(fault) => {
+                tracing::warn!(%first, %fault, "cannot request a compaction; retrying later")
+            }
         }
         REQUEST_PAUSE
     }
@@ -102,8 +104,4 @@ impl Compactions {
         };
         self.0.committer.commit_internal(effect).await.1
     }
-}
-
-fn warn(first: Offset, fault: &Fault) {
-    tracing::warn!(%first, %fault, "cannot request the compaction of a history segment; retrying later");
 }

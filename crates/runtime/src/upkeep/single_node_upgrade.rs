@@ -6,6 +6,7 @@ use catga_core::{Context, Fault, StreamName, Timestamp};
 use catga_engine::{Directive, RecordWrite, Verdict};
 use prost::Message;
 
+use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::command::commit::InternalEffect;
 
@@ -14,9 +15,6 @@ const TRIAL: Duration = Duration::from_secs(24 * 3600);
 
 /// The interval between checks. Each check records that the new build is still running.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
-
-/// The wait after a fault of the journal, such as a full disk.
-const RETRY_WAIT: Duration = Duration::from_secs(600);
 
 /// When a process without peers first ran with a build that supports a newer engine version.
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -52,18 +50,16 @@ impl SingleNodeUpgrade {
     /// Runs until the version is active.
     pub(crate) async fn run(self) {
         let host = Arc::clone(&self.0.node.host);
+        let work = self.0.node.supervisor.work(WorkKind::Task, "engine upgrade");
         loop {
             let remaining = match self.remaining().await {
                 Ok(Duration::ZERO) => self.activate().await.map(|()| Duration::ZERO),
                 remaining => remaining,
             };
-            match remaining {
+            match remaining.inspect(|_| work.recovered()) {
                 Ok(Duration::ZERO) => return,
                 Ok(remaining) => host.sleep(remaining.min(CHECK_INTERVAL)).await,
-                Err(fault) => {
-                    tracing::warn!(%fault, "cannot prepare a newer engine version; trying again");
-                    host.sleep(RETRY_WAIT).await;
-                }
+                Err(fault) => host.sleep(work.failed(&fault)).await,
             }
         }
     }
