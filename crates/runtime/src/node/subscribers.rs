@@ -25,6 +25,7 @@ impl Node {
     /// With `each = "cluster"` the event becomes a dead letter. With `each = "node"` this node never gets it.
     ///
     /// A bridge need not be paused: a message or an event that it retries becomes a dead letter at its next failure.
+    /// Neither need a subscriber whose event waits for an open breaker.
     pub fn skip_event(&self, subscriber: &str) -> bool {
         self.subscriber_admin().skip_event(subscriber)
     }

@@ -30,6 +30,7 @@ mod owner;
 mod ownerless;
 mod ownerless_files;
 mod ownership_epoch;
+mod parked;
 mod pause;
 mod processing;
 mod progress;
@@ -53,12 +54,10 @@ pub(crate) use self::requests::DeadLetterRequest;
 
 use std::fmt;
 use std::pin::pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use catga_core::{
-    Each, Event, Layer, Offset, OnFailure, RecordedEvent, StartFrom, Subscriber, SubscriberError,
-};
+use catga_core::{Each, Event, Layer, Offset, OnFailure, RecordedEvent, StartFrom, Subscriber};
 use catga_host::{Host, Task, timeout};
 use catga_journal::{Journal, Watermark};
 use futures_util::future::select;
@@ -66,6 +65,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use self::cursor::Cursor;
+use self::dead_letter_queue::DeadLetterQueue;
 use self::delivery_target::{LayeredSubscriber, SubscriptionTarget};
 use self::node_cursor::NodeCursor;
 use self::node_cursors::NodeCursors;
@@ -117,6 +117,8 @@ pub(crate) struct Subscription {
     status: Mutex<SubscriberStatus>,
     /// The stored cursor of a node subscriber; set before it runs, if the node stores cursors.
     node_cursor: OnceLock<Arc<NodeCursor>>,
+    /// The queue, while this node owns the subscriber.
+    queue: Mutex<Weak<DeadLetterQueue>>,
     resumed: Notify,
     skip: Mutex<Skip>,
     /// Signalled when the subscriber must stop.
@@ -163,6 +165,7 @@ impl Subscription {
             views: Views::default(),
             status: Mutex::new(SubscriberStatus::new(name, each)),
             node_cursor: OnceLock::new(),
+            queue: Mutex::default(),
             resumed: Notify::new(),
             skip: Mutex::new(Skip::Impossible),
             draining: Watermark::default(),
@@ -230,14 +233,6 @@ impl Subscription {
         let error = error.to_owned();
         self.set(|status| {
             status.state = SubscriberState::Retrying { attempts: attempt, error };
-        });
-    }
-
-    fn postponed(&self, attempt: u32, error: &SubscriberError, wait: Duration) {
-        let error = error.to_string();
-        tracing::debug!(subscriber = self.name, error, "delivery postponed for {wait:?}");
-        self.set(|status| {
-            status.state = SubscriberState::Retrying { attempts: attempt - 1, error }
         });
     }
 

@@ -7,6 +7,7 @@ mod bad_events;
 mod cursor;
 mod dead_letters;
 mod event_times;
+mod long_queues;
 mod outages;
 mod ownerless;
 mod ownership;

@@ -53,17 +53,21 @@ pub(crate) async fn subscribers_of(
     peers: &dyn PeerCalls,
     member: &NodeName,
 ) -> Option<Vec<String>> {
-    Some(ask_subscribers(peers, member).await?.names)
+    Some(ask_release(peers, member).await?.subscribers?.names)
 }
 
-/// True if `member` answers that it reads a queue of dead letters which is stored with its changes.
-pub(crate) async fn reads_queue_changes(peers: &dyn PeerCalls, member: &NodeName) -> bool {
-    ask_subscribers(peers, member).await.is_some_and(|it| it.reads_queue_changes)
+/// Whether `member` reads a queue of dead letters with its changes, and with ranges. None if it does not answer.
+pub(crate) async fn queue_forms_of(
+    peers: &dyn PeerCalls,
+    member: &NodeName,
+) -> Option<(bool, bool)> {
+    let answer = ask_release(peers, member).await?.subscribers.unwrap_or_default();
+    Some((answer.reads_queue_changes, answer.reads_parked_ranges))
 }
 
-async fn ask_subscribers(peers: &dyn PeerCalls, member: &NodeName) -> Option<SubscriberNames> {
+async fn ask_release(peers: &dyn PeerCalls, member: &NodeName) -> Option<ReleaseResponse> {
     let response = peers.call(member, encode(Body::Release(()), WAIT), WAIT).await.ok()?;
-    ReleaseResponse::decode(response).ok()?.subscribers
+    ReleaseResponse::decode(response).ok()
 }
 
 /// A command without a name. Every build decodes it, and none has a handler for it.
@@ -77,7 +81,11 @@ pub(crate) fn release_response(
     reason_to_yield: Option<String>,
     subscribers: Vec<String>,
 ) -> Bytes {
-    let subscribers = Some(SubscriberNames { names: subscribers, reads_queue_changes: true });
+    let subscribers = Some(SubscriberNames {
+        names: subscribers,
+        reads_queue_changes: true,
+        reads_parked_ranges: true,
+    });
     ReleaseResponse { release: Some(release.clone()), reason_to_yield, subscribers }
         .encode_to_vec()
         .into()

@@ -359,6 +359,9 @@ pub(super) struct SubscriberNames {
     /// False from a build that reads a queue of dead letters only as one record.
     #[prost(bool, tag = "2")]
     pub(super) reads_queue_changes: bool,
+    /// False from a build whose queues list each parked event.
+    #[prost(bool, tag = "3")]
+    pub(super) reads_parked_ranges: bool,
 }
 
 /// The response to [`Body::WallClock`]. Its tag does not overlap with [`Response`], which a stopped node sends

@@ -4,11 +4,13 @@
 //! So an event is *doubtful* from its first failure until any delivery succeeds, and doubtful events of several streams
 //! are an outage. New events are still attempted then, so bad events stop no other stream.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use catga_core::{RecordedEvent, StreamName, Timestamp};
 
 use super::cursor::EventPosition;
+use super::parked::{Parked, ParkedRange};
 use crate::base::error_texts::shortened;
 
 /// The number of streams with a doubtful event that are an outage.
@@ -20,8 +22,8 @@ const NAMES_BYTES_MAX: usize = 256 << 10;
 /// The dead letters of one subscriber and the events parked behind them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct DeadLetterQueue {
-    /// In the order in which the events failed.
-    pub(super) entries: Vec<StreamEntry>,
+    /// In the order in which the events failed. A changed clone shares all other entries.
+    pub(super) entries: Vec<Arc<StreamEntry>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +33,7 @@ pub(super) struct StreamEntry {
     pub(super) parks: bool,
     /// None once it was retried with success or discarded: the parked events are delivered next.
     pub(super) dead_letter: Option<FailedEvent>,
-    pub(super) parked: VecDeque<EventPosition>,
+    pub(super) parked: Parked,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,15 +56,9 @@ pub(super) struct FailedEvent {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum QueueChange {
     /// An event has failed, or failed again. If it `parks`, later events of its stream wait behind it.
-    Failed {
-        stream: StreamName,
-        parks: bool,
-        event: FailedEvent,
-    },
-    Parked {
-        stream: StreamName,
-        position: EventPosition,
-    },
+    Failed { stream: StreamName, parks: bool, event: FailedEvent },
+    /// Replaces a range with the same beginning.
+    Parked { stream: StreamName, range: ParkedRange },
     /// A failed or a released event is delivered or discarded.
     Removed(EventPosition),
 }
@@ -81,12 +77,6 @@ impl FailedEvent {
             is_doubtful: false,
         }
     }
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(super) struct DeadLetterLimits {
-    pub(super) dead_letters: usize,
-    pub(super) parked: usize,
 }
 
 impl StreamEntry {
@@ -110,20 +100,18 @@ impl DeadLetterQueue {
     }
 
     pub(super) fn parked(&self) -> usize {
-        self.entries.iter().map(|entry| entry.parked.len()).sum()
+        self.entries.iter().map(|entry| entry.parked.count()).sum()
     }
 
-    /// Returns why the queue is full; none if it has room for one more event.
-    pub(super) fn full_reason(&self, limits: DeadLetterLimits) -> Option<String> {
+    /// True if not each parked event is listed.
+    pub(super) fn has_ranges(&self) -> bool {
+        self.entries.iter().any(|entry| entry.parked.count() > entry.parked.iter().len())
+    }
+
+    /// True if there is no room for one more failed event.
+    pub(super) fn is_full(&self, entries_max: usize) -> bool {
         let names: usize = self.entries.iter().map(|entry| entry.stream.as_str().len()).sum();
-        let (entries, parked) = (self.entries.len(), self.parked());
-        if entries >= limits.dead_letters || names >= NAMES_BYTES_MAX {
-            Some(format!("it has {entries} dead letters; retry or discard some"))
-        } else if parked >= limits.parked {
-            Some(format!("{parked} events wait behind its dead letters; retry or discard some"))
-        } else {
-            None
-        }
+        self.entries.len() >= entries_max || names >= NAMES_BYTES_MAX
     }
 
     /// True if a change is much smaller than the whole queue.
@@ -151,38 +139,44 @@ impl DeadLetterQueue {
     pub(super) fn apply(&mut self, change: QueueChange) {
         match change {
             QueueChange::Failed { stream, parks, event } => self.fail(&stream, parks, event),
-            QueueChange::Parked { stream, position } => self.park(&stream, position),
+            QueueChange::Parked { stream, range } => self.park(&stream, range),
             QueueChange::Removed(position) => self.remove(position),
         }
     }
 
     /// True if events of `stream` must be parked.
     pub(super) fn blocks(&self, stream: &StreamName) -> bool {
-        self.entries.iter().any(|entry| entry.parks && entry.stream == *stream)
+        self.parked_of(stream).is_some()
     }
 
-    fn park(&mut self, stream: &StreamName, position: EventPosition) {
+    /// None unless events of `stream` must be parked.
+    pub(super) fn parked_of(&self, stream: &StreamName) -> Option<&Parked> {
+        self.entries.iter().find(|it| it.parks && it.stream == *stream).map(|it| &it.parked)
+    }
+
+    fn park(&mut self, stream: &StreamName, range: ParkedRange) {
         if let Some(entry) = self.blocking(stream) {
-            // After a handover, earlier events may arrive after later ones.
-            entry.parked.insert(entry.parked.partition_point(|it| *it < position), position);
+            entry.parked.put(range);
         }
     }
 
     fn fail(&mut self, stream: &StreamName, parks: bool, event: FailedEvent) {
         match self.entries.iter_mut().find(|entry| entry.has_failed(event.position)) {
-            Some(entry) if parks || !entry.parks => return entry.dead_letter = Some(event),
+            Some(entry) if parks || !entry.parks => {
+                return Arc::make_mut(entry).dead_letter = Some(event);
+            }
             _ => self.remove(event.position),
         }
         match self.blocking(stream) {
             Some(released) if parks && released.dead_letter.is_none() => {
                 released.dead_letter = Some(event)
             }
-            _ => self.entries.push(StreamEntry {
+            _ => self.entries.push(Arc::new(StreamEntry {
                 stream: stream.clone(),
                 parks,
                 dead_letter: Some(event),
-                parked: VecDeque::new(),
-            }),
+                parked: Parked::default(),
+            })),
         }
     }
 
@@ -190,18 +184,14 @@ impl DeadLetterQueue {
         self.failed().find(|event| event.position == position)
     }
 
-    /// Adds the events of a predecessor's queue, except those that this subscriber has `processed`.
-    pub(super) fn inherit(&mut self, former: &Self, processed: impl Fn(EventPosition) -> bool) {
-        let is_new = |it| {
-            !processed(it)
-                && self.get(it).is_none()
-                && !self.entries.iter().any(|entry| entry.parked.contains(&it))
-        };
-        let mut inherited = former.clone();
-        for entry in &mut inherited.entries {
-            entry.dead_letter.take_if(|event| !is_new(event.position));
-            entry.parked.retain(|position| is_new(*position));
-        }
+    /// True if this event of `stream` has failed or is parked.
+    pub(super) fn contains(&self, stream: &StreamName, position: EventPosition) -> bool {
+        let range = self.parked_of(stream).and_then(|parked| parked.at_or_before(position));
+        range.is_some_and(|it| position <= it.last) || self.get(position).is_some()
+    }
+
+    /// Adds the events of a predecessor, of which this queue contains none.
+    pub(super) fn inherit(&mut self, mut inherited: Self) {
         inherited.remove_empty();
         for own in std::mem::take(&mut self.entries) {
             if !own.parks || !inherited.blocks(&own.stream) {
@@ -209,8 +199,9 @@ impl DeadLetterQueue {
                 continue;
             }
             // One entry parks a stream, so the later dead letter waits behind the earlier one.
-            for position in own.dead_letter.map(|it| it.position).into_iter().chain(own.parked) {
-                inherited.park(&own.stream, position);
+            let failed = own.dead_letter.as_ref().map(|it| ParkedRange::single(it.position));
+            for range in failed.into_iter().chain(own.parked.iter()) {
+                inherited.park(&own.stream, range);
             }
         }
         *self = inherited;
@@ -219,26 +210,29 @@ impl DeadLetterQueue {
     /// Removes a released event, or a failed one, which releases the events parked behind it.
     fn remove(&mut self, position: EventPosition) {
         for entry in &mut self.entries {
-            entry.dead_letter.take_if(|event| event.position == position);
-            if entry.parked.front() == Some(&position) {
-                entry.parked.pop_front();
+            if entry.has_failed(position) {
+                Arc::make_mut(entry).dead_letter = None;
+            }
+            if entry.parked.front() == Some(ParkedRange::single(position)) {
+                Arc::make_mut(entry).parked.pop_front();
             }
         }
         self.remove_empty();
     }
 
-    /// The next released event, which is still in the queue.
-    pub(super) fn next_released(&self) -> Option<EventPosition> {
-        self.entries.iter().find(|entry| entry.dead_letter.is_none())?.parked.front().copied()
+    /// The next released events, which are still in the queue.
+    pub(super) fn next_released(&self) -> Option<(StreamName, ParkedRange)> {
+        let entry = self.entries.iter().find(|entry| entry.dead_letter.is_none())?;
+        Some((entry.stream.clone(), entry.parked.front()?))
     }
 
     /// The entry that parks the events of `stream`. There is at most one.
     fn blocking(&mut self, stream: &StreamName) -> Option<&mut StreamEntry> {
-        self.entries.iter_mut().find(|entry| entry.parks && entry.stream == *stream)
+        self.entries.iter_mut().find(|it| it.parks && it.stream == *stream).map(Arc::make_mut)
     }
 
     fn remove_empty(&mut self) {
-        self.entries.retain(|entry| entry.dead_letter.is_some() || !entry.parked.is_empty());
+        self.entries.retain(|entry| entry.dead_letter.is_some() || entry.parked.count() > 0);
     }
 }
 
@@ -248,7 +242,9 @@ mod tests {
 
     use super::*;
 
-    const LIMITS: DeadLetterLimits = DeadLetterLimits { dead_letters: 3, parked: 4 };
+    fn one(offset: u64) -> ParkedRange {
+        ParkedRange::single(at(offset))
+    }
 
     fn at(offset: u64) -> EventPosition {
         EventPosition { offset: Offset(offset), index: 0 }
@@ -277,11 +273,11 @@ mod tests {
         queue.fail(&a, true, failed(1));
         assert!(queue.blocks(&a) && !queue.blocks(&stream("b")));
         for offset in [4, 6, 9] {
-            queue.park(&a, at(offset));
+            queue.park(&a, one(offset));
         }
         assert_eq!((queue.dead_letters(), queue.parked(), queue.next_released()), (1, 3, None));
         queue.remove(at(1));
-        assert_eq!(queue.next_released(), Some(at(4)));
+        assert_eq!(queue.next_released(), Some((a.clone(), one(4))));
         assert!(queue.blocks(&a), "new events wait behind the released ones");
         queue.remove(at(4));
         queue.fail(&a, true, failed(6));
@@ -303,7 +299,7 @@ mod tests {
         assert_eq!(queue.get(at(2)).expect("a dead letter").attempts, 6);
         // The subscriber parks from now on.
         queue.fail(&a, true, failed(3));
-        queue.park(&a, at(4));
+        queue.park(&a, one(4));
         queue.remove(at(2));
         assert_eq!((queue.dead_letters(), queue.parked()), (1, 1));
     }
@@ -313,33 +309,22 @@ mod tests {
         let (mut former, mut queue, a) =
             (DeadLetterQueue::default(), DeadLetterQueue::default(), stream("a"));
         former.fail(&a, true, failed(1));
-        [2, 5].into_iter().for_each(|offset| former.park(&a, at(offset)));
-        former.fail(&stream("b"), true, failed(6));
+        former.park(&a, one(2));
         queue.fail(&a, true, failed(5));
-        queue.park(&a, at(7));
-        queue.inherit(&former, |position| position > at(4));
-        queue.park(&a, at(3));
+        queue.park(&a, one(7));
+        queue.inherit(former);
+        queue.park(&a, one(3));
         assert_eq!(queue.failed().collect::<Vec<_>>(), [&failed(1)]);
-        assert_eq!(queue.entries[0].parked, [2, 3, 5, 7].map(at));
+        assert_eq!(Vec::from_iter(queue.entries[0].parked.iter()), [2, 3, 5, 7].map(one));
     }
 
     #[test]
     fn a_queue_is_full_at_each_of_its_limits() {
         let mut queue = DeadLetterQueue::default();
         queue.fail(&stream("a"), true, failed(1));
-        for offset in 2..6 {
-            assert_eq!(queue.full_reason(LIMITS), None);
-            queue.park(&stream("a"), at(offset));
-        }
-        assert!(queue.full_reason(LIMITS).expect("full").contains("4 events wait"));
-        queue.remove(at(1));
-        queue.remove(at(2));
-        assert_eq!(queue.full_reason(LIMITS), None);
-        queue.fail(&stream("b"), false, failed(7));
-        queue.fail(&stream("c"), false, failed(8));
-        assert!(queue.full_reason(LIMITS).expect("full").contains("3 dead letters"));
+        assert!(queue.is_full(1) && !queue.is_full(2));
         let mut long_name = DeadLetterQueue::default();
         long_name.fail(&stream(&"x".repeat(NAMES_BYTES_MAX)), false, failed(1));
-        assert!(long_name.full_reason(LIMITS).is_some());
+        assert!(long_name.is_full(2));
     }
 }

@@ -1,3 +1,5 @@
+use std::sync::Arc;
+
 use catga_core::{Fault, FaultCode, Position, StreamName, Timestamp};
 
 use super::Subscriptions;
@@ -58,6 +60,7 @@ impl SubscriberAdmin<'_> {
         }
         let is_run = self.subscriptions.is_run(subscriber, self.commands);
         let dead_letters = queue.unwrap_or_default().entries.into_iter().filter_map(|entry| {
+            let entry = Arc::unwrap_or_clone(entry);
             let failed = entry.dead_letter.filter(|failed| !(failed.is_deferred && is_run))?;
             Some(DeadLetter {
                 event: failed.event_name,
@@ -67,7 +70,7 @@ impl SubscriberAdmin<'_> {
                 attempts: failed.attempts,
                 error: failed.last_error,
                 at: failed.at,
-                parked: entry.parked.len(),
+                parked: entry.parked.count(),
             })
         });
         Ok(dead_letters.collect())
@@ -82,19 +85,24 @@ impl SubscriberAdmin<'_> {
     ) -> Result<(), Fault> {
         self.commands.node.lifecycle.check()?;
         check_incarnation(&*self.commands.node.journal, position)?;
-        let dead_letters = self.dead_letters(subscriber).await?;
+        let event = EventPosition { offset: position.offset, index };
+        // The owner need not read the whole queue for each request.
+        let is_known = (self.subscriptions.get(subscriber))
+            .and_then(|it| it.queue.lock().upgrade())
+            .is_some_and(|queue| queue.get(event).is_some_and(|it| !it.is_deferred));
+        let is_it = |it: &DeadLetter| it.position == position && it.index == index;
+        let exists = is_known || self.dead_letters(subscriber).await?.iter().any(is_it);
         if !self.subscriptions.is_run(subscriber, self.commands) {
             let message = format!(
                 "this node does not have the subscriber `{subscriber}`; ask a node that has it, or hand it over"
             );
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
-        if !dead_letters.iter().any(|it| it.position == position && it.index == index) {
+        if !exists {
             let message =
                 format!("`{subscriber}` has no dead letter at position {position}, index {index}");
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
-        let event = EventPosition { offset: position.offset, index };
         self.commands.append_with_records(request.event(subscriber, event), Vec::new()).await
     }
 }

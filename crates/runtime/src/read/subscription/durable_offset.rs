@@ -38,5 +38,5 @@ pub(crate) async fn streams_with_dead_letters(
     subscriber: &str,
 ) -> Result<Vec<StreamName>, Fault> {
     let queue = read_queue(journal, subscriber).await?.unwrap_or_default();
-    Ok(queue.entries.into_iter().map(|entry| entry.stream).collect())
+    Ok(queue.entries.iter().map(|entry| entry.stream.clone()).collect())
 }

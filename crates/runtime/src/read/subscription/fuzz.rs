@@ -3,12 +3,18 @@ use catga_fuzz::{Choices, allocated};
 
 use super::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
 use super::dead_letter_queue::{DeadLetterQueue, FailedEvent, QueueChange, StreamEntry};
+use super::parked::ParkedRange;
 use super::records::{
     RecordKeys, StoredCursor, changes_value, decode_position, encode_position, queue_value,
 };
 
 fn position(choices: &mut Choices<'_>) -> EventPosition {
     EventPosition { offset: Offset(choices.number()), index: choices.number() as u32 }
+}
+
+fn range(choices: &mut Choices<'_>) -> ParkedRange {
+    let (single, last) = (ParkedRange::single(position(choices)), position(choices));
+    if last > single.first { single.extended(last) } else { single }
 }
 
 fn entry(choices: &mut Choices<'_>) -> StreamEntry {
@@ -25,7 +31,7 @@ fn entry(choices: &mut Choices<'_>) -> StreamEntry {
             is_deferred: choices.flip(),
             is_doubtful: choices.flip(),
         }),
-        parked: (0..choices.below(5)).map(|_| position(choices)).collect(),
+        parked: (0..choices.below(5)).map(|_| range(choices)).collect(),
     }
 }
 
@@ -48,19 +54,19 @@ fn records_of_a_subscriber_round_trip_or_are_rejected() {
         let named = RecordKeys::of(&name);
         assert_eq!(RecordKeys::subscriber_of(&named.queue), None);
         assert_eq!(RecordKeys::subscriber_of(&named.cursor), Some(name));
-        let entries = (0..choices.below(4)).map(|_| entry(&mut choices)).collect();
+        let entries = (0..choices.below(4)).map(|_| entry(&mut choices).into()).collect();
         let queue = DeadLetterQueue { entries };
         let with_changes = choices.flip();
         let whole = queue_value(&queue, with_changes);
         assert_eq!(keys.decode_queue(&whole).ok(), Some((queue.clone(), with_changes)));
         let change = |StreamEntry { stream, parks, dead_letter, parked }| match dead_letter {
             Some(event) => QueueChange::Failed { stream, parks, event },
-            None => match parked.front().copied() {
-                Some(position) => QueueChange::Parked { stream, position },
+            None => match parked.front() {
+                Some(range) => QueueChange::Parked { stream, range },
                 None => QueueChange::Removed(EventPosition { offset: cursor.upto, index: 0 }),
             },
         };
-        let changes: Vec<_> = queue.entries.iter().cloned().map(change).collect();
+        let changes: Vec<_> = queue.entries.iter().map(|it| change((**it).clone())).collect();
         assert_eq!(keys.decode_changes(&changes_value(&changes)).ok().as_ref(), Some(&changes));
         let mut bytes = match choices.byte() % 5 {
             0 => value.to_vec(),

@@ -3,10 +3,13 @@
 //! Any node records a handover. The owner of the successor then merges both progresses and deletes the records of the
 //! predecessor, in one effect.
 
+use std::sync::Arc;
+
 use catga_core::{Fault, FaultCode, Offset};
 use catga_journal::Journal;
 
 use super::SubscriberAdmin;
+use super::dead_letter_queue::StreamEntry;
 use super::delivery_target::SubscriptionTarget;
 use super::outcome::StopReason;
 use super::owner::Owner;
@@ -123,10 +126,19 @@ pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
             if next.queue().is_empty() {
                 next.requests_upto = request.offset;
             }
-            if matches!(subscription.target, SubscriptionTarget::Inbox(_)) {
-                // An inbox passes over the failed messages of other inboxes.
-                next.queue_mut().inherit(former.queue(), |_| false);
-            } else {
+            // An inbox passes over the failed messages of other inboxes.
+            let is_inbox = matches!(subscription.target, SubscriptionTarget::Inbox(_));
+            let mut inherited = former.queue().clone();
+            for entry in &mut inherited.entries {
+                let StreamEntry { stream, dead_letter, parked, .. } = Arc::make_mut(entry);
+                let is_new = |it| {
+                    (is_inbox || !next.has_processed(it)) && !next.queue().contains(stream, it)
+                };
+                dead_letter.take_if(|event| !is_new(event.position));
+                *parked = parked.filtered(recorder.owner, stream, is_new).await?;
+            }
+            next.queue_mut().inherit(inherited);
+            if !is_inbox {
                 next.inherit(&former);
             }
             writes = removal(journal, &predecessor, cursor_at).await?;

@@ -145,8 +145,11 @@ impl<'a> NodeSubscriber<'a> {
                     continue;
                 }
                 Err(DeliveryError::Postponed(error, wait)) => {
-                    subscription.postponed(attempt, &error, wait);
-                    self.unless_draining(host.sleep(wait)).await?;
+                    let postponed = subscription.postpone(attempt - 1, &error, host.sleep(wait));
+                    if self.unless_draining(postponed).await? {
+                        subscription.running();
+                        return Ok(());
+                    }
                     continue;
                 }
                 Err(DeliveryError::Failed(error)) => {

@@ -123,13 +123,14 @@ impl Publishing {
                 return Ok(false);
             }
             let (position, stream) = (EventPosition::of(event), &event.meta.stream);
-            let next = recorder.progress.after(position);
-            let is_blocked = next.queue().blocks(stream);
+            let is_blocked = recorder.progress.queue().blocks(stream);
             match state {
-                PublishState::Confirmed => recorder.advance(next),
+                PublishState::Confirmed => recorder.advance(recorder.progress.after(position)),
                 PublishState::Failed(error) if !is_blocked => {
                     let error = recorder.owner.commands.node.error_texts.clean(watch, error);
-                    recorder.dead_letter(event, (1, &error), next).await?
+                    recorder
+                        .dead_letter(event, (1, &error), recorder.progress.after(position))
+                        .await?
                 }
                 PublishState::Unreadable(error) if !is_blocked => {
                     return recorder.pause_at(event, error).await.map(|_| false);

@@ -19,7 +19,7 @@ use super::records::RecordKeys;
 use super::retries::Retries;
 use super::{PAGE, WINDOW};
 use crate::base::misses::MissCheck;
-use crate::base::race::unless;
+use crate::base::race::{unless, yield_now};
 use crate::read::projector::is_retried_read;
 
 /// One period in which this node owns a subscriber.
@@ -105,6 +105,9 @@ impl<'o> OwnershipEpoch<'o> {
                 Box::pin(self.retry(position)).await?;
             }
             self.deliver_released().await?;
+            if self.recorder.waits_for_members() {
+                self.recorder.survey().await;
+            }
             if let Some(why) = self.recorder.full_reason() {
                 was_full = true;
                 self.wait_for_room(why, seen).await?;
@@ -176,17 +179,24 @@ impl<'o> OwnershipEpoch<'o> {
     /// Waits for a retry, or a request after `seen`, that may make room. Without deferred events that is a pause.
     async fn wait_for_room(&mut self, why: String, seen: Offset) -> Result<(), StopReason> {
         self.recorder.flush().await?;
-        if self.recorder.progress.queue().failed().all(|event| !event.is_deferred) {
+        if self.next_released().is_none()
+            && self.recorder.progress.queue().failed().all(|event| !event.is_deferred)
+        {
             self.owner.subscription.pause_once(why);
         }
         self.wait_for_effects(seen).await
     }
 
-    /// Waits for an effect after `seen`, or until a record, a retry or a handover is due.
+    /// Waits for an effect after `seen`, or until a record, a retry, a survey or a handover is due.
     async fn wait_for_effects(&mut self, seen: Offset) -> Result<(), StopReason> {
         let owner @ Owner { commands, work, .. } = self.owner;
+        if self.next_released().is_some() {
+            yield_now().await;
+            return Ok(());
+        }
+        let survey_at = self.recorder.waits_for_members().then_some(self.recorder.survey_at);
         let retry_at = self.retries.next(&self.recorder).map(|(at, _)| at);
-        let due = self.recorder.record_at.into_iter().chain(retry_at).min();
+        let due = self.recorder.record_at.into_iter().chain(retry_at).chain(survey_at).min();
         // A full queue ignores a resume, which must not end a later pause.
         let other = unless(owner.subscription.resumed.notified(), self.retries.finished());
         let other = unless(self.handovers.changed(), other);

@@ -1,17 +1,18 @@
 //! Pauses a subscriber until an operator resumes it or skips its event.
 
-use catga_core::RecordedEvent;
+use catga_core::{RecordedEvent, SubscriberError};
+use parking_lot::Mutex;
 
 use super::SubscriberAdmin;
 use super::Subscription;
 use crate::SubscriberState;
+use crate::base::race::unless;
 use crate::base::supervisor::Work;
-use crate::read::bridge::BridgeMonitor;
 
 /// The reason for the pause of a subscriber on a node that was started with its jobs held.
 pub(super) const HELD: &str = "the jobs of this node are held";
 
-/// Whether an operator can skip the event of the current pause.
+/// Whether an operator can skip the event of the current pause or postponement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Skip {
     Impossible,
@@ -19,11 +20,32 @@ pub(super) enum Skip {
     Requested,
 }
 
+/// Lets an operator skip the current event, until it is dropped.
+struct Skippable<'a>(&'a Mutex<Skip>);
+
+impl<'a> Skippable<'a> {
+    fn new(skip: &'a Mutex<Skip>) -> Self {
+        *skip.lock() = Skip::Possible;
+        Self(skip)
+    }
+
+    /// True if the event is skipped.
+    fn end(self) -> bool {
+        std::mem::replace(&mut *self.0.lock(), Skip::Impossible) == Skip::Requested
+    }
+}
+
+impl Drop for Skippable<'_> {
+    fn drop(&mut self) {
+        *self.0.lock() = Skip::Impossible;
+    }
+}
+
 impl SubscriberAdmin<'_> {
     pub(crate) fn skip_event(&self, subscriber: &str) -> bool {
         let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
-        if !subscription.is_paused() {
-            return subscription.target.monitor().is_some_and(BridgeMonitor::skip_retried);
+        if let Some(monitor) = subscription.target.monitor().filter(|_| !subscription.is_paused()) {
+            return monitor.skip_retried();
         }
         let mut skip = subscription.skip.lock();
         let is_possible = *skip != Skip::Impossible;
@@ -38,7 +60,7 @@ impl SubscriberAdmin<'_> {
 impl Subscription {
     /// Pauses until the subscriber is resumed.
     pub(super) async fn pause(&self, work: &Work, error: String) {
-        self.paused(error, Skip::Impossible);
+        self.paused(error);
         resting(work, self.resumed.notified()).await;
         self.running();
     }
@@ -50,20 +72,39 @@ impl Subscription {
             if error == HELD { "start it without the hold" } else { "resume the subscriber" };
         let stream = &event.meta.stream;
         let why = format!("{error}; {resume}, or skip its event {place} of `{stream}`");
-        self.paused(why, Skip::Possible);
+        let skippable = Skippable::new(&self.skip);
+        self.paused(why);
         resting(work, self.resumed.notified()).await;
         self.running();
-        let skip = std::mem::replace(&mut *self.skip.lock(), Skip::Impossible);
-        if skip == Skip::Requested {
+        let is_skipped = skippable.end();
+        if is_skipped {
             tracing::warn!(subscriber = self.name, event = place, "an operator skips the event");
         }
-        skip == Skip::Requested
+        is_skipped
+    }
+
+    /// Awaits `wait`, after which a dependency may be available. True if an operator skips the event instead.
+    pub(super) async fn postpone(
+        &self,
+        attempts: u32,
+        error: &SubscriberError,
+        wait: impl Future,
+    ) -> bool {
+        let (error, skippable) = (error.to_string(), Skippable::new(&self.skip));
+        tracing::debug!(subscriber = self.name, error, "delivery postponed");
+        self.set(|status| status.state = SubscriberState::Retrying { attempts, error });
+        unless(self.resumed.notified(), wait).await;
+        let is_skipped = skippable.end();
+        if is_skipped {
+            tracing::warn!(subscriber = self.name, "an operator skips the postponed event");
+        }
+        is_skipped
     }
 
     /// Shows a pause that the caller waits out itself. Logs only the first one.
     pub(super) fn pause_once(&self, error: String) {
         if !self.is_paused() {
-            self.paused(error, Skip::Impossible);
+            self.paused(error);
         }
     }
 
@@ -71,9 +112,8 @@ impl Subscription {
         matches!(self.status.lock().state, SubscriberState::Paused { .. })
     }
 
-    fn paused(&self, error: String, skip: Skip) {
+    fn paused(&self, error: String) {
         tracing::error!(subscriber = self.name, error, "subscriber paused");
-        *self.skip.lock() = skip;
         self.set(|status| status.state = SubscriberState::Paused { error });
     }
 }

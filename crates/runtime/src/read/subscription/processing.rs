@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-use catga_core::RecordedEvent;
+use catga_core::{RecordedEvent, StreamName};
 use catga_journal::failpoints::Failpoint;
 
+use super::PAGE;
 use super::cursor::EventPosition;
-use super::dead_letter_queue::FailedEvent;
+use super::dead_letter_queue::{FailedEvent, QueueChange};
 use super::delivery_target::DeliveryError;
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::owner::Owner;
 use super::ownership_epoch::OwnershipEpoch;
+use super::parked::ParkedRange;
 use super::pause::HELD;
 use super::progress::SubscriberProgress;
 use super::retries::IN_LINE;
@@ -42,12 +44,27 @@ impl OwnershipEpoch<'_> {
         }
     }
 
-    /// Delivers the events that were parked behind removed dead letters, in order.
+    /// The next events that were parked behind a removed dead letter; none while jobs are held.
+    pub(super) fn next_released(&self) -> Option<(StreamName, ParkedRange)> {
+        let is_held = self.owner.commands.node.supervisor.is_held();
+        self.recorder.progress.queue().next_released().filter(|_| !is_held)
+    }
+
+    /// Delivers released events in order. Only a page of them, so that they alternate with new events.
     pub(super) async fn deliver_released(&mut self) -> Result<(), StopReason> {
-        while let Some(position) = self.recorder.progress.queue().next_released()
-            && !self.owner.commands.node.supervisor.is_held()
-        {
+        for _ in 0..PAGE {
+            let Some((stream, range)) = self.next_released() else { break };
             self.owner.check_active()?;
+            if !range.is_single() {
+                let (found, rest) = Box::pin(range.split(self.owner, &stream)).await?;
+                for range in rest.into_iter().chain(found.into_iter().map(ParkedRange::single)) {
+                    self.recorder
+                        .progress
+                        .change(QueueChange::Parked { stream: stream.clone(), range });
+                }
+                self.recorder.record().await?;
+            }
+            let position = range.first;
             let next = self.recorder.progress.without(position);
             let Some(event) = position.read(&*self.owner.commands.node.journal).await? else {
                 self.recorder.advance(next);
@@ -71,7 +88,7 @@ impl OwnershipEpoch<'_> {
     ) -> Result<Option<String>, StopReason> {
         let owner @ Owner { subscription, commands, .. } = self.owner;
         let (host, attempts_max) = (&commands.node.host, commands.node.limits.delivery_attempts);
-        let (mut attempts, started) = (0, host.now());
+        let (mut attempts, mut was_postponed, started) = (0, false, host.now());
         let (error, is_transient) = loop {
             match self.attempt(event, attempts + 1, &next).await? {
                 DeliveryOutcome::Delivered => {
@@ -83,8 +100,17 @@ impl OwnershipEpoch<'_> {
                 }
                 DeliveryOutcome::Failed(DeliveryError::Unreadable(why)) => return Ok(Some(why)),
                 DeliveryOutcome::Failed(DeliveryError::Postponed(error, wait)) => {
-                    subscription.postponed(attempts + 1, &error, wait);
-                    owner.sleep(wait).await?;
+                    // Its own failures may have opened the breaker, so another event makes the next probe.
+                    if std::mem::replace(&mut was_postponed, true) && attempts > 0 {
+                        break (error.reason().to_owned(), true);
+                    }
+                    if owner
+                        .unless_stopped(subscription.postpone(attempts, &error, host.sleep(wait)))
+                        .await?
+                    {
+                        attempts += 1;
+                        break (error.reason().to_owned(), false);
+                    }
                 }
                 DeliveryOutcome::Failed(DeliveryError::Permanent(error)) => {
                     attempts += 1;

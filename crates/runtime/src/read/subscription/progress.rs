@@ -1,13 +1,14 @@
 //! The state of a subscriber in the memory of its owner, and its way to and from the [records](super::records).
 
 use std::mem;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
-use catga_core::{Fault, Offset};
+use catga_core::{Fault, Offset, StreamName};
 use catga_journal::Journal;
 
 use super::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
 use super::dead_letter_queue::{DeadLetterQueue, FailedEvent, QueueChange};
+use super::parked::ParkedRange;
 use super::records::{RecordKeys, StoredCursor, changes_value, queue_value, unreadable};
 use crate::command::commit::Writes;
 
@@ -21,6 +22,8 @@ pub(super) struct SubscriberProgress {
     /// Requests about dead letters are handled up to here. Meaningless without dead letters.
     pub(super) requests_upto: Offset,
     pub(super) coverage: Coverage,
+    /// From here on, this owner has seen each event up to the cursor.
+    unbroken_from: Cursor,
     queue: Arc<DeadLetterQueue>,
     /// The changes of the queue that are not recorded.
     unrecorded: Vec<QueueChange>,
@@ -56,7 +59,30 @@ impl SubscriberProgress {
         self.cursor = Cursor::at(upto);
         while self.coverage.ahead.first().is_some_and(|range| range.after <= self.cursor.upto) {
             self.cursor = self.cursor.max(self.coverage.ahead.remove(0).end);
+            self.unbroken_from = self.cursor;
         }
+    }
+
+    /// Parks the event after the cursor. Beyond `listed_max` events it extends a range, unless that might then include
+    /// a delivered event.
+    pub(super) fn park(&mut self, stream: StreamName, position: EventPosition, listed_max: usize) {
+        let range = self
+            .queue
+            .parked_of(&stream)
+            .and_then(|parked| parked.at_or_before(position))
+            .filter(|it| self.queue.parked() >= listed_max && !self.unbroken_from.is_past(it.last))
+            .map_or(ParkedRange::single(position), |it| it.extended(position));
+        self.unrecorded.pop_if(
+            |it| matches!(it, QueueChange::Parked { range: it, .. } if it.first == range.first),
+        );
+        self.cursor = Cursor::after(position);
+        self.change(QueueChange::Parked { stream, range });
+    }
+
+    /// True if the cursor is known to have passed this event since the subscriber began.
+    pub(super) fn has_processed(&self, position: EventPosition) -> bool {
+        self.coverage.began.is_some()
+            && self.ranges().iter().any(|it| position.offset > it.after && it.end.is_past(position))
     }
 
     /// Takes over from a predecessor: what either has processed counts as processed, and the cursor moves to the first
@@ -64,10 +90,6 @@ impl SubscriberProgress {
     pub(super) fn inherit(&mut self, former: &Self) {
         let mut ranges = self.ranges();
         let is_known = self.coverage.began.is_some();
-        self.queue_mut().inherit(former.queue(), |position| {
-            is_known
-                && ranges.iter().any(|it| position.offset > it.after && it.end.is_past(position))
-        });
         ranges.extend(former.ranges());
         ranges.sort_unstable();
         let first = ranges[0].after;
@@ -86,6 +108,11 @@ impl SubscriberProgress {
         &self.queue
     }
 
+    /// The queue until its next change.
+    pub(super) fn shared_queue(&self) -> Weak<DeadLetterQueue> {
+        Arc::downgrade(&self.queue)
+    }
+
     /// The queue, for a change after which it is recorded as a whole.
     pub(super) fn queue_mut(&mut self) -> &mut DeadLetterQueue {
         self.must_rewrite = true;
@@ -93,7 +120,10 @@ impl SubscriberProgress {
     }
 
     pub(super) fn change(&mut self, change: QueueChange) {
+        let had_ranges = self.queue.has_ranges();
         Arc::make_mut(&mut self.queue).apply(change.clone());
+        // Ranges decide the version of the record.
+        self.must_rewrite |= had_ranges != self.queue.has_ranges();
         self.unrecorded.push(change);
     }
 
@@ -121,11 +151,11 @@ impl SubscriberProgress {
         self.allowance.is_some()
     }
 
-    /// Returns the writes that record this state, which then counts as recorded. Unless it `stores_changes`, every build
-    /// can read them.
+    /// Returns the writes that record this state, which then counts as recorded. Unless it `stores_changes` or has
+    /// ranges, every build can read them.
     pub(super) fn take_writes(&mut self, keys: &RecordKeys, stores_changes: bool) -> Writes {
         let (mut writes, changes) = (Writes::default(), mem::take(&mut self.unrecorded));
-        let with_changes = stores_changes && self.queue.is_long();
+        let with_changes = (stores_changes && self.queue.is_long()) || self.queue.has_ranges();
         let mut rewrites =
             mem::take(&mut self.must_rewrite) || (self.allowance.is_some() && !with_changes);
         if !rewrites && !changes.is_empty() {
@@ -190,6 +220,7 @@ pub(super) async fn read_progress(
             cursor,
             requests_upto,
             coverage,
+            unbroken_from: cursor,
             queue: Arc::new(queue),
             stored_changes: changes,
             allowance,
@@ -210,7 +241,7 @@ pub(super) async fn read_queue(
 
 #[cfg(test)]
 mod tests {
-    use catga_core::{StreamName, Timestamp};
+    use catga_core::Timestamp;
 
     use super::*;
 
@@ -231,7 +262,9 @@ mod tests {
                 is_doubtful: false,
             };
             let failed = QueueChange::Failed { stream: stream.clone(), parks: true, event };
-            for change in [failed, QueueChange::Parked { stream, position: at(1) }] {
+            for change in
+                [failed, QueueChange::Parked { stream, range: ParkedRange::single(at(1)) }]
+            {
                 progress.change(change);
                 for write in progress.take_writes(&RecordKeys::of("ship"), stores_changes).records {
                     bytes += write.key.as_str().len() + write.value.map_or(0, |it| it.len());
@@ -257,5 +290,22 @@ mod tests {
         assert!(changes > 0 && writes[..changes].iter().all(|write| write.value.is_none()));
         let value = writes[changes].value.as_ref().expect("the queue");
         assert_eq!(keys.decode_queue(value).ok(), Some((progress.queue().clone(), false)));
+    }
+
+    #[test]
+    fn a_released_event_costs_the_same_in_a_queue_of_any_length() {
+        let [few, many] = [400, 4000].map(|count| {
+            let mut progress = SubscriberProgress::default();
+            let at = |index| EventPosition { offset: Offset(1), index };
+            fill(&mut progress, 1, true);
+            for position in (2..count).map(at) {
+                let stream = StreamName::new("order", &0_u64);
+                progress.park(stream, position, usize::MAX);
+            }
+            progress = progress.without(at(0));
+            progress.take_writes(&RecordKeys::of("ship"), true);
+            catga_fuzz::allocated(|| progress.without(at(1))).1.total
+        });
+        assert_eq!(few, many);
     }
 }

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 
 use super::SIGNALLED;
 use super::cursor::EventPosition;
-use super::dead_letter_queue::{DeadLetterLimits, FailedEvent, QueueChange};
+use super::dead_letter_queue::{FailedEvent, QueueChange};
 use super::outcome::StopReason;
 use super::owner::Owner;
 use super::progress::{SubscriberProgress, read_progress};
@@ -17,7 +17,7 @@ use super::records::RecordKeys;
 use crate::SubscriberState;
 use crate::command::commit::{InternalEffect, Writes};
 use crate::command::faults::invalid_effect;
-use crate::command::forward::reads_queue_changes;
+use crate::command::forward::queue_forms_of;
 use crate::command::sends::Cause;
 
 /// The maximum number of processed events before the cursor is recorded. A failover redelivers up to this many.
@@ -29,7 +29,7 @@ const LINGER: Duration = Duration::from_secs(1);
 /// The maximum number of effects without a matching event before the cursor is recorded. A new owner rereads them.
 const SKIPPED_MAX: u64 = 65_536;
 
-/// How long it counts that all members read the changes of a queue, or that one does not.
+/// How long it counts which forms of a queue the members read.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The progress of a subscriber in its owner, and how much of it is recorded.
@@ -50,8 +50,10 @@ pub(super) struct Recorder<'o> {
     pub(super) record_at: Option<Duration>,
     /// True if any next owner reads a queue that is stored with its changes.
     stores_changes: bool,
-    /// When to ask the members about that again.
-    survey_at: Duration,
+    /// True if no member is known to read no ranges of parked events.
+    stores_ranges: bool,
+    /// When to ask the members about these again.
+    pub(super) survey_at: Duration,
 }
 
 impl<'o> Recorder<'o> {
@@ -86,6 +88,7 @@ impl<'o> Recorder<'o> {
             unrecorded: 0,
             record_at: None,
             stores_changes: false,
+            stores_ranges: false,
             survey_at: Duration::ZERO,
         };
         if fence.is_none() {
@@ -104,7 +107,7 @@ impl<'o> Recorder<'o> {
         self.update_status();
     }
 
-    /// Records the progress before the node stops, in the form that every build reads.
+    /// Records the progress before the node stops, if possible in the form that every build reads.
     pub(super) async fn release(&mut self) -> Result<(), StopReason> {
         (self.stores_changes, self.survey_at) = (false, Duration::MAX);
         if self.progress.is_stored_with_changes() {
@@ -122,9 +125,8 @@ impl<'o> Recorder<'o> {
 
     /// Parks the event after the cursor behind the failed event of its stream.
     pub(super) fn park(&mut self, event: &RecordedEvent) {
-        let (stream, position) = (event.meta.stream.clone(), EventPosition::of(event));
-        self.progress = self.progress.after(position);
-        self.progress.change(QueueChange::Parked { stream, position });
+        let listed_max = self.owner.commands.node.limits.parked;
+        self.progress.park(event.meta.stream.clone(), EventPosition::of(event), listed_max);
         self.processed();
     }
 
@@ -209,9 +211,42 @@ impl<'o> Recorder<'o> {
 
     /// Why the queue is full; none if it has room for one more event.
     pub(super) fn full_reason(&self) -> Option<String> {
-        let limits = &self.owner.commands.node.limits;
-        let limits = DeadLetterLimits { dead_letters: limits.dead_letters, parked: limits.parked };
-        self.progress.queue().full_reason(limits)
+        let queue = self.progress.queue();
+        if queue.is_full(self.owner.commands.node.limits.dead_letters) {
+            return Some(format!(
+                "it has {} dead letters; retry or discard some",
+                queue.entries.len()
+            ));
+        }
+        self.waits_for_members().then(|| format!(
+                "{} events wait behind its dead letters, and a member runs a build that cannot hold more; \
+                 retry or discard some, or finish the upgrade", queue.parked()))
+    }
+
+    /// True if the next parked event needs a range, which a member may not read.
+    pub(super) fn waits_for_members(&self) -> bool {
+        let (queue, limits) = (self.progress.queue(), &self.owner.commands.node.limits);
+        !self.stores_ranges && queue.parked() >= limits.parked && !queue.has_ranges()
+    }
+
+    /// Asks the other members which forms of a queue they read, if that matters and is due.
+    pub(super) async fn survey(&mut self) {
+        let node = &self.owner.commands.node;
+        if !(self.progress.queue().is_long() || self.waits_for_members())
+            || node.host.now() < self.survey_at
+        {
+            return;
+        }
+        self.survey_at = node.host.now().saturating_add(SURVEY_INTERVAL);
+        let mut forms = Vec::new();
+        if let Some(peers) = &node.peers {
+            let members = peers.members();
+            let others = members.iter().filter(|member| member.name != node.name);
+            forms = join_all(others.map(|member| queue_forms_of(&**peers, &member.name))).await;
+        }
+        self.stores_changes = forms.iter().all(|it| it.is_some_and(|(changes, _)| changes));
+        // A member that is down must not pause the subscriber. If it has an earlier build, it would pause either way.
+        self.stores_ranges = forms.iter().all(|it| it.is_none_or(|(_, ranges)| ranges));
     }
 
     pub(super) async fn record_if_due(&mut self) -> Result<(), StopReason> {
@@ -281,11 +316,7 @@ impl<'o> Recorder<'o> {
 
     /// The writes that record `next`. Their only condition is that the cursor is unchanged.
     pub(super) async fn writes(&mut self, next: &mut SubscriberProgress) -> Writes {
-        let commands = &self.owner.commands;
-        if next.queue().is_long() && commands.node.host.now() >= self.survey_at {
-            self.survey_at = commands.node.host.now().saturating_add(SURVEY_INTERVAL);
-            self.stores_changes = Box::pin(has_no_earlier_build(self.owner)).await;
-        }
+        self.survey().await;
         let mut writes = next.take_writes(&self.keys, self.stores_changes);
         writes.require(self.keys.cursor.clone(), self.fence);
         writes
@@ -299,6 +330,7 @@ impl<'o> Recorder<'o> {
     }
 
     fn update_status(&self) {
+        *self.owner.subscription.queue.lock() = self.progress.shared_queue();
         let queue = self.progress.queue();
         let (dead_letters, parked) = (queue.dead_letters(), queue.parked());
         let deferred = queue.failed().filter(|event| event.is_deferred);
@@ -309,13 +341,4 @@ impl<'o> Recorder<'o> {
             (status.dead_letters, status.parked) = (dead_letters, parked);
         });
     }
-}
-
-/// True if all other members read the changes of a queue, which earlier builds do not.
-async fn has_no_earlier_build(owner: &Owner) -> bool {
-    let Some(peers) = &owner.commands.node.peers else { return true };
-    let members = peers.members();
-    let others = members.iter().filter(|member| member.name != owner.commands.node.name);
-    let answers = join_all(others.map(|member| reads_queue_changes(&**peers, &member.name))).await;
-    !answers.contains(&false)
 }

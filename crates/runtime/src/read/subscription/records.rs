@@ -3,12 +3,15 @@
 //! A short queue is one record, which each change rewrites. A long one is followed by numbered records of its changes,
 //! until these are as large as the queue. So a change costs the same number of bytes in a queue of any length.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, Offset, StreamName, Timestamp};
 use prost::Message;
 
 use super::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
 use super::dead_letter_queue::{DeadLetterQueue, FailedEvent, QueueChange, StreamEntry};
+use super::parked::ParkedRange;
 
 /// The reserved category of the records and of the [request](super::requests) streams.
 pub(super) const CATEGORY: &str = "catga.subscriber";
@@ -21,6 +24,9 @@ const VERSION: u32 = 1;
 
 /// The version of a queue that changes may follow. An earlier build would miss those, and pauses at this version.
 const WITH_CHANGES: u32 = 2;
+
+/// The version of such a queue with [ranges](super::parked), of which an earlier build would deliver only the first event.
+const WITH_RANGES: u32 = 3;
 
 /// The keys of one subscriber's records.
 #[derive(Clone, Debug)]
@@ -79,7 +85,7 @@ struct ChangeRecord {
     #[prost(message, optional, tag = "3")]
     failed: Option<FailedEventRecord>,
     #[prost(message, optional, tag = "4")]
-    parked: Option<PositionRecord>,
+    parked: Option<ParkedRecord>,
     #[prost(message, optional, tag = "5")]
     removed: Option<PositionRecord>,
 }
@@ -111,7 +117,7 @@ struct EntryRecord {
     #[prost(message, optional, tag = "3")]
     dead_letter: Option<FailedEventRecord>,
     #[prost(message, repeated, tag = "4")]
-    parked: Vec<PositionRecord>,
+    parked: Vec<ParkedRecord>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -141,6 +147,20 @@ struct PositionRecord {
     offset: u64,
     #[prost(uint32, tag = "2")]
     index: u32,
+}
+
+/// A single event has the fields of a [`PositionRecord`] only.
+#[derive(Clone, Copy, PartialEq, Message)]
+struct ParkedRecord {
+    #[prost(uint64, tag = "1")]
+    offset: u64,
+    #[prost(uint32, tag = "2")]
+    index: u32,
+    #[prost(message, optional, tag = "3")]
+    last: Option<PositionRecord>,
+    /// The number of events after the first.
+    #[prost(uint32, tag = "4")]
+    more: u32,
 }
 
 impl RecordKeys {
@@ -180,9 +200,9 @@ impl RecordKeys {
     /// Returns the queue, and whether changes may follow it.
     pub(super) fn decode_queue(&self, value: &[u8]) -> Result<(DeadLetterQueue, bool), Fault> {
         let record = QueueRecord::decode(value).map_err(|error| unreadable(&self.queue, error))?;
-        check_version(&self.queue, record.version, WITH_CHANGES)?;
-        let entries = record.entries.into_iter().map(Into::into).collect();
-        Ok((DeadLetterQueue { entries }, record.version == WITH_CHANGES))
+        check_version(&self.queue, record.version, WITH_RANGES)?;
+        let entries = record.entries.into_iter().map(|it| Arc::new(it.into())).collect();
+        Ok((DeadLetterQueue { entries }, record.version >= WITH_CHANGES))
     }
 
     pub(super) fn decode_changes(&self, value: &[u8]) -> Result<Vec<QueueChange>, Fault> {
@@ -195,7 +215,7 @@ impl RecordKeys {
                     Ok(QueueChange::Failed { stream, parks, event: FailedEvent::from(it) })
                 }
                 (None, Some(it), None) => {
-                    Ok(QueueChange::Parked { stream, position: EventPosition::from(it) })
+                    Ok(QueueChange::Parked { stream, range: ParkedRange::from(it) })
                 }
                 (None, None, Some(it)) => Ok(QueueChange::Removed(EventPosition::from(it))),
                 _ => Err(unreadable(&self.queue, "it has a change of an unknown kind")),
@@ -226,8 +246,12 @@ impl StoredCursor {
 }
 
 pub(super) fn queue_value(queue: &DeadLetterQueue, with_changes: bool) -> Bytes {
-    let version = if with_changes { WITH_CHANGES } else { VERSION };
-    QueueRecord { version, entries: queue.entries.iter().map(Into::into).collect() }
+    let version = match with_changes {
+        true if queue.has_ranges() => WITH_RANGES,
+        true => WITH_CHANGES,
+        false => VERSION,
+    };
+    QueueRecord { version, entries: queue.entries.iter().map(|it| (&**it).into()).collect() }
         .encode_to_vec()
         .into()
 }
@@ -240,9 +264,9 @@ pub(super) fn changes_value(changes: &[QueueChange]) -> Bytes {
                 (record.stream, record.parks) = (stream.as_str().to_owned(), *parks);
                 record.failed = Some(event.into());
             }
-            QueueChange::Parked { stream, position } => {
+            QueueChange::Parked { stream, range } => {
                 (record.stream, record.parked) =
-                    (stream.as_str().to_owned(), Some((*position).into()));
+                    (stream.as_str().to_owned(), Some((*range).into()));
             }
             QueueChange::Removed(position) => record.removed = Some((*position).into()),
         }
@@ -283,6 +307,23 @@ impl From<PositionRecord> for EventPosition {
     }
 }
 
+impl From<ParkedRange> for ParkedRecord {
+    fn from(ParkedRange { first, last, count }: ParkedRange) -> Self {
+        let last = (last != first).then(|| last.into());
+        Self { offset: first.offset.0, index: first.index, last, more: count - 1 }
+    }
+}
+
+impl From<ParkedRecord> for ParkedRange {
+    fn from(ParkedRecord { offset, index, last, more }: ParkedRecord) -> Self {
+        let first = EventPosition { offset: Offset(offset), index };
+        let range = |last| Self { first, last, count: more.saturating_add(1).max(2) };
+        last.map(EventPosition::from)
+            .filter(|last| *last > first)
+            .map_or(Self::single(first), range)
+    }
+}
+
 impl From<&FailedEvent> for FailedEventRecord {
     fn from(event: &FailedEvent) -> Self {
         Self {
@@ -319,7 +360,7 @@ impl From<&StreamEntry> for EntryRecord {
             stream: entry.stream.as_str().to_owned(),
             parks: entry.parks,
             dead_letter: entry.dead_letter.as_ref().map(Into::into),
-            parked: entry.parked.iter().copied().map(Into::into).collect(),
+            parked: entry.parked.iter().map(Into::into).collect(),
         }
     }
 }
@@ -330,7 +371,7 @@ impl From<EntryRecord> for StreamEntry {
             stream: StreamName::from_stored(entry.stream),
             parks: entry.parks,
             dead_letter: entry.dead_letter.map(Into::into),
-            parked: entry.parked.into_iter().map(Into::into).collect(),
+            parked: entry.parked.into_iter().map(ParkedRange::from).collect(),
         }
     }
 }
@@ -346,7 +387,7 @@ mod tests {
         let newer = CursorRecord { version: VERSION + 1, ..CursorRecord::default() };
         let error = keys.decode_cursor(&newer.encode_to_vec()).expect_err("a newer version");
         assert!(error.to_string().contains("has version 2"), "{error}");
-        let newer = QueueRecord { version: WITH_CHANGES + 1, entries: Vec::new() };
+        let newer = QueueRecord { version: WITH_RANGES + 1, entries: Vec::new() };
         assert!(keys.decode_queue(&newer.encode_to_vec()).is_err());
     }
 }

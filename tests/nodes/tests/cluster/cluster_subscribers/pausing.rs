@@ -13,7 +13,7 @@ use crate::cluster_subscribers::fixture::ParcelShop;
 fn subscriber_pauses_at_its_limits() {
     catga_testkit::run(12, async |host| {
         let mut limits = Limits::default();
-        (limits.delivery_attempts, limits.parked) = (1, 2);
+        (limits.delivery_attempts, limits.dead_letters) = (1, 1);
         let shop = ParcelShop::start_with(&host, limits.clone(), &["ship"]).await;
         shop.probe.fail_only([1]);
         for (parcel, number) in [("a", 1), ("a", 2), ("a", 3), ("b", 4), ("a", 5)] {
@@ -28,7 +28,7 @@ fn subscriber_pauses_at_its_limits() {
         host.sleep(Duration::from_secs(5)).await;
         assert_eq!(shop.probe.numbers("ship"), [1], "nothing passes");
         let degraded = shop.nodes[0].health().degraded;
-        assert!(degraded[0].contains("2 events wait behind"), "{degraded:?}");
+        assert!(degraded[0].contains("it has 1 dead letters"), "{degraded:?}");
         // The next owner pauses too, and resuming has no effect.
         shop.cluster.log().elect(Some(1));
         shop.cluster.wait_until("it pauses", || is_paused(&shop, 1)).await;
@@ -41,7 +41,7 @@ fn subscriber_pauses_at_its_limits() {
         assert_eq!(shop.shipped_in_the_end(&host, 5).await, [1, 2, 3, 4, 5]);
         assert_eq!(shop.owner("ship").expect("owned").state, SubscriberState::Running);
 
-        (limits.parked, limits.dead_letters) = (100, 2);
+        limits.dead_letters = 2;
         let shop = ParcelShop::start_with(&host, limits, &["notify"]).await;
         shop.probe.fail_only([1, 2, 3]);
         for number in 1..=4 {

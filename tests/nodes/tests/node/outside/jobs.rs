@@ -70,7 +70,7 @@ fn an_outage_of_two_days_makes_no_dead_letter_and_pauses_nothing() {
                 assert_eq!(app.calls(), 5 + 48, "{job:?}: one probe an hour");
                 let mut codes: Vec<_> =
                     app.node.health().findings.iter().map(|it| it.code).collect();
-                codes.retain(|code| !code.starts_with("work-"));
+                codes.retain(|code| !code.starts_with("work-") && *code != "delivery-failing");
                 assert_eq!(codes, ["breaker-open"], "{job:?}");
                 app.set_error(None);
                 app.host.advance(HOUR).await;
@@ -144,4 +144,35 @@ fn a_delivery_with_more_calls_than_the_burst_completes() {
             assert_eq!(app.gaps(), [MINUTE, MINUTE]);
         },
     );
+}
+
+#[test]
+fn an_event_that_opens_the_breaker_leaves_the_probe_to_another_stream() {
+    with(
+        |bank| bank.breaker_with(Breaker::new(3, MINUTE), is_outage),
+        async |app| {
+            begin(app, Job::ClusterSubscriber, POISON).await;
+            begin(app, Job::ClusterSubscriber, 1).await;
+            app.host.advance(10 * MINUTE).await;
+            assert_eq!(app.bank.state().charged, [1]);
+        },
+    );
+}
+
+#[test]
+fn an_operator_skips_an_event_that_keeps_the_breaker_open() {
+    for (job, name) in [(Job::ClusterSubscriber, "placed"), (Job::NodeSubscriber, "shipped")] {
+        with(
+            |bank| bank.breaker_with(Breaker::new(1, MINUTE), is_outage),
+            async |app| {
+                begin(app, job, POISON).await;
+                begin(app, job, 1).await;
+                app.host.advance(SECOND).await;
+                assert!(app.node.skip_event(name));
+                app.host.advance(2 * MINUTE).await;
+                assert_eq!(app.bank.state().charged, [1]);
+                assert!(!app.node.skip_event(name));
+            },
+        );
+    }
 }
