@@ -12,6 +12,7 @@ mod events;
 mod failed_attempts;
 mod fixture;
 mod forgetting;
+mod growth;
 mod holds;
 mod ledger;
 mod long_lives;

@@ -172,6 +172,11 @@ impl Instance {
             if found.name.ends_with(&own) || inherits_upto.is_some_and(|it| found.offset.0 <= it) {
                 return Ok(Some(found.record));
             }
+            // Many siblings may have got an event that came after this child began. `0` follows `/` in ASCII.
+            if !self.history.has_stored_cursors && inherits_upto < Some(found.record.offset) {
+                scan =
+                    RecordScan::new(journal, &prefix, &format!("{:016x}0", !found.record.version));
+            }
         }
         Ok(None)
     }

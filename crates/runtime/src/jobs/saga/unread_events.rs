@@ -1,6 +1,6 @@
 //! Finds the sagas that wait for an already recorded event, so that retention keeps the event.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::{Journal, KeptFrom};
@@ -29,6 +29,8 @@ pub(crate) async fn saga_needing(
         return Ok(None);
     }
     let newest = newest_by_name(journal, stream, kept).await?;
+    // The waits of one saga for the same events have one cursor, so it is loaded once.
+    let mut checked = BTreeSet::new();
     while let Some(ScannedRecord { name, record, .. }) = next {
         let event = newest
             .iter()
@@ -38,6 +40,7 @@ pub(crate) async fn saga_needing(
         if let Some(event) = event
             && let Some((step, job)) = name.split_once('/')
             && let Ok(step) = step.parse::<usize>()
+            && checked.insert((job.to_owned(), record.names.clone(), event.version))
         {
             let id = SagaId::of_job(job);
             if is_unread(journal, &id, (step, &record), event).await? {
