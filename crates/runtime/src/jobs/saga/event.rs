@@ -124,7 +124,7 @@ pub(crate) struct RunStart {
     /// The job of the saga that waits for this one.
     #[prost(string, optional, tag = "7")]
     pub(super) parent: Option<String>,
-    /// The [order](crate::command::payload_order::tuple_order) within the input with which a caller began the first run.
+    /// The [order](crate::command::payload_order::list_order) within the input with which a caller began the first run.
     #[prost(fixed64, tag = "8")]
     pub(super) tuple_order: u64,
     /// None if an earlier build began the saga. Without an offset in it, waits see events from `events_from`.

@@ -11,6 +11,8 @@ use super::instance::Instance;
 use super::run_history::{CompensationState, RecordedStep};
 use super::upcast::decode_answer;
 use super::{SagaId, SagaRecord, SagaState};
+use crate::command::schemas::CommandSchemas;
+use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::time::Now;
 use crate::payload_json;
 
@@ -201,9 +203,10 @@ impl SagaStatus {
             return Err(Fault::new(FaultCode::Forgotten, message));
         }
         let message = |error| format!("cannot decode the input of saga `{}`: {error}", C::NAME);
-        let (input, version) = &self.encoded_input;
-        C::past_command(*version)
-            .map_or_else(|| C::Format::decode(input), |read| read(input))
+        let (payload, schema) = self.encoded_input.clone();
+        CommandSchemas::of::<C>()
+            .payload_of(&StoredCommand { name: C::NAME.to_owned(), schema, payload })
+            .and_then(|input| C::Format::decode(&input).map_err(|error| error.to_string()))
             .map_err(|error| Fault::new(FaultCode::Unreadable, message(error)))
     }
 
