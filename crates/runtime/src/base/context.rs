@@ -16,6 +16,7 @@ use catga_telemetry::NodeTracer;
 pub(crate) use self::engine::Feature;
 use crate::base::error_texts::ErrorTexts;
 use crate::base::followers::Followers;
+use crate::base::incidents::Incidents;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::misses::Misses;
 use crate::base::supervisor::Supervisor;
@@ -37,6 +38,7 @@ pub(crate) struct NodeContext {
     pub(crate) lifecycle: Lifecycle,
     pub(crate) supervisor: Arc<Supervisor>,
     pub(crate) misses: Misses,
+    pub(crate) incidents: Incidents,
     pub(crate) followers: Followers,
     pub(crate) error_texts: ErrorTexts,
     /// None without telemetry.

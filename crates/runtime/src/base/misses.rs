@@ -7,6 +7,9 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
+use crate::Finding;
+use crate::base::context::NodeContext;
+
 /// Counts and logs the misses of the readers of one node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Misses(Family<Reader, Counter>);
@@ -38,14 +41,13 @@ impl Misses {
     }
 
     /// Reports a wait of `saga` that began after events of `stream` were forgotten.
-    pub(crate) fn report_saga(&self, saga: &str, stream: &StreamName) {
+    pub(crate) fn report_saga(&self, node: &NodeContext, saga: &str, stream: &StreamName) {
         self.0.get_or_create(&Reader { kind: "saga", name: "" }).inc();
-        tracing::warn!(
-            saga,
-            %stream,
-            "the saga may have missed the event that it waits for: earlier events of the stream are forgotten; \
-             check the saga, and choose a longer `ended`"
-        );
+        let what = "may have missed the event that it waits for: earlier events of the stream are forgotten; \
+                    check the saga, and choose a longer `ended`";
+        tracing::warn!(saga, %stream, "the saga {what}");
+        let finding = Finding::new("saga-missed-events", format!("saga {saga} {what}"));
+        node.incidents.report(finding, node.host.now());
     }
 }
 

@@ -1,6 +1,7 @@
 //! How far the views of a service have folded. An offset goes in; the wait ends when all of them have reached it.
 
 mod guard;
+mod tags;
 
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ use catga_journal::Watermark;
 
 use self::guard::GuardedViews;
 pub(crate) use self::guard::{Gaps, Guard, ViewReach};
+pub(crate) use self::tags::DeclaredTags;
 use crate::base::race::yield_now;
 
 /// The watermarks of the projections and tables that one service reads. Waits skip quarantined views.

@@ -148,6 +148,7 @@ fn degradations(node: &Node) -> Vec<Finding> {
     findings.extend(commands.clock.clock_warning().map(|why| Finding::new("clock-differs", why)));
     let held = commands.releases.warnings(inner.context.journal.term()).into_iter();
     findings.extend(held.map(|why| Finding::new("event-schema-held", why)));
+    findings.extend(inner.context.incidents.findings(inner.context.host.now()));
     findings.extend(balance_warnings(node));
     let certificate = commands.node.peers.as_ref().and_then(|peers| peers.certificate());
     findings.extend(certificate.iter().flat_map(CertificateStatus::warnings));

@@ -174,8 +174,8 @@ impl Given {
         let conflict = staged.conditions.iter().find_map(|on| self.past.conflict(on));
         if let Some(event) = conflict {
             let message = format!(
-                "{name} emits to the existing stream {} without loading it: load it first, or use \
-                 `append`",
+                "{name} emits to the existing stream {} without loading it: load it first, or record \
+                 an event that continues it",
                 event.meta.stream
             );
             let fault = Fault::new(FaultCode::StreamExists, message);

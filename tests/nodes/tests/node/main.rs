@@ -16,6 +16,7 @@ mod large_views;
 mod layers;
 mod lifecycle;
 mod metadata;
+mod misspelt_tags;
 mod node_subscribers;
 mod one_stream;
 mod personal_data;

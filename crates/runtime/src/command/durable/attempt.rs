@@ -173,7 +173,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let commands = &self.commands;
         let Some(recorded) = recorded::<M>(answer, call.joined.is_some())? else { return Ok(None) };
         let mut staged = tx.finish()?;
-        self.views.guarded.finish(views, &mut staged.conditions)?;
+        if self.views.guarded.finish(views, &mut staged.conditions)? {
+            self.views.guarded.check_tags(&commands.node, M::NAME, &mut staged);
+        }
         if answer.is_err() {
             // A rejection records no events and sends, but its conditions must hold.
             staged.events.clear();

@@ -40,8 +40,8 @@ pub(super) fn emitted_without_load<M: Request>(at: Offset) -> Fault {
     Fault::new(
         FaultCode::StreamExists,
         format!(
-            "the handler of `{}` emits to a stream that exists since offset {at} without loading \
-             it; load it and decide, or use `append`",
+            "the handler of `{}` begins a stream that exists since offset {at}; load it and decide, \
+             or record an event that continues it",
             M::NAME
         ),
     )

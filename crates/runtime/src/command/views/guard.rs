@@ -10,19 +10,25 @@ use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{Condition, Fault, FaultCode, Offset, Tag, ViewSet};
+use catga_core::{Condition, Fault, FaultCode, Offset, Staged, Tag, ViewSet};
 use catga_journal::Watermark;
 
 use super::Views;
+use super::tags::{self, DeclaredTags};
+use crate::Finding;
+use crate::base::context::NodeContext;
 
 /// The views from this number on share a bit.
 const LAST_BIT: usize = 62;
 
-/// The views of a node, by their numbers.
-type Numbered = Arc<OnceLock<Vec<Arc<Watermark>>>>;
-
-/// The tables of a node, each with its bit.
-type Tables = Arc<OnceLock<Vec<(ViewSet, Arc<dyn Gaps>)>>>;
+/// The views of a node.
+#[derive(Clone, Debug, Default)]
+struct AllViews {
+    numbered: Vec<Arc<Watermark>>,
+    tables: Vec<(ViewSet, Arc<dyn Gaps>)>,
+    /// The tags of each view, and those of the declared aggregates, which count for all services.
+    tags: Vec<(Option<ViewSet>, DeclaredTags)>,
+}
 
 /// The effects that a table has passed without storing them. No condition counts their events.
 pub(crate) trait Gaps: Debug + Send + Sync {
@@ -38,8 +44,7 @@ pub(crate) trait Gaps: Debug + Send + Sync {
 pub(crate) struct GuardedViews {
     /// A [`ViewSet`], which only grows.
     set: AtomicU64,
-    all: Numbered,
-    tables: Tables,
+    all: Arc<OnceLock<AllViews>>,
 }
 
 /// The guard of one attempt.
@@ -82,8 +87,8 @@ impl GuardedViews {
             ));
         }
         let mut may_have_missed = read.0 & !guard.covered != 0;
-        for (_, table) in self.tables.get().into_iter().flatten().filter(|it| it.0.0 & read.0 != 0)
-        {
+        let tables = self.all.get().into_iter().flat_map(|all| &all.tables);
+        for (_, table) in tables.filter(|it| it.0.0 & read.0 != 0) {
             let is_lacking = |condition: &Condition| matches!(condition, Condition::TagQuiet { tag, .. } if table.lacks(tag));
             if conditions.iter().any(is_lacking) {
                 return Err(Fault::new(
@@ -106,6 +111,27 @@ impl GuardedViews {
         Ok(true)
     }
 
+    /// Reports a `handler` that records something under a tag which matches no event.
+    pub(crate) fn check_tags(&self, node: &NodeContext, handler: &str, staged: &mut Staged) {
+        if staged.events.is_empty() && staged.sends.is_empty() {
+            return;
+        }
+        let covered = self.set.load(Ordering::Relaxed);
+        let is_covered = |view: ViewSet| covered == 0 || view.0 & covered != 0;
+        let is_declared = |tag: &Tag| {
+            let mut declared = self.all.get().into_iter().flat_map(|all| &all.tags);
+            declared.any(|(view, tags)| view.is_none_or(is_covered) && tags.may_have(tag))
+        };
+        let Some(problem) = tags::check(staged, is_declared) else { return };
+        let message = format!(
+            "`{handler}` {problem}; give `Tag::new` the name and the value of the field in `#[event(tag = …)]`"
+        );
+        let finding = Finding::new("tag-unmatched", &message).with("handler", handler);
+        if node.incidents.report(finding, node.host.now()) {
+            tracing::error!("{message}");
+        }
+    }
+
     /// Waits until all covered views are folded up to `offset` or quarantined.
     pub(crate) async fn reach(&self, offset: Offset) {
         let members: Vec<_> = self.members(self.set.load(Ordering::Relaxed)).collect();
@@ -115,7 +141,7 @@ impl GuardedViews {
     }
 
     fn members(&self, set: u64) -> impl Iterator<Item = &Arc<Watermark>> {
-        let all = self.all.get().filter(|_| set != 0).map_or(&[][..], Vec::as_slice);
+        let all = self.all.get().filter(|_| set != 0).map_or(&[][..], |all| &all.numbered);
         let numbered = all.iter().enumerate();
         numbered.filter(move |(number, _)| set & bit(*number) != 0).map(|(_, folded)| folded)
     }
@@ -128,10 +154,8 @@ fn bit(number: usize) -> u64 {
 /// Collects which views each service can reach, while a node is built.
 #[derive(Debug, Default)]
 pub(crate) struct ViewReach {
-    numbered: Vec<Arc<Watermark>>,
-    all: Numbered,
-    added_tables: Vec<(ViewSet, Arc<dyn Gaps>)>,
-    tables: Tables,
+    added: AllViews,
+    all: Arc<OnceLock<AllViews>>,
     /// Each service with the messages that its clients can send.
     services: Vec<(Arc<GuardedViews>, Vec<TypeId>)>,
     /// The views and the messages of the service that is being built.
@@ -144,14 +168,19 @@ impl ViewReach {
     /// Gives a view to the service that is being built. Returns the set that its reads must note.
     pub(crate) fn add_view(&mut self, folded: &Arc<Watermark>) -> ViewSet {
         index_in(&mut self.own, folded);
-        ViewSet(bit(index_in(&mut self.numbered, folded)))
+        ViewSet(bit(index_in(&mut self.added.numbered, folded)))
     }
 
     /// As [`add_view`](Self::add_view), for a table.
     pub(crate) fn add_table(&mut self, folded: &Arc<Watermark>, gaps: Arc<dyn Gaps>) -> ViewSet {
         let set = self.add_view(folded);
-        self.added_tables.push((set, gaps));
+        self.added.tables.push((set, gaps));
         set
+    }
+
+    /// Notes the tags of a `view`, or of an aggregate.
+    pub(crate) fn add_tags(&mut self, view: Option<ViewSet>, tags: DeclaredTags) {
+        self.added.tags.push((view, tags));
     }
 
     /// Notes that the service that is being built can send `messages`.
@@ -169,18 +198,18 @@ impl ViewReach {
         let own = std::mem::take(&mut self.own);
         let set = match std::mem::take(self.asks_anything.get_mut()) {
             true => !ViewSet::STOPPED.0,
-            false => own.iter().fold(0, |set, it| set | bit(index_in(&mut self.numbered, it))),
+            false => {
+                own.iter().fold(0, |set, it| set | bit(index_in(&mut self.added.numbered, it)))
+            }
         };
-        let (all, tables) = (self.all.clone(), self.tables.clone());
-        let guarded = Arc::new(GuardedViews { set: set.into(), all, tables });
+        let guarded = Arc::new(GuardedViews { set: set.into(), all: self.all.clone() });
         self.services.push((guarded.clone(), std::mem::take(&mut self.asks)));
         Views { own: own.into(), guarded }
     }
 
     /// Extends each guard by the views of the services that it can ask, once all services are built.
     pub(crate) fn link(&self, by_message: &HashMap<TypeId, Views>) {
-        let _ = self.all.set(self.numbered.clone());
-        let _ = self.tables.set(self.added_tables.clone());
+        let _ = self.all.set(self.added.clone());
         let mut has_grown = true;
         while std::mem::take(&mut has_grown) {
             for (guarded, asks) in &self.services {

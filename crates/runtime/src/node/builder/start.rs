@@ -212,6 +212,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             peers,
             lifecycle: Lifecycle::running(),
             supervisor,
+            incidents: Default::default(),
             misses: Misses::default(),
             followers: Default::default(),
             error_texts: ErrorTexts::watching(&mut person_cipher),

@@ -14,7 +14,7 @@ use crate::base::late::Late;
 use crate::base::message_type::MessageType;
 use crate::command::Running;
 use crate::command::releases::{EventSchemas, Namesakes};
-use crate::command::views::{ViewReach, Views};
+use crate::command::views::{DeclaredTags, ViewReach, Views};
 use crate::jobs::outside::Dependencies;
 use crate::node::NodeInner;
 use crate::read::projector::Projector;
@@ -83,7 +83,9 @@ impl Wiring {
         let folded = projector.folded.clone();
         self.projectors.push(projector);
         self.cells.insert::<P, _>((cell.clone(), folded.clone()));
-        View::over(cell).noted_as(self.views.add_view(&folded))
+        let set = self.views.add_view(&folded);
+        self.views.add_tags(Some(set), DeclaredTags::of(P::visit_events));
+        View::over(cell).noted_as(set)
     }
 
     /// Returns the table `T`: a projection into SQL.
@@ -116,6 +118,7 @@ impl Wiring {
             }
         };
         let set = self.views.add_table(&table.folded, table.clone());
+        self.views.add_tags(Some(set), DeclaredTags::of(T::visit_events));
         Table::over(table).noted_as(set)
     }
 
@@ -141,6 +144,7 @@ impl Wiring {
     /// ```
     pub fn aggregate<A: Aggregate>(&mut self) {
         A::visit_events(&mut self.schemas);
+        self.views.add_tags(None, DeclaredTags::of(A::visit_events));
         self.namesakes.add_aggregate::<A>();
     }
 

@@ -85,8 +85,8 @@ impl OwnershipEpoch<'_> {
                 Ok(None) => break,
                 Ok(Some(at)) if before.last_conflict == Some(at) && !has_tags => {
                     permanent(format!(
-                        "it emits to a stream that exists since offset {at} without loading it; \
-                     load it and decide, or use `append`"
+                        "it emits to a stream that exists since offset {at}; load it and decide, or record \
+                         an event that continues it"
                     ))
                 }
                 Ok(Some(_)) if before.conflicts >= commands.node.limits.reruns => {
@@ -170,6 +170,9 @@ async fn handle_with_tx(
         Ok(has_tags) => has_tags,
         Err(fault) => return Ok(Err(failed(fault))),
     };
+    if has_tags {
+        subscription.views.guarded.check_tags(&commands.node, subscription.name, &mut staged);
+    }
     let (added, mut records) = people_added(&staged.people);
     let context = &event.meta.context();
     let (has_events, mut cause) = (!staged.events.is_empty(), None);

@@ -50,6 +50,7 @@ fn a_saga_that_begins_to_wait_after_its_event_is_forgotten_is_counted() {
         app.pass(2 * HOUR).await;
         let misses = misses(app.node());
         assert!(matches!(&misses[..], [one] if one.starts_with(r#"{kind="saga""#)), "{misses:?}");
+        app.assert_warns("may have missed").await;
     });
 }
 

@@ -165,7 +165,8 @@ impl Signals {
                 continue;
             }
             if wait.began_too_late(journal, &saga.id).await? {
-                agenda.commands.node.misses.report_saga(&saga.id.to_string(), &wait.stream);
+                let node = &agenda.commands.node;
+                node.misses.report_saga(node, &saga.id.to_string(), &wait.stream);
             }
         }
         let unsettled = signals.iter().map(|(_, step, _)| step).chain(&self.held);

@@ -1,0 +1,88 @@
+//! Finds the tags of `Tx::require` that match no event.
+//!
+//! No command is refused for one: a node knows only the events that it reads, so the tag may still be right.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use catga_core::{Condition, EventVisitor, KeyKind, Staged, StreamEvent, StreamPlace, Tag};
+
+/// The tags that the events of a view or an aggregate declare.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DeclaredTags {
+    fields: BTreeMap<&'static str, Vec<KeyKind>>,
+    /// False if an event was implemented by hand. None if the view names no events.
+    are_derived: Option<bool>,
+}
+
+impl EventVisitor for DeclaredTags {
+    fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
+        self.add(E::tag_fields(), !E::key_fields().is_empty());
+    }
+}
+
+impl DeclaredTags {
+    pub(crate) fn of(visit_events: impl FnOnce(&mut Self)) -> Self {
+        let mut tags = Self::default();
+        visit_events(&mut tags);
+        tags
+    }
+
+    fn add(&mut self, fields: Vec<(&'static str, KeyKind)>, is_derived: bool) {
+        *self.are_derived.get_or_insert(true) &= is_derived;
+        for (name, kind) in fields {
+            self.fields.entry(name).or_default().push(kind);
+        }
+    }
+
+    pub(super) fn may_have(&self, tag: &Tag) -> bool {
+        let (name, value) = split(tag);
+        let fits = |kind: &KeyKind| match kind {
+            KeyKind::Text => !value.contains('/'),
+            KeyKind::Integer => value.bytes().all(|it| matches!(it, b'-' | b'0'..=b'9')),
+            KeyKind::Uuid => value.len() == 36 && !value.contains(char::is_uppercase),
+            KeyKind::Unknown => true,
+        };
+        self.are_derived != Some(true)
+            || self.fields.get(name).is_some_and(|kinds| kinds.iter().any(fits))
+    }
+}
+
+/// Says what is wrong with a required tag, if anything. The transaction then also requires the similar tag of its own
+/// events, which costs at most another run.
+pub(super) fn check(staged: &mut Staged, is_declared: impl Fn(&Tag) -> bool) -> Option<String> {
+    let required = staged.conditions.iter().filter_map(|condition| match condition {
+        Condition::TagQuiet { tag, after } => Some((tag.clone(), *after)),
+        _ => None,
+    });
+    let mut required: BTreeMap<_, _> = required.collect();
+    let mut own: BTreeSet<_> = staged.events.iter().flat_map(|event| &event.tags).collect();
+    own.retain(|tag| required.remove(*tag).is_none());
+    if required.is_empty() {
+        return None;
+    }
+    let by_name: BTreeMap<_, _> = own.iter().map(|it| ((split(it).0, letters(it)), *it)).collect();
+    let by_value: BTreeMap<_, _> = by_name.iter().map(|((_, value), it)| (value, *it)).collect();
+    let mut problem = None;
+    for (tag, after) in &required {
+        let (name, value) = (split(tag).0, letters(tag));
+        let (why, similar) = match by_name.get(&(name, value.clone())) {
+            Some(own) => ("spells its value otherwise than the event that it records", Some(own)),
+            None if is_declared(tag) => continue,
+            None => ("no event of its views has a tag of that name and type", by_value.get(&value)),
+        };
+        let guard = similar.map(|own| Condition::TagQuiet { tag: (*own).clone(), after: *after });
+        staged.conditions.extend(guard);
+        problem = Some(format!("requires the tag `{name}`, but {why}"));
+    }
+    problem
+}
+
+fn split(tag: &Tag) -> (&str, &str) {
+    tag.as_str().split_once('/').unwrap_or((tag.as_str(), ""))
+}
+
+/// The value of a tag without its case, blanks and punctuation.
+fn letters(tag: &Tag) -> String {
+    let value = split(tag).1.replace("%2F", "").replace("%25", "");
+    value.chars().flat_map(char::to_lowercase).filter(|it| it.is_alphanumeric()).collect()
+}
