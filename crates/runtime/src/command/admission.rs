@@ -102,22 +102,9 @@ impl Admission {
             Err(_) => Box::pin(self.wait_for_permit(name, &entry, weight, until)).await?,
         };
         let session_guard = self.ids.take(context.message_id);
-        Ok(AdmittedCommand {
-            id: session_guard.id,
-            key,
-            hashes,
-            at: Timestamp::from_millis(self.node.host.wall_ms()),
-            until,
-            forwarded: None,
-            joined: None,
-            orderer: None,
-            stopwatch: None,
-            term: None,
-            is_rejectable: false,
-            session_guard,
-            _permit: permit,
-            _backlog: entry.admitted(until),
-        })
+        let mut call = AdmittedCommand::new(session_guard, key, until, permit, entry);
+        (call.hashes, call.at) = (hashes, Timestamp::from_millis(self.node.host.wall_ms()));
+        Ok(call)
     }
 
     /// Admits a command that a peer forwarded.
@@ -162,23 +149,9 @@ impl Admission {
             Ok(permit) => permit,
             Err(_) => Box::pin(self.wait_for_permit("a peer", &entry, weight, until)).await?,
         };
-        let session_guard = self.ids.of_peer(id);
-        Ok(AdmittedCommand {
-            id,
-            key,
-            hashes: PayloadHashes::default(),
-            at: Timestamp::default(),
-            until,
-            forwarded: Some(forwarded),
-            joined: None,
-            orderer: None,
-            stopwatch: None,
-            term: None,
-            is_rejectable: false,
-            session_guard,
-            _permit: permit,
-            _backlog: entry.admitted(until),
-        })
+        let mut call = AdmittedCommand::new(self.ids.of_peer(id), key, until, permit, entry);
+        call.forwarded = Some(forwarded);
+        Ok(call)
     }
 
     /// Ready once no command is in flight; no command is admitted afterwards.

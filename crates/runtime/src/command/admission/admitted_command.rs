@@ -50,7 +50,33 @@ pub(crate) struct ForwardedState {
     pub(crate) version: u32,
 }
 
-impl AdmittedCommand<'_> {
+impl<'c> AdmittedCommand<'c> {
+    #[inline]
+    pub(super) fn new(
+        session_guard: SessionGuard<'c>,
+        key: Option<IdempotencyKey>,
+        until: Duration,
+        permit: SemaphorePermit<'c>,
+        entry: BacklogEntry<'c>,
+    ) -> Self {
+        Self {
+            id: session_guard.id,
+            key,
+            hashes: PayloadHashes::default(),
+            at: Timestamp::default(),
+            until,
+            forwarded: None,
+            joined: None,
+            orderer: None,
+            stopwatch: None,
+            term: None,
+            is_rejectable: false,
+            session_guard,
+            _permit: permit,
+            _backlog: entry.admitted(until),
+        }
+    }
+
     /// True if no other call can be a retry of this command, since its id is new and it has no key.
     pub(crate) fn is_new(&self, is_retry: bool) -> bool {
         self.key.is_none() && !is_retry
