@@ -2,11 +2,13 @@
 
 mod cause;
 mod count;
+mod current_job;
 
 use catga_core::{Context, Fault, MessageId, StagedSend};
 
 pub(crate) use self::cause::Cause;
 pub(crate) use self::count::SendCount;
+pub(crate) use self::current_job::CurrentJob;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 

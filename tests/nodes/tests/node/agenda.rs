@@ -1,5 +1,6 @@
 //! Sends, schedules, sagas and the retention of events on simulated machines.
 
+mod called_sagas;
 mod causes;
 mod children;
 mod cluster;

@@ -21,7 +21,7 @@ use crate::command::commit::{Proposal, changed_meanwhile};
 use crate::command::faults::{invalid_effect, too_late};
 use crate::command::payload_order::list_order;
 use crate::command::people::keys::people_added;
-use crate::command::sends::SendOrigin;
+use crate::command::sends::{CurrentJob, SendOrigin};
 use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::queues::EffectDecision;
 use crate::command::streams::{boundary_writes, not_ended};
@@ -221,7 +221,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 Some(job) => job.origin.to_owned(),
                 None => format!("{}/{}", commands.node.journal.incarnation(), call.id),
             };
-            let (is_job, cause) = (call.joined.is_some(), call.joined.and_then(|job| job.cause));
+            let of_caller = CurrentJob::get().map(CurrentJob::known_cause);
+            let is_job = call.joined.is_some();
+            let cause = call.joined.map_or(of_caller.as_ref(), |job| job.cause);
             let sender = SendOrigin { context, origin, id: call.id, is_job, cause };
             commands.send_writes(&staged.sends, &sender)?.join(&mut effect);
         }

@@ -1,12 +1,15 @@
 use std::collections::BTreeMap;
 
-use catga_core::{Fault, RecordedEvent, payload_hash};
+use catga_core::{EventMeta, Fault, RecordedEvent, payload_hash};
 use catga_engine::RecordedAnswer;
 use catga_journal::Journal;
 use prost::Message;
 
 /// Begins a cause that is recorded as the answer of an effect without a caller. No JSON or MessagePack has its first byte.
 const MARK: &[u8] = b"\xc1catga.cause";
+
+/// The most links that a job passes from the sagas that it has called to the next one, which records them.
+const LINKS_MAX: usize = 64;
 
 /// Where a chain of subscribers, sends and sagas began. Its sagas get the events from there on, however late they begin.
 #[derive(Clone, PartialEq, Message)]
@@ -35,20 +38,36 @@ impl Cause {
         subscriber: &str,
         event: &RecordedEvent,
     ) -> Result<Self, Fault> {
-        let (meta, subscriber) = (&event.meta, format!("subscriber {subscriber}"));
+        let meta = &event.meta;
         if meta.causation.is_some()
             && let Some(recorded) =
                 journal.outcome(meta.position.offset).await?.payload.strip_prefix(MARK)
             && let Ok(mut cause) = Self::decode(recorded)
-            && cause.add(&subscriber)
+            && cause.add(&format!("subscriber {subscriber}"))
         {
             cause.links.insert(format!("{} {}", event.name, meta.stream), meta.version);
             return Ok(cause);
         }
+        Ok(Self::of_event(subscriber, meta))
+    }
+
+    /// The cause of a chain that begins with a delivery to `subscriber`.
+    pub(super) fn of_event(subscriber: &str, meta: &EventMeta) -> Self {
         let (offset, stream) = (Some(meta.position.offset.0), meta.stream.to_string());
         let mut cause = Self { offset, stream, version: meta.version, ..Self::default() };
-        cause.add(&subscriber);
-        Ok(cause)
+        cause.add(&format!("subscriber {subscriber}"));
+        cause
+    }
+
+    /// Leaves out the events that a saga has got: for each `EVENT STREAM`, those up to a version.
+    pub(crate) fn skip(&mut self, got: impl Iterator<Item = (String, u64)>) {
+        for (name, version) in got {
+            let known = self.links.entry(name).or_default();
+            *known = version.max(*known);
+        }
+        if self.links.len() > LINKS_MAX {
+            self.begin_again(None);
+        }
     }
 
     /// True if an event has begun the chain.

@@ -1,5 +1,7 @@
 //! Begins a saga for a caller, or joins the saga with the same key, and waits for the answer on the called node.
 
+mod called_by_job;
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task;
@@ -161,10 +163,11 @@ impl<'a> Caller<'a> {
             let (mut report, until) = (Report::new(call.id), call.until);
             *self.report = Some(report);
             let id = self.saga_id(&input.name, call.id).await?;
-            let mut offer = None;
+            let cause = called_by_job::cause(&*commands.node.journal, &input.name).await?;
+            let (is_of_job, mut offer) = (cause.is_some(), None);
             let is_new = context.key.is_none() && context.message_id.is_none();
             if is_new || matches!(self.progress(&id, asked).await?, Progress::Absent) {
-                offer = self.begin(&id, (&input, asked), &mut call).await?;
+                offer = self.begin(&id, (&input, asked), cause, &mut call).await?;
             }
             if offer.is_none() && tenant_beside_key(context).is_some() {
                 Box::pin(self.check_tenant(&id)).await?;
@@ -172,6 +175,9 @@ impl<'a> Caller<'a> {
             // A waiting caller does not count against `limits.in_flight`, which the steps need.
             drop(call);
             let (answer, offset) = self.answer(&id, asked, until, offer).await?;
+            if is_of_job {
+                Box::pin(called_by_job::note_answer(&*commands.node.journal, &id)).await;
+            }
             commands.balancer.wait_for_leader(offset).await;
             let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
             report.position = Some(commands.node.position(offset));
@@ -228,6 +234,7 @@ impl<'a> Caller<'a> {
         &'i self,
         id: &'i SagaId,
         (input, asked): (&EncodedCommand, Input<'_>),
+        cause: Option<Cause>,
         call: &mut AdmittedCommand<'_>,
     ) -> Result<Option<Offer<'i>>, Fault> {
         let commands = &self.agenda.commands;
@@ -238,7 +245,7 @@ impl<'a> Caller<'a> {
             context: StoredContext::new(self.context, call.id),
             digest: asked.digest,
             tuple_order: asked.order,
-            cause: Some(Cause::default()),
+            cause: Some(cause.unwrap_or_default()),
             ..RunStart::default()
         };
         let (writes, offer) = self.first_effect(id, began, call.id);

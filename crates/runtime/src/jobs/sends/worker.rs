@@ -192,8 +192,9 @@ impl DueSend<'_> {
                 }
             }
             Handler::Plain(run) => {
+                let applied = commands.node.journal.applied().get();
                 let answer =
-                    run(payload, context.clone(), commands.node.journal.applied().get()).await;
+                    run(payload, context.clone(), applied, record.cause_of_handler()).await;
                 (answer, Some(removal.clone()))
             }
             Handler::Saga(_) => {

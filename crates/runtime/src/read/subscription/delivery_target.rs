@@ -7,6 +7,7 @@ use catga_core::{
 };
 use catga_host::BoxFuture;
 
+use crate::command::sends::CurrentJob;
 use crate::read::bridge::{BridgeMonitor, InboxTarget, OutboxTarget};
 
 /// What a subscription delivers its events to.
@@ -104,6 +105,7 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
             let (subscriber, layers) = (&self.subscriber, &*self.layers);
             let delivered =
                 deliver_recorded(subscriber, layers, &event, &delivery, &context, scope);
+            let delivered = CurrentJob::Delivery(H::NAME, recorded.clone()).scope(delivered);
             let (delivered, postponed) = CallSite::Attempt.scope(delivered).await;
             delivered.map_err(|error| match postponed {
                 Some(wait) => DeliveryError::Postponed(error, wait),

@@ -45,6 +45,7 @@ impl Machine {
                             command.payload,
                             self.context.clone(),
                             agenda.commands.node.journal.applied().get(),
+                            self.saga.cause_of_step(step),
                         )),
                         _ => {
                             durable.get_or_insert((step, command));

@@ -34,7 +34,8 @@ pub(super) fn injected(
         (None, _) => detached_call(agenda, saga, step),
         (Some(command), Some(Handler::Plain(run))) => {
             let applied = agenda.commands.node.journal.applied().get();
-            Some(run(command.payload.clone(), history.began.context.to_context(), applied))
+            let context = history.began.context.to_context();
+            Some(run(command.payload.clone(), context, applied, saga.cause_of_step(step)))
         }
         _ => None,
     })

@@ -1,0 +1,37 @@
+//! The cause of a saga that a subscriber calls, or the handler of a send or a step.
+
+use catga_core::Fault;
+use catga_journal::Journal;
+
+use crate::command::sends::{Cause, CurrentJob};
+use crate::jobs::saga::SagaId;
+use crate::jobs::saga::event::StepKind;
+use crate::jobs::saga::instance::Instance;
+use crate::jobs::saga::run_history::RunHistory;
+
+/// The cause of a saga of `command` that is called now; none unless a job calls it.
+pub(super) async fn cause(journal: &dyn Journal, command: &str) -> Result<Option<Cause>, Fault> {
+    let Some(found) = CurrentJob::get().map(|job| Box::pin(job.cause(journal))) else {
+        return Ok(None);
+    };
+    let mut cause = found.await?;
+    if !cause.add(command) {
+        cause.begin_again(None);
+    }
+    Ok(Some(cause))
+}
+
+/// Keeps the events that the saga `id` has got from the next sagas of the job, or one payment would count for all. If
+/// they are not known, those count from their own start.
+pub(super) async fn note_answer(journal: &dyn Journal, id: &SagaId) {
+    let saga = Instance::load(journal, id).await.ok().flatten();
+    CurrentJob::change_cause(|cause| match saga.map(|it| it.history).filter(has_all_cursors) {
+        Some(run) => cause.skip(run.began.cursors.into_iter().map(|(name, it)| (name, it.version))),
+        None => cause.begin_again(None),
+    });
+}
+
+fn has_all_cursors(run: &RunHistory) -> bool {
+    let has_children = run.steps.iter().any(|step| step.plan.kind() == StepKind::Child);
+    run.began.run == 0 && !run.is_forgotten && !has_children
+}
