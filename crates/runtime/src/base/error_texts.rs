@@ -1,84 +1,71 @@
-//! Removes personal data from the error texts of background work, before they are stored, logged or shown.
+//! Encrypts the error texts of background work before they are stored or logged, and decrypts them for operators.
 //!
-//! The text of an error is the program's own, and often quotes what the program has just decrypted. It is recorded in
-//! the clear, where no erasure reaches it. So the node remembers the last values that have passed its cipher, in memory
-//! only, and removes their words from the text. It watches the cipher and not the attempt, since the attempt may
-//! decrypt in another task.
+//! The text of an error is the program's own. It may have the data of any person in any form, so no search finds it.
+//! A node with root keys therefore encrypts the whole text, and shows it only until the next erasure of any person.
+//! The key is stored beside the text and is never rotated: like the key of an erased person, it ends with its root key.
+//!
+//! The stored form is a text too, `[encrypted KEY.TEXT]` in base64. So it may be part of a longer one, and a node of an
+//! earlier build passes it on.
 
-mod words;
-
-use std::collections::VecDeque;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use base64::prelude::{BASE64_STANDARD_NO_PAD as BASE64, Engine};
 use bytes::Bytes;
 use catga_core::saga::AttemptError;
-use catga_core::{CipherError, Fault, PersonCipher};
-use parking_lot::Mutex;
+use catga_core::{Fault, FaultCode, Offset, PersonCipher, person_record};
+use catga_journal::Journal;
+use futures_util::FutureExt;
 
-use self::words::PersonalWords;
+/// The person to whom all error texts belong. Each erasure writes its record. No program has this id, since its `%`
+/// would be escaped.
+pub(crate) const ANY_PERSON: &str = "%any";
 
 /// The most characters of an error that a record keeps.
 const ERROR_CHARS_MAX: usize = 500;
 
-/// The most bytes of remembered values.
-const BYTES_MAX: usize = 1 << 20;
+/// The most bytes of those characters once they are encrypted, with their key.
+const ENCRYPTED_BYTES_MAX: usize = 3900;
 
-/// How many values from before an attempt count too. The program or a connection may have kept one of them.
-const EARLIER_VALUES: u64 = 64;
-
-/// Replaces a text that cannot be checked.
-const WITHHELD: &str = "the text of the error is withheld: the node has used too much personal data \
-                        during the attempt to check it";
+const MARK: &str = "[encrypted ";
+const ERASED: &str = "[withheld, since a person was erased afterwards]";
+const UNREADABLE: &str = "[withheld, since its key cannot be used]";
 
 /// The error texts of one node.
 #[derive(Debug)]
-pub(crate) struct ErrorTexts(Option<Arc<WatchedCipher>>);
+pub(crate) struct ErrorTexts {
+    journal: Arc<dyn Journal>,
+    /// Without a cipher, all texts stay as they are.
+    cipher: Option<Arc<dyn PersonCipher>>,
+    /// The key of this process, encrypted with a root key.
+    key: OnceLock<Bytes>,
+}
 
-/// The number of values that had passed the cipher when an attempt began.
+/// The offset that was applied when an attempt began. It could decrypt the data of people who are erased later.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ErrorWatch(u64);
-
-struct WatchedCipher {
-    inner: Arc<dyn PersonCipher>,
-    recent: Mutex<RecentValues>,
-}
-
-#[derive(Default)]
-struct RecentValues {
-    /// The encoded values, oldest first.
-    bytes: VecDeque<u8>,
-    lengths: VecDeque<usize>,
-    /// Also counts the values that are forgotten.
-    count: u64,
-}
+pub(crate) struct ErrorWatch(Offset);
 
 impl ErrorTexts {
-    /// Replaces `cipher` by one that is watched. Without a cipher, all texts stay as they are.
-    pub(crate) fn watching(cipher: &mut Option<Arc<dyn PersonCipher>>) -> Self {
-        let watched = |inner| Arc::new(WatchedCipher { inner, recent: Mutex::default() });
-        let watched = cipher.take().map(watched);
-        *cipher = watched.clone().map(|watched| watched as Arc<dyn PersonCipher>);
-        Self(watched)
+    pub(crate) fn new(journal: Arc<dyn Journal>, cipher: Option<Arc<dyn PersonCipher>>) -> Self {
+        Self { journal, cipher, key: OnceLock::new() }
     }
 
     /// Call this before the program's code runs.
     pub(crate) fn watch(&self) -> ErrorWatch {
-        ErrorWatch(self.0.as_ref().map_or(0, |cipher| cipher.recent.lock().count))
+        ErrorWatch(self.cipher.as_ref().map_or(Offset::ZERO, |_| self.journal.applied().get()))
     }
 
-    /// Returns `error` without the personal data that the node has used `since` the watch began.
+    /// Returns `error` as it may be stored and logged. The code of a fault stays readable.
     pub(crate) fn clean(&self, since: ErrorWatch, error: impl fmt::Display) -> String {
         let error = error.to_string();
-        let Some(cipher) = &self.0 else { return error };
-        let recent = cipher.recent.lock();
-        let used = recent.count - since.0;
-        if used > recent.lengths.len() as u64 {
-            return WITHHELD.to_owned();
-        }
-        let values = recent.last((used + EARLIER_VALUES) as usize);
-        drop(recent);
-        PersonalWords::of(&values, used > 0).remove_from(&error)
+        let Some(cipher) = &self.cipher else { return error };
+        // An error may quote earlier ones, and must not outlive them.
+        let (error, oldest) = self.decrypt_all(&error);
+        tracing::trace!(target: "catga_runtime::error_texts", error, "encrypting an error");
+        let code = error.split_once(": ").filter(|(code, _)| FaultCode::parse(code).is_some());
+        let (code, text) = error.split_at(code.map_or(0, |(code, _)| code.len() + 2));
+        let text = self.encrypt(&**cipher, since.0.min(oldest), text);
+        format!("{code}{}", text.as_deref().unwrap_or(UNREADABLE))
     }
 
     /// As [`clean`](Self::clean), for the message of a fault.
@@ -97,97 +84,75 @@ impl ErrorTexts {
         *text = self.clean(since, &*text);
         error
     }
-}
 
-impl RecentValues {
-    fn push(&mut self, value: &[u8]) {
-        self.count += 1;
-        self.bytes.extend(value);
-        self.lengths.push_back(value.len());
-        // Each length takes room too, so that empty values are bounded.
-        while self.bytes.len() + self.lengths.len() * size_of::<usize>() > BYTES_MAX
-            && let Some(length) = self.lengths.pop_front()
-        {
-            self.bytes.drain(..length);
+    /// Decrypts the errors in `text` for an operator. The result must not be stored or logged.
+    pub(crate) fn show(&self, text: &mut String) {
+        *text = self.decrypt_all(text).0;
+    }
+
+    fn encrypt(&self, cipher: &dyn PersonCipher, since: Offset, text: &str) -> Option<String> {
+        if self.key.get().is_none() {
+            let _ = self.key.set(cipher.create_key(ANY_PERSON).ok()?);
         }
+        let (key, mut plain) = (self.key.get()?, since.0.to_be_bytes().to_vec());
+        plain.extend(String::from_iter(text.chars().take(ERROR_CHARS_MAX)).bytes());
+        let encrypted = cipher.encrypt(ANY_PERSON, key, &plain).ok()?;
+        // The cipher of the test kit hides nothing, so that a failed test shows the text.
+        Some(match encrypted == plain {
+            true => text.to_owned(),
+            false => format!("{MARK}{}.{}]", BASE64.encode(key), BASE64.encode(encrypted)),
+        })
     }
 
-    fn last(&self, count: usize) -> Vec<Vec<u8>> {
-        let mut end = self.bytes.len();
-        let value = |length: &usize| {
-            end -= length;
-            self.bytes.range(end..end + length).copied().collect()
-        };
-        self.lengths.iter().rev().take(count).map(value).collect()
+    /// Also returns the offset at which the oldest of the decrypted errors began.
+    fn decrypt_all(&self, mut text: &str) -> (String, Offset) {
+        let (mut shown, mut oldest) = (String::new(), Offset(u64::MAX));
+        while let Some((before, encrypted, after)) = split_at_encrypted(text) {
+            shown.push_str(before);
+            match self.decrypt(encrypted).zip(self.last_erasure()) {
+                Some(((since, _), erased)) if since < erased => shown.push_str(ERASED),
+                Some(((since, error), _)) => {
+                    oldest = oldest.min(since);
+                    shown.push_str(&error);
+                }
+                None => shown.push_str(UNREADABLE),
+            }
+            text = after;
+        }
+        (shown + text, oldest)
+    }
+
+    fn decrypt(&self, encrypted: &str) -> Option<(Offset, String)> {
+        let (key, text) = encrypted.split_once('.')?;
+        let (key, text) = (BASE64.decode(key).ok()?, BASE64.decode(text).ok()?);
+        let plain = self.cipher.as_ref()?.decrypt(ANY_PERSON, &key, &text).ok()?;
+        let (since, text) = plain.split_first_chunk()?;
+        Some((Offset(u64::from_be_bytes(*since)), String::from_utf8_lossy(text).into_owned()))
+    }
+
+    /// None if it is not known. A check of the health cannot wait, and a replica reads a record at once.
+    fn last_erasure(&self) -> Option<Offset> {
+        let record = self.journal.record(&person_record(ANY_PERSON)).now_or_never()?.ok()?;
+        Some(record.map_or(Offset::ZERO, |record| record.offset))
     }
 }
 
-impl PersonCipher for WatchedCipher {
-    fn create_key(&self, person: &str) -> Result<Bytes, CipherError> {
-        self.inner.create_key(person)
-    }
-
-    fn rotate_key(&self, person: &str, key: &[u8]) -> Result<Option<Bytes>, CipherError> {
-        self.inner.rotate_key(person, key)
-    }
-
-    fn encrypt(&self, person: &str, key: &[u8], text: &[u8]) -> Result<Bytes, CipherError> {
-        self.recent.lock().push(text);
-        self.inner.encrypt(person, key, text)
-    }
-
-    fn decrypt(&self, person: &str, key: &[u8], encrypted: &[u8]) -> Result<Vec<u8>, CipherError> {
-        self.inner.decrypt(person, key, encrypted).inspect(|text| self.recent.lock().push(text))
-    }
+/// The first encrypted error in `text`, without its brackets, and what is before and after it.
+fn split_at_encrypted(text: &str) -> Option<(&str, &str, &str)> {
+    text.match_indices(MARK).find_map(|(at, _)| {
+        let rest = &text[at + MARK.len()..];
+        let end = rest.find(|it: char| !it.is_ascii_alphanumeric() && !"+/.".contains(it))?;
+        let (encrypted, after) = (&rest[..end], rest[end..].strip_prefix(']')?);
+        (end <= ENCRYPTED_BYTES_MAX && encrypted.contains('.')).then_some((
+            &text[..at],
+            encrypted,
+            after,
+        ))
+    })
 }
 
-impl fmt::Debug for WatchedCipher {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.inner.fmt(f)
-    }
-}
-
-/// The beginning of an error, as a record keeps it.
+/// The beginning of an error, as a record keeps it. An encrypted error within it does not count.
 pub(crate) fn shortened(text: &str) -> String {
-    text.chars().take(ERROR_CHARS_MAX).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[derive(Debug)]
-    struct Clear;
-
-    impl PersonCipher for Clear {
-        fn create_key(&self, _: &str) -> Result<Bytes, CipherError> {
-            Ok(Bytes::new())
-        }
-
-        fn rotate_key(&self, _: &str, _: &[u8]) -> Result<Option<Bytes>, CipherError> {
-            Ok(None)
-        }
-
-        fn encrypt(&self, _: &str, _: &[u8], text: &[u8]) -> Result<Bytes, CipherError> {
-            Ok(Bytes::copy_from_slice(text))
-        }
-
-        fn decrypt(&self, _: &str, _: &[u8], encrypted: &[u8]) -> Result<Vec<u8>, CipherError> {
-            Ok(encrypted.to_vec())
-        }
-    }
-
-    #[test]
-    fn text_is_withheld_once_a_value_of_the_attempt_is_forgotten() {
-        let mut cipher: Option<Arc<dyn PersonCipher>> = Some(Arc::new(Clear));
-        let (texts, cipher) = (ErrorTexts::watching(&mut cipher), cipher.expect("it is replaced"));
-        let long = texts.watch();
-        cipher.decrypt("1", &[], b"\"Ann\"").expect("decrypted");
-        assert_eq!(texts.clean(long, "no Ann here"), "no [personal] here");
-        assert_eq!(texts.clean(texts.watch(), "no Ann here"), "no [personal] here");
-        for _ in 0..2 {
-            cipher.encrypt("2", &[], &vec![b' '; BYTES_MAX / 2]).expect("encrypted");
-        }
-        assert_eq!(texts.clean(long, "no Ann here"), WITHHELD);
-    }
+    let encrypted = split_at_encrypted(text).map_or(0, |(_, it, _)| MARK.len() + it.len() + 1);
+    text.chars().take(ERROR_CHARS_MAX + encrypted).collect()
 }

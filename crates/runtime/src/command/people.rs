@@ -65,8 +65,8 @@ pub(crate) async fn erase(commands: &Commands, id: &str, reason: &str) -> Result
         RecordedPerson::Unknown => return Err(no_data(&person_record(id).key())),
         RecordedPerson::Known { .. } => {}
     }
-    let (event, record) = person_erased(id, reason.trim());
-    commands.append_with_records(event, vec![record]).await?;
+    let (event, records) = person_erased(id, reason.trim());
+    commands.append_with_records(event, records).await?;
     tracing::info!(person = id, "erased the data of a person");
     Ok(())
 }

@@ -41,6 +41,7 @@ impl Node {
     pub fn health(&self) -> Health {
         let mut findings: Vec<_> = unreadiness(self).map(Finding::blocking).collect();
         findings.extend(degradations(self));
+        findings.iter_mut().for_each(|it| self.0.context.error_texts.show(&mut it.message));
         self.0.checks.date(&mut findings, Timestamp::from_millis(self.0.context.host.wall_ms()));
         let messages = |is_blocking: bool| -> Vec<String> {
             let chosen = findings.iter().filter(|finding| finding.is_blocking == is_blocking);

@@ -5,12 +5,20 @@ use catga_core::{Fault, Position};
 use super::Node;
 use crate::read::subscription::{DeadLetterRequest, SubscriberAdmin};
 use crate::read::tables::TableRequests;
-use crate::{DeadLetter, OwnerlessSubscriber, SubscriberStatus};
+use crate::{DeadLetter, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
 
 impl Node {
     /// The status of each subscriber.
     pub fn subscribers(&self) -> Vec<SubscriberStatus> {
-        self.0.subscriptions.status(self.0.context.journal.applied().get())
+        let mut all = self.0.subscriptions.status(self.0.context.journal.applied().get());
+        for status in &mut all {
+            if let SubscriberState::Retrying { error, .. } | SubscriberState::Paused { error } =
+                &mut status.state
+            {
+                self.0.context.error_texts.show(error);
+            }
+        }
+        all
     }
 
     /// Resumes a paused subscriber. Returns false if none of that name is paused on this node, or if the jobs of this
@@ -36,10 +44,12 @@ impl Node {
     /// # Errors
     /// When there is no such subscriber, or no leader confirms the head of the journal.
     pub async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
-        match self.table_requests(subscriber) {
-            Some(table) => table.list().await,
-            None => self.subscriber_admin().dead_letters(subscriber).await,
-        }
+        let mut letters = match self.table_requests(subscriber) {
+            Some(table) => table.list().await?,
+            None => self.subscriber_admin().dead_letters(subscriber).await?,
+        };
+        letters.iter_mut().for_each(|it| self.0.context.error_texts.show(&mut it.error));
+        Ok(letters)
     }
 
     /// Requests another delivery of the dead letter at `position` and `index`, with as many attempts as a

@@ -1,12 +1,16 @@
-//! Stored error texts keep no personal data.
+//! No error text outlives an erasure.
 
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{Limits, People, Personal, RootKeys};
+use catga::resilience::Breaker;
+use catga::{Limits, Outside, People, Personal, RootKeys};
 use catga_testkit::Wait;
+
+/// The address, as the mail server quotes it.
+const QUOTE: &str = "550 <tset.liam@suniriuq>";
 
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "member.enrol", reply = Personal<String>)]
@@ -39,14 +43,24 @@ struct GreetInTx(Personal<String>);
 #[command(name = "member.court")]
 struct Court(Personal<String>);
 
-struct Club(People);
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "member.expel")]
+struct Expel;
+
+struct Club(People, Outside<Fault>);
 
 impl Club {
     async fn bounce(&self, to: &Personal<String>) -> Fault {
         let (people, to) = (self.0.clone(), to.clone());
         let address = tokio::spawn(async move { people.decrypt(&to).await }).await;
         let address = address.expect("it ends").expect("it is readable").unwrap_or_default();
-        Fault::internal(format!("550 <{}>: mailbox is full", address.to_uppercase()))
+        let fault = Fault::internal(format!("550 <{}>", String::from_iter(address.chars().rev())));
+        let (mail, error) = (self.1.clone(), fault.clone());
+        // In a task, so that the open breaker postpones nothing.
+        let call =
+            async move { mail.call(|| std::future::ready(Err::<(), _>(error.clone()))).await };
+        let _ = tokio::spawn(call).await;
+        fault
     }
 }
 
@@ -72,6 +86,10 @@ impl Club {
         saga.send(Greet(cmd.0)).await
     }
 
+    async fn expel(&self, _cmd: Expel, _saga: &Saga) -> Answer<()> {
+        Err(Fault::internal(QUOTE).into())
+    }
+
     #[subscriber(name = "greetings", each = "cluster", from = "start")]
     async fn enrolled(&self, event: &Enrolled) -> Result<(), Fault> {
         Err(self.bounce(&event.address).await)
@@ -86,26 +104,50 @@ fn has_text(path: &Path, text: &str) -> bool {
 }
 
 #[tokio::test]
-async fn errors_of_background_work_are_stored_without_personal_data() {
+async fn errors_of_background_work_are_readable_until_an_erasure() {
     let (dir, mut limits) = (tempfile::tempdir().expect("a directory"), Limits::default());
     (limits.delivery_attempts, limits.retry_period) = (1, Duration::from_secs(1));
     let builder = Catga::builder().personal_data(RootKeys::random()).limits(limits);
-    let builder = builder.service(|n| Club(n.people())).data_dir(dir.path());
+    let breaker = Breaker::new(1, Duration::from_secs(60));
+    let builder = builder
+        .service(move |n| {
+            Club(n.people(), n.outside("mail").breaker_with(breaker, |_: &Fault| true))
+        })
+        .data_dir(dir.path());
     let node = builder.start().await.expect("it starts");
     let address = node.send(Enrol("quirinus@mail.test".into())).await.expect("enrolled");
     let _ = node.send(Court(address)).key("k").deadline(Duration::from_millis(500)).await;
+    node.send(Expel).key("k").await.expect_err("it fails");
 
+    let dead = async |name: &str| {
+        node.sends().get(name).await.ok().filter(|it| it.due.is_none())?.last_error
+    };
     let texts = async || {
         let letter = node.dead_letters("greetings").await.ok()?.pop()?.error;
-        let plain = node.sends().get("plain").await.ok()?.last_error?;
-        let with_tx = node.sends().get("with-tx").await.ok()?.last_error?;
+        let plain = dead("plain").await?;
+        let with_tx = dead("with-tx").await?;
         let paused = node.saga::<Court>("k").status().await.ok()?.summary.reason?;
-        Some([letter, plain, with_tx, paused])
+        let failed = node.saga::<Expel>("k").status().await.ok()?.answer?;
+        let health = node.health().degraded.concat();
+        Some([letter, plain, with_tx, paused, format!("{failed:?}"), health])
     };
     Wait::secs(20).until_async("all have failed", async || texts().await.is_some()).await;
     for text in texts().await.expect("all have failed") {
-        assert!(text.contains("550 <[personal]>: mailbox is full"), "{text}");
+        assert!(text.contains(QUOTE), "{text}");
+    }
+    node.people().erase(&1_u32, "asked").await.expect("erased");
+    for text in texts().await.expect("all have failed") {
+        assert!(!text.contains(QUOTE) && text.contains("was erased"), "{text}");
     }
     node.shutdown().await;
-    assert!(has_text(dir.path(), "mailbox is full") && !has_text(dir.path(), "QUIRINUS"));
+    assert!(has_text(dir.path(), "member.greet") && !has_text(dir.path(), QUOTE));
+}
+
+#[tokio::test]
+async fn a_late_cancel_does_not_quote_the_answer() {
+    let builder = Catga::builder().service(|n| Club(n.people(), n.outside("mail")));
+    let node = builder.start().await.expect("it starts");
+    node.send(Expel).key("k").await.expect_err("it fails");
+    let fault = node.saga::<Expel>("k").cancel("late").await.expect_err("it has answered");
+    assert!(!fault.message().contains(QUOTE), "{fault}");
 }

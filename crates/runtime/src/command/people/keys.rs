@@ -10,6 +10,7 @@ use catga_engine::RecordWrite;
 use prost::Message;
 
 use crate::base::context::NodeContext;
+use crate::base::error_texts::ANY_PERSON;
 
 /// The event that records the creation of a person's key. Scanning for it lists all people.
 pub(crate) const ADDED: &str = "catga.person.added";
@@ -99,11 +100,15 @@ pub(crate) fn people_added(people: &[StagedPerson]) -> (Vec<NewEvent>, Vec<Recor
     recorded.unzip()
 }
 
-/// The event and the record that erase the person `id`. The record stays, so that the person gets no new key.
-pub(crate) fn person_erased(id: &str, reason: &str) -> (NewEvent, RecordWrite) {
+/// The event and the records that erase the person `id`, and all error texts so far. The record of the person stays,
+/// so that the person gets no new key.
+pub(crate) fn person_erased(id: &str, reason: &str) -> (NewEvent, Vec<RecordWrite>) {
     let payload =
         serde_json::json!({ "person": person_record(id).key(), "reason": reason }).to_string();
-    (event(id, ERASED, payload.into()), key_record(id, Bytes::new()))
+    (
+        event(id, ERASED, payload.into()),
+        [id, ANY_PERSON].map(|id| key_record(id, Bytes::new())).into(),
+    )
 }
 
 /// Writes the encrypted `key` of the person `id`.

@@ -1,4 +1,4 @@
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode};
@@ -11,7 +11,8 @@ use super::breaker::{Breaker, Circuit, Ticket, Transition};
 use super::metrics::DependencyMetrics;
 use crate::Finding;
 use crate::Rate;
-use crate::base::error_texts::shortened;
+use crate::base::context::NodeContext;
+use crate::base::error_texts::{ErrorWatch, shortened};
 use crate::jobs::outside::rate::TokenBucket;
 
 /// The default limits for running and for waiting attempts.
@@ -29,6 +30,7 @@ pub(super) struct Dependency {
     pub(super) metrics: DependencyMetrics,
     /// Set when the node starts.
     host: OnceLock<Arc<dyn Host>>,
+    node: OnceLock<Weak<NodeContext>>,
     running: Semaphore,
     state: Mutex<State>,
 }
@@ -50,11 +52,17 @@ struct State {
 impl Dependency {
     pub(super) fn new(name: &'static str, metrics: DependencyMetrics) -> Self {
         let running = Semaphore::new(CONCURRENCY.0 as usize);
-        Self { name, metrics, host: OnceLock::new(), running, state: Mutex::default() }
+        let (host, node) = Default::default();
+        Self { name, metrics, host, node, running, state: Mutex::default() }
     }
 
-    pub(super) fn set_host(&self, host: &Arc<dyn Host>) {
-        self.host.get_or_init(|| host.clone());
+    pub(super) fn start(&self, node: &Arc<NodeContext>) {
+        self.host.get_or_init(|| node.host.clone());
+        self.node.get_or_init(|| Arc::downgrade(node));
+    }
+
+    fn node(&self) -> Option<Arc<NodeContext>> {
+        self.node.get()?.upgrade()
     }
 
     pub(super) fn host(&self) -> &dyn Host {
@@ -144,7 +152,8 @@ impl Dependency {
     pub(super) fn admit(&self, timeout: Duration) -> Result<BreakerPermit<'_>, Fault> {
         let ticket = self.state.lock().circuit.admit(self.host().now(), timeout);
         let ticket = ticket.map_err(|wait| self.breaker_is_open(wait))?;
-        Ok(BreakerPermit { dependency: self, ticket })
+        let watch = self.node().map(|node| node.error_texts.watch());
+        Ok(BreakerPermit { dependency: self, ticket, watch })
     }
 
     pub(super) fn breaker_is_open(&self, wait: Duration) -> Fault {
@@ -189,6 +198,7 @@ impl Drop for QueueGuard<'_> {
 pub(super) struct BreakerPermit<'a> {
     dependency: &'a Dependency,
     ticket: Ticket,
+    watch: Option<ErrorWatch>,
 }
 
 impl BreakerPermit<'_> {
@@ -209,7 +219,11 @@ impl BreakerPermit<'_> {
         let Some(transition) = state.circuit.record_failure(self.ticket, breaker, now) else {
             return;
         };
-        state.last_error = shortened(error);
+        let error = match self.dependency.node().zip(self.watch) {
+            Some((node, watch)) => node.error_texts.clean(watch, error),
+            None => error.to_owned(),
+        };
+        state.last_error = shortened(&error);
         metrics.breaker_open.set(1);
         let (failures, wait) =
             (state.circuit.failures, state.circuit.wait(now).unwrap_or_default());

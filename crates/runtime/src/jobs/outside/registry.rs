@@ -1,12 +1,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catga_host::Host;
-
 use super::dependency::Dependency;
 use super::metrics::MetricFamilies;
 use crate::Finding;
 use crate::StartFault;
+use crate::base::context::NodeContext;
 use crate::base::metrics::Metrics;
 
 /// The systems that a node calls, by name.
@@ -38,8 +37,8 @@ impl Dependencies {
         }
     }
 
-    pub(crate) fn start(&self, host: &Arc<dyn Host>, metrics: &Metrics) {
-        self.all.values().for_each(|dependency| dependency.set_host(host));
+    pub(crate) fn start(&self, node: &Arc<NodeContext>, metrics: &Metrics) {
+        self.all.values().for_each(|dependency| dependency.start(node));
         if !self.all.is_empty() {
             metrics.register(|registry| self.metrics.register(registry));
         }

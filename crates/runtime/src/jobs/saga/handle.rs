@@ -86,7 +86,10 @@ impl<'n> Sagas<'n> {
             let is_held = !is_resumed && record.incarnation != journal.incarnation();
             is_wanted.then(|| SagaSummary::of(&SagaId::of_job(job), &record, is_held))
         };
-        RecordScan::new(journal, PREFIX, from).list(limit, summary).await
+        let mut listed = RecordScan::new(journal, PREFIX, from).list(limit, summary).await?;
+        let reasons = listed.items.iter_mut().filter_map(|saga| saga.reason.as_mut());
+        reasons.for_each(|reason| self.0.commands.node.error_texts.show(reason));
+        Ok(listed)
     }
 }
 
@@ -113,7 +116,9 @@ impl SagaHandle<'_> {
     pub async fn status(&self) -> Result<SagaStatus, Fault> {
         let saga = self.load().await?;
         let is_held = !saga.has_ended() && self.agenda.holds(saga.record.incarnation).await?;
-        Ok(SagaStatus::of(&saga, is_held, Now::of(&self.agenda.commands)))
+        let mut status = SagaStatus::of(&saga, is_held, Now::of(&self.agenda.commands));
+        status.errors().for_each(|error| self.agenda.commands.node.error_texts.show(error));
+        Ok(status)
     }
 
     /// Requests that the saga stops and compensates its steps. The request is durable when this returns.
@@ -124,9 +129,9 @@ impl SagaHandle<'_> {
     /// `wrong-state` if the saga has answered.
     pub async fn cancel(&self, reason: &str) -> Result<(), Fault> {
         let (commands, saga) = (&self.agenda.commands, self.load().await?);
-        if let Some(answer) = SagaStatus::of(&saga, false, Now::of(commands)).answer {
-            let answer = shortened(&serde_json::to_string(&answer).unwrap_or_default());
-            return Err(self.wrong_state("cancel", &format!("it has answered {answer}")));
+        if saga.history.answer().is_some() {
+            // Any caller may read the text of this fault, so it does not quote the answer.
+            return Err(self.wrong_state("cancel", "it has answered; see its status"));
         }
         let mut writes = Writes::default();
         saga.id.cancel(&shortened(reason), commands, &mut writes);

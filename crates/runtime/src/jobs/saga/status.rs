@@ -192,6 +192,16 @@ impl SagaStatus {
         }
     }
 
+    /// The texts of all its errors.
+    pub(super) fn errors(&mut self) -> impl Iterator<Item = &mut String> {
+        fn fault(answer: &mut Option<SagaAnswer>) -> Option<&mut String> {
+            if let Some(SagaAnswer::Fault(text)) = answer { Some(text) } else { None }
+        }
+        let steps =
+            self.steps.iter_mut().flat_map(|it| [it.last_error.as_mut(), fault(&mut it.result)]);
+        steps.chain([self.summary.reason.as_mut(), fault(&mut self.answer)]).flatten()
+    }
+
     /// The input of the run as the command `C`.
     ///
     /// # Errors

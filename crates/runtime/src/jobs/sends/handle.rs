@@ -137,7 +137,8 @@ impl Sends<'_> {
         due: Option<Time>,
         downtimes: &Downtimes,
     ) -> SendStatus {
-        let Failures { attempts, last_error, .. } = record.failures;
+        let Failures { attempts, mut last_error, .. } = record.failures;
+        self.0.commands.node.error_texts.show(&mut last_error);
         SendStatus {
             name: name.to_owned(),
             command: record.command.name,

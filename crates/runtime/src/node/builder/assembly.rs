@@ -211,7 +211,7 @@ impl Assembly {
         self.wiring.views.link(&self.views);
         let metrics = Arc::new(Metrics::new(commands.node.tracer.clone()));
         metrics.register(|registry| commands.node.misses.register(registry));
-        self.wiring.dependencies.start(host, &metrics);
+        self.wiring.dependencies.start(&context, &metrics);
         let mut registry = self.registry;
         for register in self.ephemeral {
             register(&mut registry, &context);

@@ -201,7 +201,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         }
         let deadlines = Deadlines::new(host.clone());
         let deadlines_task = host.spawn("deadlines", Box::pin(deadlines.clone().watch()));
-        let mut person_cipher = assembly.person_cipher.take();
+        let person_cipher = assembly.person_cipher.take();
         let context = Arc::new(NodeContext {
             tracer: NodeTracer::current(&host, &name).inspect(|_| journal.time_entries()),
             name,
@@ -215,7 +215,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             incidents: Default::default(),
             misses: Misses::default(),
             followers: Default::default(),
-            error_texts: ErrorTexts::watching(&mut person_cipher),
+            error_texts: ErrorTexts::new(journal.clone(), person_cipher.clone()),
         });
         let is_new = journal.applied().get() == Offset::ZERO;
         let own = (is_balanced.then(|| assembly.announcement()), assembly.release());

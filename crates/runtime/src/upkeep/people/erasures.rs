@@ -48,8 +48,8 @@ pub(crate) async fn erase_again(
     let mut count = 0;
     for id in list.ids() {
         if !matches!(commands.people.recorded_person(id).await?, RecordedPerson::Erased) {
-            let (event, record) = person_erased(id, "erased again after a restore");
-            commands.append_with_records(event, vec![record]).await?;
+            let (event, records) = person_erased(id, "erased again after a restore");
+            commands.append_with_records(event, records).await?;
             count += 1;
         }
     }

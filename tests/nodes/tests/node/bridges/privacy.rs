@@ -29,7 +29,7 @@ fn root_keys_hide_the_body_and_a_retry_still_runs_it() {
         let builder = builder.take(Inbox::new(IN, queue).command::<Book>());
         let node = builder.start().await.expect("it starts");
         let letters = wait_until_letters(&node, IN, 2).await;
-        let stored = format!("{letters:?} {:?}", failed(&node).await);
+        let stored = format!("{:?}", failed(&node).await);
         assert!(stored.contains("message `1`") && !stored.contains(ADDRESS), "{stored}");
         is_repaired.store(true, Ordering::Relaxed);
         retry(&node, IN, &letters[1]).await;
