@@ -58,7 +58,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     let workspace = Workspace::load()?;
     let build =
         ["build", "--quiet", "--locked", "--profile", "budget", "--package", "catga-budget"];
-    step::run(cargo().args(build))?;
+    step::run(cargo().args(build).env("CATGA_BUDGET_WITHOUT_RAFT", "1"))?;
     let counted = count(&workspace.target.join("budget/catga-budget"))?;
     let path = workspace.root.join(FILE);
     if args.write {
