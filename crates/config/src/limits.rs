@@ -58,7 +58,8 @@ limits! {
     /// The event then becomes a dead letter, or its subscriber pauses.
     delivery_attempts: u32 = positive("10", above_zero), "The attempts to deliver an event";
     dead_letters: usize = positive("256", above_zero), "The most dead letters of a subscriber";
-    parked: usize = positive("4096", above_zero), "The most events that wait behind dead letters";
+    /// A subscriber keeps further ones as ranges of the history. A table stops.
+    parked: usize = positive("4096", above_zero), "The most events that are listed behind dead letters";
     /// It includes catching up with the cluster. With [`Duration::MAX`] the node waits without a limit, and logs each
     /// minute why.
     start_wait: Duration = time("60s", above_zero), "The wait for a leader at the start";

@@ -96,10 +96,11 @@ impl RecordedEvent {
     /// True if this is an `E`: it has its name or a past schema, and its stream has one of its
     /// [categories](Event::CATEGORIES).
     ///
-    /// A former name counts in any stream, unless the event lists past categories.
+    /// A former name or version counts in any stream, unless the event lists past categories.
     pub fn is<E: Event>(&self) -> bool {
+        let is_former = || self.schema < E::VERSION || *self.name != *E::NAME;
         self.has_name_of::<E>()
-            && (self.is_in(E::CATEGORIES) || (E::CATEGORIES.len() == 1 && *self.name != *E::NAME))
+            && (self.is_in(E::CATEGORIES) || (E::CATEGORIES.len() == 1 && is_former()))
     }
 
     /// True if its stream has one of `categories`, or there are none.

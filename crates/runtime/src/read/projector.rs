@@ -118,6 +118,7 @@ impl Projector {
             let read = async {
                 let page = releases.page(&**journal, folded, &filter, PAGE).await?;
                 self.provenance.check_page(&**journal, (folded, page.upto), &wants).await?;
+                self.provenance.check_names(releases.namesakes.get(), &page.events);
                 Ok::<_, Fault>(page)
             };
             match read.await {

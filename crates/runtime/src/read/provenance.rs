@@ -25,6 +25,7 @@ use self::samples::{Reader, Samples};
 use crate::Finding;
 use crate::base::race::yield_now;
 use crate::base::stamp::stamp;
+use crate::command::releases::Namesakes;
 use crate::read::read_upto::read_upto;
 
 /// The most events of one read from the journal.
@@ -258,6 +259,13 @@ impl Provenance {
             );
         }
         Ok(())
+    }
+
+    /// Notes if one of `events` is in doubt. The node's own finding about it ends at a restart.
+    pub(crate) fn check_names(&self, namesakes: Option<&Namesakes>, events: &[RecordedEvent]) {
+        if namesakes.is_some_and(|it| it.doubts_any(events)) && self.doubt.lock().is_none() {
+            self.set_doubt("it has met an event that was `event-in-doubt`".to_owned());
+        }
     }
 
     pub(crate) fn set_lacks(&self, what: String) {

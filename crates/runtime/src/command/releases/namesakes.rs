@@ -75,6 +75,14 @@ impl Namesakes {
         }
     }
 
+    /// True if one of `events`, which were checked, is in doubt.
+    pub(crate) fn doubts_any(&self, events: &[RecordedEvent]) -> bool {
+        self.doubts.lock().keys().any(|(name, version, category)| {
+            let mut named = events.iter().filter(|it| *it.name == **name && it.schema == *version);
+            named.any(|it| it.meta.stream.category() == category)
+        })
+    }
+
     #[cold]
     fn doubt(&self, name: &'static str, event: &RecordedEvent, reader: &EventType) {
         let (version, category) = (event.schema, event.meta.stream.category());

@@ -178,6 +178,8 @@ impl TableProjector {
                 Ok(page) => {
                     let range = (batch.upto, page.upto);
                     self.table.provenance.check_page(journal, range, &wants).await?;
+                    let namesakes = commands.releases.namesakes.get();
+                    self.table.provenance.check_names(namesakes, &page.events);
                     check.selected_page(journal, range, None, &wants).await;
                     batch.add(page.events, page.upto);
                 }
