@@ -76,7 +76,7 @@ limits! {
     /// `sends_running`.
     sagas_running: usize = positive("4096", above_zero), "The most sagas that run steps at once";
     /// `within` replaces it for a step.
-    attempt_timeout: Duration = time("5m", above_zero), "The timeout of one attempt at a delivery, send or step";
+    attempt_timeout: Duration = time("5m", above_zero), "The timeout of one attempt at a delivery, or at a send or step without a `Tx`";
     stall_wait: Duration = time("30s", above_zero), "How long background work may be due without progress";
     /// The send is then a dead letter, and the saga is paused or stuck.
     retry_period: Duration = time("24h"), "How long a failing send or step is retried";
