@@ -81,7 +81,7 @@ pub trait Projection: Default + Send + Sync + 'static {
     }
 
     /// Names a struct of the state in `bytes` that has a field which [`save`](Self::save) omits. A node then folds all
-    /// events instead of using the checkpoint.
+    /// events instead of using the checkpoint. A path with `::` names a type whose variant is omitted.
     fn unsaved_struct(bytes: &[u8]) -> Option<&'static str> {
         let _ = bytes;
         None

@@ -39,10 +39,16 @@ impl RunningSum {
     /// None if the schema has triggers or virtual tables; it then has a checksum only while it is closed. A virtual table
     /// cannot have triggers. And the rows that `replace` deletes are seen only with `recursive_triggers`, which would
     /// change what the schema's own triggers do.
+    ///
+    /// The same holds if foreign keys lead to and from a table `without rowid`: triggers can make its `update or replace`
+    /// fail.
     pub(crate) fn follow(writer: &Connection) -> Result<Option<Self>> {
-        let hidden_writes = "select 1 from sqlite_schema where rootpage = 0 and type != 'view' \
-                             and name != 'catga_checksum_outdated'";
-        if writer.prepare(hidden_writes)?.exists([])? {
+        let obstacles = "with keys as (select name, wr, k.\"table\" as parent
+                from pragma_table_list, pragma_foreign_key_list(name) k)
+            select 1 from sqlite_schema where rootpage = 0 and type != 'view' and name != 'catga_checksum_outdated'
+            union all select 1 from sqlite_temp_schema where type = 'trigger'
+            union all select 1 from keys where wr and lower(name) in (select lower(parent) from keys)";
+        if writer.prepare(obstacles)?.exists([])? {
             return Ok(None);
         }
         let this = Self::default();
@@ -59,8 +65,7 @@ impl RunningSum {
                 Ok(0)
             },
         )?;
-        // A statement with triggers has a journal of its own, and there may be no directory for temporary files.
-        writer.execute_batch("pragma temp_store = memory; pragma recursive_triggers = on")?;
+        writer.execute_batch("pragma recursive_triggers = on")?;
         for (number, Columns { table, names, seed }) in columns(writer)?.iter().enumerate() {
             let new = format!("catga_add(1, {seed}, new.{})", names.join(", new."));
             let old = format!("catga_add(-1, {seed}, old.{})", names.join(", old."));
@@ -105,7 +110,9 @@ pub(crate) fn verify(reader: &mut Connection) -> Result<()> {
     reader.execute_batch("pragma ignore_check_constraints = on")?;
     let snapshot = reader.transaction()?;
     // One table at a time, since the check of a virtual table also reports mistakes of its folds.
-    for Columns { table, .. } in columns(&snapshot)? {
+    // That of `sqlite_schema` includes the list of free pages.
+    let tables = columns(&snapshot)?.into_iter().map(|it| it.table);
+    for table in tables.chain(["sqlite_schema".to_owned()]) {
         let check = format!("pragma integrity_check({table})");
         let found: String = snapshot.query_row(&check, [], |row| row.get(0))?;
         if found != "ok" {

@@ -44,6 +44,9 @@ impl SqliteStore {
         let failed = |error: rusqlite::Error| store_error(&error, &location);
         let scrub = Scrub::start(&location)?;
         let mut writer = location.writer().map_err(failed)?;
+        // A statement with triggers has a journal of its own, and there may be no directory for temporary files.
+        // This drops all temporary objects, so it comes before the schema.
+        writer.execute_batch("pragma temp_store = memory").map_err(failed)?;
         let schema = format!("{:016x}", place.schema_hash());
         let create = writer.transaction().map_err(failed)?;
         create.execute_batch(CREATE_PROGRESS).map_err(failed)?;
@@ -52,7 +55,7 @@ impl SqliteStore {
             create.query_row(select, [place.name], |row| row.get(0)).optional().map_err(failed)?;
         match found {
             Some(found) if found != schema => return Err(TableError::OtherSchema),
-            Some(_) => {}
+            Some(_) => restore_temporary(&create, place.schema).map_err(failed)?,
             None => {
                 create.execute_batch(place.schema).map_err(|error| {
                     match store_error(&error, &location) {
@@ -251,6 +254,21 @@ impl fmt::Debug for SqliteStore {
             .field("location", &self.location)
             .finish_non_exhaustive()
     }
+}
+
+/// Creates the temporary views and triggers of `schema` again. A temporary table has lost its rows, so it stays missing,
+/// and its statements are refused.
+fn restore_temporary(writer: &Connection, schema: &str) -> Result<()> {
+    if !schema.to_ascii_lowercase().contains("temp") {
+        return Ok(());
+    }
+    let empty = Connection::open_in_memory()?;
+    empty.execute_batch(&format!("begin; {CREATE_PROGRESS}; {schema}"))?;
+    let select = "select 'create temp' || substr(sql, 7) from sqlite_temp_schema where type in ('view', 'trigger')";
+    let mut select = empty.prepare(select)?;
+    select
+        .query_map([], |row| row.get::<_, String>(0))?
+        .try_for_each(|sql| writer.execute_batch(&sql?))
 }
 
 /// Ends the transaction, if there is one.

@@ -249,3 +249,42 @@ fn rows_that_a_release_without_checksums_has_written_are_adopted() {
     flip(dir.path(), "cost", 0);
     assert_eq!(position(&*open(Some(dir.path()))), 0);
 }
+
+#[test]
+fn a_corrupt_list_of_free_pages_sets_the_file_aside() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let rows = rows!("insert into sales values (1, zeroblob(50000))"; "delete from sales");
+    write(&*open(Some(dir.path())), 0, 1, &rows).expect("written");
+    let file = dir.path().join("sales.1-abc.db");
+    let mut bytes = fs::read(&file).expect("readable");
+    let first_free_page = usize::from(bytes[35]) - 1;
+    bytes[first_free_page * 4096 + 5] ^= 1;
+    fs::write(file, bytes).expect("written");
+    assert_eq!(position(&*open(Some(dir.path()))), 0);
+}
+
+#[test]
+fn temporary_views_and_triggers_work_after_each_start() {
+    let schema = "create table sales (sku text, cents integer); create temp view gift as select 'gift', 0;
+        create temp trigger gifts after insert on sales begin insert into sales select * from gift; end";
+    let dir = tempfile::tempdir().expect("a directory");
+    for from in 0..2 {
+        let store = done(Sqlite.open(place(Some(dir.path()), 1, schema))).expect("opened");
+        write(&*store, from, from + 1, &rows!("delete from sales").and(sold("tea")))
+            .expect("written");
+        assert_eq!(skus(&*store), ["gift", "tea"]);
+    }
+}
+
+#[test]
+fn the_checksum_fails_no_replacement_that_cascades_into_its_own_table() {
+    let schema = "create table t (k numeric primary key, a integer unique,
+        b integer references t on delete cascade on update cascade) without rowid";
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = done(Sqlite.open(place(Some(dir.path()), 1, schema))).expect("opened");
+    let rows = rows!(
+        "insert into t values ('a', 1, null), (1, null, 1), (2, null, 1)";
+        "update or replace t set k = k + 1 where k >= 2"
+    );
+    write(&*store, 0, 1, &rows).expect("written");
+}

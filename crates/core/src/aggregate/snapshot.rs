@@ -28,7 +28,7 @@ impl SnapshotCodec {
                     match A::unsaved_struct_as::<F>(&bytes) {
                         None => Ok(bytes),
                         Some(name) => Err(EncodeError::new(format_args!(
-                            "`{name}` has a field that serde skips, which a snapshot would lack"
+                            "`{name}` has a field that serde skips or an `untagged` variant, which a snapshot would lack"
                         ))),
                     }
                 }

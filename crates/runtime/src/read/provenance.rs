@@ -8,6 +8,7 @@ mod forgotten;
 mod fuzz;
 mod proof;
 mod samples;
+mod trials;
 
 use std::panic::catch_unwind;
 use std::sync::OnceLock;
@@ -43,7 +44,7 @@ pub(crate) struct Provenance {
     fold_hashes: &'static [u64],
     default_digest: Option<u64>,
     samples: Samples,
-    /// The id of a doubt that the program accepts.
+    /// The ids of the doubts that the program accepts. Nodes with different samples may need one each.
     accept: &'static str,
     /// None if the view is complete without forgotten events.
     forgotten: Option<ForgottenEvents>,
@@ -85,7 +86,7 @@ impl EventVisitor for EventTypes {
 
 /// The provenance of `$view`. `Projection` and `TableProjection` have the same items, and no common trait.
 macro_rules! provenance {
-    ($kind:literal, $view:ident, $default_digest:expr) => {{
+    ($kind:literal, $view:ident, $trial:ident, $default_digest:expr) => {{
         let mut types = EventTypes::default();
         $view::visit_events(&mut types);
         Provenance {
@@ -96,7 +97,7 @@ macro_rules! provenance {
             folds_hash: $view::FOLDS_HASH,
             fold_hashes: $view::FOLD_HASHES,
             default_digest: $default_digest,
-            samples: Samples::new(types.readers),
+            samples: Samples::new(types.readers, trials::$trial::<$view>),
             accept: $view::ACCEPT,
             forgotten: $view::NEEDS_FORGOTTEN.then(|| ForgottenEvents::of(&types.categories)),
             lacks: OnceLock::new(),
@@ -108,11 +109,16 @@ macro_rules! provenance {
 impl Provenance {
     pub(crate) fn of_projection<P: Projection>() -> Self {
         let saved = || catch_unwind(|| P::default().save().ok()?).ok()?;
-        provenance!("projection", P, P::STATE_DIGEST.and_then(|digest| Some(digest(&saved()?))))
+        provenance!(
+            "projection",
+            P,
+            of_projection,
+            P::STATE_DIGEST.and_then(|digest| Some(digest(&saved()?)))
+        )
     }
 
     pub(crate) fn of_table<T: TableProjection>() -> Self {
-        provenance!("table", T, None)
+        provenance!("table", T, of_table, None)
     }
 
     /// Notes that the view has folded `event`.
@@ -122,6 +128,7 @@ impl Provenance {
 
     /// The proof of the view when it is folded up to `offset`.
     pub(crate) async fn proof(&self, journal: &dyn Journal, offset: Offset) -> Proof {
+        let (samples, outcomes) = self.samples.all();
         Proof {
             incarnation: journal.incarnation(),
             offset: offset.0,
@@ -133,14 +140,16 @@ impl Provenance {
             doubt: self.doubt.lock().clone(),
             fold_hashes: self.fold_hashes.to_vec(),
             default_digest: self.default_digest,
-            samples: self.samples.all(),
+            samples,
+            outcomes,
             ..Proof::default()
         }
     }
 
     /// True if `proof` describes these folds.
     pub(crate) fn has_folds_of(&self, proof: &Proof) -> bool {
-        proof.folds_hash == self.folds_hash && proof.events == self.events
+        let has_outcomes = proof.samples.is_empty() || !proof.outcomes.is_empty();
+        proof.folds_hash == self.folds_hash && proof.events == self.events && has_outcomes
     }
 
     /// Finds the origin of a view that is stored up to `offset`. The journal must have applied everything that was
@@ -155,7 +164,7 @@ impl Provenance {
             return Origin::OtherJournal;
         }
         let Some(proof) = proof else { return Origin::Same };
-        let read_otherwise = self.samples.retake(journal, &proof.samples).await;
+        let other_result = self.samples.retake(journal, proof).await;
         let removed =
             proof.events.iter().map(String::as_str).filter(|name| !self.events.contains(name));
         let differing: Vec<_> = self.added_since(proof).chain(removed.clone()).collect();
@@ -175,10 +184,10 @@ impl Provenance {
         };
         let what = if has_other_folds {
             "its folds have changed".to_owned()
-        } else if let Some(name) = read_otherwise {
-            format!("the upcast or the decoding of `{name}` has changed")
         } else if proof.default_digest.zip(self.default_digest).is_some_and(|(was, is)| was != is) {
             "its `Default` has changed".to_owned()
+        } else if let Some(what) = other_result {
+            what
         } else {
             return Origin::Same;
         };
@@ -279,7 +288,7 @@ impl Provenance {
     /// Replaces the doubt, unless the program accepts this one.
     pub(crate) fn set_doubt(&self, why: String) {
         let mut doubt = self.doubt.lock();
-        if doubt.as_ref() != Some(&why) && self.id_of(&why) != self.accept {
+        if doubt.as_ref() != Some(&why) && !self.accept.contains(&self.id_of(&why)) {
             tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {why}");
             *doubt = Some(why);
         }

@@ -257,11 +257,11 @@ fn missing_cursors_are_created_at_their_start_position() {
         let node = start(&host, &mails).await;
         orders(&node, 0..4).await;
         node.shutdown().await;
-        let is_cursor = |path: &Path| path.starts_with("/data/subscribers");
+        let is_cursor = |path: &Path| path.to_string_lossy().starts_with("/data/subscribers");
         // As left by a release without cursors.
         let cursors: Vec<_> =
             host.disk().paths().into_iter().filter(|path| is_cursor(path)).collect();
-        assert_eq!(cursors.len(), 3);
+        assert_eq!(cursors.len(), 6);
         cursors.iter().for_each(|path| host.disk().remove(path).expect("gone"));
         let mails = MailLog::default();
         for _ in 0..2 {
@@ -296,6 +296,18 @@ fn cursor_of_another_journal_is_ignored() {
             node.shutdown().await;
             assert_eq!(mails.counts(), (0, 3), "each begins, once");
         }
+    });
+}
+
+#[test]
+fn lost_cursor_pauses_the_subscriber() {
+    catga_testkit::run(6, async |host| {
+        let mails = MailLog::default();
+        start(&host, &mails).await.shutdown().await;
+        host.disk().remove(Path::new("/data/subscribers/since-now.cursor")).expect("there");
+        let node = start(&host, &mails).await;
+        host.advance(MAIL).await;
+        assert!(node.health().degraded.concat().contains("since-now.cursor is missing"));
     });
 }
 

@@ -88,6 +88,11 @@ pub(super) async fn restore(
 /// Says so if `state` lacks a field of the projection.
 fn unsaved_field(cell: &dyn ErasedProjection, state: &[u8]) -> Option<String> {
     let name = catch_unwind(AssertUnwindSafe(|| cell.unsaved_struct(state))).ok()??;
+    if name.contains("::") {
+        return Some(format!(
+            "`{name}` has `untagged` variants that its checkpoint cannot tell apart"
+        ));
+    }
     Some(format!("`{name}` has a new field or one that serde skips, which its checkpoint lacks"))
 }
 

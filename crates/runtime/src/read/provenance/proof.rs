@@ -3,6 +3,7 @@ use catga_journal::Journal;
 use prost::Message;
 
 use super::samples::Sample;
+use super::trials::Outcomes;
 use crate::base::stamp::has_history;
 
 /// What is stored beside a view to show where it came from.
@@ -40,6 +41,9 @@ pub(crate) struct Proof {
     /// The newest effect whose statements the rows of a table have.
     #[prost(uint64, optional, tag = "13")]
     pub(crate) last_stored: Option<u64>,
+    /// What the folds made of the samples.
+    #[prost(btree_map = "fixed64, fixed64", tag = "14")]
+    pub(super) outcomes: Outcomes,
 }
 
 impl Proof {

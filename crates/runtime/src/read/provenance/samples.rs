@@ -1,17 +1,27 @@
-//! Notices an upcast that has changed, which no macro can see: a view remembers as what it has read a few events.
+//! Notices changes that no macro can see: a view remembers as what it has read a few events, and what it made of them.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use catga_core::{Offset, RecordedEvent, StreamEvent, payload_hash};
 use catga_journal::{Filter, Journal};
 use parking_lot::Mutex;
 use prost::Message;
 use serde_json::Value;
 
+use super::Proof;
+use super::trials::{self, Outcomes, Trial};
+
 /// The number of samples of each schema of an event.
-const PER_SCHEMA: usize = 3;
+const PER_SCHEMA: usize = 5;
+
+/// How many of them stay. Newer events replace the others, since the first ones may be forgotten.
+const KEPT: usize = 3;
+
+/// The most events of a schema between two samples.
+const INTERVAL_MAX: u64 = 16_384;
 
 /// The most fields of a sample. A map in an event may have any number of keys.
 const FIELDS_MAX: usize = 32;
@@ -37,64 +47,91 @@ pub(crate) struct Sample {
 #[derive(Debug)]
 pub(super) struct Samples {
     readers: Vec<Reader>,
+    trial: Trial,
     schemas: Mutex<Vec<Schema>>,
+    /// The samples of the last proof, and their outcomes.
+    tried: Mutex<(Vec<Sample>, Outcomes)>,
 }
 
 #[derive(Debug)]
 struct Schema {
     name: Arc<str>,
     version: u32,
-    samples: Vec<Sample>,
+    offered: u64,
+    samples: Vec<(Sample, RecordedEvent)>,
 }
 
 impl Samples {
-    pub(super) fn new(readers: Vec<Reader>) -> Self {
-        Self { readers, schemas: Mutex::default() }
+    pub(super) fn new(readers: Vec<Reader>, trial: Trial) -> Self {
+        Self { readers, trial, schemas: Mutex::default(), tried: Mutex::default() }
     }
 
-    /// Keeps a sample of `event`, if it is one of the first of its schema.
+    /// Keeps a sample of `event`, if it is one of the first of its schema or the next one is due.
     pub(super) fn offer(&self, event: &RecordedEvent) {
         let mut schemas = self.schemas.lock();
         let known =
             schemas.iter().position(|it| it.version == event.schema && it.name == event.name);
         let at = known.unwrap_or_else(|| {
             let (name, version) = (event.name.clone(), event.schema);
-            schemas.push(Schema { name, version, samples: Vec::new() });
+            schemas.push(Schema { name, version, offered: 0, samples: Vec::new() });
             schemas.len() - 1
         });
-        let samples = &mut schemas[at].samples;
-        if samples.len() < PER_SCHEMA && !samples.iter().any(|it| it.is_of(event)) {
+        let Schema { offered, samples, .. } = &mut schemas[at];
+        *offered += 1;
+        let is_due = offered.is_power_of_two() || offered.is_multiple_of(INTERVAL_MAX);
+        if (samples.len() < PER_SCHEMA || is_due) && !samples.iter().any(|(it, _)| it.is_of(event))
+        {
+            if samples.len() == PER_SCHEMA {
+                samples.remove(KEPT);
+            }
             let (offset, index) = (event.meta.position.offset.0, event.meta.index);
             let fields = self.read(event).into_iter().take(FIELDS_MAX).collect();
-            samples.push(Sample { offset, index, fields });
+            // Copied, since it may be a part of a large buffer.
+            let payload = Bytes::copy_from_slice(&event.payload);
+            samples.push((
+                Sample { offset, index, fields },
+                RecordedEvent { payload, ..event.clone() },
+            ));
         }
     }
 
-    pub(super) fn all(&self) -> Vec<Sample> {
-        self.schemas.lock().iter().flat_map(|schema| schema.samples.clone()).collect()
+    pub(super) fn all(&self) -> (Vec<Sample>, Outcomes) {
+        let (mut tried, schemas) = (self.tried.lock(), self.schemas.lock());
+        let all = || schemas.iter().flat_map(|schema| &schema.samples);
+        if !all().map(|(sample, _)| sample).eq(&tried.0) {
+            let (samples, events): (_, Vec<_>) = all().cloned().unzip();
+            drop(schemas);
+            *tried = (samples, trials::outcomes(self.trial, &events, &tried.1));
+        }
+        tried.clone()
     }
 
-    /// Takes the `stored` samples again, as far as the journal has their events. Returns the name of an event in which
-    /// a field has another value now. Fields that were added or removed do not count: a fold that uses one has changed.
-    pub(super) async fn retake(
-        &self,
-        journal: &dyn Journal,
-        stored: &[Sample],
-    ) -> Option<Arc<str>> {
-        let mut changed = None;
-        for sample in stored {
+    /// Takes the samples of `proof` again, as far as the journal has their events, and says what has changed. Fields
+    /// that were added or removed do not count: a fold that uses one has changed.
+    ///
+    /// The text has a hash of the new result, so that the next change is another doubt.
+    pub(super) async fn retake(&self, journal: &dyn Journal, proof: &Proof) -> Option<String> {
+        let (mut changed, mut events) = (None, Vec::new());
+        for sample in &proof.samples {
             let before = Offset(sample.offset.saturating_sub(1));
             let Ok(page) = journal.page(before, &Filter::All, 1).await else { continue };
             let Some(event) = page.events.iter().find(|event| sample.is_of(event)) else {
                 continue;
             };
             self.offer(event);
-            let differs = |(name, value)| sample.fields.get(name).is_some_and(|it| it != value);
-            if self.read(event).iter().any(differs) {
-                changed = Some(event.name.clone());
+            events.push(event.clone());
+            let mut fields = self.read(event);
+            fields.retain(|path, value| sample.fields.get(path).is_some_and(|it| it != value));
+            if changed.is_none() && !fields.is_empty() {
+                let hash = payload_hash(&Sample { fields, ..*sample }.encode_to_vec());
+                changed = Some((format!("the upcast or the decoding of `{}`", event.name), hash));
             }
         }
-        changed
+        let (what, hash) = changed.or_else(|| {
+            let hash = trials::change(self.trial, &events, &proof.outcomes)?;
+            Some(("what its folds make of earlier events".to_owned(), hash))
+        })?;
+        Some(format!("{what} has changed (result {hash:016x})"))
     }
 
     fn read(&self, event: &RecordedEvent) -> Fields {

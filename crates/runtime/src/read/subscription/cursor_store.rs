@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes};
 use catga_core::{Offset, payload_hash};
 use catga_host::Files;
-use catga_journal::segment::{FileKind, SlotFile};
+use catga_journal::segment::{FileKind, SlotFile, read_whole, write_whole};
 
 use super::cursor::Cursor;
 use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout};
@@ -27,7 +27,11 @@ const LAYOUT: u32 = 1;
 /// After a clean shutdown, no event is redelivered. A process crash redelivers the events of the last milliseconds,
 /// and a power loss those of the last second or two.
 #[derive(Clone, Debug)]
-pub struct CursorStore(NamedFiles);
+pub struct CursorStore {
+    cursors: NamedFiles,
+    /// The incarnation in which each subscriber has had a cursor, which tells a lost file from a new subscriber.
+    known: NamedFiles,
+}
 
 /// Identifies the subscriber and the journal of a cursor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,9 +50,28 @@ pub(super) struct CursorFile {
 }
 
 impl CursorStore {
-    /// A store in the directory `dir`, which is created with the first cursor.
+    /// A store in the directory `dir`, which is created with the first cursor. `dir.known` beside it lists the cursors.
     pub fn new(files: Arc<dyn Files>, dir: impl Into<PathBuf>) -> Self {
-        Self(NamedFiles::new(files, dir, EXTENSION))
+        let dir: PathBuf = dir.into();
+        let known = NamedFiles::new(files.clone(), dir.with_extension("known"), ".known");
+        Self { cursors: NamedFiles::new(files, dir, EXTENSION), known }
+    }
+
+    /// True if `key` has had a cursor. Blocks.
+    pub(super) fn knows(&self, key: CursorKey) -> bool {
+        let found =
+            read_whole(&*self.known.files, &self.known.path(key.subscriber), FileKind::Cursor);
+        matches!(found, Ok(Some((_, it))) if *it == key.incarnation.to_le_bytes())
+    }
+
+    /// Notes that `key` has a durable cursor. Blocks.
+    pub(super) async fn remember(&self, key: CursorKey) -> Result<(), WriteError> {
+        if !self.knows(key) {
+            self.known.create_dir().await?;
+            let (path, content) = (self.known.path(key.subscriber), key.incarnation.to_le_bytes());
+            write_whole(&*self.known.files, &path, FileKind::Cursor, 0, &content).await?;
+        }
+        Ok(())
     }
 
     /// Opens the file of `key`; none if it does not exist. Blocks.
@@ -56,7 +79,8 @@ impl CursorStore {
         &self,
         key: CursorKey,
     ) -> Result<Option<(CursorFile, Cursor)>, ReadError> {
-        let opened = SlotFile::open(&*self.0.files, &self.path(key), FileKind::Cursor).await?;
+        let opened =
+            SlotFile::open(&*self.cursors.files, &self.path(key), FileKind::Cursor).await?;
         let Some((slots, record)) = opened else { return Ok(None) };
         let (cursor, stamp) = decode(record, key)?;
         Ok(Some((CursorFile { key, slots, stamp }, cursor)))
@@ -69,17 +93,17 @@ impl CursorStore {
         cursor: Cursor,
         stamp: Option<u64>,
     ) -> Result<CursorFile, WriteError> {
-        self.0.create_dir().await?;
+        self.cursors.create_dir().await?;
         let (path, record) = (self.path(key), encode(cursor, stamp, key));
-        let slots = SlotFile::create(&*self.0.files, &path, FileKind::Cursor, &record);
+        let slots = SlotFile::create(&*self.cursors.files, &path, FileKind::Cursor, &record);
         Ok(CursorFile { key, slots: slots.await?, stamp })
     }
 
     /// The files of subscribers other than `names`, by the name of their subscriber. Blocks.
     pub(super) fn others(&self, names: &[&str]) -> BTreeMap<String, PathBuf> {
-        let dir = self.0.path("");
+        let dir = self.cursors.path("");
         let named = |file: String| (name_of(&file), dir.with_file_name(&file));
-        self.0.others(names).into_iter().map(named).collect()
+        self.cursors.others(names).into_iter().map(named).collect()
     }
 
     /// Reads the cursor of `subscriber` from the file at `path`. Blocks.
@@ -89,20 +113,22 @@ impl CursorStore {
         subscriber: &str,
         incarnation: u64,
     ) -> Result<Option<Cursor>, ReadError> {
-        let record = SlotFile::read(&*self.0.files, path, FileKind::Cursor)?;
+        let record = SlotFile::read(&*self.cursors.files, path, FileKind::Cursor)?;
         record.map(|record| Ok(decode_of(record, subscriber, incarnation)?.0)).transpose()
     }
 
-    /// Deletes the file at `path`, if it exists. Blocks.
-    pub(super) fn remove(&self, path: &Path) -> io::Result<()> {
-        match self.0.files.remove(path) {
+    /// Deletes the cursor of `subscriber` at `path`, if it exists. Blocks.
+    pub(super) fn remove(&self, path: &Path, subscriber: &str) -> io::Result<()> {
+        let remove = |path: &Path| match self.cursors.files.remove(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,
-        }
+        };
+        remove(&self.known.path(subscriber))?;
+        remove(path)
     }
 
     pub(super) fn path(&self, key: CursorKey) -> PathBuf {
-        self.0.path(key.subscriber)
+        self.cursors.path(key.subscriber)
     }
 }
 

@@ -69,6 +69,10 @@ impl NodeCursor {
                 state = FileState { file: Some(file), written: Some(cursor), synced: Some(cursor) };
                 Some(cursor)
             }
+            Ok(None) if store.knows(key) => {
+                error = Some(format!("{} is missing", store.path(key).display()));
+                None
+            }
             Ok(None) => {
                 tracing::info!(subscriber, %offset, "the subscriber is new on this node");
                 Some(beginning)
@@ -90,7 +94,11 @@ impl NodeCursor {
         };
         let (current, file) = (Mutex::new(current), AsyncMutex::new(state));
         let this = Self { store, journal, key, current, file, moved };
-        this.save(true).await;
+        if this.save(true).await
+            && let Err(error) = this.store.remember(key).await
+        {
+            tracing::warn!(subscriber, %error, "cannot note that the subscriber has a cursor; the next start tries again");
+        }
         this
     }
 

@@ -179,7 +179,7 @@ impl FatalView {
     }
 }
 
-struct Reports;
+pub(super) struct Reports;
 
 #[derive(Query, Serialize, Deserialize)]
 #[query(name = "reports.ping", reply = ())]
@@ -199,8 +199,10 @@ fn findings_after_crashes(wire: fn(&mut catga::Wiring)) -> Vec<&'static str> {
         let (path, notes) =
             (Path::new("/data/attempts"), std::rc::Rc::new(std::cell::RefCell::new(None)));
         let (machine, copy) = (host.clone(), notes.clone());
-        AT_FATAL_FOLD
-            .set(Some(Box::new(move || drop(copy.replace(machine.disk().contents(path).ok())))));
+        // The process would end at the first one.
+        AT_FATAL_FOLD.set(Some(Box::new(move || {
+            copy.replace(copy.take().or_else(|| machine.disk().contents(path).ok()));
+        })));
         for start in 0..10 {
             let builder = builder().host(host.clone()).data_dir("/data").service(move |n| {
                 wire(n);

@@ -1,4 +1,4 @@
-//! Opens the table that an earlier release has stored in `tests/golden/tables/`. It is never changed.
+//! Opens the tables that earlier releases have stored in `tests/golden/tables/`. They are never changed.
 //!
 //! `GOLDEN_TABLES=DIR` makes the test of this build write such a directory.
 
@@ -23,6 +23,7 @@ async fn check(path: &Path) {
     copy_dir(&path.join("data"), dir.path());
     let node = start(dir.path()).await;
     assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("milk", 1, 2)]));
+    assert!(node.health().findings.iter().all(|it| it.code != "view-unproven"));
     let [letter] = &node.dead_letters("sales").await.expect("listed")[..] else {
         panic!("not one")
     };
@@ -50,4 +51,44 @@ async fn data_of_this_build_is_readable() {
     std::fs::write(path.join("failed-at.txt"), failed_at.to_string()).expect("written");
     node.shutdown().await;
     check(&path).await;
+}
+
+/// `SalesV2` with the same source, and another `rows!`.
+mod doubled {
+    use super::{Rows, Sold, table};
+
+    macro_rules! rows {
+        ($sql:literal, $sku:expr, $cents:expr) => {
+            catga::rows!($sql, $sku, 2 * $cents)
+        };
+    }
+
+    pub(super) struct Sales;
+
+    #[table(
+        name = "sales",
+        version = 2,
+        schema = "
+    create table sales (sku text primary key, pieces integer, cents integer check (cents >= 0))
+"
+    )]
+    impl Sales {
+        fn sold(event: &Sold) -> Rows {
+            rows!("insert or replace into sales values ($1, 1, $2)", event.sku, event.cents)
+        }
+    }
+}
+
+#[tokio::test]
+async fn stored_outcomes_of_folds_tell_other_behaviour_from_the_same() {
+    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables/outcomes");
+    check(&golden).await;
+    let dir = tempfile::tempdir().expect("a directory");
+    copy_dir(&golden.join("data"), dir.path());
+    let builder = Catga::builder().name("golden").data_dir(dir.path()).service(|n| {
+        let _ = n.table::<doubled::Sales>();
+        super::dead_letters::Reports
+    });
+    let findings = builder.start().await.expect("starts").health().degraded.concat();
+    assert!(findings.contains("what its folds make of earlier events"), "{findings}");
 }

@@ -142,6 +142,27 @@ fn another_upcast_rebuilds_a_projection() {
     });
 }
 
+#[test]
+fn each_change_of_an_upcast_has_its_own_id() {
+    async fn doubt<P: Projection>(host: &Arc<catga_testkit::VirtualHost>) -> Option<String> {
+        let builder = Catga::builder().host(host.clone()).data_dir("/data").service(|n| {
+            let _ = n.projection::<P>();
+            Ledger::default()
+        });
+        let node = builder.start().await.expect("it starts");
+        let doubt = node.health().degraded.into_iter().find(|it| it.contains("accept"));
+        node.shutdown().await;
+        host.power_cut().await;
+        doubt
+    }
+    run(1, async |host| {
+        release::<Once>(&host, &[Create, Fill(2), BeginAgain, Fill(3)], |it| it.0).await;
+        assert_eq!(doubt::<mistaken::Cents>(&host).await, None);
+        let first = doubt::<corrected::Cents>(&host).await.expect("a doubt");
+        assert_ne!(doubt::<mistaken::Cents>(&host).await.expect("a doubt"), first);
+    });
+}
+
 /// [`Once`] in other words.
 #[derive(Default, Serialize, Deserialize)]
 struct Accepted(u64);
