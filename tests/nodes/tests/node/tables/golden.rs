@@ -87,7 +87,7 @@ async fn stored_outcomes_of_folds_tell_other_behaviour_from_the_same() {
     copy_dir(&golden.join("data"), dir.path());
     let builder = Catga::builder().name("golden").data_dir(dir.path()).service(|n| {
         let _ = n.table::<doubled::Sales>();
-        super::dead_letters::Reports
+        dead_letters::Reports
     });
     let findings = builder.start().await.expect("starts").health().degraded.concat();
     assert!(findings.contains("what its folds make of earlier events"), "{findings}");
