@@ -6,7 +6,7 @@ mod current_job;
 
 use catga_core::{Context, Fault, MessageId, StagedSend};
 
-pub(crate) use self::cause::Cause;
+pub(crate) use self::cause::{Cause, Chain};
 pub(crate) use self::count::SendCount;
 pub(crate) use self::current_job::CurrentJob;
 use crate::command::Commands;

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
+use std::mem::{replace, take};
 
-use catga_core::{EventMeta, Fault, RecordedEvent, payload_hash};
+use catga_core::{EventMeta, Fault, FaultCode, RecordedEvent, payload_hash};
 use catga_engine::RecordedAnswer;
 use catga_journal::Journal;
 use prost::Message;
@@ -28,6 +29,29 @@ pub(crate) struct Cause {
     /// The versions of the later events that have passed the chain on, by `EVENT STREAM`.
     #[prost(btree_map = "string, uint64", tag = "5")]
     links: BTreeMap<String, u64>,
+    /// The offset, stream and version at which the chain began, if it has [begun again](Self::begin_again).
+    #[prost(uint64, optional, tag = "6")]
+    first_offset: Option<u64>,
+    #[prost(string, tag = "7")]
+    first_stream: String,
+    #[prost(uint64, tag = "8")]
+    first_version: u64,
+}
+
+/// The first cause of a chain, which all its rounds have in common.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Chain {
+    pub(crate) offset: u64,
+    /// The hash of the stream, and the version.
+    event: (u64, u64),
+    command: u32,
+}
+
+impl Chain {
+    /// The version of the event that began the chain, if that is in `stream`.
+    pub(crate) fn version_in(self, stream: &str) -> u64 {
+        if self.event.0 == payload_hash(stream.as_bytes()) { self.event.1 } else { 0 }
+    }
 }
 
 impl Cause {
@@ -40,8 +64,12 @@ impl Cause {
     ) -> Result<Self, Fault> {
         let meta = &event.meta;
         if meta.causation.is_some()
-            && let Some(recorded) =
-                journal.outcome(meta.position.offset).await?.payload.strip_prefix(MARK)
+            && let Some(outcome) = match journal.outcome(meta.position.offset).await {
+                // A compaction has removed the answer.
+                Err(fault) if fault.code() == FaultCode::Expired => None,
+                outcome => Some(outcome?),
+            }
+            && let Some(recorded) = outcome.payload.strip_prefix(MARK)
             && let Ok(mut cause) = Self::decode(recorded)
             && cause.add(&format!("subscriber {subscriber}"))
         {
@@ -67,7 +95,19 @@ impl Cause {
         }
         if self.links.len() > LINKS_MAX {
             self.begin_again(None);
+            self.links.clear();
         }
+    }
+
+    /// The chain of a saga of `command` that has this cause, and counts events from `offset`.
+    pub(crate) fn chain(&self, command: &str, offset: u64) -> Chain {
+        let (offset, stream, version) = match self.first_offset {
+            Some(first) => (first, &self.first_stream, self.first_version),
+            None => (offset, &self.stream, self.version),
+        };
+        let command =
+            self.commands.first().copied().unwrap_or(payload_hash(command.as_bytes()) as u32);
+        Chain { offset, event: (payload_hash(stream.as_bytes()), version), command }
     }
 
     /// True if an event has begun the chain.
@@ -95,10 +135,13 @@ impl Cause {
         is_new
     }
 
-    /// Counts events from `offset`, or from the next job. A chain that repeats must do so, or the sagas of all its
-    /// rounds would get the same first event.
+    /// Begins a round at `offset`, or at the next job. Its sagas get an earlier event only if no other saga of the
+    /// chain has got it.
     pub(crate) fn begin_again(&mut self, offset: Option<u64>) {
-        (self.offset, self.stream, self.version) = (offset, String::new(), 0);
-        self.links.clear();
+        let former =
+            (replace(&mut self.offset, offset), take(&mut self.stream), take(&mut self.version));
+        if self.first_offset.is_none() {
+            (self.first_offset, self.first_stream, self.first_version) = former;
+        }
     }
 }

@@ -9,7 +9,7 @@ use catga_journal::Journal;
 
 use super::event::{EventCursor, Plan, RunStart, SagaChange, StepKind};
 use super::instance::Instance;
-use crate::command::sends::Cause;
+use crate::command::sends::{Cause, Chain};
 use crate::command::stored::{derived_key, encode};
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::agenda::pointer::PREFIX;
@@ -56,12 +56,12 @@ impl Instance {
         Ok(cursors.into_iter().max_by_key(|cursor| cursor.version).unwrap_or(first))
     }
 
-    /// The cause of the sends that the handler of a step makes. Their sagas are not of this family, so they count from
-    /// the last event that this saga has got, and from their own send if this saga repeats the command.
+    /// The cause of the sends that the handler of a step makes. Their sagas are not of this family, so a round begins
+    /// after the last event that this saga has got, or at their own send if this saga repeats the command.
     pub(super) fn cause_of_step(&self, step: u32) -> Cause {
         let (history, step) = (&self.history, self.history.step(step));
         let mut cause = history.began.cause.clone().unwrap_or_default();
-        cause.offset = self.events_from();
+        cause.offset = history.began.cause.as_ref().and(self.events_from());
         cause.add(&history.began.input.name);
         cause.add(&step.plan.operation);
         let is_repeated = history.began.run > 0 || step.repetition > 0 || step.is_next_round;
@@ -153,6 +153,12 @@ impl Instance {
         Ok(())
     }
 
+    /// The chain of this saga, and the offset at which its round began.
+    pub(super) fn chain(&self) -> Option<(Chain, u64)> {
+        let (began, round) = (&self.history.began, self.events_from()?);
+        Some((began.cause.as_ref()?.chain(&began.input.name, round), round))
+    }
+
     /// The offset from which waits see events; none before the effect that begins the saga has one.
     fn events_from(&self) -> Option<u64> {
         let began = &self.history.began;
@@ -189,7 +195,7 @@ impl Instance {
         self.pending.put(StreamName::from_stored(key), encode(&cursor));
     }
 
-    fn family(&self) -> &str {
+    pub(super) fn family(&self) -> &str {
         self.history.began.family.as_deref().unwrap_or(self.id.job())
     }
 

@@ -39,6 +39,9 @@ pub(crate) const ANSWERED: &str = "catga.saga.answered";
 /// The name of the event with the plan of a step.
 pub(super) const PLANNED: &str = "catga.saga.step-planned";
 
+/// The name of the event with the result of a step.
+pub(super) const COMPLETED: &str = "catga.saga.step-completed";
+
 /// The fields of the last run's start that outlive retention.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct RunSummary {
@@ -359,7 +362,7 @@ impl SagaEvent {
         let name = match self.change.as_ref().expect("a new event has a change") {
             SagaChange::Began(_) => "catga.saga.began",
             SagaChange::Planned(_) => PLANNED,
-            SagaChange::Completed(_) => "catga.saga.step-completed",
+            SagaChange::Completed(_) => COMPLETED,
             SagaChange::Deferred(_) => "catga.saga.result-deferred",
             SagaChange::Abandoned(()) => "catga.saga.step-abandoned",
             SagaChange::ChildEnded(_) => "catga.saga.child-ended",

@@ -11,6 +11,7 @@ use prost::Message;
 use tokio::sync::SetOnce;
 
 use super::SagaId;
+use super::machine::rounds::Claims;
 use super::searched::Searched;
 use super::wait_index::WaitIndex;
 use crate::base::race::yield_now;
@@ -102,6 +103,7 @@ pub(crate) struct EventWaits {
     /// The applied offset at the first call of [`watch`](Self::watch).
     first_watched: SetOnce<Offset>,
     pub(super) searched: Searched,
+    pub(super) claims: Claims,
 }
 
 impl EventWaits {

@@ -19,6 +19,8 @@ fn fields_of_earlier_releases_keep_their_meaning() {
     assert!(read::<Failures>(b"\x22\x00\x28\x01").is_by_crash);
     assert!(read::<Blocker>(b"\x78\x01").is_by_crash);
     assert_eq!(read::<Blocker>(b"\x32\x05\x12\x03pay").asked.expect("a plan").operation, "pay");
+    let chain = read::<Cause>(b"\x30\x05\x3a\x07order/1\x40\x02").chain("pay", 9);
+    assert_eq!((chain.offset, chain.version_in("order/1")), (5, 2));
     let linked = read::<Cause>(b"\x2a\x10\x0a\x0cpaid order/1\x10\x07");
     assert_eq!(linked.version_in("order/1", &["paid order/1".to_owned()]), 7);
 }

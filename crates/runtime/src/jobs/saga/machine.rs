@@ -10,6 +10,7 @@ mod event_wait;
 mod injection;
 mod open_steps;
 mod planning;
+pub(super) mod rounds;
 mod runnable;
 mod signals;
 

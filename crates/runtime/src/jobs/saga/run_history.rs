@@ -191,6 +191,8 @@ impl RunHistory {
     /// Notes the new step `number`, and returns its [`RecordedStep::is_next_round`].
     fn add_round(&mut self, number: u32, plan: &Plan) -> bool {
         let Some(command) = plan.command() else { return false };
+        // Each handler without a `Tx` may call a saga that takes events, so they count as one command.
+        let command = if plan.kind() == StepKind::PlainCommand { "" } else { command };
         let former =
             self.last_commands.insert(payload_hash(command.as_bytes()), (number, self.last_event));
         let Some((former, last_event)) = former else { return false };

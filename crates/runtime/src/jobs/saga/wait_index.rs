@@ -21,8 +21,10 @@ const FEW_RECORDS: usize = 8;
 /// The number of records between two turns of other tasks.
 const PAGE: usize = 256;
 
-/// The number of added waits and streams after which the index is dropped, since no event may come to remove them.
-const ADDED_MAX: usize = 1 << 20;
+/// The index is dropped after this many events, since none may come that removes a finished wait or a quiet stream.
+/// It lasts longer for each listed record, so that listing them again costs less than reading those events.
+const AGE_MIN: usize = 16_384;
+const AGE_PER_RECORD: usize = 4;
 
 /// The saga and the step of each wait on one stream, by the names of its events; none if these are not known.
 type Waits = BTreeMap<Vec<String>, BTreeSet<(String, u32)>>;
@@ -31,13 +33,17 @@ type Waits = BTreeMap<Vec<String>, BTreeSet<(String, u32)>>;
 #[derive(Default)]
 pub(super) struct WaitIndex {
     streams: BTreeMap<String, Waits>,
-    added: usize,
+    /// The most records that one stream had when it was listed.
+    listed: usize,
+    /// The number of events since the index was empty.
+    age: usize,
 }
 
 impl WaitIndex {
     /// Adds the waits that `events` plan.
     pub(super) fn add_planned(&mut self, events: &[RecordedEvent]) {
-        if self.added > ADDED_MAX || self.streams.is_empty() {
+        self.age += events.len();
+        if self.age > AGE_MIN.max(AGE_PER_RECORD * self.listed) || self.streams.is_empty() {
             return *self = Self::default();
         }
         for RecordedEvent { meta, payload, .. } in events.iter().filter(|it| &*it.name == PLANNED) {
@@ -48,7 +54,6 @@ impl WaitIndex {
                 && let Some(waits) = self.streams.get_mut(&plan.target)
             {
                 waits.entry(Vec::new()).or_default().insert((saga.to_owned(), step));
-                self.added += 1;
             }
         }
     }
@@ -118,7 +123,7 @@ impl WaitIndex {
     ) -> Result<(Waits, bool), Fault> {
         let (prefix, mut waits) = (waits_of(stream.as_str()), Waits::new());
         let mut page = journal.records(&prefix, &prefix, FEW_RECORDS).await?;
-        let is_kept = page.next.is_some();
+        let (is_kept, mut listed) = (page.next.is_some(), 0);
         loop {
             for (key, _) in &page.records {
                 if let Some((step, saga)) = key.as_str()[prefix.len()..].split_once('/')
@@ -127,9 +132,9 @@ impl WaitIndex {
                     waits.entry(Vec::new()).or_default().insert((saga.to_owned(), step));
                 }
             }
-            // A stream takes as much memory as some waits.
-            self.added += usize::from(is_kept) * page.records.len().max(FEW_RECORDS);
+            self.listed = self.listed.max(listed);
             let Some(from) = page.next else { return Ok((waits, is_kept)) };
+            listed += PAGE;
             yield_now().await;
             page = journal.records(&prefix, &from, PAGE).await?;
         }

@@ -44,6 +44,9 @@ pub(crate) struct SendRecord {
     /// None unless a transaction has made the send, in a build that records causes. Also none for a round of a series.
     #[prost(message, optional, tag = "15")]
     pub(super) cause: Option<Cause>,
+    /// The cause of the series of which this send is a round.
+    #[prost(message, optional, boxed, tag = "16")]
+    pub(super) series: Option<Box<Cause>>,
 }
 
 impl SendRecord {
@@ -66,10 +69,10 @@ impl SendRecord {
 
     /// The cause of the saga that the send begins, or of the sends that its handler makes.
     pub(crate) fn cause_of_handler(&self) -> Cause {
-        let mut cause = self.cause.clone().unwrap_or_default();
-        if cause.add(&self.command.name) && self.cause.is_some() {
-            cause.offset = cause.offset.or(self.sent_at);
-        } else {
+        let recorded = self.cause.as_ref().or(self.series.as_deref());
+        let mut cause = recorded.cloned().unwrap_or_default();
+        cause.offset = recorded.and(cause.offset.or(self.sent_at));
+        if !cause.add(&self.command.name) || self.cause.is_none() {
             cause.begin_again(None);
         }
         cause

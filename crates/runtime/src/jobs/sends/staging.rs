@@ -41,7 +41,11 @@ pub(crate) fn stage(
                 check_size(commands, &command)
                     .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
                 let mut record = SendRecord::new(commands, &origin, command, context.clone());
-                record.cause = (!is_round).then(|| sender.cause.cloned().unwrap_or_default());
+                let cause = sender.cause.cloned().unwrap_or_default();
+                match is_round {
+                    true => record.series = Some(Box::new(cause)),
+                    false => record.cause = Some(cause),
+                }
                 let name = name.as_ref().unwrap_or(&record.id).clone();
                 record.write(commands, &name, Some(now.time_of(*due)), &mut writes);
             }
@@ -63,7 +67,7 @@ pub(crate) fn check_size(commands: &Commands, command: &StoredCommand) -> Result
     ))
 }
 
-/// The commands that are sent for several times. Their later sends get no cause, or the sagas of all rounds would get
+/// The commands that are sent for several times. Their later sends begin a round, or the sagas of all rounds would get
 /// the same first event.
 fn series_of(sends: &[StagedSend]) -> BTreeSet<&str> {
     let (mut first_dues, mut series) = (BTreeMap::new(), BTreeSet::new());

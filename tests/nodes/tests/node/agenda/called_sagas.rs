@@ -11,6 +11,10 @@ struct Collect {}
 #[command(name = "collect.later")]
 struct CollectLater {}
 
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "collect.rest")]
+struct CollectRest {}
+
 struct Collector(Client<Office>);
 
 impl Collector {
@@ -30,7 +34,12 @@ impl Collector {
 
     async fn collect_later(&self, _cmd: CollectLater, saga: &Saga) -> Answer<()> {
         saga.sleep(MINUTE).await;
-        saga.send(Collect {}).await
+        saga.send(Collect {}).await?;
+        saga.send(CollectRest {}).await
+    }
+
+    async fn collect_rest(&self, _cmd: CollectRest) -> Answer<()> {
+        Ok(self.call_twice().await?)
     }
 
     #[subscriber(name = "collector", each = "cluster", from = "start")]
@@ -67,6 +76,7 @@ fn the_sagas_that_a_job_calls_in_turn_get_each_early_event_once() {
                 tx.append(noted("orders", caller));
                 tx.append(noted("in", "a"));
                 tx.append(noted("in", "b"));
+                tx.append(noted("in", "c"));
                 if caller == "send" {
                     tx.send(Collect {});
                 }
@@ -76,5 +86,5 @@ fn the_sagas_that_a_job_calls_in_turn_get_each_early_event_once() {
             app.notes().await.concat()
         })
     });
-    assert_eq!(notes, ["ab", "ab", "ab", "a"]);
+    assert_eq!(notes, ["ab", "ab", "abc", "a"]);
 }

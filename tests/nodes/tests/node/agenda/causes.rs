@@ -187,6 +187,55 @@ fn the_sagas_of_later_instalments_do_not_get_the_first_payment() {
 }
 
 #[test]
+fn later_rounds_get_the_early_events_that_no_other_round_has_got() {
+    let own = function!(|saga, _, number| note_next(saga, &number.to_string()).await);
+    let shared = function!(|saga, _, _| note_next(saga, "0").await);
+    let cases = [(own, true), (own, false), (shared, true), (shared, false)];
+    let notes = cases.map(|(function, is_saga)| {
+        run(1, async |host| {
+            let mut app = TestApp::start_with(&host, function, with_starter).await;
+            app.publish("1", "before").await;
+            if is_saga {
+                app.node().send(BillAll {}).deadline(SECOND).await.expect_err("it sleeps");
+            } else {
+                let sent = app.transact(|tx| {
+                    (0..3).for_each(|number| {
+                        _ = tx.send(Bill { number }).after(MINUTE * number as u32)
+                    });
+                });
+                sent.await.expect("sent");
+            }
+            let paid = [("0", "a"), ("1", "b"), ("2", "c"), ("0", "d")];
+            let sent =
+                app.transact(move |tx| paid.iter().for_each(|it| tx.append(noted(it.0, it.1))));
+            sent.await.expect("recorded");
+            app.pass(SECOND).await;
+            app.restart().await;
+            app.pass(3 * MINUTE).await;
+            assert_eq!(app.node().health().degraded, [""; 0]);
+            app.notes().await.concat()
+        })
+    });
+    assert_eq!(notes, ["abc", "abc", "ad", "ad"]);
+}
+
+#[test]
+fn a_round_that_loses_its_event_to_a_later_one_is_a_finding() {
+    run(1, async |host| {
+        let function = function!(|saga, _, number| {
+            saga.sleep(if number == 0 { 3 * MINUTE } else { SECOND }).await;
+            note_next(saga, "in").await
+        });
+        let app = TestApp::start_with(&host, function, with_starter).await;
+        app.node().send(BillAll {}).deadline(SECOND).await.expect_err("it sleeps");
+        app.publish("in", "paid").await;
+        app.pass(4 * MINUTE).await;
+        assert_eq!(app.notes().await, ["paid"]);
+        assert!(app.node().health().degraded.concat().contains("passed over an event"));
+    });
+}
+
+#[test]
 fn a_child_gets_the_early_events_that_its_parent_and_earlier_children_have_not_got() {
     run(1, async |host| {
         let function = function!(|saga, _, number| {

@@ -16,6 +16,7 @@ const READ_MIN: usize = 8;
 const READ_MAX: usize = 1024;
 
 /// The first open step that waits for some events.
+#[derive(Clone)]
 pub(super) struct EventWait {
     pub(super) step: u32,
     pub(super) stream: StreamName,

@@ -155,7 +155,9 @@ impl Signals {
         }
         saga.tidy_cursors(journal).await?;
         for wait in waits {
-            if let Some(event) = wait.find(journal, &watcher.searched, watched_from).await? {
+            if let Some(event) =
+                wait.next((&agenda.commands.node, watcher), saga, watched_from).await?
+            {
                 let place = (event.meta.position.offset, event.meta.index);
                 signals.push((place, wait.step, Ok(StepResult::Event(Box::new(event)))));
             } else if let Some((offset, at, fault)) = wait.ended(journal, watched_from).await? {

@@ -1,0 +1,150 @@
+//! Gives an event from before the round of a saga to that saga, unless another saga of its chain has got it.
+//!
+//! The recorded results of waits say who has got an event. Claims in memory decide between sagas that ask at once.
+
+use std::collections::BTreeMap;
+
+use catga_core::{Fault, Offset, RecordedEvent, payload_hash};
+use catga_journal::{Filter, Journal};
+use parking_lot::Mutex;
+
+use super::event_wait::EventWait;
+use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::race::yield_now;
+use crate::command::sends::Chain;
+use crate::command::stored::decode;
+use crate::jobs::saga::event::{COMPLETED, EventCursor, SagaChange, SagaEvent};
+use crate::jobs::saga::instance::Instance;
+use crate::jobs::saga::searched::Search;
+use crate::jobs::saga::{EventWaits, PREFIX, SagaId};
+
+/// The number of results in one read, and the most reads in the search for the saga that has got an event.
+const PAGE: usize = 256;
+const PAGES_MAX: usize = 64;
+
+/// The most entries of each map. With more, those of the oldest chain are dropped.
+const KEPT_MAX: usize = 16_384;
+
+/// An event of a chain, by its offset and index.
+type Claimed = (Chain, Offset, u32);
+
+/// What this node has offered to the sagas of chains.
+#[derive(Debug, Default)]
+pub(in crate::jobs::saga) struct Claims {
+    /// The hash of the family that was first offered an event, and whether the event came before its round.
+    offered: Mutex<BTreeMap<Claimed, (u64, bool)>>,
+    /// The last event that a chain is known to have got, so that a round does not check those of all rounds before.
+    taken: Mutex<BTreeMap<(Chain, Search), EventCursor>>,
+}
+
+impl Claims {
+    /// False if another family was offered `event`, and it came before the round of one of the two.
+    fn claim(&self, chain: Chain, saga: &Instance, event: &RecordedEvent, is_early: bool) -> bool {
+        let (family, mut offered) = (payload_hash(saga.family().as_bytes()), self.offered.lock());
+        let key = (chain, event.meta.position.offset, event.meta.index);
+        let (first, was_early) = *entry(&mut offered, key, (family, is_early));
+        first == family || !(is_early || was_early)
+    }
+}
+
+impl EventWait {
+    /// The next event for `saga`.
+    pub(super) async fn next(
+        &self,
+        (node, watcher): (&NodeContext, &EventWaits),
+        saga: &Instance,
+        end: Offset,
+    ) -> Result<Option<RecordedEvent>, Fault> {
+        let (journal, claims, mut wait) = (&*node.journal, &watcher.claims, self.clone());
+        let (chain, round) = saga.chain().unzip();
+        let round = round.unwrap_or_default();
+        let search = |chain| (chain, (self.stream.clone(), self.matches as usize));
+        if let Some(chain) = chain.filter(|it| it.offset < round && self.cursor.offset <= round) {
+            let version = self.cursor.version.max(chain.version_in(self.stream.as_str()));
+            let taken = claims.taken.lock().get(&search(chain)).copied();
+            let taken = taken.filter(|it| it.offset < round && it.version > version);
+            wait.cursor = taken.unwrap_or(EventCursor { offset: chain.offset, version });
+        }
+        while let Some(event) = wait.find(journal, &watcher.searched, end).await? {
+            let Some(chain) = chain else { return Ok(Some(event)) };
+            wait.cursor =
+                EventCursor { offset: event.meta.position.offset.0, version: event.meta.version };
+            let is_early = wait.cursor.offset < round;
+            let is_taken = match is_early {
+                true => Box::pin(wait.is_taken(journal, (chain, saga), &event.name)).await?,
+                false => Some(false),
+            };
+            match is_taken {
+                Some(false) if claims.claim(chain, saga, &event, is_early) => {
+                    return Ok(Some(event));
+                }
+                Some(false) => {
+                    self.report(node, saga, "another saga of its chain has asked for it first")
+                }
+                Some(true) => {
+                    *entry(&mut claims.taken.lock(), search(chain), wait.cursor) = wait.cursor
+                }
+                None => {
+                    self.report(node, saga, "another saga of its chain may have got it long ago");
+                    wait.cursor.offset = round;
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether another family of `chain` has got the event `name` at the cursor; none if the journal cannot tell.
+    async fn is_taken(
+        &self,
+        journal: &dyn Journal,
+        (chain, saga): (Chain, &Instance),
+        name: &str,
+    ) -> Result<Option<bool>, Fault> {
+        let (mut after, end) = (Offset(self.cursor.offset), journal.applied().get());
+        let plan = &saga.history.step(self.step).plan;
+        for _ in 0..PAGES_MAX {
+            let page = journal.page(after, &Filter::Names(&[COMPLETED]), PAGE).await?;
+            for RecordedEvent { meta, payload, .. } in &page.events {
+                if let Some(SagaChange::Completed(result)) =
+                    decode::<SagaEvent>(&meta.stream, payload)?.change
+                    && result.event == Some(self.cursor)
+                    && let Some(job) = meta.stream.as_str().strip_prefix(PREFIX)
+                    && let Some(other) = Instance::load(journal, &SagaId::of_job(job)).await?
+                    && other.chain().is_some_and(|it| it.0 == chain)
+                    && other.family() != saga.family()
+                {
+                    // One effect may have events of the same version in several streams.
+                    let got = other.event_cursor(journal, plan, &[name, &plan.operation]).await?;
+                    if got.version >= self.cursor.version {
+                        return Ok(Some(true));
+                    } else if other.history.has_stored_cursors {
+                        return Ok(None);
+                    }
+                }
+            }
+            after = page.upto;
+            if after >= end {
+                return Ok((journal.forgotten_upto().0 <= self.cursor.offset).then_some(false));
+            }
+            yield_now().await;
+        }
+        Ok(None)
+    }
+
+    fn report(&self, node: &NodeContext, saga: &Instance, why: &str) {
+        let text = format!(
+            "saga {} has passed over an event that it waits for: {why}; check the saga",
+            saga.id
+        );
+        tracing::warn!(stream = %self.stream, "{text}");
+        node.incidents.report(Finding::new("saga-missed-events", text), node.host.now());
+    }
+}
+
+fn entry<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, new: V) -> &mut V {
+    if map.len() >= KEPT_MAX && !map.contains_key(&key) {
+        map.pop_first();
+    }
+    map.entry(key).or_insert(new)
+}
