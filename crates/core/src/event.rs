@@ -3,6 +3,7 @@
 
 mod boundary;
 mod file;
+mod shape;
 mod visitor;
 
 use std::fmt;
@@ -12,6 +13,7 @@ use bytes::Bytes;
 
 pub use self::boundary::Boundary;
 pub use self::file::{EventFile, EventSample};
+pub use self::shape::EventShape;
 pub use self::visitor::{EventVisitor, StreamPlace};
 use crate::{
     Context, DecodeError, Event, Format, Message, MessageId, Position, StreamName, Tag, Timestamp,

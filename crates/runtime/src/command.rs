@@ -97,7 +97,7 @@ impl Commands {
         let people = Arc::new(PersonKeys { node: node.clone(), cipher });
         Ok(Arc::new(Self {
             clock: ClockCheck::new(node.clone()),
-            streams: Arc::new(Streams::new(node.clone(), people.clone())),
+            streams: Arc::new(Streams::new(node.clone(), people.clone(), releases.clone())),
             gate: Arc::new(ReleaseGate {
                 node: node.clone(),
                 releases: releases.clone(),

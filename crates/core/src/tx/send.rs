@@ -69,6 +69,12 @@ impl Tx {
         !self.shared.staged().sends.is_empty()
     }
 
+    /// The changes of the transaction to the sends; called by the runtime.
+    #[doc(hidden)]
+    pub fn staged_sends(&self) -> Vec<StagedSend> {
+        self.shared.staged().sends.to_vec()
+    }
+
     /// Maps the events that the transaction records; called by the runtime.
     #[doc(hidden)]
     pub fn filter_map_events<T>(&self, map: impl FnMut(&crate::NewEvent) -> Option<T>) -> Vec<T> {

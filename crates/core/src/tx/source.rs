@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::StagedPerson;
 use crate::{
-    Aggregate, AttemptId, Boundary, Condition, Fault, FaultCode, Offset, RecordedEvent,
+    Aggregate, AttemptId, Boundary, Condition, EventShape, Fault, FaultCode, Offset, RecordedEvent,
     SnapshotCodec, StreamName,
 };
 
@@ -90,6 +90,9 @@ pub struct AggregateType {
     pub id: TypeId,
     /// See [`Aggregate::SNAPSHOTS`].
     pub snapshots: Option<&'static SnapshotCodec>,
+    /// The events that it folds.
+    #[doc(hidden)]
+    pub events: fn() -> Vec<EventShape>,
 }
 
 /// The state of an aggregate at a version of its stream.
@@ -131,8 +134,11 @@ pub(super) struct RecordedAggregate<A> {
 
 impl<A: Aggregate> RecordedAggregate<A> {
     pub(super) async fn read(source: &dyn Source, stream: &StreamName) -> Result<Self, Fault> {
-        let aggregate =
-            AggregateType { id: TypeId::of::<A>(), snapshots: const { A::SNAPSHOTS.as_ref() } };
+        let aggregate = AggregateType {
+            id: TypeId::of::<A>(),
+            snapshots: const { A::SNAPSHOTS.as_ref() },
+            events: EventShape::folded_by::<A>,
+        };
         let AggregateSlice { state, mut later, mut next } =
             source.read_aggregate(stream, aggregate).await?;
         let mut recorded = match state {

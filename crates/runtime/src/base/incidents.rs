@@ -5,6 +5,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::Finding;
+use crate::base::context::NodeContext;
 
 /// How long a finding lasts after its last incident.
 const SHOWN_FOR: Duration = Duration::from_secs(24 * 3600);
@@ -27,5 +28,12 @@ impl Incidents {
         let mut all = self.0.lock();
         all.retain(|(_, at)| now < *at + SHOWN_FOR);
         all.iter().map(|(finding, _)| finding.clone()).collect()
+    }
+}
+
+/// Reports an incident, and logs it if it is new.
+pub(crate) fn warn(node: &NodeContext, finding: Finding) {
+    if node.incidents.report(finding.clone(), node.host.now()) {
+        tracing::warn!("{finding}");
     }
 }

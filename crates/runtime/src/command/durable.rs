@@ -77,9 +77,10 @@ impl<R, E> Execution<R, E> {
     }
 
     /// Withholds an answer that was recorded for another tenant.
-    fn for_caller(self, context: &Context) -> Self {
+    fn for_caller<M: Request>(self, commands: &Commands, context: &Context) -> Self {
         let Self::Recorded(_, outcome) = &self else { return self };
-        check_tenant(context, outcome.tenant.as_deref()).map_or_else(Self::Failed, |()| self)
+        check_tenant(&commands.node, M::NAME, context, outcome.tenant.as_deref(), &outcome.payload)
+            .map_or_else(Self::Failed, |()| self)
     }
 
     fn has_panicked(&self) -> bool {
@@ -217,7 +218,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     if call.orderer.is_some() {
                         Box::pin(commands.balancer.wait_for_leader(offset)).await;
                     }
-                    return Execution::Recorded(offset, outcome).for_caller(context);
+                    return Execution::Recorded(offset, outcome)
+                        .for_caller::<M>(&self.commands, context);
                 }
                 Ok(CommandLookup::Run(in_flight)) => Some(in_flight),
                 Err(fault) => {

@@ -6,6 +6,7 @@ mod assessment;
 mod gate;
 mod namesakes;
 mod registrations;
+mod renamed_fields;
 mod schema;
 mod survey;
 

@@ -3,6 +3,7 @@
 mod cause;
 mod count;
 mod current_job;
+pub(crate) mod names;
 
 use catga_core::{Context, Fault, MessageId, StagedSend};
 

@@ -25,6 +25,7 @@ use self::snapshots::Snapshots;
 use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
 use crate::command::people::keys::PersonKeys;
+use crate::command::releases::Releases;
 use crate::command::streams::queues::{StreamPermit, UndecidedEffect};
 
 /// The number of events per read when an aggregate is loaded.
@@ -38,6 +39,7 @@ const AFTER_SNAPSHOT_MAX: u64 = 16 * PAGE as u64;
 pub(crate) struct Streams {
     pub(super) node: Arc<NodeContext>,
     people: Arc<PersonKeys>,
+    releases: Arc<Releases>,
     pub(super) queues: Arc<StreamQueues>,
     aggregates: AggregateCache,
     /// Set before the node serves, if it has a disk and knows its build.
@@ -45,9 +47,13 @@ pub(crate) struct Streams {
 }
 
 impl Streams {
-    pub(super) fn new(node: Arc<NodeContext>, people: Arc<PersonKeys>) -> Self {
+    pub(super) fn new(
+        node: Arc<NodeContext>,
+        people: Arc<PersonKeys>,
+        releases: Arc<Releases>,
+    ) -> Self {
         let (queues, snapshots) = Default::default();
-        Self { node, people, queues, aggregates: AggregateCache::new(), snapshots }
+        Self { node, people, releases, queues, aggregates: AggregateCache::new(), snapshots }
     }
 
     /// Waits for the permit of `stream`, and for the decision on the last effect on it, until the deadline.
@@ -167,6 +173,12 @@ impl Source for Streams {
                 return Ok(slice);
             }
             let slice = self.read_page(stream, Offset::ZERO).await?;
+            if !slice.later.events.is_empty()
+                && let Some(namesakes) = self.releases.namesakes.get()
+            {
+                namesakes.add_folded(aggregate.id, aggregate.events);
+                namesakes.check_fields(&slice.later.events);
+            }
             if slice.next.is_some() {
                 // No state of an ended stream is cached, so each load would fold all of it.
                 self.check_not_ended(stream).await?;
@@ -182,7 +194,11 @@ impl Source for Streams {
     ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
         Box::pin(async move {
             yield_now().await;
-            self.read_page(stream, after).await
+            let slice = self.read_page(stream, after).await?;
+            if let Some(namesakes) = self.releases.namesakes.get() {
+                namesakes.check_fields(&slice.later.events);
+            }
+            Ok(slice)
         })
     }
 

@@ -32,3 +32,4 @@ mod sends;
 mod snapshots;
 mod steps;
 mod supervision;
+mod tenants;

@@ -21,6 +21,7 @@ use crate::command::commit::{Proposal, changed_meanwhile};
 use crate::command::faults::{invalid_effect, too_late};
 use crate::command::payload_order::list_order;
 use crate::command::people::keys::people_added;
+use crate::command::sends::names::check_tenants;
 use crate::command::sends::{CurrentJob, SendOrigin};
 use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::queues::EffectDecision;
@@ -94,6 +95,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         if let Err(fault) = commands.gate.admit_tx(call, &tx, answer.is_ok()).await {
             return Ok(Execution::Failed(fault));
         }
+        if context.tenant.is_some() && answer.is_ok() && tx.has_sends() {
+            Box::pin(check_tenants(&commands.node, context, &tx.staged_sends())).await;
+        }
         // Not async, so that the large effect is not stored in this future.
         let proposed =
             match self.propose::<M>(&answer, (tx, (guard, read)), context, call, &reader, order) {
@@ -133,7 +137,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         Ok(match verdict {
             Ok(Verdict::Counted { offset }) => Execution::Completed(answer, Some(offset)),
             Ok(Verdict::Duplicate { of }) => {
-                Execution::recorded(commands, of).await.for_caller(context)
+                Execution::recorded(commands, of).await.for_caller::<M>(commands, context)
             }
             Ok(Verdict::Conflict { condition, .. }) if condition as usize >= conditions.len() => {
                 Execution::Failed(changed_meanwhile())
@@ -147,7 +151,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             }
             Ok(Verdict::Invalid(InvalidEffect::PayloadMismatch)) => {
                 match commands.admission.same_command(call, inspect).await {
-                    Ok(of) => Execution::recorded(commands, of).await.for_caller(context),
+                    Ok(of) => {
+                        Execution::recorded(commands, of).await.for_caller::<M>(commands, context)
+                    }
                     Err(fault) => Execution::Failed(
                         Box::pin(self.versions.check_mismatch::<M>(commands, call, fault)).await,
                     ),

@@ -57,7 +57,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     .await
         {
             routed = Routed::Here(
-                Box::pin(Execution::recorded(&self.commands, of)).await.for_caller(context),
+                Box::pin(Execution::recorded(&self.commands, of))
+                    .await
+                    .for_caller::<M>(&self.commands, context),
             );
         }
         match routed {
@@ -104,9 +106,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 };
                 Routed::Here(Execution::Completed(answer, offset))
             }
-            Routed::Here(Execution::Recorded(at, outcome)) => {
-                Routed::Here(Execution::Recorded(at, outcome).for_caller(context))
-            }
+            Routed::Here(Execution::Recorded(at, outcome)) => Routed::Here(
+                Execution::Recorded(at, outcome).for_caller::<M>(&self.commands, context),
+            ),
             Routed::Here(Execution::Failed(fault)) => Routed::Here(Execution::Failed(fault)),
             Routed::Elsewhere(answer) => Routed::Elsewhere(answer),
         }

@@ -1,11 +1,14 @@
 //! Reports events and aggregates that share a name, if the node cannot prove whether they are the same.
 
 use std::any::{TypeId, type_name};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Aggregate, Event, EventVisitor, RecordedEvent, Stream, StreamEvent, StreamPlace};
+use catga_core::{
+    Aggregate, Event, EventShape, EventVisitor, RecordedEvent, Stream, StreamEvent, StreamPlace,
+};
 use parking_lot::Mutex;
 
+use super::renamed_fields::RenamedFields;
 use crate::Finding;
 
 /// The most findings about events. Further ones show once these are corrected.
@@ -16,12 +19,18 @@ const DOUBTS_MAX: usize = 16;
 pub(crate) struct Namesakes {
     /// By each current and former name.
     events: BTreeMap<&'static str, Vec<EventType>>,
-    /// By category, the Rust types that events name as their stream.
-    streams: BTreeMap<&'static str, Vec<&'static str>>,
-    /// For each declared aggregate, those types of its own events. They are views of one stream.
-    views: Vec<Vec<&'static str>>,
+    aggregates: Mutex<Aggregates>,
+    renamed_fields: RenamedFields,
     /// By the name, the version and the category of the event.
     doubts: Mutex<BTreeMap<(&'static str, u32, String), Finding>>,
+}
+
+#[derive(Debug, Default)]
+struct Aggregates {
+    /// By category, the Rust types that events name as their stream.
+    streams: BTreeMap<&'static str, BTreeSet<&'static str>>,
+    /// For each aggregate, those types of its own events. They are views of one stream.
+    views: BTreeMap<TypeId, Vec<&'static str>>,
 }
 
 #[derive(Debug)]
@@ -37,6 +46,7 @@ impl Namesakes {
     pub(crate) fn add<E: Event>(&mut self) {
         let (id, rust_name, categories) = (TypeId::of::<E>(), type_name::<E>(), E::CATEGORIES);
         let (has_name, is) = (RecordedEvent::has_name_of::<E>, RecordedEvent::is::<E>);
+        self.renamed_fields.add(EventShape::of::<E>());
         for name in E::NAMES.iter().filter(|_| !E::EPHEMERAL) {
             let types = self.events.entry(name).or_default();
             if types.iter().all(|known| known.id != id) {
@@ -47,21 +57,37 @@ impl Namesakes {
 
     pub(crate) fn add_with_stream<E: StreamEvent>(&mut self) {
         self.add::<E>();
-        let types = self.streams.entry(E::Stream::CATEGORY).or_default();
-        if !types.contains(&type_name::<E::Stream>()) {
-            types.push(type_name::<E::Stream>());
-        }
+        let streams = &mut self.aggregates.get_mut().streams;
+        streams.entry(E::Stream::CATEGORY).or_default().insert(type_name::<E::Stream>());
     }
 
     pub(crate) fn add_aggregate<A: Aggregate>(&mut self) {
-        let mut own = Self::default();
-        A::visit_events(&mut own);
         A::visit_events(self);
-        self.views.extend(own.streams.remove(A::CATEGORY));
+        self.add_folded(TypeId::of::<A>(), EventShape::folded_by::<A>);
+    }
+
+    /// Adds the `events` of an aggregate, unless it is known.
+    pub(crate) fn add_folded(&self, aggregate: TypeId, events: fn() -> Vec<EventShape>) {
+        let Aggregates { streams, views } = &mut *self.aggregates.lock();
+        views.entry(aggregate).or_insert_with(|| {
+            let add = |shape: EventShape| {
+                self.renamed_fields.add(shape);
+                let (category, stream) = shape.stream?;
+                streams.entry(category).or_default().insert(stream);
+                Some(stream)
+            };
+            events().into_iter().filter_map(add).collect()
+        });
+    }
+
+    /// Notes each event with a field that may have been renamed.
+    pub(crate) fn check_fields(&self, events: &[RecordedEvent]) {
+        self.renamed_fields.check(events, |event, name, reason| self.doubt(name, event, || reason));
     }
 
     /// Notes each event with a known name that no type reads, or that one reads in an undeclared stream.
     pub(crate) fn check(&self, events: &[RecordedEvent]) {
+        self.check_fields(events);
         for event in events {
             let Some((name, types)) = self.events.get_key_value(&*event.name) else { continue };
             let mut readers = types.iter().filter(|it| (it.is)(event)).peekable();
@@ -70,7 +96,7 @@ impl Namesakes {
                 None => types.iter().find(|it| event.is_in(it.categories)).or(types.first()),
             };
             if let Some(reader) = in_doubt {
-                self.doubt(name, event, reader);
+                self.doubt(name, event, || reader.doubt(event));
             }
         }
     }
@@ -84,43 +110,51 @@ impl Namesakes {
     }
 
     #[cold]
-    fn doubt(&self, name: &'static str, event: &RecordedEvent, reader: &EventType) {
+    fn doubt(&self, name: &'static str, event: &RecordedEvent, reason: impl FnOnce() -> String) {
         let (version, category) = (event.schema, event.meta.stream.category());
         let (key, mut doubts) = ((name, version, category.to_owned()), self.doubts.lock());
         if doubts.len() == DOUBTS_MAX || doubts.contains_key(&key) {
             return;
         }
-        let if_same = match (reader.has_name)(event) {
-            true => format!("`past_stream = \"{category}\"`"),
-            false => "a past schema of this version".to_owned(),
-        };
-        let (verb, if_other) = match (reader.is)(event) {
-            true => ("get", "name its own category in `past_stream`"),
-            false => ("skip", "declare the aggregate of these events with `.aggregate::<A>()`"),
-        };
-        let message = format!(
-            "the readers of `{}` {verb} `{name}` version {version} in the streams `{category}`, which may be this \
-             event or another; if it is the same, add {if_same}; otherwise {if_other}",
-            reader.rust_name
-        );
+        let message = reason();
         tracing::warn!("{message}");
         let finding = Finding::new("event-in-doubt", message).with("event", name);
         doubts.insert(key, finding.with("version", version).with("category", category));
     }
 
     pub(crate) fn findings(&self) -> Vec<Finding> {
-        let shared = self.streams.iter().filter_map(|(category, types)| {
+        let Aggregates { streams, views } = &*self.aggregates.lock();
+        let shared = streams.iter().filter_map(|(category, types)| {
             let folds_all = |view: &Vec<_>| types.iter().all(|it| view.contains(it));
-            (types.len() > 1 && !self.views.iter().any(folds_all)).then(|| {
+            (types.len() > 1 && !views.values().any(folds_all)).then(|| {
                 let message = format!(
                     "the aggregates `{}` are called `{category}`, so equal keys share a stream; give each its own \
                      name, or if they are views of one stream, give their events the same `stream`",
-                    types.join("` and `")
+                    Vec::from_iter(types.iter().copied()).join("` and `")
                 );
                 Finding::new("aggregate-name-shared", message).with("category", category)
             })
         });
         shared.chain(self.doubts.lock().values().cloned()).collect()
+    }
+}
+
+impl EventType {
+    fn doubt(&self, event: &RecordedEvent) -> String {
+        let (name, version, category) = (&event.name, event.schema, event.meta.stream.category());
+        let if_same = match (self.has_name)(event) {
+            true => format!("`past_stream = \"{category}\"`"),
+            false => "a past schema of this version".to_owned(),
+        };
+        let (verb, if_other) = match (self.is)(event) {
+            true => ("get", "name its own category in `past_stream`"),
+            false => ("skip", "declare the aggregate of these events with `.aggregate::<A>()`"),
+        };
+        format!(
+            "the readers of `{}` {verb} `{name}` version {version} in the streams `{category}`, which may be this \
+             event or another; if it is the same, add {if_same}; otherwise {if_other}",
+            self.rust_name
+        )
     }
 }
 

@@ -169,12 +169,16 @@ impl<'a> Caller<'a> {
             if is_new || matches!(self.progress(&id, asked).await?, Progress::Absent) {
                 offer = self.begin(&id, (&input, asked), cause, &mut call).await?;
             }
-            if offer.is_none() && tenant_beside_key(context).is_some() {
-                Box::pin(self.check_tenant(&id)).await?;
+            let may_be_foreign = offer.is_none() && tenant_beside_key(context).is_some();
+            if may_be_foreign {
+                Box::pin(self.check_tenant(&id, &[])).await?;
             }
             // A waiting caller does not count against `limits.in_flight`, which the steps need.
             drop(call);
             let (answer, offset) = self.answer(&id, asked, until, offer).await?;
+            if may_be_foreign {
+                Box::pin(self.check_tenant(&id, &answer.payload)).await?;
+            }
             if is_of_job {
                 Box::pin(called_by_job::note_answer(&*commands.node.journal, &id)).await;
             }
@@ -201,11 +205,11 @@ impl<'a> Caller<'a> {
         Ok(SagaId::new(name, &key, context.owner_of_key()))
     }
 
-    async fn check_tenant(&self, id: &SagaId) -> Result<(), Fault> {
+    async fn check_tenant(&self, id: &SagaId, answer: &[u8]) -> Result<(), Fault> {
         let saga = Instance::load(&*self.agenda.commands.node.journal, id).await;
         let saga = saga.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
         let tenant = saga.as_ref().and_then(|saga| saga.history.began.context.tenant.as_deref());
-        check_tenant(self.context, tenant)
+        check_tenant(&self.agenda.commands.node, &id.parts().0, self.context, tenant, answer)
     }
 
     /// True unless the call repeats a saga that runs or has finished.

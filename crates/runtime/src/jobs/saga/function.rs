@@ -297,6 +297,7 @@ impl Function {
             let found = self.unclaimed.find(catalog, history, request);
             found.filter(|(_, likeness)| *likeness == Likeness::Same).map(|(number, _)| number)
         };
+        same.map_or(Ok(()), |number| renames::check_message(request, number, history))?;
         self.stand_ins.check(request, same.is_some(), (catalog, &self.unclaimed, history))?;
         Ok(same)
     }

@@ -200,6 +200,9 @@ impl Machine {
             self.plan_before_pause(&mut function);
         }
         let (answer, next_run) = planned?;
+        if (answer.is_some() || next_run.is_some()) && !function.has_claimed_all() {
+            function.report_repeated(&self.agenda.commands.node, &self.saga.history);
+        }
         self.function = Some(function);
         match (answer, next_run) {
             (Some(answer), _) => self.answer(answer)?,

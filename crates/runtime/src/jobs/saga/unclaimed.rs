@@ -7,7 +7,7 @@ use catga_core::payload_hash;
 use catga_core::saga::{Action, StepRequest};
 
 use super::event::{Plan, StepKind};
-use super::run_history::RunHistory;
+use super::run_history::{RecordedStep, RunHistory};
 use super::upcast::{current_digests, current_order, may_be_same};
 use crate::command::catalog::Catalog;
 use crate::command::payload_order::{PayloadOrder, tuples_differ};
@@ -65,7 +65,10 @@ impl UnclaimedSteps {
         history: &RunHistory,
         request: &StepRequest,
     ) -> Option<(u32, Likeness)> {
-        if let Some(number) = request.name.as_ref().and_then(|name| self.by_name.get(name)) {
+        if let Some(number) = request.name.as_ref().and_then(|name| self.by_name.get(name))
+            && !(history.step(*number).is_skipped
+                && has_other_message(request, history.step(*number)))
+        {
             return Some((*number, Likeness::Same));
         }
         let (kind, digest, asked) = (kind_of(request)?, request.digest, OnceLock::new());
@@ -218,6 +221,19 @@ pub(super) fn kind_of(request: &StepRequest) -> Option<StepKind> {
 
 pub(super) fn has_same_kind(request: &StepRequest, plan: &Plan) -> bool {
     kind_of(request) == Some(operation_of_plan(plan).0)
+}
+
+/// True if `step` has sent another command than `request` does, or cannot give the event that it waits for.
+pub(super) fn has_other_message(request: &StepRequest, step: &RecordedStep) -> bool {
+    let plan = &step.plan;
+    match &request.action {
+        Action::Command(_) => plan.command().is_some_and(|name| name != request.operation),
+        Action::Event(matcher) if plan.kind() == StepKind::Event => {
+            matcher.names.iter().all(|name| *name != plan.operation)
+                && (step.completion.is_some() || plan.target != matcher.stream.as_str())
+        }
+        _ => false,
+    }
 }
 
 fn operation_of(request: &StepRequest) -> Option<Operation> {

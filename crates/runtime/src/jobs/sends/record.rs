@@ -5,17 +5,12 @@ use prost::Message;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::sends::Cause;
+pub(crate) use crate::command::sends::names::{PREFIX, key};
 use crate::command::stored::{StoredCommand, StoredContext, derived_key, encode};
 use crate::jobs::agenda::downtime::record_clocks;
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
 use crate::jobs::agenda::time::{Now, Time};
-
-pub(crate) const PREFIX: &str = "catga.send/";
-
-pub(crate) fn key(name: &str) -> StreamName {
-    StreamName::from_stored(format!("{PREFIX}{name}"))
-}
 
 /// A send that has not run. A handler replaces or removes it without reading it, so the former pointer stays until it
 /// is due.

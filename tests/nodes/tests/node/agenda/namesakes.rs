@@ -135,7 +135,7 @@ fn a_view_that_has_skipped_an_event_in_doubt_says_so_after_a_restart() {
         node.shutdown().await;
         host.power_cut().await;
         let findings = start().await.health().findings;
-        assert_eq!(findings.iter().map(|it| it.code).collect::<Vec<_>>(), ["view-unproven"]);
+        assert!(findings.iter().any(|it| it.code == "view-unproven"), "{findings:?}");
     });
 }
 
@@ -209,5 +209,74 @@ fn a_command_and_a_reply_without_their_past_schemas_are_read_by_the_next_ones() 
         let status = node.saga::<Bill>("k").status().await.expect("it exists");
         let reply = status.answer_of::<Bill>().expect("answered").expect("a reply");
         assert_eq!((status.input_of::<Bill>().expect("upcast").id, reply.id), (500, 500));
+    });
+}
+
+macro_rules! sold {
+    ($name:ident, $version:literal, $($field:tt)*) => {
+        #[derive(Event, Serialize, Deserialize)]
+        #[event(name = "sold", version = $version, stream = Item, key = id)]
+        struct $name {
+            id: u64,
+            $($field)*
+        }
+    };
+}
+
+sold!(Sold, 1, discount: Option<u64>);
+sold!(Renamed, 2, rebate: Option<u64>);
+sold!(Sparse, 2, #[serde(skip_serializing_if = "Option::is_none")] rebate: Option<u64>);
+sold!(Aliased, 2, #[serde(alias = "discount")] rebate: Option<u64>);
+sold!(Removed, 2,);
+
+#[derive(Clone, Default)]
+struct Item;
+
+#[aggregate(name = "item")]
+impl Item {
+    fn sold(&mut self, _event: &Renamed) {}
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "load")]
+struct Load;
+
+struct Loading;
+
+#[service]
+impl Loading {
+    async fn load(&self, _cmd: Load, tx: &mut Tx) -> Answer<()> {
+        tx.load::<Item>(&1).await?;
+        tx.load::<Order>(&1).await?;
+        tx.load::<SortOrder>(&2).await?;
+        Ok(())
+    }
+}
+
+#[test]
+fn a_field_that_may_be_renamed_without_a_past_schema_is_reported() {
+    let is_reported = |events: fn(Outbox) -> Outbox| {
+        run(1, async |host| {
+            let outbox = events(Outbox::new("out", MemoryBroker::new().topic("out")).from_start());
+            let node = Catga::builder().host(host).publish(outbox).start().await.expect("started");
+            node.publish(Sold { id: 1, discount: Some(30) }).await.expect("recorded");
+            node.host().sleep(2 * SECOND).await;
+            node.health().findings.iter().any(|it| it.code == "event-in-doubt")
+        })
+    };
+    assert!(is_reported(Outbox::event::<Renamed>) && is_reported(Outbox::event::<Sparse>));
+    assert!(!is_reported(Outbox::event::<Aliased>) && !is_reported(Outbox::event::<Removed>));
+}
+
+#[test]
+fn aggregates_that_are_not_declared_are_checked_when_they_are_loaded() {
+    run(1, async |host| {
+        let node = Catga::builder().host(host).service(|_| Loading).start().await.expect("started");
+        node.publish(Sold { id: 1, discount: Some(30) }).await.expect("recorded");
+        node.publish(Created { id: 1 }).await.expect("recorded");
+        node.publish(Sorted { id: 2 }).await.expect("recorded");
+        node.send(Load).await.expect("loaded");
+        let codes: Vec<_> = node.health().findings.iter().map(|it| it.code).collect();
+        assert_eq!(codes, ["aggregate-name-shared", "event-in-doubt"]);
     });
 }

@@ -152,3 +152,34 @@ fn an_open_call_is_not_repeated_with_another_name_and_id() {
         assert!(app.answer().await.is_ok());
     });
 }
+
+#[test]
+fn a_named_step_with_another_command_pauses() {
+    let former = function!(|it, _, _| join(it.send(tell("a")).named("n"), until_paid(it)).await.0);
+    let new = function!(|it, _, _| join(it.send(note("a")).named("n"), until_paid(it)).await.0);
+    for (is_same, answer) in [(true, "a"), (false, "1")] {
+        released(former, new, async |app| {
+            app.assert_blocked(SagaState::Paused, "is recorded as `tell`").await;
+            let saga = app.saga();
+            if is_same { saga.accept().await } else { saga.skip().await }.expect("paused");
+            assert_eq!(app.answer().await, ok(answer));
+        });
+    }
+}
+
+#[test]
+fn a_step_that_is_replaced_by_one_with_another_result_type_is_reported() {
+    let former = function!(|it, partner, _| call(it, partner, &["a", "b"]).await);
+    let removed = function!(|it, partner, _| call(it, partner, &["b"]).await);
+    let replaced = function!(|it, partner, _| {
+        it.run("c", || async { partner.call("a").await.map(|text| text.len()) }).await?;
+        call(it, partner, &["b"]).await
+    });
+    for (new, is_reported) in [(removed, false), (replaced, true)] {
+        released(former, new, async |app| {
+            assert_eq!(app.answer().await, ok("paid"));
+            let findings = app.node().health().findings;
+            assert_eq!(findings.iter().any(|it| it.code == "step-in-doubt"), is_reported);
+        });
+    }
+}

@@ -9,11 +9,14 @@ use std::collections::BTreeSet;
 use catga_core::saga::{Action, StepRequest, StepResult};
 
 use super::Function;
+use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::incidents;
 use crate::command::catalog::{Catalog, Handler};
 use crate::jobs::saga::event::{Plan, StepKind};
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::run_history::{RecordedStep, RunHistory};
-use crate::jobs::saga::unclaimed::{has_same_kind, kind_of};
+use crate::jobs::saga::unclaimed::{has_other_message, has_same_kind, kind_of};
 use crate::jobs::saga::upcast::current_result;
 
 /// The most trials for one request, and for all requests after one result. Each is a replay.
@@ -119,14 +122,13 @@ impl Function {
         let (plan, is_same_kind) = (&step.plan, has_same_kind(request, &step.plan));
         let precedes = |result| step.completion.as_ref().is_some_and(|it| Some(it.order) < result);
         let is_passed = !is_midway && precedes(self.latest_result);
-        let has_effect = plan.kind() == StepKind::Call || plan.command().is_some();
         !step.is_skipped
             && match request.action {
                 Action::Command(_) if has_same_input(request, plan) => true,
                 // It has another input and another place.
                 Action::Command(_) if precedes(self.result_before_new) => false,
                 Action::Call | Action::Command(_) => {
-                    has_effect && !is_passed && (is_same_kind || step.has_succeeded())
+                    has_effect(plan) && !is_passed && (is_same_kind || step.has_succeeded())
                 }
                 Action::Timer(_) | Action::Event(_) => {
                     let are_named = request.name.is_some() && plan.name.is_some();
@@ -239,6 +241,34 @@ impl Function {
         Ok(())
     }
 
+    /// Reports a step that the ended function has never asked for, if a later one may have repeated it. Before the end,
+    /// that later step may be an added one.
+    pub(in crate::jobs::saga) fn report_repeated(&self, node: &NodeContext, history: &RunHistory) {
+        let has_run = |step: &RecordedStep| {
+            has_effect(&step.plan) && step.has_succeeded() && !step.is_skipped
+        };
+        for number in self.unclaimed.all().into_iter().filter(|it| has_run(history.step(*it))) {
+            let (former, mut lowest) = (&history.step(number).plan, u32::MAX);
+            let repeats = self.numbers.values().rev().find(|later| {
+                lowest = lowest.min(**later);
+                let (step, is_inserted) = (history.step(**later), lowest < **later);
+                let is_similar =
+                    step.plan.operation == former.operation && step.after != Some(number);
+                **later > number && has_run(step) && (is_inserted || is_similar)
+            });
+            let Some(later) = repeats else { continue };
+            let message = format!(
+                "saga {} has run `{}` and no longer asks for its recorded step `{}`; if a release has renamed that \
+                 step, it ran twice: restore its name",
+                self.stream,
+                history.step(*later).plan.label(),
+                former.label()
+            );
+            let finding = Finding::new("step-in-doubt", message);
+            return incidents::warn(node, finding.with("command", &history.began.input.name));
+        }
+    }
+
     /// Describes suspected renames after a replay. They are only warnings: an added or removed step or id looks the
     /// same.
     pub(in crate::jobs::saga) fn suspected_renames(&self, history: &RunHistory) -> Vec<String> {
@@ -259,6 +289,28 @@ impl Function {
         });
         steps.chain(id).chain(reordered).collect()
     }
+}
+
+/// Fails if the step `number` has the name of `request`, and another command or event.
+pub(super) fn check_message(
+    request: &StepRequest,
+    number: u32,
+    history: &RunHistory,
+) -> Result<(), Blocker> {
+    let step = history.step(number);
+    let Some(name) = request.name.as_ref().filter(|_| has_other_message(request, step)) else {
+        return Ok(());
+    };
+    let Blocker { reason, .. } = Blocker::by_code(format!(
+        "step `{name}` is recorded as `{}`, and the function asks for `{}`; run `sagas accept` if that was renamed, \
+         or `sagas skip` to run it as a separate step",
+        step.plan.operation, request.operation
+    ));
+    Err(Blocker { reason, ..renamed(number, &step.plan, request) })
+}
+
+fn has_effect(plan: &Plan) -> bool {
+    plan.kind() == StepKind::Call || plan.command().is_some()
 }
 
 fn has_same_input(request: &StepRequest, plan: &Plan) -> bool {
