@@ -5,23 +5,17 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use catga::host::Disk;
+
 /// The length at which a log is rotated.
 const BYTES_MAX: u64 = 16 << 20;
 
 /// Opens the log at `path` for appending. Returns its current length too.
 pub(super) fn open(path: &Path) -> io::Result<(File, u64)> {
-    create_private_dir(path.parent().unwrap_or(Path::new(".")))?;
-    let log = OpenOptions::new().create(true).append(true).open(path)?;
+    Disk::create_private_dir(path.parent().unwrap_or(Path::new(".")))?;
+    let log = Disk::private_file().create(true).append(true).open(path)?;
     let len = log.metadata()?.len();
     Ok((log, len))
-}
-
-/// Creates `dir` if it is missing, without access for other users: it gets the data of all callers.
-pub(super) fn create_private_dir(dir: &Path) -> io::Result<()> {
-    let mut builder = fs::DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o770);
-    builder.recursive(true).create(dir)
 }
 
 /// Reads the log from the byte `from` on.

@@ -1,6 +1,6 @@
 use std::fs;
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -13,13 +13,30 @@ use crate::{BoxFuture, File, Files, Lock, Open};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Disk;
 
+impl Disk {
+    /// Creates `dir` and its missing parents, for their owner and group only: they get the data of all callers.
+    ///
+    /// # Errors
+    /// When one of them cannot be created.
+    pub fn create_private_dir(dir: &Path) -> io::Result<()> {
+        fs::DirBuilder::new().mode(0o770).recursive(true).create(dir)
+    }
+
+    /// Options with which a new file is for its owner and group only, also in a directory that is open to all.
+    pub fn private_file() -> fs::OpenOptions {
+        let mut options = fs::OpenOptions::new();
+        options.mode(0o660);
+        options
+    }
+}
+
 impl Files for Disk {
     fn real_path(&self, path: &Path) -> Option<PathBuf> {
         Some(path.to_owned())
     }
 
     fn open(&self, path: &Path, open: Open) -> io::Result<Arc<dyn File>> {
-        let mut options = fs::OpenOptions::new();
+        let mut options = Self::private_file();
         options.read(true);
         match open {
             Open::Read => {}
@@ -38,11 +55,7 @@ impl Files for Disk {
                 made.push(missing);
                 missing = missing.parent().unwrap_or(Path::new(""));
             }
-            let mut builder = fs::DirBuilder::new();
-            // The journal has the data of all callers, so other users of the machine get no access.
-            #[cfg(unix)]
-            std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o770);
-            builder.recursive(true).create(&path)?;
+            Self::create_private_dir(&path)?;
             // The parent directory makes the name of a directory durable.
             for dir in made {
                 sync_dir(dir.parent().unwrap_or(Path::new("")))?;
@@ -74,7 +87,7 @@ impl Files for Disk {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Lock> {
-        let mut options = fs::OpenOptions::new();
+        let mut options = Self::private_file();
         let file = options.write(true).create(true).truncate(false).open(path)?;
         file.try_lock()?;
         Ok(Lock::new(file))

@@ -32,7 +32,8 @@ impl<'a> TableFiles<'a> {
     }
 
     pub(crate) fn create_dir(&self) -> Result<(), TableError> {
-        fs::create_dir_all(self.dir).map_err(|error| unavailable(self.dir, &error))
+        catga_host::Disk::create_private_dir(self.dir)
+            .map_err(|error| unavailable(self.dir, &error))
     }
 
     /// Renames a damaged database. It is kept, since it may have rows of events that are forgotten.

@@ -95,7 +95,7 @@ impl Settings {
     /// Creates the directory for backups if it is missing.
     pub(super) fn make_backup_dir(&self) -> Result<(), String> {
         let Some(dir) = self.backups.as_ref().map(Backups::dir) else { return Ok(()) };
-        crate::log::create_private_dir(dir)
+        catga::host::Disk::create_private_dir(dir)
             .map_err(|error| backup_dir_error(dir, &error.to_string()))
     }
 }

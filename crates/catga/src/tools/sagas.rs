@@ -83,9 +83,10 @@ async fn make_copy(dir: &Path, which: Option<Which>, copy: &Path) -> Result<Node
 /// Does not copy permissions: the original may be read-only.
 fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
     if !from.is_dir() {
-        return io::copy(&mut fs::File::open(from)?, &mut fs::File::create_new(to)?).map(drop);
+        let mut copy = catga_host::Disk::private_file().write(true).create_new(true).open(to)?;
+        return io::copy(&mut fs::File::open(from)?, &mut copy).map(drop);
     }
-    fs::create_dir(to)?;
+    catga_host::Disk::create_private_dir(to)?;
     for entry in fs::read_dir(from)? {
         let name = entry?.file_name();
         copy_tree(&from.join(&name), &to.join(&name))?;

@@ -37,7 +37,7 @@ async fn a_saga_is_shown_cancelled_and_repaired() {
     node.prints("sagas list --limit 1", "--from order.place/b");
     assert_eq!(node.json("sagas list --from order.place/b")["items"][0]["key"], "b");
     node.prints(&format!("sagas status {saga}"), "price.note");
-    node.fails(&format!("sagas status order.place {key}"), "there is no saga");
+    node.fails(&format!("sagas status order.place {key}"), "needs `--principal`");
 
     node.prints(&format!("sagas cancel {saga} --reason a&b"), "recorded `cancel`");
     node.prints("sagas skip order.place b", "recorded `skip`");

@@ -1,4 +1,4 @@
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -8,6 +8,8 @@ use crate::{Fault, Format, Person, Wire};
 thread_local! {
     /// The people whose data is decrypted while this thread serializes.
     static CURRENT: RefCell<Option<Decryption>> = const { RefCell::new(None) };
+    /// True while this thread deserializes the request of a caller.
+    pub(super) static READS_REQUEST: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Decrypts the personal data in a response while it is serialized.
@@ -35,6 +37,22 @@ impl Decryption {
         CURRENT.replace(Some(std::mem::take(self)));
         let _restore = Restore(self);
         write()
+    }
+
+    /// Calls `read`, which deserializes a request on this thread. Personal data in it is an error: it may be that of
+    /// any person, and a response would decrypt it.
+    #[inline]
+    pub fn refuse_in<R>(read: impl FnOnce() -> R) -> R {
+        /// Ends the refusal, also after a panic.
+        struct Restore(bool);
+        impl Drop for Restore {
+            #[inline]
+            fn drop(&mut self) {
+                READS_REQUEST.set(self.0);
+            }
+        }
+        let _restore = Restore(READS_REQUEST.replace(true));
+        read()
     }
 
     /// Takes the ids of the people whose data was serialized, but who have not been added yet.

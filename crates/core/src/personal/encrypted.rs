@@ -62,6 +62,12 @@ impl<'de, T, F> Deserialize<'de> for Personal<T, F> {
                 Ok(Personal { person: PersonId::new(person), encrypted, of: PhantomData })
             }
         }
+        if decryption::READS_REQUEST.get() {
+            return Err(de::Error::custom(
+                "a caller cannot send a `Personal`; the service must take the plain value, and encrypt it with \
+                 `tx.person`",
+            ));
+        }
         deserializer.deserialize_any(Read(PhantomData))
     }
 }

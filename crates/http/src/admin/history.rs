@@ -32,6 +32,7 @@ use self::parameters::{Parameters, Point};
 use self::rejection::Rejection;
 use self::views::{Effect, EventList, PastState, StateChanges, StateVersion};
 use super::AdminState;
+use crate::Caller;
 use crate::openapi::document::{BuiltIn, QueryParam};
 use crate::openapi::schema::named;
 use crate::response::sse;
@@ -325,7 +326,7 @@ impl AdminState {
                            `Accept: text/event-stream`";
                 return Err(Rejection::invalid("backwards", why));
             }
-            return live::respond(self, events, &request.headers);
+            return live::respond(self, events, &request.headers, Caller::of(request));
         }
         let page = events.page(limit).await?;
         let next = next.with(if is_back { "before" } else { "after" }, page.next);

@@ -5,7 +5,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Method};
 use axum::response::Response;
 use axum::routing::{MethodRouter, get, post};
-use catga_core::FaultCode;
+use catga_core::{Fault, FaultCode};
 use catga_runtime::{Node, SagaHandle, SagaState};
 use serde::Deserialize;
 use utoipa::openapi::schema::Type;
@@ -148,7 +148,14 @@ async fn list(mut request: AdminRequest) -> Response {
 
 async fn status(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
     let saga = path.saga(&request.node, &mut request.query).await;
-    request.found(saga.status()).await
+    let advise = |fault: Fault| match fault.code() {
+        FaultCode::NotFound => {
+            let advice = "the saga of a caller needs `--principal`, as `sagas list` shows it";
+            Fault::new(FaultCode::NotFound, format!("{}; {advice}", fault.message()))
+        }
+        _ => fault,
+    };
+    request.found(async { saga.status().await.map_err(advise) }).await
 }
 
 async fn cancel(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {

@@ -111,10 +111,7 @@ fn create_file(path: &Path) -> io::Result<String> {
     let token: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
     if let Some(dir) = path.parent() {
         // It may become the data directory.
-        let mut builder = std::fs::DirBuilder::new();
-        #[cfg(unix)]
-        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o770);
-        builder.recursive(true).create(dir)?;
+        catga_host::Disk::create_private_dir(dir)?;
     }
     let unfinished = path.with_extension("new");
     // A crash may have left this file behind, with unknown permissions.

@@ -1,11 +1,13 @@
 //! Finds out whether the program's tower layers authenticate, which a layer does not declare.
 
 use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
+use axum::extract::ConnectInfo;
 use axum::http::header::{CACHE_CONTROL, HOST, USER_AGENT};
 use axum::http::{Method, Request, StatusCode};
 use axum::routing::any;
@@ -15,6 +17,9 @@ use tower::ServiceExt;
 
 /// The response behind the layers. No layer takes it for a success, and none refuses with it.
 const REACHED: StatusCode = StatusCode::MISDIRECTED_REQUEST;
+
+/// The sender that layers see. It is reserved for documentation, since a layer may trust local addresses.
+const STRANGER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 1);
 
 /// Less than the second that an orchestrator gives its own probe.
 const WAIT: Duration = Duration::from_millis(500);
@@ -49,6 +54,7 @@ impl LayerProbe {
             for (index, (method, path)) in untried {
                 let request = Request::builder().method(method).uri(path.replace(['{', '}'], ""));
                 let request = request.header(HOST, "localhost").header(USER_AGENT, "catga-health");
+                let request = request.extension(ConnectInfo(STRANGER));
                 let Ok(request) = request.body(Body::empty()) else { return false };
                 let Ok(response) = self.layers.clone().oneshot(request).await;
                 if response.status() != REACHED {

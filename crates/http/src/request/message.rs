@@ -5,7 +5,7 @@ pub(crate) mod json_with_params;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use catga_core::{FieldFaults, Message};
+use catga_core::{Decryption, FieldFaults, Message};
 use catga_host::{NotUtf8, without_mark};
 use serde::Deserializer;
 use serde::de::IgnoredAny;
@@ -27,7 +27,7 @@ pub(crate) fn from_path<'p, M: Message>(
     path: impl Iterator<Item = (&'p str, &'p str)>,
 ) -> Option<M> {
     let values = path.map(|(name, text)| (name, ParamValue::one(fields, name, text)));
-    M::deserialize(ParamsDeserializer(values)).ok()
+    Decryption::refuse_in(|| M::deserialize(ParamsDeserializer(values))).ok()
 }
 
 /// Reads a message from a body and the parameters of the path or the query string.
@@ -130,13 +130,13 @@ fn decode<'de, M: Message, D: Deserializer<'de, Error = Error>>(
     let mut unknown = |path: Path<'_>| {
         found.borrow_mut().push(unknown_field(path_text(&path)));
     };
-    match track {
+    Decryption::refuse_in(|| match track {
         None => M::deserialize(serde_ignored::Deserializer::new(source, &mut unknown)),
         Some(track) => {
             let source = serde_path_to_error::Deserializer::new(source, track);
             M::deserialize(serde_ignored::Deserializer::new(source, &mut unknown))
         }
-    }
+    })
 }
 
 /// Reports all errors of a message that cannot be read.

@@ -128,7 +128,7 @@ impl Problem {
         if fault.code() == FaultCode::SagaFailed {
             tracing::warn!(trace_id = problem.body.trace_id, %fault, "a saga failed");
             // The original message may contain the text of any fault, and the names of steps.
-            "the saga has failed and compensates its steps; the log has the reason under this trace id"
+            "the saga has failed and compensates its steps; `sagas status` shows an operator the reason"
                 .clone_into(&mut problem.body.detail);
         }
         problem

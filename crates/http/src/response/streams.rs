@@ -19,6 +19,7 @@ use futures_util::stream::{Stream, StreamExt, iter, unfold};
 use parking_lot::Mutex;
 
 use self::changes::ChangeNotifier;
+use crate::Principal;
 use crate::auth::access::{AccessError, AdmittedClient, Guard};
 use crate::response::sse;
 use crate::server::drain::DrainState;
@@ -58,6 +59,7 @@ pub(crate) struct OpenStream {
     streams: Arc<StreamLimiter>,
     client: Option<Client>,
     host: Arc<dyn Host>,
+    credential: Option<Arc<(Arc<Guard>, Principal, Parts)>>,
     /// Ready when the server drains or the credential has ended.
     ended: BoxFuture<'static, ()>,
 }
@@ -89,16 +91,18 @@ impl StreamLimiter {
         };
         self.open.lock().add(client.as_ref()).map_err(AccessError::TooManyStreams)?;
         let (drain, host) = (self.drain.clone(), Arc::clone(&guard.access.host));
-        let (guard, caller) = (Arc::clone(guard), caller.map(|it| Box::new((it, request.clone()))));
+        let credential = caller.map(|it| Arc::new((Arc::clone(guard), it, request.clone())));
+        let watched = credential.clone();
         let ended = Box::pin(async move {
-            let Some(caller) = caller else { return drain.begun().await };
-            let (caller, request) = *caller;
+            let Some((guard, caller, request)) = watched.as_deref() else {
+                return drain.begun().await;
+            };
             tokio::select! {
                 () = drain.begun() => {}
-                () = Box::pin(guard.credential_ended(caller, &request)) => {}
+                () = Box::pin(guard.credential_ended(caller.clone(), request)) => {}
             }
         });
-        Ok(OpenStream { streams: Arc::clone(self), client, host, ended })
+        Ok(OpenStream { streams: Arc::clone(self), client, host, credential, ended })
     }
 }
 
@@ -146,11 +150,17 @@ impl OpenCounts {
 impl OpenStream {
     /// Runs `work`, or returns None if the stream must end first. Must not be called again after None.
     pub(crate) async fn unless_ended<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
+        let credential = self.credential.as_deref();
+        let output = tokio::select! {
             biased;
-            () = &mut self.ended => None,
-            output = work => Some(output),
+            () = &mut self.ended => return None,
+            output = work => output,
+        };
+        if let Some((guard, caller, request)) = credential {
+            // It may have been revoked during the wait.
+            Box::pin(guard.recheck(caller, request)).await?;
         }
+        Some(output)
     }
 
     /// Sends `first` and then `events`. The next event is produced only when the client can receive it.

@@ -7,7 +7,7 @@ use axum::routing::{MethodRouter, get};
 use catga_core::{Aggregate, Query};
 use utoipa::ToSchema;
 
-use self::verdict::{Unclear, doubt, says_no, unclear_reply};
+use self::verdict::{doubt, says_no, unclear_reply};
 use super::policy_faults::policy_faults;
 use super::{Assembly, Routes};
 use crate::Route;
@@ -64,16 +64,11 @@ impl Routes {
         Q: Query + ToSchema,
         Q::Reply: ToSchema,
     {
-        let unclear = unclear_reply::<Q>();
         let has_caller = query.policy.fields.names().next().is_some();
-        let doubt = doubt::<Q>(unclear.is_some()).filter(|_| has_caller);
-        let unclear = match unclear {
-            Some(Unclear::ByShape(_)) if doubt.is_some() => None,
-            other => other.map(|(Unclear::ByName(what) | Unclear::ByShape(what))| what),
-        };
+        let doubt = doubt::<Q>().filter(|_| has_caller);
         let mut routes =
             self.checked_events::<A, Q>(path, query, |reply| !says_no::<Q>(reply), doubt);
-        routes.events.last_mut().expect("it was just added").unclear = unclear;
+        routes.events.last_mut().expect("it was just added").unclear = unclear_reply::<Q>();
         routes
     }
 

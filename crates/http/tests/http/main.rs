@@ -30,6 +30,7 @@ mod shop;
 mod startup_listener;
 mod statuses;
 mod store;
+mod strangers;
 mod stream;
 mod unread;
 mod unread_settings;

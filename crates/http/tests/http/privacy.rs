@@ -8,8 +8,8 @@ use catga_http::{Routes, get, post};
 use crate::admin::TOKEN;
 use crate::client::request;
 use crate::notes::{
-    Check, Count, Fail, Find, List, MayUse, Note, Owns, Pages, Peek, Progress, Public, Role,
-    SECRET, Write, builder as notes,
+    Check, Count, Fail, Find, List, MayUse, Note, Owns, Pages, Peek, Public, Role, SECRET, Write,
+    builder as notes,
 };
 use crate::reads::{EventSource, STREAM};
 use crate::store::{Served, by_header};
@@ -68,16 +68,6 @@ async fn a_reply_that_a_stranger_gets_too_admits_only_if_it_is_public() {
         assert!(got.status == 403 && got.text().contains("events_where"), "{path}: {got:?}");
     }
     assert_eq!(served.get("/public/tea", &[BOB]).await.status, 200);
-}
-
-#[tokio::test]
-async fn a_query_that_refuses_strangers_may_reply_with_an_enum() {
-    let query = get::<Progress>().caller_is("owner");
-    let served = serve(with_callers().events_if::<Note, _>("/notes/{title}", query)).await;
-    served.node.send(Write::new("tea", "ann")).await.expect("written");
-    for (user, status) in [(ANN, 200), (BOB, 403)] {
-        assert_eq!(served.get("/notes/tea", &[user]).await.status, status);
-    }
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ mod failover;
 mod golden;
 mod identity;
 mod inbox;
-mod ledger;
+pub(crate) mod ledger;
 mod outbox;
 mod privacy;
 mod real_logs;

@@ -63,7 +63,7 @@ fn golden() -> Vec<PathBuf> {
     let mut found: Vec<_> =
         fs::read_dir(golden).expect("they are there").map(|it| it.expect("one").path()).collect();
     // The tests of personal data, of bridges and of tables open these.
-    let others = ["backups", "bridges", "bridges-encrypted", "tables"];
+    let others = ["backups", "bridges", "bridges-encrypted", "bridges-errors", "tables"];
     found.retain(|path| !others.iter().any(|name| path.ends_with(name)));
     assert!(!found.is_empty(), "there is none");
     found

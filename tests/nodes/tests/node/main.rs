@@ -30,6 +30,7 @@ mod tables;
 
 mod agenda;
 mod bridges;
+mod file_modes;
 mod golden;
 mod outside;
 mod read_back;

@@ -77,7 +77,7 @@ pub fn sample_events(
 /// Writes the file; false if it exists.
 fn write_new(path: &Path, file: &EventFile<serde_json::Value>) -> io::Result<bool> {
     let text = serde_json::to_string_pretty(file)?;
-    match fs::File::create_new(path) {
+    match catga_host::Disk::private_file().write(true).create_new(true).open(path) {
         Ok(mut file) => file.write_all(format!("{text}\n").as_bytes()).map(|()| true),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
         Err(error) => Err(error),

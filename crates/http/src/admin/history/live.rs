@@ -13,6 +13,7 @@ use futures_util::stream::unfold;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{AdminState, Rejection, parameters, views};
+use crate::Caller;
 use crate::request::invalid::Invalid;
 use crate::response::sse;
 use crate::server::drain::DrainState;
@@ -31,6 +32,7 @@ pub(super) fn respond(
     state: &AdminState,
     mut events: Events,
     headers: &HeaderMap,
+    caller: Option<Caller>,
 ) -> Result<Response, Rejection> {
     let Ok(permit) = Arc::clone(&state.history.live_readers).try_acquire_owned() else {
         let message =
@@ -49,9 +51,18 @@ pub(super) fn respond(
         events: events.live(),
         host: Arc::clone(state.node.host()),
         drain: state.history.drain.clone(),
+        caller,
         _permit: permit,
     };
-    let next = async |mut reader: Box<LiveHistory>| Some((reader.next().await?, reader));
+    let next = async |mut reader: Box<LiveHistory>| {
+        let text = reader.next().await?;
+        if let Some(caller) = &reader.caller
+            && !caller.is_valid().await
+        {
+            return None;
+        }
+        Some((text, reader))
+    };
     Ok(sse::response(Body::from_stream(unfold(Box::new(reader), next))))
 }
 
@@ -59,6 +70,8 @@ struct LiveHistory {
     events: LiveEvents,
     host: Arc<dyn Host>,
     drain: DrainState,
+    /// None for the admin token.
+    caller: Option<Caller>,
     _permit: OwnedSemaphorePermit,
 }
 

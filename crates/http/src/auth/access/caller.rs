@@ -64,7 +64,13 @@ impl Caller {
         async move { guard.credential_ended(principal, &request).await }
     }
 
-    fn of(request: &Parts) -> Option<Self> {
+    /// Checks the credential again.
+    pub(crate) async fn is_valid(&self) -> bool {
+        let AuthenticatedCaller { principal, guard } = &self.authenticated;
+        guard.recheck(principal, &self.request).await.is_some()
+    }
+
+    pub(crate) fn of(request: &Parts) -> Option<Self> {
         let authenticated = request.extensions.get::<AuthenticatedCaller>()?.clone();
         Some(Self { authenticated, request: Arc::new(request.clone()) })
     }

@@ -142,18 +142,21 @@ impl Guard {
 
     /// Completes once the credential in `request` no longer authenticates `caller` with all its grants.
     pub(crate) async fn credential_ended(&self, mut caller: Principal, request: &Parts) {
-        let Access { host, callers: Some(callers), .. } = &*self.access else { return };
+        let host = &self.access.host;
         loop {
             let left = caller.until.map(|until| until.as_millis().saturating_sub(host.wall_ms()));
             let left = left.map_or(Duration::MAX, Duration::from_millis);
             host.sleep(left.clamp(RECHECK_INTERVAL_MIN, RECHECK_INTERVAL)).await;
-            let Ok(Some(now)) = callers.identify(request, &|| Ok(())).await else { return };
-            let has_grants = caller.grants.iter().all(|grant| now.grants.contains(grant));
-            if now.id != caller.id || now.tenant != caller.tenant || !has_grants {
-                return;
-            }
+            let Some(now) = self.recheck(&caller, request).await else { return };
             caller = now;
         }
+    }
+
+    /// What the credential in `request` says now; none unless that is `caller` with all its grants.
+    pub(crate) async fn recheck(&self, caller: &Principal, request: &Parts) -> Option<Principal> {
+        let now = self.access.callers.as_ref()?.identify(request, &|| Ok(())).await.ok()??;
+        let has_grants = caller.grants.iter().all(|grant| now.grants.contains(grant));
+        (now.id == caller.id && now.tenant == caller.tenant && has_grants).then_some(now)
     }
 
     async fn authenticate(

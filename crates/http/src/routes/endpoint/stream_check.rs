@@ -2,7 +2,7 @@
 
 use axum::http::Uri;
 use axum::http::request::Parts;
-use catga_core::{Context, DomainError, Failure, Query};
+use catga_core::{Context, DomainError, Failure, FaultCode, Query};
 use catga_host::BoxFuture;
 use catga_runtime::CallOptions;
 
@@ -36,8 +36,8 @@ pub(crate) struct ReplyCheck<M: Query> {
 
 /// What is known of a reply that `admits`.
 pub(crate) struct Doubt<M: Query> {
-    /// True if its type may be a verdict.
-    pub(crate) is_unclear: bool,
+    /// True if the reply alone shows that it is no refusal.
+    pub(crate) is_content: fn(&M::Reply) -> bool,
     /// True if the replies to the reader and to a stranger show that the stream is for all callers.
     pub(crate) is_public: fn(&M::Reply, &M::Reply) -> bool,
 }
@@ -68,17 +68,20 @@ impl<M: Query> ReplyCheck<M> {
                 continue;
             };
             return match endpoint.observer.node.ask(query).context(context).await {
-                Ok(other) if (self.admits)(&other) => {
-                    Ok(!doubt.is_unclear && (doubt.is_public)(&reply, &other))
-                }
+                Ok(other) if (self.admits)(&other) => Ok((doubt.is_public)(&reply, &other)),
                 Err(Failure::Fault(fault)) if fault.is_retryable() => Err(CallError::Fault(fault)),
+                // A fault proves nothing: the query may refuse unknown users, and tell the others no by its reply.
+                Err(Failure::Fault(fault)) => {
+                    Ok(matches!(fault.code(), FaultCode::Denied | FaultCode::NotFound)
+                        && (doubt.is_content)(&reply))
+                }
                 Err(Failure::Domain(error)) if error.is_transient() => {
                     Err(CallError::Domain(error))
                 }
                 _ => Ok(true),
             };
         }
-        Ok(!doubt.is_unclear)
+        Ok(true)
     }
 }
 

@@ -58,9 +58,9 @@ pub(super) fn says_no<M: Query + ToSchema>(reply: &M::Reply) -> bool {
 }
 
 /// None for `()` and `bool`, which cannot say no in another way.
-pub(super) fn doubt<M: Query>(is_unclear: bool) -> Option<Doubt<M>> {
+pub(super) fn doubt<M: Query>() -> Option<Doubt<M>> {
     let is_plain = size_of::<M::Reply>() == 0 || TypeId::of::<M::Reply>() == TypeId::of::<bool>();
-    (!is_plain).then_some(Doubt { is_unclear, is_public: is_public::<M> })
+    (!is_plain).then_some(Doubt { is_content: is_content::<M>, is_public: is_public::<M> })
 }
 
 /// True if a query that could have said no gives the reader and a stranger the same content.
@@ -68,6 +68,12 @@ fn is_public<M: Query>(reply: &M::Reply, other: &M::Reply) -> bool {
     let [Ok(reply), Ok(other)] = [reply, other].map(serde_json::to_value) else { return false };
     let is_found = is_option::<M>() || reply.is_array() || has_other_no::<M>() && reply.is_object();
     is_found && reply == other && !has_false(&reply)
+}
+
+/// True for a `Some`, a struct or a list that has no `false` in it.
+fn is_content<M: Query>(reply: &M::Reply) -> bool {
+    serde_json::to_value(reply)
+        .is_ok_and(|it| (is_option::<M>() || it.is_object() || it.is_array()) && !has_false(&it))
 }
 
 fn has_false(json: &Value) -> bool {
@@ -123,23 +129,15 @@ fn is_blank(json: &Value) -> bool {
     }
 }
 
-/// The part of a reply that may say no.
-pub(super) enum Unclear {
-    /// It is named after access.
-    ByName(String),
-    /// It may as well be content, such as the status of an order.
-    ByShape(String),
-}
-
 /// Why the reply of `M` may say no in a way that [`says_no`] cannot know.
-pub(super) fn unclear_reply<M: Query<Reply: ToSchema> + ToSchema>() -> Option<Unclear> {
+pub(super) fn unclear_reply<M: Query<Reply: ToSchema> + ToSchema>() -> Option<String> {
     let query = serde_json::to_value(M::schema()).unwrap_or_default();
     let is_echo = |name: &str| !has_other_no::<M>() && !query["properties"][name].is_null();
     unclear::<M::Reply>(&is_echo)
 }
 
 /// `is_echo` is true for the fields that only repeat the query.
-fn unclear<Reply: ToSchema>(is_echo: &dyn Fn(&str) -> bool) -> Option<Unclear> {
+fn unclear<Reply: ToSchema>(is_echo: &dyn Fn(&str) -> bool) -> Option<String> {
     let mut named = Schemas::new();
     Reply::schemas(&mut named);
     let json = |schema| serde_json::to_value(schema).unwrap_or_default();
@@ -159,11 +157,10 @@ impl Named {
         schema: &Value,
         is_echo: &dyn Fn(&str) -> bool,
         depth: u32,
-    ) -> Option<Unclear> {
+    ) -> Option<String> {
         let (schema, depth) = (self.content(schema), depth.checked_sub(1)?);
         if is_enum(schema) {
-            let by = if has_grant(schema) { Unclear::ByName } else { Unclear::ByShape };
-            return Some(by("a variant".to_owned()));
+            return Some("a variant".to_owned());
         }
         let fields = self.fields(schema, depth);
         let is_choice =
@@ -178,7 +175,7 @@ impl Named {
         if let Some((name, _)) =
             fields.iter().find(|(name, field)| is_choice(field) && is_about_access(name, field))
         {
-            return Some(Unclear::ByName(format!("its field `{name}`")));
+            return Some(format!("its field `{name}`"));
         }
         // A reply that need not have any content of its own.
         let own = fields.iter().filter(|(name, _)| !is_echo(name));
@@ -189,7 +186,7 @@ impl Named {
         };
         match (own.clone().next(), &fields[..]) {
             (Some((name, _)), _) if !own.clone().any(is_content) => {
-                Some(Unclear::ByShape(format!("its field `{name}`")))
+                Some(format!("its field `{name}`"))
             }
             (_, [(_, only)]) => self.unclear(only, is_echo, depth),
             _ => None,

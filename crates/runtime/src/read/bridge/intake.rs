@@ -215,7 +215,7 @@ impl Intake<'_> {
         let key = failed.encrypt(commands)?;
         failed.error = match error {
             NO_ID | OTHER_CONTENT => format!("{name}: {error}"),
-            // The body has just passed the cipher, so its words are removed.
+            // The error may quote the body.
             _ => format!("{name}: {}", commands.node.error_texts.clean(watch, error)),
         };
         effect.writes.events.push(failed.into_event(self.target.inbox.stream()));

@@ -1,6 +1,7 @@
 //! Opens the data of bridges that earlier releases have stored in `tests/golden/bridges*/`. It is never changed.
 //!
-//! `GOLDEN_BRIDGES=DIR` makes the test of this build write such a directory.
+//! `GOLDEN_BRIDGES=DIR` makes the test of this build write such a directory, and `GOLDEN_ERRORS=DIR` one with
+//! encrypted error texts and digests of two halves.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -97,4 +98,66 @@ async fn data_of_this_build_is_readable() {
     let path = std::env::var_os("GOLDEN_BRIDGES").map_or(dir.path().to_owned(), PathBuf::from);
     write(&path).await;
     check(&path).await;
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "people.register", reply = catga::Personal<u32>)]
+struct Register {}
+
+struct Registry;
+
+#[service]
+impl Registry {
+    async fn register(&self, _cmd: Register, tx: &mut Tx) -> Answer<catga::Personal<u32>> {
+        Ok(tx.person(&17).await?.encrypt(&30)?)
+    }
+}
+
+/// Starts a node whose `map` reads a header. For the note `clock` it also reads `now`.
+async fn start_mapping(path: &Path, broker: &MemoryBroker, now: &'static str) -> Node {
+    let inbox = Inbox::new(IN, broker.queue("commands")).map(move |message| {
+        let note = message.header("note").unwrap_or_default().replace("clock", now);
+        Ok(Some(Book { note, ..book("a", message.json()?) }))
+    });
+    let mut limits = catga::Limits::default();
+    limits.delivery_attempts = 1;
+    let builder = ledger().service(|_| Registry).name("golden").limits(limits).take(inbox);
+    let builder = builder.personal_data(RootKeys::parse(ROOT_KEY).expect("a key"));
+    builder.data_dir(DataDir::new(path).segment_bytes(4096)).start().await.expect("it starts")
+}
+
+async fn deliver(node: &Node, broker: &MemoryBroker, number: u64, headers: &[(&str, &str)]) {
+    let (mut message, queue) = (message(&number.to_string(), &number), broker.queue("commands"));
+    message.headers.extend(headers.iter().map(|&(name, value)| (name.into(), value.into())));
+    queue.push(message);
+    wait_until(node, "it is acknowledged", async || queue.messages().is_empty()).await;
+}
+
+#[tokio::test]
+async fn error_texts_and_digests_of_earlier_releases_are_readable() {
+    let (dir, broker) = (tempfile::tempdir().expect("a directory"), MemoryBroker::new());
+    if let Some(path) = std::env::var_os("GOLDEN_ERRORS") {
+        let node = start_mapping(&Path::new(&path).join("data"), &broker, "early").await;
+        for (number, note) in [(1, "clock"), (2, "plain"), (3, "fail")] {
+            deliver(&node, &broker, number, &[("note", note)]).await;
+        }
+        node.send(Register {}).await.expect("registered");
+        node.people().erase(&17, "a letter").await.expect("erased");
+        deliver(&node, &broker, 4, &[("note", "fail")]).await;
+        node.shutdown().await;
+    }
+    copy_dir(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/bridges-errors/data"),
+        dir.path(),
+    );
+    let node = start_mapping(dir.path(), &broker, "late").await;
+    // Each is a duplicate by one half of its digest.
+    deliver(&node, &broker, 1, &[("note", "clock")]).await;
+    deliver(&node, &broker, 2, &[("note", "plain"), ("retry", "1")]).await;
+    assert_eq!(numbers(&node).await, [1, 2]);
+    let letters = node.dead_letters(IN).await.expect("listed");
+    let [before, after] = &letters[..] else { panic!("{letters:?}") };
+    assert!(before.error.contains("a person was erased"), "{before:?}");
+    assert!(after.error.contains("the handler has a bug"), "{after:?}");
+    node.shutdown().await;
 }

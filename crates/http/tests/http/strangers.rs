@@ -1,0 +1,122 @@
+//! What a caller gets who has no right, or has lost it.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::{ConnectInfo, Request};
+use axum::http::request::Parts;
+use axum::middleware::{Next, from_fn};
+use axum::response::Response;
+use catga::Personal;
+use catga::prelude::*;
+use catga_http::{AuthenticationError, Principal, Routes, get, post};
+use futures_util::StreamExt;
+use tower::ServiceExt;
+
+use crate::notes::{Find, MayUse, Note, Progress, Rank, Write, builder};
+
+async fn bob(_: &Parts) -> Result<Option<Principal>, AuthenticationError> {
+    Ok(Some(Principal::new("bob")))
+}
+
+async fn call(router: &Router, method: &str, path: &str, body: &str) -> Response {
+    let request = Request::builder().method(method).uri(path);
+    let request =
+        request.header("accept", "text/event-stream").header("content-type", "application/json");
+    let request = request.body(Body::from(body.to_owned())).expect("a request");
+    router.clone().oneshot(request).await.expect("a response")
+}
+
+async fn text(response: Response) -> String {
+    format!("{:?}", to_bytes(response.into_body(), usize::MAX).await)
+}
+
+#[derive(Command, Serialize, Deserialize, utoipa::ToSchema)]
+#[command(name = "clinic.refer")]
+struct Refer {
+    #[schema(value_type = String)]
+    mail: Personal<String>,
+}
+
+struct Clinic;
+
+#[service]
+impl Clinic {
+    async fn refer(&self, _cmd: Refer) -> Answer<()> {
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_caller_cannot_send_personal_data() {
+    let node = Catga::builder().service(|_| Clinic).start().await.expect("it starts");
+    let routes = Routes::new("Clinic")
+        .route("/refer", post::<Refer>())
+        .route("/refer/{mail}", post::<Refer>().operation("ReferTo"));
+    let router = routes.into_router(node).expect("routes");
+    let stolen = r#"{"mail":{"person":"ann","encrypted":"00"}}"#;
+    for (path, body) in
+        [("/refer", stolen), ("/refer", r#"{"mail":"a@b"}"#), ("/refer/encrypted%2000%20ann", "")]
+    {
+        let got = call(&router, "POST", path, body).await;
+        assert_eq!(got.status(), 400, "{path} {body}");
+        assert!(text(got).await.contains("tx.person"));
+    }
+    assert!(serde_json::from_str::<Refer>(stolen).is_ok(), "the program still reads it");
+}
+
+#[tokio::test]
+async fn an_open_stream_sends_nothing_to_a_revoked_credential() {
+    static IS_REVOKED: AtomicBool = AtomicBool::new(false);
+    async fn revocable(request: &Parts) -> Result<Option<Principal>, AuthenticationError> {
+        Ok(bob(request).await?.filter(|_| !IS_REVOKED.load(Ordering::Relaxed)))
+    }
+    let node = builder().start().await.expect("it starts");
+    let routes = Routes::new("Notes")
+        .callers(revocable)
+        .ids_are_global()
+        .route("/live/{title}", get::<Find>().caller_is("owner").live())
+        .events_if::<Note, _>("/events/{title}", get::<MayUse>().caller_is("owner"));
+    let router = routes.into_router(node.clone()).expect("routes");
+    let streams = [
+        call(&router, "GET", "/live/tea", "").await,
+        call(&router, "GET", "/events/tea", "").await,
+    ];
+    IS_REVOKED.store(true, Ordering::Relaxed);
+    node.send(Write::new("tea", "bob")).await.expect("written");
+    for stream in streams {
+        let next = stream.into_body().into_data_stream().skip(1).next().await;
+        assert_eq!(next.expect("the end").expect("text"), "retry: 100\n\n");
+    }
+}
+
+#[tokio::test]
+async fn a_reply_that_is_an_enum_needs_a_predicate() {
+    let routes = Routes::new("Notes")
+        .callers(bob)
+        .ids_are_global()
+        .events_if::<Note, _>("/notes/{title}", get::<Progress>().caller_is("owner"));
+    let error = routes.into_router(builder().start().await.expect("it starts")).err();
+    assert!(error.expect("a leak").to_string().contains("a variant; use `events_where`"));
+}
+
+#[tokio::test]
+async fn the_fault_for_an_unknown_user_admits_no_guest() {
+    let routes = Routes::new("Notes")
+        .callers(bob)
+        .ids_are_global()
+        .events_if::<Note, _>("/notes/{title}", get::<Rank>().caller_is("owner"));
+    let router = routes.into_router(builder().start().await.expect("it starts")).expect("routes");
+    assert_eq!(call(&router, "GET", "/notes/tea", "").await.status(), 403);
+}
+
+#[tokio::test]
+async fn a_layer_that_reads_the_address_leaves_the_reasons_of_health_open() {
+    let node = builder().start().await.expect("it starts");
+    node.register_table("secrets", || Some((9, 10)));
+    let log = from_fn(|_: ConnectInfo<SocketAddr>, request: Request, next: Next| next.run(request));
+    let router = Routes::new("Notes").layer(log).into_router(node).expect("routes");
+    assert!(text(call(&router, "GET", "/health", "").await).await.contains("secrets"));
+}
