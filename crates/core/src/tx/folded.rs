@@ -27,20 +27,21 @@ impl<A: Aggregate> Folded<A> {
 }
 
 impl Staged {
-    /// A state of `stream` that needs no read, since a condition fixes its recorded events.
+    /// Takes a state of `stream` that needs no read, since a condition fixes its recorded events.
     ///
     /// # Errors
     /// When the transaction has ended the stream.
     pub(super) fn known<A: Aggregate>(
-        &self,
+        &mut self,
         stream: &StreamName,
     ) -> Result<Option<Folded<A>>, Fault> {
         let Some(known) = self.streams.get(stream) else { return Ok(None) };
         if known.has_ended {
             return Err(Fault::stream_ended(stream));
         }
+        let known = self.streams.entry(stream);
         let kept =
-            known.state.clone().and_then(|AggregateState { state, version, bytes, .. }| {
+            known.state.take().and_then(|AggregateState { state, version, bytes, .. }| {
                 Some(Folded { state: Some(state.downcast().ok()?), version, bytes })
             });
         Ok(kept.or((known.base == Some(0)).then_some(Folded::ABSENT)))

@@ -12,7 +12,7 @@ use crate::{Aggregate, Fault, Folds, NewEvent, StreamEvent, StreamName};
 /// emit one themselves.
 pub struct Loaded<A> {
     pub(super) state: Arc<A>,
-    /// The state before its first event. It stands in while `state` is folded, so that further events need no copy.
+    /// A state before its first event. It stands in while `state` is folded, so that further events need no copy.
     pub(super) former: Option<Arc<A>>,
     pub(super) version: u64,
     /// The length of the payloads from which the state is folded.
@@ -69,11 +69,9 @@ impl<A: Aggregate> Loaded<A> {
         let mut staged = self.shared.staged();
         let known = staged.streams.entry(&self.stream);
         let is_behind = known.version() > self.version;
-        if !A::USES_META {
-            // It would share the state. The next event replaces it.
-            known.state = None;
-        }
-        let former = self.former.get_or_insert_with(|| Arc::clone(&self.state));
+        // It would share the state. The next event replaces it.
+        known.state = None;
+        let former = self.former.get_or_insert_with(|| known.stand_in(&self.state));
         let mut state = Some(std::mem::replace(&mut self.state, Arc::clone(former)));
         if is_behind {
             let behind = Folded { state, version: self.version, bytes: self.bytes };
@@ -87,11 +85,11 @@ impl<A: Aggregate> Loaded<A> {
     pub(super) fn stage_state(&self) {
         let mut staged = self.shared.staged();
         let known = staged.streams.entry(&self.stream);
-        if known.is_opened && !A::USES_META {
+        if known.is_opened {
             let Self { version, bytes, .. } = *self;
             let state = self.state.clone();
             known.state = Some(AggregateState { state, version, bytes, undecided: None });
-            known.is_state_final = true;
+            known.is_state_final = !A::USES_META;
         }
     }
 

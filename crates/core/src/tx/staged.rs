@@ -1,5 +1,6 @@
 //! What a transaction has staged, indexed so that no operation walks all events or conditions.
 
+use std::any::Any;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -47,6 +48,8 @@ pub(super) struct StagedStream {
     pub(super) has_ended: bool,
     /// The newest state that was folded, if the stream is opened.
     pub(super) state: Option<AggregateState>,
+    /// An earlier state, which stands in for repeated loads while they fold.
+    stand_in: Option<Arc<dyn Any + Send + Sync>>,
     /// False if `state` depends on positions, which the staged events lack.
     pub(super) is_state_final: bool,
 }
@@ -58,6 +61,17 @@ pub(super) enum ExpectedStream {
 }
 
 impl StagedStream {
+    /// What stands in for `state` while it is folded. Repeated loads share one, so that they need no copy.
+    pub(super) fn stand_in<A: Any + Send + Sync>(&mut self, state: &Arc<A>) -> Arc<A> {
+        if self.count > 0
+            && let Ok(shared) =
+                self.stand_in.get_or_insert_with(|| state.clone()).clone().downcast()
+        {
+            return shared;
+        }
+        Arc::clone(state)
+    }
+
     /// The version, including the events of the transaction.
     pub(super) fn version(&self) -> u64 {
         self.base.unwrap_or(0) + self.count

@@ -57,6 +57,8 @@ enum Op {
     /// With the oldest opened stream.
     EmitFirst,
     EmitLater,
+    /// Drops the aggregates.
+    Release,
 }
 
 /// Replies with the version and the state after the last operation, if that has an aggregate.
@@ -79,6 +81,10 @@ impl Lists {
                 Op::Load => tx.load::<List>(&list).await?,
                 Op::Create => Some(tx.create(Begun { list })?),
                 Op::EmitFirst | Op::EmitLater if opened.is_empty() => None,
+                Op::Release => {
+                    loaded.clear();
+                    None
+                }
                 Op::Open => {
                     opened.push(tx.open::<List>(&list).await?);
                     None
@@ -192,7 +198,9 @@ fn many_events_of_one_aggregate_are_folded_once_and_not_copied() {
         node.send(Change { list: 1, ops: vec![Op::Create] }).await.expect("created");
         let ops = [vec![Op::Load], vec![Op::Emit; 500], vec![Op::Load; 500]].concat();
         assert_eq!(node.send(Change { list: 1, ops }).await, Ok(Some((501, 501))));
-        assert!(WORK.get() < 2000, "{} folds and copies", WORK.get());
+        let ops = [Op::Load, Op::Emit, Op::Release, Op::AppendLater].repeat(100);
+        node.send(Change { list: 1, ops }).await.expect("changed");
+        assert!(WORK.get() < 3000, "{} folds and copies", WORK.get());
     });
 }
 
