@@ -223,7 +223,8 @@ impl Fault {
         self
     }
 
-    /// Sets the time after which a retry may succeed.
+    /// Sets the time after which a retry may succeed. A delivery, send or step that fails with this fault waits that
+    /// long for its next attempt, up to an hour.
     #[must_use]
     pub fn with_retry_after(mut self, time: Duration) -> Self {
         self.0.retry_after = Some(time);
@@ -293,7 +294,11 @@ impl Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.0.code.as_str(), self.0.message)
+        write!(f, "{}: {}", self.0.code.as_str(), self.0.message)?;
+        // Background work reads this from the text, which is all that it knows of a subscriber's error.
+        self.0
+            .retry_after
+            .map_or(Ok(()), |time| write!(f, " (retry after {} ms)", time.as_millis()))
     }
 }
 

@@ -17,6 +17,8 @@ use catga_core::{Fault, FaultCode, Offset, PersonCipher, person_record};
 use catga_journal::Journal;
 use futures_util::FutureExt;
 
+use super::retry_after;
+
 /// The person to whom all error texts belong. Each erasure writes its record. No program has this id, since its `%`
 /// would be escaped.
 pub(crate) const ANY_PERSON: &str = "%any";
@@ -55,7 +57,7 @@ impl ErrorTexts {
         ErrorWatch(self.cipher.as_ref().map_or(Offset::ZERO, |_| self.journal.applied().get()))
     }
 
-    /// Returns `error` as it may be stored and logged. The code of a fault stays readable.
+    /// Returns `error` as it may be stored and logged. The code of a fault and its wait stay readable.
     pub(crate) fn clean(&self, since: ErrorWatch, error: impl fmt::Display) -> String {
         let error = error.to_string();
         let Some(cipher) = &self.cipher else { return error };
@@ -64,15 +66,20 @@ impl ErrorTexts {
         tracing::trace!(target: "catga_runtime::error_texts", error, "encrypting an error");
         let code = error.split_once(": ").filter(|(code, _)| FaultCode::parse(code).is_some());
         let (code, text) = error.split_at(code.map_or(0, |(code, _)| code.len() + 2));
-        let text = self.encrypt(&**cipher, since.0.min(oldest), text);
-        format!("{code}{}", text.as_deref().unwrap_or(UNREADABLE))
+        retry_after::keeping(text, |text| {
+            let text = self.encrypt(&**cipher, since.0.min(oldest), text);
+            format!("{code}{}", text.as_deref().unwrap_or(UNREADABLE))
+        })
     }
 
     /// As [`clean`](Self::clean), for the message of a fault.
     pub(crate) fn clean_fault(&self, since: ErrorWatch, fault: Fault) -> Fault {
         match self.clean(since, fault.message()) {
             message if message == fault.message() => fault,
-            message => Fault::new(fault.code(), message).with_outcome(fault.outcome()),
+            message => {
+                let cleaned = Fault::new(fault.code(), message).with_outcome(fault.outcome());
+                fault.retry_after().into_iter().fold(cleaned, Fault::with_retry_after)
+            }
         }
     }
 
@@ -154,5 +161,5 @@ fn split_at_encrypted(text: &str) -> Option<(&str, &str, &str)> {
 /// The beginning of an error, as a record keeps it. An encrypted error within it does not count.
 pub(crate) fn shortened(text: &str) -> String {
     let encrypted = split_at_encrypted(text).map_or(0, |(_, it, _)| MARK.len() + it.len() + 1);
-    text.chars().take(ERROR_CHARS_MAX + encrypted).collect()
+    retry_after::keeping(text, |text| text.chars().take(ERROR_CHARS_MAX + encrypted).collect())
 }

@@ -8,7 +8,9 @@ pub(crate) struct Lifecycle(AtomicU8);
 
 const RUNNING: u8 = 0;
 const DRAINING: u8 = 1;
-const STOPPED: u8 = 2;
+/// Still draining, but no longer for peers.
+const LEAVING: u8 = 2;
+const STOPPED: u8 = 3;
 
 impl Lifecycle {
     pub(crate) fn running() -> Self {
@@ -25,7 +27,7 @@ impl Lifecycle {
     pub(crate) fn check_call(&self) -> Result<(), Fault> {
         match self.0.load(Ordering::Relaxed) {
             RUNNING => Ok(()),
-            DRAINING if CallSite::current() != CallSite::Other => Ok(()),
+            DRAINING | LEAVING if CallSite::current() != CallSite::Other => Ok(()),
             _ => Err(shutting_down()),
         }
     }
@@ -38,6 +40,16 @@ impl Lifecycle {
     /// Rejects new calls from now on. Returns false if the node is already draining or stopped.
     pub(crate) fn drain(&self) -> bool {
         self.0.compare_exchange(RUNNING, DRAINING, Ordering::AcqRel, Ordering::Relaxed).is_ok()
+    }
+
+    /// Rejects the commands of peers from now on.
+    pub(crate) fn leave(&self) {
+        self.0.fetch_max(LEAVING, Ordering::AcqRel);
+    }
+
+    /// Fails unless the node takes a command from a peer.
+    pub(crate) fn check_peer(&self) -> Result<(), Fault> {
+        if self.0.load(Ordering::Relaxed) < LEAVING { Ok(()) } else { Err(shutting_down()) }
     }
 
     pub(crate) fn stop(&self) {

@@ -149,20 +149,27 @@ impl Admission {
             Ok(permit) => permit,
             Err(_) => Box::pin(self.wait_for_permit("a peer", &entry, weight, until)).await?,
         };
+        self.node.lifecycle.check_peer()?;
         let mut call = AdmittedCommand::new(self.ids.of_peer(id), key, until, permit, entry);
         call.forwarded = Some(forwarded);
         Ok(call)
     }
 
+    /// Ready once no command is in flight; no command of a peer is admitted afterwards.
+    pub(crate) async fn idle(&self) {
+        let _all = self.all_permits().await;
+        self.node.lifecycle.leave();
+    }
+
     /// Ready once no command is in flight; no command is admitted afterwards.
-    pub(crate) fn idle(&self) -> impl Future<Output = ()> + Send + 'static {
-        let permits = self.permits.clone();
+    pub(crate) async fn close(&self) {
+        let _all = self.all_permits().await;
+        self.permits.close();
+    }
+
+    async fn all_permits(&self) -> Option<SemaphorePermit<'_>> {
         let all = u32::try_from(self.node.limits.in_flight).unwrap_or(u32::MAX);
-        async move {
-            if let Ok(_all) = permits.acquire_many(all).await {
-                permits.close();
-            }
-        }
+        self.permits.acquire_many(all).await.ok()
     }
 
     pub(super) fn held(&self) -> [FillLevel; 2] {

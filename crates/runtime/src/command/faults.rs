@@ -84,6 +84,16 @@ pub(crate) fn too_late() -> Fault {
     )
 }
 
+/// Names the setting if a job's command has missed its deadline, which no caller has chosen.
+#[cold]
+pub(crate) fn of_job(fault: Fault) -> Fault {
+    if fault.code() != FaultCode::DeadlineBeforeStart {
+        return fault;
+    }
+    let remedy = "raise `limits.deadline`, or move slow work to a handler without a `Tx`";
+    Fault::new(fault.code(), format!("{}: {remedy}", fault.message()))
+}
+
 pub(crate) fn unencodable(name: &str, error: impl std::fmt::Display) -> Fault {
     Fault::internal(format!("cannot encode the command `{name}`: {error}"))
 }

@@ -18,8 +18,9 @@ impl Node {
     /// 1. The node rejects new calls. Calls, sends and steps in flight and deliveries with `each = "cluster"` have
     ///    [`Limits::drain_wait`](crate::Limits::drain_wait) to complete; those subscribers then record their cursors.
     ///    These sends, steps and deliveries can still call the node, and its sagas in the first half of that time.
-    /// 2. A leader transfers its leadership within 5 s, and the listener for peers closes.
-    /// 3. Deliveries to subscribers with `each = "node"` have the rest of that time to complete.
+    /// 2. A leader transfers its leadership within 5 s.
+    /// 3. Deliveries to subscribers with `each = "node"` have the rest of that time to complete. They can still call
+    ///    the node, but not its sagas. Then the listener for peers closes.
     /// 4. The node writes their cursors and the last checkpoints of its projections, and closes its tables, within
     ///    10 s each, and closes the journal.
     ///
@@ -52,11 +53,14 @@ impl Node {
         {
             tracing::warn!(node = %inner.context.name, "leadership was not transferred within {LEADER_TRANSFER_WAIT:?}");
         }
-        drop(self.take_listener().await);
         // Last, so that they get the latest events and a slow delivery delays nothing else.
         let left = until.saturating_sub(inner.context.host.now());
-        let stopped =
-            timeout(&*inner.context.host, left, inner.subscriptions.stop_node_subscribers()).await;
+        let stopped = async {
+            inner.subscriptions.stop_node_subscribers().await;
+            inner.commands.admission.close().await;
+        };
+        let stopped = timeout(&*inner.context.host, left, stopped).await;
+        drop(self.take_listener().await);
         let mut drained = drained && stopped.is_ok();
         let tasks = std::mem::take(&mut *inner.tasks.lock());
         for task in &tasks {

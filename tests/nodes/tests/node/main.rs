@@ -2,6 +2,7 @@
 //!
 //! The modules are one program, because each program compiles the generic code of a node again.
 
+mod attempts;
 mod checkpoints;
 mod command_versions;
 mod commands;

@@ -8,6 +8,7 @@ use crate::base::telemetry::{CommandOrigin, CommandResult};
 use crate::command::admission::PayloadHashes;
 use crate::command::catalog::{JoinedError, JoinedHandler};
 use crate::command::commit::JoinedJob;
+use crate::command::faults::of_job;
 
 impl<M, S, E, H> JoinedHandler for UntypedDispatch<M, S, E, H>
 where
@@ -50,7 +51,7 @@ where
                 }
                 Execution::Failed(fault) => {
                     commands.ids.check_expired(call.id, &fault);
-                    (Err(Failure::Fault(fault)), None)
+                    (Err(Failure::Fault(of_job(fault))), None)
                 }
             };
             let took = commands.node.host.now().saturating_sub(started);

@@ -4,6 +4,7 @@ use prost::Message;
 
 use super::time::{Now, Time};
 use crate::base::error_texts::shortened;
+use crate::base::retry_after;
 use crate::base::supervisor::BACKOFF;
 use crate::command::Commands;
 
@@ -34,7 +35,8 @@ impl Failures {
         if self.attempts == 0 {
             self.since_ms = now.journal_ms;
         }
-        self.next_attempt = now.after(BACKOFF.delay(self.attempts, commands.node.host.random()));
+        let wait = BACKOFF.delay(self.attempts, commands.node.host.random());
+        self.next_attempt = now.after(wait.max(retry_after::of(error)));
         self.attempts = self.attempts.saturating_add(1);
         self.last_error = shortened(error);
         let failing = Duration::from_millis(now.journal_ms.saturating_sub(self.since_ms));
@@ -44,10 +46,13 @@ impl Failures {
     /// Schedules the next attempt without counting a failure.
     pub(crate) fn postpone(&mut self, error: &str, wait: Duration, commands: &Commands) {
         self.next_attempt = Now::of(commands).after(wait);
-        self.last_error = shortened(error);
+        // This wait is no failure, and the dependency has its own finding.
+        self.last_error = shortened(&retry_after::without(error));
     }
 
     pub(crate) fn are_many(&self) -> bool {
-        self.attempts >= WARN_ATTEMPTS
+        // Long waits between the attempts must not delay the warning.
+        let waited = retry_after::of(&self.last_error).saturating_mul(self.attempts);
+        self.attempts >= WARN_ATTEMPTS || waited > BACKOFF.longest(u32::MAX)
     }
 }

@@ -68,7 +68,7 @@ fn days_before_last(day: &str, weekday: &str) -> Result<Option<i8>, String> {
 }
 
 impl Field {
-    /// Rewrites a step from a start, and a range that wraps. None for any other item.
+    /// Rewrites a step from a start, a range that wraps, and a range of times. None for any other item.
     fn rewrite(&self, item: &str) -> Option<Result<String, String>> {
         let (range, step) = item.split_at(item.find('/').unwrap_or(item.len()));
         let by = step.get(1..).map_or(Some(1), |by| by.parse::<u16>().ok().filter(|by| *by > 0));
@@ -89,6 +89,12 @@ impl Field {
             return None;
         }
         let (first, last) = (self.value(first)?, self.value(last)?);
+        if self.is_time() && by > 1 {
+            // croner takes a list as fixed times when the clocks change, but not a range with a step.
+            let end = if first <= last { last } else { last + max + 1 };
+            let times = (first..=end).step_by(by as usize).map(|it| (it % (max + 1)).to_string());
+            return Some(Ok(times.collect::<Vec<_>>().join(",")));
+        }
         if first <= last {
             return Some(Ok(format!("{first}-{last}{step}")));
         }
@@ -108,6 +114,10 @@ impl Field {
             SUNDAY if self.is_weekday() => Some(0),
             value => (self.min..=self.max).contains(&value).then_some(value),
         }
+    }
+
+    fn is_time(&self) -> bool {
+        self.min == 0 && self.names.is_empty()
     }
 
     fn is_weekday(&self) -> bool {

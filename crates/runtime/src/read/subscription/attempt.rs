@@ -7,6 +7,7 @@ use catga_telemetry::SpanKind;
 
 use super::Subscription;
 use super::delivery_target::DeliveryError;
+use crate::base::retry_after;
 use crate::base::supervisor::{Interrupted, Work};
 use crate::base::telemetry::job_span;
 use crate::command::Commands;
@@ -30,7 +31,8 @@ impl Subscription {
         let attempted = work.attempt(item, time_limit, delivery).await;
         let delivered = attempted.unwrap_or_else(|why| Err(self.interrupted(&why)));
         let clean = |text: &str| {
-            commands.node.error_texts.clean(watch, text).chars().take(ERROR_CHARS_MAX).collect()
+            let text = commands.node.error_texts.clean(watch, text);
+            retry_after::keeping(&text, |text| text.chars().take(ERROR_CHARS_MAX).collect())
         };
         let delivered = delivered.map_err(|error| error.map_text(clean));
         let Some(tracer) = tracer else { return delivered };

@@ -10,6 +10,7 @@ use super::delivery_target::{DeliveryError, SubscriptionTarget};
 use super::pause::{HELD, resting};
 use super::{PAGE, SIGNALLED, Subscription};
 use crate::base::race::unless;
+use crate::base::retry_after;
 use crate::base::supervisor::{BACKOFF, Work};
 use crate::command::Commands;
 use crate::read::projector::is_retried_read;
@@ -139,7 +140,8 @@ impl<'a> NodeSubscriber<'a> {
                     subscription.retrying(event, attempt, error.reason());
                     // All later events wait, as during an outage.
                     work.failed(&error);
-                    self.unless_draining(host.sleep(BACKOFF.delay(attempt - 1, host.random())))
+                    let wait = BACKOFF.delay(attempt - 1, host.random());
+                    self.unless_draining(host.sleep(wait.max(retry_after::of(error.reason()))))
                         .await?;
                     attempt += 1;
                     continue;

@@ -16,6 +16,7 @@ use super::parked::ParkedRange;
 use super::pause::HELD;
 use super::progress::SubscriberProgress;
 use super::retries::IN_LINE;
+use crate::base::retry_after;
 use crate::base::supervisor::BACKOFF;
 use crate::command::commit::Writes;
 
@@ -117,7 +118,8 @@ impl OwnershipEpoch<'_> {
                     break (error.reason().to_owned(), false);
                 }
                 DeliveryOutcome::Failed(DeliveryError::Failed(error)) => {
-                    let wait = BACKOFF.delay(attempts, host.random());
+                    let wait =
+                        BACKOFF.delay(attempts, host.random()).max(retry_after::of(error.reason()));
                     attempts += 1;
                     subscription.retrying(event, attempts, error.reason());
                     // Once an event is deferred, waiting no longer keeps the order of the streams.

@@ -19,6 +19,7 @@ use super::delivery::{Handled, Rerun, handle};
 use super::outcome::StopReason;
 use super::owner::Owner;
 use super::recording::Recorder;
+use crate::base::retry_after;
 use crate::base::supervisor::BACKOFF;
 use crate::command::Commands;
 
@@ -85,6 +86,7 @@ impl Retries {
             left => commands.node.limits.delivery_attempts.saturating_sub(left).saturating_sub(1),
         };
         let wait = BACKOFF.delay(repeated, commands.node.host.random());
+        let wait = wait.max(retry_after::of(&event.last_error));
         self.postpone(event.position, commands.node.host.now().saturating_add(wait));
     }
 

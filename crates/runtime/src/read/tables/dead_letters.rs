@@ -1,4 +1,4 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::{Offset, Position, RecordedEvent, StreamName, Tag, Timestamp, payload_hash};
 use prost::Message;
@@ -163,12 +163,15 @@ impl DeadLetters {
     }
 
     pub(super) fn list(&self, incarnation: u64) -> Vec<DeadLetter> {
+        let mut parked = BTreeMap::<&String, Vec<u64>>::new();
+        for effect in self.effects.iter().filter(|it| it.failure.is_none()) {
+            for stream in &effect.streams {
+                parked.entry(stream).or_default().push(effect.offset);
+            }
+        }
         let letter = |effect: &HeldEffect| {
             let failure = effect.failure.as_ref()?;
-            let is_behind = |other: &&HeldEffect| {
-                other.failure.is_none()
-                    && other.streams.iter().any(|it| effect.streams.contains(it))
-            };
+            let behind = effect.streams.iter().filter_map(|it| parked.get(it)).flatten();
             Some(DeadLetter {
                 event: failure.name.clone(),
                 position: Position { incarnation, partition: 0, offset: Offset(effect.offset) },
@@ -177,7 +180,7 @@ impl DeadLetters {
                 attempts: failure.attempts,
                 error: failure.error.clone(),
                 at: Timestamp::from_millis(failure.at_ms),
-                parked: self.effects.iter().filter(is_behind).count(),
+                parked: behind.collect::<BTreeSet<_>>().len(),
             })
         };
         self.effects.iter().filter_map(letter).collect()
