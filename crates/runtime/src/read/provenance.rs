@@ -32,6 +32,9 @@ use crate::read::read_upto::read_upto;
 /// The most events of one read from the journal.
 const PAGE: usize = 1024;
 
+/// How many of its first events a projection folds again, to compare the result.
+const FIRST_EVENTS: usize = 32;
+
 /// The provenance of one view on this node.
 #[derive(Debug)]
 pub(crate) struct Provenance {
@@ -128,7 +131,8 @@ impl Provenance {
 
     /// The proof of the view when it is folded up to `offset`.
     pub(crate) async fn proof(&self, journal: &dyn Journal, offset: Offset) -> Proof {
-        let (samples, outcomes) = self.samples.all();
+        let first = self.first_events(journal, offset).await;
+        let (samples, outcomes) = self.samples.all(first.as_deref());
         Proof {
             incarnation: journal.incarnation(),
             offset: offset.0,
@@ -164,7 +168,8 @@ impl Provenance {
             return Origin::OtherJournal;
         }
         let Some(proof) = proof else { return Origin::Same };
-        let other_result = self.samples.retake(journal, proof).await;
+        let first = self.first_events(journal, Offset(proof.offset)).await;
+        let other_result = self.samples.retake(journal, proof, first.as_deref()).await;
         let removed =
             proof.events.iter().map(String::as_str).filter(|name| !self.events.contains(name));
         let differing: Vec<_> = self.added_since(proof).chain(removed.clone()).collect();
@@ -313,6 +318,27 @@ impl Provenance {
         lacks.into_iter().chain(doubt).map(move |(code, text)| {
             Finding::new(code, format!("{kind} `{name}` {text}")).with(kind, name)
         })
+    }
+
+    /// The events with which a rebuild up to `upto` would begin, if all of them can be read. None for a table.
+    async fn first_events(
+        &self,
+        journal: &dyn Journal,
+        upto: Offset,
+    ) -> Option<Vec<RecordedEvent>> {
+        if self.kind == "table" {
+            return None;
+        }
+        let page = journal.page(Offset::ZERO, &Filter::Names(self.events), FIRST_EVENTS).await;
+        let mut events = page.map(|page| page.events).unwrap_or_default();
+        events.truncate(FIRST_EVENTS);
+        events.retain(|event| event.meta.position.offset <= upto);
+        let last = events.last().map_or(Offset::ZERO, |event| event.meta.position.offset);
+        let wants = |event: &RecordedEvent| self.events.contains(&&*event.name);
+        if self.needs_forgotten(journal, (Offset::ZERO, last), &wants).await != Ok(false) {
+            events.clear();
+        }
+        Some(events)
     }
 
     /// The events that these folds take, and those of `proof` did not.

@@ -96,7 +96,9 @@ fn checkpoint_of_a_large_state_uses_a_separate_copy() {
         write(&node).await;
         checkpointed(&host, &node, 1).await;
         let first = node.projections()[0].checkpointed;
-        assert_eq!(FOLDED.load(Ordering::Relaxed), 20_000, "the first one beside, from the start");
+        // The proof folds a few events again.
+        let folded = FOLDED.load(Ordering::Relaxed);
+        assert!((20_000..20_200).contains(&folded), "once beside, from the start: {folded}");
         write(&node).await;
         checkpointed(&host, &node, first.map_or(0, |offset| offset.0) + 20).await;
         let folded = FOLDED.load(Ordering::Relaxed);

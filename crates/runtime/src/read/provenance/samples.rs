@@ -95,13 +95,15 @@ impl Samples {
         }
     }
 
-    pub(super) fn all(&self) -> (Vec<Sample>, Outcomes) {
+    /// `first` has the first events of a projection.
+    pub(super) fn all(&self, first: Option<&[RecordedEvent]>) -> (Vec<Sample>, Outcomes) {
         let (mut tried, schemas) = (self.tried.lock(), self.schemas.lock());
         let all = || schemas.iter().flat_map(|schema| &schema.samples);
-        if !all().map(|(sample, _)| sample).eq(&tried.0) {
+        if first.is_some() || !all().map(|(sample, _)| sample).eq(&tried.0) {
             let (samples, events): (_, Vec<_>) = all().cloned().unzip();
             drop(schemas);
-            *tried = (samples, trials::outcomes(self.trial, &events, &tried.1));
+            *tried =
+                (samples, trials::outcomes(self.trial, &trials::inputs(first, &events), &tried.1));
         }
         tried.clone()
     }
@@ -110,7 +112,12 @@ impl Samples {
     /// that were added or removed do not count: a fold that uses one has changed.
     ///
     /// The text has a hash of the new result, so that the next change is another doubt.
-    pub(super) async fn retake(&self, journal: &dyn Journal, proof: &Proof) -> Option<String> {
+    pub(super) async fn retake(
+        &self,
+        journal: &dyn Journal,
+        proof: &Proof,
+        first: Option<&[RecordedEvent]>,
+    ) -> Option<String> {
         let (mut changed, mut events) = (None, Vec::new());
         for sample in &proof.samples {
             let before = Offset(sample.offset.saturating_sub(1));
@@ -128,7 +135,8 @@ impl Samples {
             }
         }
         let (what, hash) = changed.or_else(|| {
-            let hash = trials::change(self.trial, &events, &proof.outcomes)?;
+            let hash =
+                trials::change(self.trial, &trials::inputs(first, &events), &proof.outcomes)?;
             Some(("what its folds make of earlier events".to_owned(), hash))
         })?;
         Some(format!("{what} has changed (result {hash:016x})"))

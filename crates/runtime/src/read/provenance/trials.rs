@@ -1,10 +1,11 @@
 //! Notices folds that behave differently, as after a change of a constant, a called function or the type of a field:
-//! a view remembers what they make of its sampled events.
+//! a view remembers what they make of a few events.
+//!
+//! A correct fold may hang or panic on a history that never happened. So a projection folds only its first events, as
+//! a rebuild does. The folds of a table have no state, and get its samples.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::panic::{self, AssertUnwindSafe};
-use std::sync::Once;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use catga_core::{Projection, RecordedEvent, TableProjection, payload_hash};
 
@@ -36,32 +37,38 @@ pub(super) fn of_table<T: TableProjection>(events: &[&RecordedEvent]) -> Option<
     })
 }
 
-/// The outcomes of `events`. Those in `known` are of this process, and are not computed again.
-pub(super) fn outcomes(trial: Trial, events: &[RecordedEvent], known: &Outcomes) -> Outcomes {
-    let outcome = |mut input: Vec<&RecordedEvent>| {
-        if let Some((&key, &digest)) = known.get_key_value(&key(&input)) {
-            return Some((key, digest));
-        }
-        let digest = run(trial, &mut input)?;
-        repeats(trial, &input, digest, RUNS_TO_STORE).then(|| (key(&input), digest))
+/// The events of each trial.
+pub(super) type Inputs<'e> = Vec<Vec<&'e RecordedEvent>>;
+
+/// The outcomes of `inputs`. Those in `known` are of this process, and are not computed again.
+pub(super) fn outcomes(trial: Trial, inputs: &Inputs<'_>, known: &Outcomes) -> Outcomes {
+    let outcome = |input: &Vec<_>| {
+        let digest = known.get(&key(input)).copied().or_else(|| {
+            run(trial, input).filter(|digest| repeats(trial, input, *digest, RUNS_TO_STORE))
+        });
+        Some((key(input), digest?))
     };
-    inputs(events).filter_map(outcome).collect()
+    inputs.iter().filter_map(outcome).collect()
 }
 
-/// A hash of the first outcome of `events` that differs from the `stored` one.
-pub(super) fn change(trial: Trial, events: &[RecordedEvent], stored: &Outcomes) -> Option<u64> {
-    inputs(events).find_map(|mut input| {
-        let (digest, key) = (run(trial, &mut input)?, key(&input));
-        (*stored.get(&key)? != digest && repeats(trial, &input, digest, RUNS_TO_DIFFER))
-            .then_some(key ^ digest)
+/// A hash of the first outcome of `inputs` that differs from the `stored` one.
+pub(super) fn change(trial: Trial, inputs: &Inputs<'_>, stored: &Outcomes) -> Option<u64> {
+    inputs.iter().find_map(|input| {
+        let (was, is) = (*stored.get(&key(input))?, run(trial, input)?);
+        (was != is && repeats(trial, input, is, RUNS_TO_DIFFER)).then(|| key(input) ^ is)
     })
 }
 
-/// Each event twice, which tells a set from a list. Then all of them, for folds that need earlier events.
-fn inputs(events: &[RecordedEvent]) -> impl Iterator<Item = Vec<&RecordedEvent>> {
-    let mut all: Vec<_> = events.iter().collect();
-    all.sort_by_key(|event| (event.meta.position.offset, event.meta.index));
-    all.clone().into_iter().map(|event| vec![event; 2]).chain((!all.is_empty()).then_some(all))
+/// The `first` events of a projection, or else each of the `samples`. The stored keys have a sample twice.
+pub(super) fn inputs<'e>(
+    first: Option<&'e [RecordedEvent]>,
+    samples: &'e [RecordedEvent],
+) -> Inputs<'e> {
+    match first {
+        Some([]) => Vec::new(),
+        Some(first) => vec![first.iter().collect()],
+        None => samples.iter().map(|event| vec![event; 2]).collect(),
+    }
 }
 
 fn key(input: &[&RecordedEvent]) -> u64 {
@@ -71,42 +78,10 @@ fn key(input: &[&RecordedEvent]) -> u64 {
     })
 }
 
-/// Runs a trial, and removes the events from `input` that make it fail.
-fn run(trial: Trial, input: &mut Vec<&RecordedEvent>) -> Option<u64> {
-    let mut digest = quietly(trial, input);
-    if digest.is_none() {
-        for event in std::mem::take(input) {
-            input.push(event);
-            match quietly(trial, input) {
-                None => _ = input.pop(),
-                next => digest = next,
-            }
-        }
-    }
-    digest
+fn run(trial: Trial, input: &[&RecordedEvent]) -> Option<u64> {
+    catch_unwind(AssertUnwindSafe(|| trial(input))).ok()?
 }
 
 fn repeats(trial: Trial, input: &[&RecordedEvent], digest: u64, runs: usize) -> bool {
-    (1..runs).all(|_| quietly(trial, input) == Some(digest))
-}
-
-/// A correct fold may panic without the events before its own, so the panic hook does not hear of it.
-fn quietly(trial: Trial, input: &[&RecordedEvent]) -> Option<u64> {
-    thread_local!(static IS_QUIET: Cell<bool> = const { Cell::new(false) });
-    static HOOK: Once = Once::new();
-    if cfg!(panic = "abort") {
-        return None;
-    }
-    HOOK.call_once(|| {
-        let hook = panic::take_hook();
-        panic::set_hook(Box::new(move |info| {
-            if !IS_QUIET.get() {
-                hook(info);
-            }
-        }));
-    });
-    IS_QUIET.set(true);
-    let digest = panic::catch_unwind(AssertUnwindSafe(|| trial(input)));
-    IS_QUIET.set(false);
-    digest.ok()?
+    (1..runs).all(|_| run(trial, input) == Some(digest))
 }

@@ -18,6 +18,11 @@ enum Label {
     Text(String),
 }
 
+thread_local! {
+    /// True once a fold has got a history that never happened.
+    static INVENTED: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
 macro_rules! releases {
     ($($name:ident($state:ty) = $step:expr;)*) => {$(
         #[derive(Default, Serialize, Deserialize)]
@@ -41,7 +46,7 @@ releases! {
     Prices(Vec<Price>) = |it, _| it.push(Price::Points(2));
     Labels(Vec<Label>) = |it, _| it.push(Label::Number(2));
     Unordered(String) = |it, _| it.extend(HashSet::from(['a', 'b']));
-    Strict(u64) = |it, version| { *it += 1; assert_eq!(*it + 1, version) };
+    Strict(u64) = |it, version| { *it += 1; INVENTED.set(INVENTED.get() || *it + 1 != version) };
 }
 
 #[test]
@@ -74,4 +79,5 @@ fn unchanged_folds_are_not_doubted() {
     check::<Labels>(&[Create, Fill(2), BeginAgain, Fill(20)]);
     check::<Unordered>(&[Create, Fill(2), BeginAgain, Fill(20)]);
     check::<Strict>(&[Create, Fill(20), End]);
+    assert!(!INVENTED.get());
 }
