@@ -221,18 +221,25 @@ fn later_rounds_get_the_early_events_that_no_other_round_has_got() {
 
 #[test]
 fn a_round_that_loses_its_event_to_a_later_one_is_a_finding() {
-    run(1, async |host| {
-        let function = function!(|saga, _, number| {
-            saga.sleep(if number == 0 { 3 * MINUTE } else { SECOND }).await;
-            note_next(saga, "in").await
+    for restarts in [false, true] {
+        run(1, async |host| {
+            let function = function!(|saga, _, number| {
+                saga.sleep(if number == 0 { 3 * MINUTE } else { SECOND }).await;
+                note_next(saga, "in").await
+            });
+            let mut app = TestApp::start_with(&host, function, with_starter).await;
+            app.node().send(BillAll {}).deadline(SECOND).await.expect_err("it sleeps");
+            app.publish("in", "paid").await;
+            app.pass(150 * SECOND).await;
+            assert_eq!(app.notes().await, ["paid"]);
+            if restarts {
+                app.restart().await;
+            }
+            app.pass(2 * MINUTE).await;
+            assert_eq!(app.notes().await, ["paid"]);
+            assert!(app.node().health().degraded.concat().contains("passed over an event"));
         });
-        let app = TestApp::start_with(&host, function, with_starter).await;
-        app.node().send(BillAll {}).deadline(SECOND).await.expect_err("it sleeps");
-        app.publish("in", "paid").await;
-        app.pass(4 * MINUTE).await;
-        assert_eq!(app.notes().await, ["paid"]);
-        assert!(app.node().health().degraded.concat().contains("passed over an event"));
-    });
+    }
 }
 
 #[test]

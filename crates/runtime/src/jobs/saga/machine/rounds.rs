@@ -36,6 +36,8 @@ pub(in crate::jobs::saga) struct Claims {
     offered: Mutex<BTreeMap<Claimed, (u64, bool)>>,
     /// The last event that a chain is known to have got, so that a round does not check those of all rounds before.
     taken: Mutex<BTreeMap<(Chain, Search), EventCursor>>,
+    /// Results up to this offset may have no claim here: they are those of a former leader, or their claims were dropped.
+    unclaimed_upto: Mutex<Option<Offset>>,
 }
 
 impl Claims {
@@ -43,6 +45,11 @@ impl Claims {
     fn claim(&self, chain: Chain, saga: &Instance, event: &RecordedEvent, is_early: bool) -> bool {
         let (family, mut offered) = (payload_hash(saga.family().as_bytes()), self.offered.lock());
         let key = (chain, event.meta.position.offset, event.meta.index);
+        if offered.len() >= KEPT_MAX
+            && offered.first_key_value().is_some_and(|(_, (_, was_early))| *was_early)
+        {
+            *self.unclaimed_upto.lock() = None;
+        }
         let (first, was_early) = *entry(&mut offered, key, (family, is_early));
         first == family || !(is_early || was_early)
     }
@@ -71,19 +78,27 @@ impl EventWait {
             wait.cursor =
                 EventCursor { offset: event.meta.position.offset.0, version: event.meta.version };
             let is_early = wait.cursor.offset < round;
+            let applied = journal.applied().get();
+            let unclaimed = *claims.unclaimed_upto.lock().get_or_insert(applied);
+            let search_upto =
+                |end| Box::pin(wait.is_taken(journal, (chain, saga), &event.name, (is_early, end)));
             let is_taken = match is_early {
-                true => Box::pin(wait.is_taken(journal, (chain, saga), &event.name)).await?,
+                true => search_upto(applied).await?,
+                // Its own round gets the event, unless a later one is known to have got it.
+                false if wait.cursor.offset < unclaimed.0 => {
+                    Some(search_upto(unclaimed).await? == Some(true))
+                }
                 false => Some(false),
             };
             match is_taken {
                 Some(false) if claims.claim(chain, saga, &event, is_early) => {
                     return Ok(Some(event));
                 }
-                Some(false) => {
-                    self.report(node, saga, "another saga of its chain has asked for it first")
-                }
-                Some(true) => {
+                Some(true) if is_early => {
                     *entry(&mut claims.taken.lock(), search(chain), wait.cursor) = wait.cursor
+                }
+                Some(_) => {
+                    self.report(node, saga, "another saga of its chain has asked for it first")
                 }
                 None => {
                     self.report(node, saga, "another saga of its chain may have got it long ago");
@@ -94,14 +109,16 @@ impl EventWait {
         Ok(None)
     }
 
-    /// Whether another family of `chain` has got the event `name` at the cursor; none if the journal cannot tell.
+    /// Whether another family of `chain` has got the event `name` at the cursor; none if the journal cannot tell. It
+    /// searches the results up to `end`. Unless the event `is_early` for `saga`, only later rounds count.
     async fn is_taken(
         &self,
         journal: &dyn Journal,
         (chain, saga): (Chain, &Instance),
         name: &str,
+        (is_early, end): (bool, Offset),
     ) -> Result<Option<bool>, Fault> {
-        let (mut after, end) = (Offset(self.cursor.offset), journal.applied().get());
+        let mut after = Offset(self.cursor.offset);
         let plan = &saga.history.step(self.step).plan;
         for _ in 0..PAGES_MAX {
             let page = journal.page(after, &Filter::Names(&[COMPLETED]), PAGE).await?;
@@ -111,7 +128,9 @@ impl EventWait {
                     && result.event == Some(self.cursor)
                     && let Some(job) = meta.stream.as_str().strip_prefix(PREFIX)
                     && let Some(other) = Instance::load(journal, &SagaId::of_job(job)).await?
-                    && other.chain().is_some_and(|it| it.0 == chain)
+                    && let Some((other_chain, round)) = other.chain()
+                    && other_chain == chain
+                    && (is_early || self.cursor.offset < round)
                     && other.family() != saga.family()
                 {
                     // One effect may have events of the same version in several streams.
