@@ -218,6 +218,6 @@ async fn callers_of_a_layer_get_private_responses_and_no_texts_of_faults() {
 fn the_directory_of_a_new_admin_token_is_closed_to_other_users() {
     use std::os::unix::fs::MetadataExt;
     let dir = tempfile::tempdir().expect("a directory");
-    catga_http::AdminToken::kept_in(&dir.path().join("data/admin-token")).expect("created");
+    catga_http::AdminToken::kept_in(dir.path().join("data/admin-token")).expect("created");
     assert_eq!(dir.path().join("data").metadata().expect("made").mode() & 0o7, 0);
 }

@@ -70,10 +70,9 @@ fn is_public<M: Query>(reply: &M::Reply, other: &M::Reply) -> bool {
     is_found && reply == other && !has_false(&reply)
 }
 
-/// True for a `Some`, a struct or a list that has no `false` in it.
+/// True for a `Some`, a struct or a list. A flag that is named after access has prevented the start.
 fn is_content<M: Query>(reply: &M::Reply) -> bool {
-    serde_json::to_value(reply)
-        .is_ok_and(|it| (is_option::<M>() || it.is_object() || it.is_array()) && !has_false(&it))
+    serde_json::to_value(reply).is_ok_and(|it| is_option::<M>() || it.is_object() || it.is_array())
 }
 
 fn has_false(json: &Value) -> bool {
