@@ -105,7 +105,7 @@ const PARALLEL_WAITS: Function = function!(|saga, _, size| {
 #[test]
 fn waits_of_one_saga_on_one_stream() {
     assert_linear(35, PARALLEL_WAITS, async |app, size| {
-        flows(app, (1, size), one_by_one(app, size)).await
+        Box::pin(flows(app, (1, size), one_by_one(app, size))).await
     });
 }
 
@@ -130,7 +130,7 @@ fn sagas_that_wait_for_the_last_event_of_a_busy_stream() {
             }
             app.node().publish(Lost { purse: 1 }).await.expect("published");
         };
-        flows(app, (size, 0), events).await
+        Box::pin(flows(app, (size, 0), events)).await
     });
 }
 
@@ -146,7 +146,7 @@ fn children_in_a_row_that_each_get_an_event() {
         ok("")
     });
     assert_linear(35, function, async |app, size| {
-        flows(app, (1, size), one_by_one(app, size)).await
+        Box::pin(flows(app, (1, size), one_by_one(app, size))).await
     });
 }
 
@@ -191,5 +191,7 @@ fn parallel_children_that_get_the_same_event() {
         assert!(texts.iter().all(|text| *text == ok("0")));
         ok("")
     });
-    assert_linear(120, function, async |app, size| flows(app, (1, size), one_by_one(app, 2)).await);
+    assert_linear(120, function, async |app, size| {
+        Box::pin(flows(app, (1, size), one_by_one(app, 2))).await
+    });
 }
