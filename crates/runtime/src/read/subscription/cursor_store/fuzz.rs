@@ -16,7 +16,7 @@ fn the_name_of_a_file_tells_its_subscriber() {
     catga_fuzz::target!(2_000, 20, |input: &[u8]| {
         let name: String = String::from_utf8_lossy(input).chars().take(16).collect();
         assert!(name_of(&name).len() <= 3 * name.len());
-        let path = store.0.path(&name);
+        let path = store.cursors.path(&name);
         assert_eq!(name_of(&path.file_name().expect("a name").to_string_lossy()), name);
     });
 }
