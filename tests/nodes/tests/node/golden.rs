@@ -34,6 +34,8 @@ struct Seen {
     has_retention: bool,
     #[serde(default)]
     has_dead_letters: bool,
+    #[serde(default)]
+    parked: usize,
 }
 
 fn key(place: usize) -> String {
@@ -120,6 +122,7 @@ async fn write(path: &Path, tape: Option<&Tape>) {
         has_saga_versions: true,
         has_retention: true,
         has_dead_letters: true,
+        parked: dead_letters::PARKED,
     })
     .expect("JSON");
     fs::write(path.join("seen.json"), seen).expect("written");
@@ -160,7 +163,7 @@ async fn expect_whole(path: &Path) {
         retention::expect_whole(&node).await;
     }
     if written.has_dead_letters {
-        dead_letters::expect_whole(&node).await;
+        dead_letters::expect_whole(&node, written.parked).await;
     }
     // A new order, under a new session.
     let more = place(&node, written.orders.len()).await.expect("it goes on");

@@ -1,11 +1,20 @@
-//! The dead letters of a stored data directory: so many that their queue is stored with its changes.
+//! The dead letters of a stored data directory: so many that their queue is stored with its changes, and with a range
+//! of parked events.
 
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use catga::Builder;
 use catga::prelude::*;
+use catga::{Builder, Limits};
 
 const COUNT: u8 = 12;
+
+/// The events behind the first dead letter.
+pub(crate) const PARKED: usize = COUNT as usize - 1;
+
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "golden.delivered", reply = usize)]
+struct Delivered;
 
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "golden.posted", stream = Letter, key = letter)]
@@ -21,18 +30,26 @@ impl catga::Stream for Letter {
 
 struct Post {
     is_closed: bool,
+    delivered: AtomicUsize,
 }
 
 #[service]
 impl Post {
+    async fn delivered(&self, _query: Delivered) -> Answer<usize> {
+        Ok(self.delivered.load(Relaxed))
+    }
+
     #[subscriber(name = "post", each = "cluster", from = "now")]
     async fn deliver(&self, _event: &Posted) -> Result<(), Fault> {
+        self.delivered.fetch_add(1, Relaxed);
         if self.is_closed { Err(Fault::invalid("the post is closed")) } else { Ok(()) }
     }
 }
 
 pub(crate) fn add(builder: Builder, is_writing: bool) -> Builder {
-    builder.service(move |_| Post { is_closed: is_writing })
+    let mut limits = Limits::default();
+    limits.parked = 2;
+    builder.limits(limits).service(move |_| Post { is_closed: is_writing, delivered: 0.into() })
 }
 
 async fn wait_for_count(node: &Node, count: u8) {
@@ -43,17 +60,24 @@ async fn wait_for_count(node: &Node, count: u8) {
 
 pub(crate) async fn write(node: &Node) {
     for letter in 1..=COUNT {
+        if letter > 1 {
+            node.publish(Posted { letter: 1 }).await.expect("published");
+        }
         node.publish(Posted { letter }).await.expect("published");
         wait_for_count(node, letter).await;
     }
 }
 
-pub(crate) async fn expect_whole(node: &Node) {
+pub(crate) async fn expect_whole(node: &Node, parked: usize) {
     let letters = node.dead_letters("post").await.expect("listed");
     let streams: Vec<_> = letters.iter().map(|it| it.stream.to_string()).collect();
     assert_eq!(streams, Vec::from_iter((1..=COUNT).map(|it| format!("golden.letter/{it}"))));
+    assert_eq!(letters[0].parked, parked);
     for letter in letters {
         node.retry_dead_letter("post", letter.position, letter.index).await.expect("recorded");
     }
     wait_for_count(node, 0).await;
+    let is_empty = || node.subscribers().iter().all(|it| it.parked == 0);
+    catga_testkit::Wait::secs(60).until("none is parked", is_empty).await;
+    assert_eq!(node.ask(Delivered).await, Ok(usize::from(COUNT) + parked));
 }
