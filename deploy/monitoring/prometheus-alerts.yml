@@ -72,7 +72,8 @@ groups:
           summary: "The subscriber {{ $labels.name }} stays more than 10,000 effects behind."
       - alert: CatgaWorkStalled
         expr: catga_work_stalled == 1
-        for: 5m
+        # Less than `limits.attempt_timeout`, after which an attempt that hangs begins anew.
+        for: 3m
         labels:
           severity: warning
         annotations:

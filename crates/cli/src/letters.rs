@@ -1,4 +1,4 @@
-//! Shows, retries and discards the dead letters of a subscriber.
+//! Shows, retries and discards the dead letters of a subscriber or a table.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -198,8 +198,7 @@ impl Queue<'_> {
             }
             polls -= 1;
             if polls == 0 {
-                let why =
-                    "no retry has ended for 5 minutes: see the state of the subscriber at /health";
+                let why = "no retry has ended for 5 minutes: see /health of each node";
                 return Ok(Some(why.to_owned()));
             }
             if waiting.len() > room {
@@ -228,7 +227,7 @@ fn choose(
     if !events.is_empty() {
         let find = |event: &String| {
             let found = letters.iter().find(|letter| letter.event == event.trim());
-            found.cloned().ok_or_else(|| format!("{event} is not a dead letter of this subscriber"))
+            found.cloned().ok_or_else(|| format!("{event} is not a dead letter: see `list`"))
         };
         return events.iter().map(find).collect();
     }
@@ -239,7 +238,7 @@ fn choose(
     let chosen: Vec<_> = letters.iter().filter(is_wanted).cloned().collect();
     match (chosen.is_empty(), cause) {
         (true, Some(cause)) => Err(format!("no dead letter has a cause with `{cause}`")),
-        (true, None) => Err("this subscriber has no dead letters".to_owned()),
+        (true, None) => Err("there are no dead letters".to_owned()),
         (false, _) => Ok(chosen),
     }
 }

@@ -6,6 +6,7 @@
 //! crash loops, the findings of `/health` and the metrics. What an item that fails becomes, such as a dead letter, is
 //! decided by the work's owner.
 
+mod ages;
 mod attempt;
 mod hold;
 mod metrics;

@@ -8,6 +8,7 @@ mod dialect;
 mod firing;
 #[cfg(test)]
 mod fuzz;
+mod occurrence;
 mod status;
 
 use std::fmt;
@@ -16,6 +17,7 @@ use catga_core::{Command, EncodedCommand, Fault, StreamName, Timestamp};
 use prost::Message;
 
 use self::cron::Cron;
+pub(crate) use self::occurrence::Occurrence;
 pub use self::status::ScheduleStatus;
 pub(crate) use self::status::Schedules;
 use crate::StartFault;

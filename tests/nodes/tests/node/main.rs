@@ -24,6 +24,7 @@ mod personal_data;
 mod projections;
 mod queries;
 mod sessions;
+mod stalls;
 mod startup;
 mod subscriber_tx;
 mod subscribers;

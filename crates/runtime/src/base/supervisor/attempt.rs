@@ -6,20 +6,32 @@ use super::Work;
 #[derive(Debug)]
 #[must_use = "the attempt ends when this is dropped"]
 pub(crate) struct Attempt {
-    work: Work,
+    pub(super) work: Work,
     /// Where the attempt is written down, if it is.
-    slot: Option<usize>,
+    pub(super) slot: Option<usize>,
+    /// True if the program lets it take long.
+    pub(super) is_long: bool,
+    /// Its group in the [`Ages`](super::ages::Ages); none while it rests.
+    pub(super) group: Option<u64>,
 }
 
 impl Attempt {
-    pub(super) fn new(work: Work, slot: Option<usize>) -> Self {
-        Self { work, slot }
+    /// Notes progress of an attempt with several parts, and of its work.
+    pub(crate) fn advanced(&mut self) {
+        self.work.advance(|progress| progress.set_ageing(self.is_long, &mut self.group, true));
+    }
+
+    /// A resting attempt does not age: it waits for parts that are [watched](Work::watch) themselves.
+    pub(crate) fn set_resting(&mut self, is_resting: bool) {
+        if self.group.is_none() != is_resting {
+            self.work.change(|it| it.set_ageing(self.is_long, &mut self.group, !is_resting));
+        }
     }
 }
 
 impl Drop for Attempt {
     fn drop(&mut self) {
-        self.work.end_attempt(self.slot);
+        self.work.end_attempt(self);
     }
 }
 

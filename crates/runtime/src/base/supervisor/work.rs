@@ -8,6 +8,7 @@ use catga_host::{Backoff, timeout};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3Default;
 
+use super::ages::Ages;
 use super::suspects::{Probation, Suspicion};
 use super::{Attempt, Interrupted, Supervisor};
 use crate::Finding;
@@ -73,9 +74,13 @@ pub(super) struct WorkState {
 }
 
 #[derive(Debug, Default)]
-struct Progress {
+pub(super) struct Progress {
     is_waiting: bool,
     attempts_running: u32,
+    /// The ordinary attempts, and those that the program lets take long.
+    ages: [Ages; 2],
+    /// How much longer the latter may take.
+    grace: Duration,
     /// When the work last advanced or became due, by the host's monotonic clock.
     since: Duration,
     /// The failures of the current outage, and the last error.
@@ -83,6 +88,15 @@ struct Progress {
 }
 
 impl Progress {
+    /// Resets the age of the attempt in `group`.
+    pub(super) fn set_ageing(&mut self, is_long: bool, group: &mut Option<u64>, is_ageing: bool) {
+        let ages = &mut self.ages[usize::from(is_long)];
+        if let Some(group) = *group {
+            ages.remove(group);
+        }
+        *group = is_ageing.then(|| ages.add());
+    }
+
     fn is_due(&self) -> bool {
         self.is_waiting || self.attempts_running > 0 || self.outage.is_some()
     }
@@ -108,9 +122,17 @@ impl Work {
 
     /// Notes progress, which also ends an outage.
     pub(crate) fn advanced(&self) {
-        let now = self.0.supervisor.host.now();
-        self.0.progress.lock().since = now;
-        self.recovered();
+        self.advance(|_| {});
+    }
+
+    pub(super) fn advance(&self, change: impl FnOnce(&mut Progress)) {
+        let (now, mut progress) = (self.0.supervisor.host.now(), self.0.progress.lock());
+        progress.since = now;
+        change(&mut progress);
+        if progress.outage.is_some() {
+            drop(progress);
+            self.recovered();
+        }
     }
 
     /// Notes that the work cannot reach what it needs, such as the journal, a broker or a database. Returns the wait
@@ -149,24 +171,33 @@ impl Work {
         time_limit: Duration,
         code: impl Future<Output = T>,
     ) -> Result<T, Interrupted> {
+        let (_attempt, turn) = self.admit(item).await?;
+        let attempt = timeout(&*self.0.supervisor.host, time_limit, CatchPanic::new(code));
+        match unless(turn, attempt).await.expect("passing the turn never ends") {
+            Ok(done) => done.map_err(Interrupted::Panicked),
+            Err(_) => Err(Interrupted::TimedOut(time_limit)),
+        }
+    }
+
+    /// Begins an [`attempt`](Self::attempt) that the caller runs itself. Beside it, the caller polls the returned
+    /// future, which passes the turn to the next suspect and never ends.
+    pub(crate) async fn admit(
+        &self,
+        item: impl Hash,
+    ) -> Result<(Attempt, impl Future<Output = ()> + Send), Interrupted> {
         let supervisor = &*self.0.supervisor;
         let suspicion = self.suspicion(item);
         if self.is_held() {
             std::future::pending::<()>().await;
         }
         let turn = supervisor.suspects.turn(suspicion).await;
-        let _attempt = self.begin_suspected(suspicion)?;
-        let pass_turn = async {
+        let pass_turn = async move {
             if let Some(_turn) = turn {
                 supervisor.host.sleep(TURN_MAX).await;
             }
             std::future::pending::<()>().await;
         };
-        let attempt = timeout(&*supervisor.host, time_limit, CatchPanic::new(code));
-        match unless(pass_turn, attempt).await.expect("passing the turn never ends") {
-            Ok(done) => done.map_err(Interrupted::Panicked),
-            Err(_) => Err(Interrupted::TimedOut(time_limit)),
-        }
+        Ok((self.begin_suspected(suspicion)?, pass_turn))
     }
 
     /// Counts an attempt at `item` until the result is dropped. For code that cannot be interrupted, such as a fold.
@@ -176,12 +207,31 @@ impl Work {
 
     fn begin_suspected(&self, suspicion: Option<Suspicion>) -> Result<Attempt, Interrupted> {
         let noted = suspicion.map(|it| self.0.supervisor.suspects.note(it)).transpose()?;
-        self.change(|progress| progress.attempts_running += 1);
-        Ok(Attempt::new(self.clone(), noted))
+        let mut attempt = self.watch(None);
+        attempt.slot = noted;
+        Ok(attempt)
     }
 
-    pub(super) fn end_attempt(&self, slot: Option<usize>) {
-        self.change(|progress| progress.attempts_running -= 1);
+    /// Watches a part of an attempt until the result is dropped. It stalls after `limits.stall_wait`, or after
+    /// `patience` if that is longer. All parts of a work that have a patience have the same.
+    pub(crate) fn watch(&self, patience: Option<Duration>) -> Attempt {
+        let (is_long, mut group) = (patience.is_some(), None);
+        self.change(|progress| {
+            progress.attempts_running += 1;
+            progress.set_ageing(is_long, &mut group, true);
+            if let Some(patience) = patience {
+                progress.grace = patience.saturating_sub(self.0.supervisor.stall_wait);
+            }
+        });
+        Attempt { work: self.clone(), slot: None, is_long, group }
+    }
+
+    pub(super) fn end_attempt(&self, attempt: &Attempt) {
+        let Attempt { slot, is_long, mut group, .. } = *attempt;
+        self.change(|progress| {
+            progress.attempts_running -= 1;
+            progress.set_ageing(is_long, &mut group, false);
+        });
         if let Some(slot) = slot {
             self.0.supervisor.suspects.clear(slot);
         }
@@ -201,7 +251,7 @@ impl Work {
     }
 
     /// Applies `change`, and starts the clock if that makes the work due.
-    fn change<T>(&self, change: impl FnOnce(&mut Progress) -> T) -> T {
+    pub(super) fn change<T>(&self, change: impl FnOnce(&mut Progress) -> T) -> T {
         let mut progress = self.0.progress.lock();
         let was_due = progress.is_due();
         let changed = change(&mut progress);
@@ -211,10 +261,16 @@ impl Work {
         changed
     }
 
-    /// How long work has been due without progress.
+    /// How long the work, or one of its attempts, has been due without progress.
     pub(super) fn waited(&self) -> Duration {
-        let (now, progress) = (self.0.supervisor.host.now(), self.0.progress.lock());
-        if progress.is_due() { now.saturating_sub(progress.since) } else { Duration::ZERO }
+        let (now, mut progress) = (self.0.supervisor.host.now(), self.0.progress.lock());
+        let [ordinary, long] = progress.ages.each_mut().map(|ages| ages.oldest(now));
+        let oldest = ordinary.max(long.saturating_sub(progress.grace));
+        if progress.is_due() {
+            oldest.max(now.saturating_sub(progress.since))
+        } else {
+            Duration::ZERO
+        }
     }
 
     pub(super) fn is_stalled(&self) -> bool {
@@ -238,7 +294,7 @@ impl Work {
                 };
                 let waited = self.waited().as_secs();
                 let message =
-                    format!("{self} has work and has not advanced for {waited} s: {cause}");
+                    format!("{self} has work that has not advanced for {waited} s: {cause}");
                 Finding::new("work-stalled", message)
             }
             _ => return None,

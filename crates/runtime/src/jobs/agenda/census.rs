@@ -71,6 +71,7 @@ pub(super) fn clear(agenda: &Agenda) {
     agenda.warnings().census.clear();
     agenda.warnings().due_schedules.clear();
     agenda.warnings().skipped_schedules.clear();
+    agenda.warnings().rejected_schedules.clear();
     agenda.commands.sends.correct(agenda.commands.sends.get(), 0);
 }
 

@@ -13,6 +13,9 @@ use super::{Outside, OutsideError};
 /// How long a delivery, a send or a step sleeps for a token. For a longer wait it is rescheduled.
 const TOKEN_WAIT_MAX: Duration = Duration::from_secs(1);
 
+/// The longest random delay of a job after the open time of a breaker.
+const PROBE_SPREAD: Duration = Duration::from_secs(1);
+
 impl<E: fmt::Display> Outside<E> {
     /// Calls the other system; `call` makes one attempt. All attempts end within a deadline that the caller of the
     /// current handler has set.
@@ -43,7 +46,7 @@ impl<E: fmt::Display> Outside<E> {
                 },
                 Err(fault) => {
                     if let Some(wait) = fault.retry_after() {
-                        CallSite::postpone(wait);
+                        self.postpone(wait);
                     }
                     // An earlier attempt may have had an effect.
                     return Err(last_error.unwrap_or(OutsideError::NotCalled(fault)));
@@ -121,11 +124,19 @@ impl<E: fmt::Display> Outside<E> {
                 breaker.failed(&error.to_string());
                 // Otherwise the failed probes of a long outage would use up the attempts of a delivery.
                 if let Some(wait) = self.breaker_wait() {
-                    CallSite::postpone(wait);
+                    self.postpone(wait);
                 }
             }
         }
         result
+    }
+
+    /// Jobs return to an open breaker in a random order, so that one that always fails does not make each probe.
+    fn postpone(&self, wait: Duration) {
+        let spread = self.breaker_wait().map_or(Duration::ZERO, |_| {
+            PROBE_SPREAD.min(wait) * (self.dependency.host().random() % 1000) as u32 / 1000
+        });
+        CallSite::postpone(wait.saturating_add(spread));
     }
 
     /// The delay before the next attempt; none if the call is not retried.

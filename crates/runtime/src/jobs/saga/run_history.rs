@@ -306,4 +306,6 @@ pub enum CompensationState {
     Skipped,
     /// It never runs.
     NotNeeded,
+    /// It has to run, and waits for an operator.
+    Stuck,
 }

@@ -115,7 +115,7 @@ pub struct StepStatus {
     pub result: Option<SagaAnswer>,
     /// The failed attempts at the open step or at its due compensation.
     pub attempts: u32,
-    /// The error of the last of them.
+    /// The error of the last of them, or else why the step blocks the saga.
     pub last_error: Option<String>,
     /// The name of the command that compensates it.
     pub compensation: Option<String>,
@@ -248,8 +248,10 @@ impl SagaAnswer {
 impl StepStatus {
     fn of(saga: &Instance, step: &RecordedStep, number: u32, now: Now) -> Self {
         let (history, plan, failures) = (&saga.history, &step.plan, saga.failures.get(number));
+        let block = saga.record.block.as_ref().filter(|block| block.step == Some(number));
         let is_over = history.outcome.is_some() || step.is_abandoned;
         let compensation_state = step.compensation.unwrap_or(match &history.outcome {
+            Some(_) if block.is_some() => CompensationState::Stuck,
             Some(_) if history.needs_compensation(step) => CompensationState::Due,
             Some(_) if !history.children.contains(&number) => CompensationState::NotNeeded,
             _ => CompensationState::Recorded,
@@ -282,7 +284,7 @@ impl StepStatus {
             input: (!plan.input.is_empty()).then(|| payload_json(&plan.input)),
             result: step.completion.as_ref().map(|completion| SagaAnswer::of(&completion.result)),
             attempts: failures.map_or(0, |failures| failures.attempts),
-            last_error: failures.map(|failures| failures.last_error.clone()),
+            last_error: failures.map(|it| &it.last_error).or(block.map(|it| &it.reason)).cloned(),
             compensation: plan.compensation.as_ref().map(|command| command.name.clone()),
             compensation_input: plan
                 .compensation

@@ -8,7 +8,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use catga_core::saga::{AttemptError, StepResult};
-use catga_core::{Context, Failure, Fault, Offset, StreamName};
+use catga_core::{CatchPanic, Context, Failure, Fault, Offset, StreamName};
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
 use futures_util::StreamExt;
@@ -24,12 +24,13 @@ use super::instance::Instance;
 use super::machine::Machine;
 use super::{EventWaits, RestingSagas, SagaId};
 use crate::base::race::{unless, yield_now};
-use crate::base::supervisor::Interrupted;
+use crate::base::supervisor::{Attempt, Interrupted};
 use crate::command::commit::{JoinedJob, changed_meanwhile};
 use crate::command::stored::{StoredCommand, unreadable};
+use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::time::Now;
 use crate::jobs::agenda::workers::Mailbox;
-use crate::jobs::agenda::{Agenda, NO_TIME_LIMIT};
+use crate::jobs::schedule::Occurrence;
 
 /// How long a waiting saga keeps its worker if a replay would be long.
 const LINGER: Duration = Duration::from_secs(1);
@@ -46,7 +47,12 @@ pub(crate) async fn run(
 ) -> Result<(), Fault> {
     let id = SagaId::of_job(&mailbox.job);
     let (journal, mut may_run_ahead) = (&*agenda.commands.node.journal, true);
-    let mut interrupted = None;
+    let (mut interrupted, mut occurrence) = (None, None);
+    if !agenda.schedules.is_empty()
+        && let Some((command, key)) = mailbox.job.split_once('/')
+    {
+        occurrence = Occurrence::find(agenda, command, key).await?;
+    }
     loop {
         let (mut machine, caller) = match agenda.handovers.take(&id, journal).await? {
             Some(handover) => (handover.machine, Some(handover.answer)),
@@ -83,6 +89,11 @@ pub(crate) async fn run(
         match ran {
             Ok(()) => {
                 let machine = worker.machine.into_inner();
+                if let Some(occurrence) = occurrence
+                    && let Some(answer) = machine.saga.history.answer()
+                {
+                    occurrence.answered(answer.is_success(), "`sagas status`");
+                }
                 if machine.saga.history.steps.len() >= LONG_REPLAY_STEPS && machine.is_waiting() {
                     resting.put(machine);
                 }
@@ -157,8 +168,12 @@ impl Worker<'_> {
         loop {
             // With the version, a saga that advances between crashes is not suspected of them.
             let item = (mailbox.job.as_str(), self.machine().saga.record.version);
-            let attempted = mailbox.work.attempt(item, NO_TIME_LIMIT, pin!(self.run_steps())).await;
-            let is_waiting = attempted.map_err(Stop::Interrupted)??;
+            let is_waiting = {
+                let (attempt, turn) = mailbox.work.admit(item).await.map_err(Stop::Interrupted)?;
+                let ran = unless(turn, CatchPanic::new(pin!(self.run_steps(attempt)))).await;
+                let ran = ran.expect("passing the turn never ends");
+                ran.map_err(|panic| Stop::Interrupted(Interrupted::Panicked(panic)))??
+            };
             if !is_waiting || !self.linger().await {
                 return Ok(());
             }
@@ -166,7 +181,7 @@ impl Worker<'_> {
     }
 
     /// Runs the function and its steps. Returns true once the saga waits, and false if it ends or the node drains.
-    async fn run_steps(&mut self) -> Result<bool, Stop> {
+    async fn run_steps(&mut self, mut attempt: Attempt) -> Result<bool, Stop> {
         let (agenda, event_waits) = (self.agenda, self.event_waits);
         loop {
             let pointers = self.mailbox.take();
@@ -186,25 +201,25 @@ impl Worker<'_> {
                 }
                 self.call_hook(Moment::BeforeEffect).await?;
                 self.commit().await?;
+                attempt.advanced();
                 self.call_hook(Moment::AfterEffect).await?;
             }
-            let has_mail = !self.mailbox.is_empty();
+            // Read once: a drain that began between two reads would wait for attempts that were never started.
+            let (is_draining, has_mail) = (agenda.is_draining(), !self.mailbox.is_empty());
             let machine = self.machine();
-            if machine.saga.has_ended() || (agenda.is_draining() && !machine.is_calling()) {
+            if machine.saga.has_ended() || (is_draining && !machine.is_calling()) {
                 return Ok(false);
             }
             if has_mail || machine.has_more || machine.signals.is_unread {
                 yield_now().await;
             } else if !machine.saga.record.is_running() {
                 return Ok(true);
-            } else if !agenda.is_draining()
-                && let Some((step, command)) = machine.start_attempts()
-            {
+            } else if !is_draining && let Some((step, command)) = machine.start_attempts() {
                 self.call_hook(Moment::BeforeEffect).await?;
-                self.run_command(step, &command).await?;
+                self.run_command(step, &command, &mut attempt).await?;
                 self.call_hook(Moment::AfterEffect).await?;
             } else {
-                self.wait_for_attempts().await;
+                self.wait_for_attempts(&mut attempt).await;
             }
         }
     }
@@ -225,7 +240,6 @@ impl Worker<'_> {
 
     fn committed(&mut self, offset: Offset) {
         self.pointers.clear();
-        self.mailbox.work.advanced();
         let saga = &mut self.machine.get_mut().saga;
         saga.committed(offset);
         if let Some(answer) = saga.history.answer()
@@ -240,7 +254,12 @@ impl Worker<'_> {
     ///
     /// If no other attempt runs, the function gets the answer before the commit, so that the same effect has the next
     /// plans.
-    async fn run_command(&mut self, step: u32, command: &StoredCommand) -> Result<(), Stop> {
+    async fn run_command(
+        &mut self,
+        step: u32,
+        command: &StoredCommand,
+        attempt: &mut Attempt,
+    ) -> Result<(), Stop> {
         let agenda = self.agenda;
         let (runs_ahead, span) =
             (self.may_run_ahead && self.machine().is_idle(), self.machine().span(step));
@@ -269,10 +288,12 @@ impl Worker<'_> {
         let joined = JoinedJob { origin: &origin, cause: Some(&cause), writes: &joined };
         let run = handler.try_joined(&command.payload, &self.context, &joined, None);
         let committed = self.while_calling(pin!(run.instrument(span))).await;
+        if committed.is_ok() {
+            attempt.advanced();
+        }
         match (committed, last.into_inner()) {
             (Ok(offset), Some(_)) if runs_ahead => self.committed(offset),
             (Ok(offset), Some(answer)) => {
-                self.mailbox.work.advanced();
                 self.machine().finish_command(step, answer);
                 self.machine().saga.draft_committed(offset, has_event.load(Ordering::Relaxed))?;
             }
@@ -299,9 +320,11 @@ impl Worker<'_> {
         unless(attempts, future).await.expect("the attempts are always pending")
     }
 
-    async fn wait_for_attempts(&self) {
+    async fn wait_for_attempts(&self, attempt: &mut Attempt) {
         let commands = &self.agenda.commands;
         let timer = async {
+            self.machine.lock().watch_attempts(&self.mailbox.work);
+            attempt.set_resting(true);
             let times = self.machine.lock().next_times();
             let mut waits: FuturesUnordered<_> =
                 times.into_iter().map(|time| time.wait(commands)).collect();
@@ -311,6 +334,7 @@ impl Worker<'_> {
         };
         let attempts = poll_fn(|cx| self.machine.lock().poll_attempts(cx));
         unless(attempts, unless(self.mailbox.filled(), timer)).await;
+        attempt.set_resting(false);
         // A call that wakes itself must not starve other tasks.
         tokio::task::coop::consume_budget().await;
     }
@@ -324,6 +348,7 @@ impl Worker<'_> {
             // The function holds running steps that it may await later.
             false => agenda.commands.node.limits.attempt_timeout,
         };
+        self.machine.get_mut().watch_attempts(&self.mailbox.work);
         let attempts = poll_fn(|cx| self.machine.lock().poll_attempts(cx));
         let woken =
             timeout(&*agenda.commands.node.host, time, unless(attempts, self.mailbox.filled()));

@@ -14,6 +14,7 @@ use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::jobs::agenda::workers::Mailbox;
 use crate::jobs::agenda::{Agenda, NO_TIME_LIMIT};
 use crate::jobs::saga;
+use crate::jobs::schedule::Occurrence;
 
 /// Runs the send of `mailbox` if the mailbox has its due pointer, and removes stale pointers.
 pub(crate) async fn run(agenda: &Agenda, mailbox: &Mailbox) -> Result<(), Fault> {
@@ -91,6 +92,8 @@ struct Handled {
 impl DueSend<'_> {
     /// Makes one attempt, and records its success or its failure.
     async fn run(mut self) -> Result<(), Fault> {
+        let occurrence =
+            Occurrence::find(self.agenda, &self.send.record.command.name, self.name).await?;
         let texts = &self.agenda.commands.node.error_texts;
         let watch = texts.watch();
         let mut is_by_crash = false;
@@ -104,6 +107,15 @@ impl DueSend<'_> {
             Ok(rejection) => {
                 commands.sends.add(-1);
                 agenda.metrics.count_send(if rejection.is_some() { "rejected" } else { "done" });
+                // A saga has only begun.
+                if let Some(occurrence) = occurrence
+                    && !agenda
+                        .catalog
+                        .get(&command)
+                        .is_ok_and(|it| matches!(it.handler, Handler::Saga(_)))
+                {
+                    occurrence.answered(rejection.is_none(), "the log");
+                }
                 if let Some(rejection) = rejection {
                     tracing::info!(send, command, rejection, "the handler rejected a send");
                 }

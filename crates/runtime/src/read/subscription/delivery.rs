@@ -1,6 +1,7 @@
 //! One attempt to deliver an event: runs the subscriber, and commits what it has staged.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_core::{Fault, FaultKind, Offset, RecordedEvent, Source, SubscriberError, Tx, ViewSet};
 
@@ -37,6 +38,8 @@ pub(super) struct Rerun {
     conflicts: u32,
     last_conflict: Option<Offset>,
     had_tags: bool,
+    /// Since when other streams wait for its conflicts.
+    pub(super) since: Option<Duration>,
 }
 
 impl OwnershipEpoch<'_> {
@@ -61,6 +64,8 @@ impl OwnershipEpoch<'_> {
             }
         }
         let (mut rerun, is_outage) = (Rerun::default(), recorder.progress.queue().is_outage());
+        // An event that has failed before has had its rerun in line.
+        let began = (attempt > 1).then(|| commands.node.host.now());
         loop {
             let staged = match self.retries.run(owner, (event, attempt), rerun).await? {
                 None => return Ok(DeliveryOutcome::Running),
@@ -99,6 +104,7 @@ impl OwnershipEpoch<'_> {
                         conflicts: before.conflicts + 1,
                         last_conflict,
                         had_tags: has_tags,
+                        since: before.since.or(began).or_else(|| Some(commands.node.host.now())),
                     };
                     continue;
                 }

@@ -6,6 +6,7 @@ use catga_core::{
     Tx, deliver_recorded,
 };
 use catga_host::BoxFuture;
+use futures_util::TryFutureExt;
 
 use crate::command::sends::CurrentJob;
 use crate::read::bridge::{BridgeMonitor, InboxTarget, OutboxTarget};
@@ -47,8 +48,8 @@ pub(super) enum DeliveryError {
     Failed(SubscriberError),
     /// The subscriber failed, and another attempt would fail in the same way.
     Permanent(SubscriberError),
-    /// A dependency is unavailable. The attempt does not count, and is repeated after this delay.
-    Postponed(SubscriberError, Duration),
+    /// A dependency is unavailable. The attempt does not count, and is repeated after `wait`.
+    Postponed { error: SubscriberError, wait: Duration, has_called: bool },
     /// The event cannot be decoded; another attempt is useless.
     Unreadable(String),
 }
@@ -56,7 +57,7 @@ pub(super) enum DeliveryError {
 impl DeliveryError {
     pub(super) fn reason(&self) -> &str {
         match self {
-            Self::Failed(error) | Self::Permanent(error) | Self::Postponed(error, _) => {
+            Self::Failed(error) | Self::Permanent(error) | Self::Postponed { error, .. } => {
                 error.reason()
             }
             Self::Unreadable(error) => error,
@@ -67,9 +68,11 @@ impl DeliveryError {
         match self {
             Self::Failed(error) => Self::Failed(SubscriberError::new(map(error.reason()))),
             Self::Permanent(error) => Self::Permanent(SubscriberError::new(map(error.reason()))),
-            Self::Postponed(error, wait) => {
-                Self::Postponed(SubscriberError::new(map(error.reason())), wait)
-            }
+            Self::Postponed { error, wait, has_called } => Self::Postponed {
+                error: SubscriberError::new(map(error.reason())),
+                wait,
+                has_called,
+            },
             Self::Unreadable(error) => Self::Unreadable(map(&error)),
         }
     }
@@ -106,9 +109,10 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
             let delivered =
                 deliver_recorded(subscriber, layers, &event, &delivery, &context, scope);
             let delivered = CurrentJob::Delivery(H::NAME, recorded.clone()).scope(delivered);
+            let delivered = delivered.map_err(|error| (error, CallSite::has_called()));
             let (delivered, postponed) = CallSite::Attempt.scope(delivered).await;
-            delivered.map_err(|error| match postponed {
-                Some(wait) => DeliveryError::Postponed(error, wait),
+            delivered.map_err(|(error, has_called)| match postponed {
+                Some(wait) => DeliveryError::Postponed { error, wait, has_called },
                 None if is_permanent_fault(&error) => DeliveryError::Permanent(error),
                 None => DeliveryError::Failed(error),
             })

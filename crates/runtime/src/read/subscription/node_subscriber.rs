@@ -146,7 +146,7 @@ impl<'a> NodeSubscriber<'a> {
                     attempt += 1;
                     continue;
                 }
-                Err(DeliveryError::Postponed(error, wait)) => {
+                Err(DeliveryError::Postponed { error, wait, .. }) => {
                     let postponed = subscription.postpone(attempt - 1, &error, host.sleep(wait));
                     if self.unless_draining(postponed).await? {
                         subscription.running();

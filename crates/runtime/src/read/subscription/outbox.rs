@@ -34,6 +34,8 @@ type Window<'e> = VecDeque<(&'e RecordedEvent, PublishState)>;
 /// The connection of an outbox.
 #[derive(Default)]
 pub(super) struct Publishing {
+    /// The event at which the last page has ended, and why it cannot be decoded.
+    pub(super) unreadable: Option<(RecordedEvent, String)>,
     publisher: Option<Box<dyn Publisher>>,
 }
 
@@ -133,7 +135,8 @@ impl Publishing {
                         .await?
                 }
                 PublishState::Unreadable(error) if !is_blocked => {
-                    return recorder.pause_at(event, error).await.map(|_| false);
+                    self.unreadable = Some(((*event).clone(), error.clone()));
+                    return Ok(false);
                 }
                 PublishState::Unconfirmed(_) if !is_blocked => {
                     recorder.owner.check_active()?;

@@ -1,10 +1,13 @@
 //! The loop of an owner: requests of operators, due retries, released events, and the events after the cursor.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_core::{Offset, RecordedEvent};
 use catga_journal::{Filter, RecordWatch};
+use futures_util::future::{Either, select};
 
 use super::cursor::EventPosition;
 use super::delivery_target::SubscriptionTarget;
@@ -13,7 +16,7 @@ use super::inbox::{dead_letter_failed_message, forget_settled};
 use super::outbox::Publishing;
 use super::outcome::StopReason;
 use super::owner::Owner;
-use super::pause::resting;
+use super::pause::{Skippable, resting};
 use super::recording::Recorder;
 use super::records::RecordKeys;
 use super::retries::Retries;
@@ -97,13 +100,7 @@ impl<'o> OwnershipEpoch<'o> {
             if self.handovers.take_lowest().is_some() {
                 Box::pin(take_over(&mut self.recorder)).await?;
             }
-            self.handle_requests().await?;
-            // Only one, so that retries alternate with new events.
-            if let Some((at, position)) = self.retries.next(&self.recorder)
-                && at <= commands.node.host.now()
-            {
-                Box::pin(self.retry(position)).await?;
-            }
+            self.serve_queue().await?;
             self.deliver_released().await?;
             if self.recorder.waits_for_members() {
                 self.recorder.survey().await;
@@ -118,6 +115,55 @@ impl<'o> OwnershipEpoch<'o> {
             }
             self.deliver_page().await?;
         }
+    }
+
+    /// Handles the requests of operators, and makes a due retry: only one, so that retries alternate with new events.
+    async fn serve_queue(&mut self) -> Result<(), StopReason> {
+        self.handle_requests().await?;
+        match self.retries.next(&self.recorder) {
+            Some((at, position)) if at <= self.owner.commands.node.host.now() => {
+                Box::pin(self.retry(position)).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Pauses at the event after the cursor. True if an operator has skipped it, which makes it a dead letter.
+    pub(super) async fn pause_at(
+        &mut self,
+        event: &RecordedEvent,
+        error: &str,
+    ) -> Result<bool, StopReason> {
+        let Owner { subscription, work, .. } = self.owner;
+        let is_skipped = self.paused(subscription.pause_at(work, event, error)).await?;
+        if is_skipped {
+            let next = self.recorder.progress.after(EventPosition::of(event));
+            self.recorder.dead_letter(event, (1, error), next).await?;
+        }
+        Ok(is_skipped)
+    }
+
+    /// Serves the queue until `pause` ends, since its events are before the one that cannot be read.
+    async fn paused<T>(&mut self, pause: impl Future<Output = T>) -> Result<T, StopReason> {
+        self.recorder.flush().await?;
+        let (owner, mut pause, mut seen) = (self.owner, pin!(pause), Offset::ZERO);
+        while self.recorder.progress.queue().failed().next().is_some() {
+            let due = self.retries.next(&self.recorder).map(|(at, _)| at);
+            {
+                let woken = pin!(woken(owner, seen, due, self.retries.finished()));
+                match owner.unless_stopped(select(pause.as_mut(), woken)).await? {
+                    Either::Left((ended, _)) => return Ok(ended),
+                    Either::Right((Some(false), _)) => return Err(StopReason::JournalClosed),
+                    Either::Right(_) => seen = owner.commands.node.journal.applied().get(),
+                }
+            }
+            // An outdated release runs no job.
+            if Box::pin(owner.commands.releases.confirm_release()).await.is_err() {
+                break;
+            }
+            self.serve_queue().await?;
+        }
+        owner.unless_stopped(pause).await
     }
 
     /// Delivers the next events, or waits for them.
@@ -139,8 +185,7 @@ impl<'o> OwnershipEpoch<'o> {
             Ok(page) => page,
             Err(fault) if is_retried_read(&fault) => return owner.sleep(work.failed(&fault)).await,
             Err(fault) => {
-                self.recorder.flush().await?;
-                return owner.unless_stopped(subscription.pause(work, fault.to_string())).await;
+                return Box::pin(self.paused(subscription.pause(work, fault.to_string()))).await;
             }
         };
         if let Some(processed) = self.recorder.progress.coverage.ahead.first() {
@@ -155,6 +200,9 @@ impl<'o> OwnershipEpoch<'o> {
             && !Box::pin(self.publishing.publish_page(&mut self.recorder, outbox, &page.events))
                 .await?
         {
+            if let Some((event, error)) = self.publishing.unreadable.take() {
+                Box::pin(self.pause_at(&event, &error)).await?;
+            }
             return Ok(());
         }
         for event in &page.events {
@@ -200,17 +248,37 @@ impl<'o> OwnershipEpoch<'o> {
         // A full queue ignores a resume, which must not end a later pause.
         let other = unless(owner.subscription.resumed.notified(), self.retries.finished());
         let other = unless(self.handovers.changed(), other);
-        let effect = unless(other, commands.node.journal.applied().reach(seen.next()));
-        let woken = async {
-            match due {
-                Some(at) => commands.node.deadlines.by(at, effect).await.ok().flatten(),
-                None => effect.await,
-            }
-        };
-        match owner.unless_stopped(resting(work, woken)).await? {
+        let probe = self.retries.last_probe.and_then(|at| self.recorder.progress.queue().get(at));
+        let probe = probe.filter(|it| it.is_deferred);
+        let skippable = probe.map(|_| Skippable::new(&owner.subscription.skip));
+        let woken = owner.unless_stopped(resting(work, woken(owner, seen, due, other))).await?;
+        if let Some(probe) = probe.filter(|_| skippable.is_some_and(Skippable::end)).cloned()
+            && let Some(event) = Box::pin(probe.position.read(&*commands.node.journal)).await?
+        {
+            self.retries.forget(probe.position);
+            let (why, next) =
+                ((probe.attempts + 1, &*probe.last_error), self.recorder.progress.clone());
+            Box::pin(self.recorder.dead_letter(&event, why, next)).await?;
+        }
+        match woken {
             Some(true) => Ok(()),
             Some(false) => Err(StopReason::JournalClosed),
             None => self.recorder.record_if_due().await,
         }
+    }
+}
+
+/// Waits for an effect after `seen`, and returns false if the journal closes. None if `due` or `other` is first.
+async fn woken(
+    owner: &Owner,
+    seen: Offset,
+    due: Option<Duration>,
+    other: impl Future,
+) -> Option<bool> {
+    let node = &owner.commands.node;
+    let effect = unless(other, node.journal.applied().reach(seen.next()));
+    match due {
+        Some(at) => node.deadlines.by(at, effect).await.ok().flatten(),
+        None => effect.await,
     }
 }

@@ -21,16 +21,16 @@ pub(super) enum Skip {
 }
 
 /// Lets an operator skip the current event, until it is dropped.
-struct Skippable<'a>(&'a Mutex<Skip>);
+pub(super) struct Skippable<'a>(&'a Mutex<Skip>);
 
 impl<'a> Skippable<'a> {
-    fn new(skip: &'a Mutex<Skip>) -> Self {
+    pub(super) fn new(skip: &'a Mutex<Skip>) -> Self {
         *skip.lock() = Skip::Possible;
         Self(skip)
     }
 
     /// True if the event is skipped.
-    fn end(self) -> bool {
+    pub(super) fn end(self) -> bool {
         std::mem::replace(&mut *self.0.lock(), Skip::Impossible) == Skip::Requested
     }
 }

@@ -39,7 +39,7 @@ impl OwnershipEpoch<'_> {
                 false => self.deliver(event, self.recorder.progress.after(position)).await?,
             };
             let Some(why) = why else { return Ok(()) };
-            if Box::pin(self.recorder.pause_at(event, &why)).await? {
+            if Box::pin(self.pause_at(event, &why)).await? {
                 return Ok(());
             }
         }
@@ -97,12 +97,16 @@ impl OwnershipEpoch<'_> {
                     return Ok(None);
                 }
                 DeliveryOutcome::Running => {
-                    break ("an attempt has not returned yet".to_owned(), true);
+                    break (
+                        "an attempt has not returned yet, or keeps conflicting".to_owned(),
+                        true,
+                    );
                 }
                 DeliveryOutcome::Failed(DeliveryError::Unreadable(why)) => return Ok(Some(why)),
-                DeliveryOutcome::Failed(DeliveryError::Postponed(error, wait)) => {
-                    // Its own failures may have opened the breaker, so another event makes the next probe.
-                    if std::mem::replace(&mut was_postponed, true) && attempts > 0 {
+                DeliveryOutcome::Failed(DeliveryError::Postponed { error, wait, has_called }) => {
+                    // The event may be why its probe has failed, so another one makes the next.
+                    if std::mem::replace(&mut was_postponed, true) && has_called {
+                        self.retries.last_probe = Some(EventPosition::of(event));
                         break (error.reason().to_owned(), true);
                     }
                     if owner
@@ -169,7 +173,10 @@ impl OwnershipEpoch<'_> {
                 return self.recorder.flush().await;
             }
             DeliveryOutcome::Running => return Ok(()),
-            DeliveryOutcome::Failed(DeliveryError::Postponed(_, wait)) => {
+            DeliveryOutcome::Failed(DeliveryError::Postponed { wait, has_called, .. }) => {
+                if has_called {
+                    self.retries.last_probe = Some(position);
+                }
                 self.retries.postpone(position, commands.node.host.now().saturating_add(wait));
                 return Ok(());
             }

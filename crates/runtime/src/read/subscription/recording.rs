@@ -192,23 +192,6 @@ impl<'o> Recorder<'o> {
         self.record_with(Writes::default(), next).await.inspect(|()| work.advanced())
     }
 
-    /// Pauses at the event after the cursor. True if an operator has skipped it, which makes it a dead letter.
-    pub(super) async fn pause_at(
-        &mut self,
-        event: &RecordedEvent,
-        error: &str,
-    ) -> Result<bool, StopReason> {
-        self.flush().await?;
-        let owner = self.owner;
-        let is_skipped =
-            owner.unless_stopped(owner.subscription.pause_at(&owner.work, event, error)).await?;
-        if is_skipped {
-            self.dead_letter(event, (1, error), self.progress.after(EventPosition::of(event)))
-                .await?;
-        }
-        Ok(is_skipped)
-    }
-
     /// Why the queue is full; none if it has room for one more event.
     pub(super) fn full_reason(&self) -> Option<String> {
         let queue = self.progress.queue();

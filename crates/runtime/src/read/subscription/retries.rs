@@ -2,7 +2,7 @@
 //!
 //! Deliveries run one at a time, so an attempt that hangs delays all streams until its time limit. That must not repeat
 //! with each further attempt and each further event. So for a while after a slow failure, the owner waits for an attempt
-//! only briefly, and then lets it continue in a task of its own.
+//! only briefly, and then lets it continue in a task of its own. So does an attempt that keeps conflicting.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,6 +37,8 @@ pub(super) struct Retries {
     impatient_until: Duration,
     /// The owner waits longer than this, so that a subscriber that is merely slow gets one event at a time.
     slowest_success: Duration,
+    /// The event that has last failed as the probe of a breaker. An operator can skip it.
+    pub(super) last_probe: Option<EventPosition>,
 }
 
 /// Receives the result of an attempt, and how long it took.
@@ -114,6 +116,10 @@ impl Retries {
     ) -> Result<Option<Handled>, StopReason> {
         let (host, position) = (&*owner.commands.node.host, EventPosition::of(event));
         let (running, started) = (self.running.remove(&position), host.now());
+        if rerun.since.is_some_and(|since| started >= since + IN_LINE) {
+            self.running.insert(position, self.spawn(owner, event, attempt, rerun));
+            return Ok(None);
+        }
         let (handled, took) = if running.is_none() && started >= self.impatient_until {
             (handle(owner, event, attempt, rerun).await, host.now().saturating_sub(started))
         } else {

@@ -15,7 +15,7 @@ pub(crate) const SECOND: Duration = Duration::from_secs(1);
 pub(crate) const MINUTE: Duration = Duration::from_secs(60);
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 
-/// The order for which the bank always seems to be down.
+/// From this order on, the bank always seems to be down.
 pub(crate) const POISON: u32 = 666;
 
 #[derive(Clone, Copy, Debug, PartialEq, thiserror::Error)]
@@ -51,7 +51,7 @@ impl Bank {
         self.state().calls.push(self.host.now());
         let (error, latency) = {
             let state = self.state();
-            (state.error.or((order == POISON).then_some(BankError::Down)), state.latency)
+            (state.error.or((order >= POISON).then_some(BankError::Down)), state.latency)
         };
         if !latency.is_zero() {
             self.host.sleep(latency).await;

@@ -92,7 +92,7 @@ fn a_subscriber_at_an_open_breaker_uses_no_attempt_and_does_not_delay_the_shutdo
             for status in app.node.subscribers() {
                 let is_waiting =
                     matches!(status.state, SubscriberState::Retrying { attempts: 0, .. });
-                assert!(is_waiting, "{status:?}");
+                assert!(is_waiting || status.deferred == 1, "{status:?}");
             }
         },
     );
@@ -147,14 +147,37 @@ fn a_delivery_with_more_calls_than_the_burst_completes() {
 }
 
 #[test]
-fn an_event_that_opens_the_breaker_leaves_the_probe_to_another_stream() {
+fn jobs_that_open_the_breaker_leave_a_probe_to_others() {
+    for job in [Job::ClusterSubscriber, Job::Send, Job::SagaCall] {
+        with(
+            |bank| bank.breaker_with(Breaker::new(3, MINUTE), is_outage),
+            async |app| {
+                for order in [POISON, POISON + 1, POISON + 2, 1] {
+                    begin(app, job, order).await;
+                    app.host.advance(SECOND).await;
+                }
+                app.host.advance(HOUR).await;
+                assert_eq!(app.bank.state().charged, [1], "{job:?}");
+            },
+        );
+    }
+}
+
+#[test]
+fn a_deferred_event_gets_a_probe_and_can_be_skipped() {
     with(
-        |bank| bank.breaker_with(Breaker::new(3, MINUTE), is_outage),
+        |bank| bank.breaker_with(Breaker::new(1, MINUTE), is_outage),
         async |app| {
+            app.fail(1).await;
             begin(app, Job::ClusterSubscriber, POISON).await;
             begin(app, Job::ClusterSubscriber, 1).await;
-            app.host.advance(10 * MINUTE).await;
+            app.host.advance(HOUR).await;
+            app.set_error(None);
+            app.host.advance(HOUR).await;
             assert_eq!(app.bank.state().charged, [1]);
+            assert!(app.node.skip_event("placed"));
+            app.host.advance(SECOND).await;
+            assert_eq!(app.node.subscribers()[0].dead_letters, 1);
         },
     );
 }

@@ -6,6 +6,7 @@ use catga_core::saga::{AttemptError, StepResult};
 use catga_host::BoxFuture;
 use tracing::Span;
 
+use crate::base::supervisor;
 use crate::base::telemetry::job_span;
 use crate::command::catalog::AttemptResult;
 use crate::jobs::agenda::Agenda;
@@ -20,6 +21,8 @@ pub(super) struct Attempt {
     pub(super) span: Span,
     /// The start time on the host's clock; none without telemetry.
     pub(super) started: Option<Duration>,
+    /// None unless the saga waits for it.
+    pub(super) watched: Option<supervisor::Attempt>,
 }
 
 impl Attempt {

@@ -11,7 +11,7 @@ use super::Machine;
 use super::attempt::Attempt;
 use super::injection::injected;
 use crate::base::error_texts::shortened;
-use crate::base::supervisor::Interrupted;
+use crate::base::supervisor::{Interrupted, Work};
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::time::Time;
@@ -62,8 +62,8 @@ impl Machine {
             let timeout = (!self.has_own_time(step))
                 .then(|| self.now.after(agenda.commands.node.limits.attempt_timeout));
             let started = agenda.commands.node.tracer.as_ref().map(|tracer| tracer.host().now());
-            self.attempts
-                .insert(step, Attempt { timeout, handler, span: self.span(step), started });
+            let span = self.span(step);
+            self.attempts.insert(step, Attempt { timeout, handler, span, started, watched: None });
             self.dequeue(step);
         }
 
@@ -98,6 +98,18 @@ impl Machine {
             }
         }
         if self.is_woken || !self.results.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// Lets the supervisor watch each awaited attempt. One with a `within` stalls only when another would time out.
+    pub(in crate::jobs::saga) fn watch_attempts(&mut self, work: &Work) {
+        let patience = self.agenda.commands.node.limits.attempt_timeout;
+        for (step, attempt) in &mut self.attempts {
+            if self.function.as_ref().is_some_and(|function| !function.awaits(*step)) {
+                attempt.watched = None;
+            } else if attempt.watched.is_none() {
+                attempt.watched = Some(work.watch(attempt.timeout.is_none().then_some(patience)));
+            }
+        }
     }
 
     /// True while an awaited attempt is running.
@@ -177,7 +189,10 @@ impl Machine {
             self.dequeue(step);
         }
         let finished = match attempted {
-            Ok(result) => self.change_for(step, result).map(|change| self.complete(step, change)),
+            Ok(result) => {
+                self.finish_command(step, result);
+                Ok(())
+            }
             Err(AttemptError::Transient(error)) => self.fail(step, &error),
             Err(AttemptError::Postponed { error, wait }) => {
                 self.agenda.metrics.count_step("postponed");
@@ -194,12 +209,21 @@ impl Machine {
         }
     }
 
-    /// Records the answer of a command with a `Tx`. Its effect applies even if the function has dropped the step
+    /// Records an answer. The effect of a command with a `Tx` applies even if the function has dropped the step
     /// meanwhile, for example by panicking.
     pub(in crate::jobs::saga) fn finish_command(&mut self, step: u32, answer: StepResult) {
         match self.change_for(step, answer) {
             Ok(change) => self.complete(step, change),
-            Err(block) => self.block(block),
+            Err(block) => self.block_at_answer(step, block),
+        }
+    }
+
+    /// Blocks the saga, and counts the attempt if it was at a compensation.
+    #[cold]
+    fn block_at_answer(&mut self, step: u32, block: Blocker) {
+        self.block(block);
+        if let (Some(block), Some(_)) = (&self.saga.record.block, &self.saga.history.outcome) {
+            self.saga.failures.change(step, |it| it.add(&block.reason, &self.agenda.commands));
         }
     }
 
