@@ -92,7 +92,7 @@ impl MeasuredNode<'_> {
             "checkpoint" | "snapshot" => 2,
             // A checkpoint, its proof, and the temporary file of an interrupted write.
             "view" => 3 * PROJECTIONS,
-            "cursor" => NODE_SUBSCRIBERS,
+            "cursor" | "known" => NODE_SUBSCRIBERS,
             "reserve" => RESERVED_PIECES,
             // The identity, the initial membership, the lock and the notes of attempts.
             "" => 4,
