@@ -73,6 +73,8 @@ impl EventWait {
             let taken = taken.filter(|it| it.offset < round && it.version > version);
             wait.cursor = taken.unwrap_or(EventCursor { offset: chain.offset, version });
         }
+        // From the first wait on, so that no later event needs a search.
+        claims.unclaimed_upto.lock().get_or_insert(journal.applied().get());
         while let Some(event) = wait.find(journal, &watcher.searched, end).await? {
             let Some(chain) = chain else { return Ok(Some(event)) };
             wait.cursor =
