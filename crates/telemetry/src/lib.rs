@@ -8,6 +8,7 @@
 
 mod budget;
 mod exporter;
+mod fault_texts;
 mod node_tracer;
 mod sampler;
 mod span;
@@ -20,6 +21,7 @@ mod logs;
 #[cfg(feature = "otlp")]
 mod otlp;
 
+pub use fault_texts::FaultTexts;
 #[cfg(feature = "logs")]
 pub use logs::{FILTER, Logging, start_logging};
 pub use node_tracer::{NodeTracer, OpenSpan, Work};

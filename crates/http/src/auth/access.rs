@@ -11,7 +11,7 @@ mod policy;
 use std::sync::Arc;
 
 use catga_host::Host;
-use catga_telemetry::NodeTracer;
+use catga_telemetry::{FaultTexts, NodeTracer};
 
 pub use self::caller::Caller;
 pub(crate) use self::caller_fields::{CallerFields, FilledField};
@@ -27,6 +27,7 @@ use crate::auth::rates::RateLimiter;
 pub(crate) struct Access {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) tracer: Option<Arc<NodeTracer>>,
+    pub(crate) fault_texts: FaultTexts,
     /// None if the server authenticates no callers.
     pub(crate) callers: Option<Callers>,
     pub(crate) rates: RateLimiter,

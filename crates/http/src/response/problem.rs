@@ -11,6 +11,7 @@ use axum::http::header::{ACCEPT_ENCODING, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENT
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use catga_core::{Context, DomainError, Failure, Fault, FaultCode, Outcome};
+use catga_telemetry::FaultTexts;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -21,6 +22,11 @@ pub(crate) const CODINGS: &str = "gzip, deflate";
 
 /// The code of the problem whose response has `Accept-Encoding`.
 pub(crate) const UNSUPPORTED_CODING: &str = "unsupported-encoding";
+
+tokio::task_local! {
+    /// That of the node which serves the request. A handler converts a fault by `?`, which cannot pass it.
+    pub(crate) static FAULT_TEXTS: FaultTexts;
+}
 
 /// An error response: problem details (RFC 9457).
 ///
@@ -94,12 +100,12 @@ impl Problem {
         if problem.body.detail == fault.message()
             && let Some(detail) = public_text::replacement(fault)
         {
-            let trace_id = &problem.body.trace_id;
+            let (trace_id, shown) = (&problem.body.trace_id, logged(fault));
             // An overload or an outage fails all requests, and `/health` reports it.
             if fault.is_retryable() {
-                tracing::debug!(trace_id, %fault, "a request failed");
+                tracing::debug!(trace_id, fault = %shown, "a request failed");
             } else {
-                tracing::info!(trace_id, %fault, "a request failed");
+                tracing::info!(trace_id, fault = %shown, "a request failed");
             }
             problem.body.detail = detail;
         }
@@ -119,6 +125,7 @@ impl Problem {
         problem.body.errors =
             fields.map(|fault| Invalid::field(&fault.field, &fault.what)).collect();
         if let FaultCode::Panicked | FaultCode::Unreadable | FaultCode::Internal = fault.code() {
+            let fault = logged(fault);
             tracing::error!(trace_id = problem.body.trace_id, %fault, "a request failed");
             // The text of a panic or a bug may contain secrets.
             let effect = if unknown { " and the request may have had its effect" } else { "" };
@@ -238,6 +245,10 @@ impl fmt::Display for Problem {
 }
 
 impl std::error::Error for Problem {}
+
+fn logged(fault: &Fault) -> Fault {
+    FAULT_TEXTS.try_with(|texts| *texts).unwrap_or_default().logged(fault)
+}
 
 /// The trace id of the current call, or a random one.
 pub(crate) fn current_trace() -> u128 {

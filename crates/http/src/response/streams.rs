@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 
 use self::changes::ChangeNotifier;
 use crate::Principal;
-use crate::auth::access::{AccessError, AdmittedClient, Guard};
+use crate::auth::access::{AccessError, AdmittedClient, Guard, RECHECK_INTERVAL};
 use crate::response::sse;
 use crate::server::drain::DrainState;
 
@@ -99,7 +99,7 @@ impl StreamLimiter {
             };
             tokio::select! {
                 () = drain.begun() => {}
-                () = Box::pin(guard.credential_ended(caller.clone(), request)) => {}
+                () = Box::pin(guard.credential_ended(caller.clone(), request, RECHECK_INTERVAL)) => {}
             }
         });
         Ok(OpenStream { streams: Arc::clone(self), client, host, credential, ended })

@@ -201,6 +201,7 @@ impl AccessOptions {
             rates: RateLimiter::new(node.host(), self.rates, settings.proxies.clone()),
             host: Arc::clone(node.host()),
             tracer: node.tracer().cloned(),
+            fault_texts: node.fault_texts(),
             callers,
             admin_token: settings.admin.clone(),
             operator_grant: settings.operator_grant.clone(),

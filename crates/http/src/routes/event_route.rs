@@ -11,7 +11,7 @@ use axum::http::header::VARY;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
-use catga_core::{Context, Fault, FaultCode, Offset, Position, StreamName};
+use catga_core::{Context, Fault, FaultCode, Offset, Position, StreamName, ViewSet};
 use catga_host::BoxFuture;
 use catga_runtime::{EventPage, Events, HistoryCursor, LiveEvents, Node};
 use futures_util::stream::unfold;
@@ -169,7 +169,14 @@ impl AdmittedRequest {
             // Its credential may have ended since the stream began.
             context.principal = principal.read(&request.headers);
         }
-        check.check(request, admitted, context, *trace).await
+        let behind = upto.map(|upto| route.node().views_behind(upto.offset)).unwrap_or_default();
+        let (checked, read) =
+            ViewSet::read_by(check.check(request, admitted, context, *trace)).await;
+        if checked.is_ok() && read.0 & behind.0 != 0 {
+            let why = "the query that admits readers has read a view that lacks events; try again";
+            return Err(self.problem(&Fault::new(FaultCode::PositionNotReached, why)));
+        }
+        checked
     }
 
     fn problem(&self, fault: &Fault) -> Problem {

@@ -37,28 +37,17 @@ impl Routes {
     /// is an error at the start.
     ///
     /// Every client may read every stream, so a server with [callers](Self::callers) needs
-    /// [`events_if`](Self::events_if).
+    /// [`events_where`](Self::events_where).
     pub fn events<A: Aggregate>(mut self, path: &str) -> Self {
         self.events.push(EventsOperation::of::<A>(path));
         self
     }
 
-    /// As [`events`](Self::events), but only for callers to whom `query` replies with something. A reply such as
-    /// `None`, `false` or an empty list gives 403, and a rejection becomes the response. The query's fields come from
-    /// the path and the credential, and the options of its route apply.
-    ///
-    /// The query runs before events are sent, on views that include them. With `caller_is` or `tenant_is` it also runs
-    /// for a caller that does not exist, to see how it says no. A query that does so by a variant or a flag, such as
-    /// `Verdict::Denied` or `allowed: false`, gives an error at the start or 403: use [`events_where`](Self::events_where).
-    ///
-    /// ```
-    /// # use catga_core::{Aggregate, Query};
-    /// # use catga_http::{Routes, get};
-    /// # fn routes<Order: Aggregate, GetOrder: Query<Reply = String> + utoipa::ToSchema>() -> Routes {
-    /// let own_order = get::<GetOrder>().caller_is("customerId");
-    /// Routes::new("Shop").events_if::<Order, _>("/orders/{orderId}/events", own_order)
-    /// # }
-    /// ```
+    /// As [`events_where`](Self::events_where), but guesses which replies admit. It refuses `None`, `false` and empty
+    /// replies, and may take another refusal for content, such as the role `guest`.
+    #[deprecated(
+        note = "it may take a refusal for content: use `events_where`, and say which replies admit"
+    )]
     pub fn events_if<A: Aggregate, Q>(self, path: &str, query: Route<Q>) -> Self
     where
         Q: Query + ToSchema,
@@ -72,7 +61,11 @@ impl Routes {
         routes
     }
 
-    /// As [`events_if`](Self::events_if), but only for callers whose reply `admits`. Any other reply gives 403.
+    /// As [`events`](Self::events), but only for callers whose reply to `query` passes `admits`. Any other reply gives
+    /// 403, and a rejection becomes the response. The query's fields come from the path and the credential, and the
+    /// options of its route apply.
+    ///
+    /// The query runs before events are sent. If it reads a view that lacks them, the reader gets 503.
     ///
     /// ```
     /// # use catga_core::{Aggregate, Query};
@@ -144,7 +137,7 @@ impl EventsOperation {
         let Some((query, _)) = &self.check else {
             faults.extend(path_faults(path));
             faults.extend(access.callers.is_some().then(|| {
-                format!("GET {path}: every caller could read every stream; use `events_if` in place of `events`")
+                format!("GET {path}: every caller could read every stream; use `events_where` in place of `events`")
             }));
             return;
         };

@@ -20,6 +20,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Unit;
 
 use self::conventions::ServerDurations;
+use crate::response::problem::FAULT_TEXTS;
 use crate::response::reply::{POSITION, keep_private, set_position};
 
 /// The target of the log line of each request, so that a filter can exclude it.
@@ -181,7 +182,7 @@ pub(crate) async fn observe(
     let path = path.map_or("none", MatchedPath::as_str);
     let metrics = observer.route(request.method(), path, StatusCode::OK);
     let trace = trace_of(&request);
-    let mut response = next.run(request).await;
+    let mut response = FAULT_TEXTS.scope(observer.node.fault_texts(), next.run(request)).await;
     if !response.headers().contains_key(&POSITION) {
         set_position(&mut response, observer.node.position());
     }
@@ -202,7 +203,7 @@ pub(crate) async fn observe_layers(
     let has_credential = ["cookie", "authorization", "x-api-key"]
         .into_iter()
         .any(|it| request.headers().contains_key(it));
-    let mut response = next.run(request).await;
+    let mut response = FAULT_TEXTS.scope(observer.node.fault_texts(), next.run(request)).await;
     if has_credential && path.is_some() && !response.headers().contains_key(CACHE_CONTROL) {
         keep_private(&mut response);
     }

@@ -3,11 +3,15 @@
 use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
 
+use catga::prelude::{Answer, Catga, Command, Deserialize, Fault, Serialize, Tx, service};
+use catga_http::{Problem, Routes, post};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
+use crate::notes::SECRET;
 use crate::shop::start;
+use crate::store::Served;
 
 /// Collects the lines of a target up to a level.
 #[derive(Clone)]
@@ -94,4 +98,38 @@ async fn a_failed_backup_is_logged_with_the_reason() {
     let lines = lines.2.lock().expect("not poisoned").clone();
     let why = format!("ERROR message=no backup was made error={error} dir=\"/backups/shop\"");
     assert_eq!(lines, [why]);
+}
+
+#[derive(Command, Serialize, Deserialize, utoipa::ToSchema)]
+#[command(name = "mail.send")]
+struct SendMail {}
+
+struct Mailer;
+
+#[service]
+impl Mailer {
+    async fn send(&self, _cmd: SendMail, _tx: &mut Tx) -> Answer<()> {
+        Err(Fault::internal(SECRET).into())
+    }
+}
+
+#[tokio::test]
+async fn a_node_with_root_keys_logs_the_text_of_a_fault_only_at_level_trace() {
+    let lines = Lines(Level::TRACE, "catga", Arc::default());
+    let _guard = tracing::subscriber::set_default(lines.clone());
+    let own = axum::routing::post(async || Problem::from(Fault::internal(SECRET)));
+    let routes = Routes::new("Mail")
+        .route("/mail", post::<SendMail>())
+        .merge(axum::Router::new().route("/own", own));
+    let node = Catga::builder().personal_data(catga::RootKeys::random()).service(|_| Mailer);
+    let served = Served::start_with(node, routes, |server| server).await;
+    for request in ["POST /mail", "POST /own"] {
+        assert_eq!(served.send(request, &[], "").await.status, 500);
+        let mut quotes = std::mem::take(&mut *lines.2.lock().expect("not poisoned"));
+        quotes.retain(|line| line.contains(SECRET));
+        assert!(
+            !quotes.is_empty() && quotes.iter().all(|it| it.starts_with("TRACE")),
+            "{quotes:?}"
+        );
+    }
 }

@@ -27,6 +27,7 @@ mod reads;
 mod sagas;
 mod serving;
 mod shop;
+mod stale_views;
 mod startup_listener;
 mod statuses;
 mod store;

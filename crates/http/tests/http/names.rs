@@ -86,3 +86,12 @@ async fn a_merged_route_at_a_path_that_is_taken_is_an_error() {
         assert!(error.contains(path), "{error}");
     }
 }
+
+#[tokio::test]
+async fn a_tag_without_a_name_is_refused() {
+    let (served, token) = (serve(Routes::new("Notes")).await, format!("Bearer {TOKEN}"));
+    for (tag, status) in [("ann", 400), ("owner:ann", 400), ("owner/ann", 200)] {
+        let got = served.get(&format!("/events?tag={tag}"), &[("authorization", &token)]).await;
+        assert_eq!(got.status, status, "{tag}");
+    }
+}

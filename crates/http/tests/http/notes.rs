@@ -31,9 +31,9 @@ pub(crate) const SECRET: &str = "ann@mail.example";
 
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "note.written", stream = Note, key = title, tag = owner)]
-struct Written {
-    title: String,
-    owner: String,
+pub(crate) struct Written {
+    pub(crate) title: String,
+    pub(crate) owner: String,
 }
 
 #[derive(Clone, Default, Serialize)]
@@ -65,7 +65,7 @@ impl Row {
 
 /// The last owner of each note.
 #[derive(Default, Serialize, Deserialize)]
-struct Owners(BTreeMap<String, String>);
+pub(crate) struct Owners(pub(crate) BTreeMap<String, String>);
 
 #[projection(name = "owners", version = 1)]
 impl Owners {

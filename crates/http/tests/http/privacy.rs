@@ -1,5 +1,7 @@
 //! No caller gets the events, replies or error texts of another one.
 
+#![expect(deprecated, reason = "programs with `events_if` keep working")]
+
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn};

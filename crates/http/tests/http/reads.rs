@@ -26,7 +26,7 @@ pub(crate) fn live_routes() -> Routes {
     routes()
         .route("/orders", get::<PageOrders>().caller_is("customer").tenant_is("tenant"))
         .route("/orders/{order}/live", own().live().operation("WatchOrder"))
-        .events_if::<Order, _>("/orders/{order}/events", own())
+        .events_where::<Order, _>("/orders/{order}/events", own(), |_| true)
         .layer(CompressionLayer::new())
 }
 
@@ -175,7 +175,7 @@ async fn only_the_owner_gets_the_streams_of_an_order() {
     }
     let unchecked = || Routes::new("").events::<Order>("/orders/{order}/events");
     let error = unchecked().callers(by_header).into_router(served.node.clone()).expect_err("open");
-    assert!(error.to_string().contains("use `events_if`"), "{error}");
+    assert!(error.to_string().contains("use `events_where`"), "{error}");
     let served = Served::start(unchecked()).await;
     let place = json!({ "customer": "ann", "tenant": "acme", "item": "tea" });
     let place: Place = serde_json::from_value(place).expect("a command");

@@ -1,5 +1,7 @@
 //! What a caller gets who has no right, or has lost it.
 
+#![expect(deprecated, reason = "programs with `events_if` keep working")]
+
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -119,4 +121,21 @@ async fn a_layer_that_reads_the_address_leaves_the_reasons_of_health_open() {
     let log = from_fn(|_: ConnectInfo<SocketAddr>, request: Request, next: Next| next.run(request));
     let router = Routes::new("Notes").layer(log).into_router(node).expect("routes");
     assert!(text(call(&router, "GET", "/health", "").await).await.contains("secrets"));
+}
+
+#[test]
+fn a_handler_learns_of_a_revocation_within_five_seconds() {
+    static IS_REVOKED: AtomicBool = AtomicBool::new(false);
+    async fn once(request: &Parts) -> Result<Option<Principal>, AuthenticationError> {
+        Ok(bob(request).await?.filter(|_| !IS_REVOKED.swap(true, Ordering::Relaxed)))
+    }
+    catga_testkit::run(1, async |host| {
+        let node = builder().host(host).start().await.expect("it starts");
+        let wait = axum::routing::get(|caller: catga_http::Caller| caller.ended());
+        let routes = Routes::new("Notes").callers(once).merge(Router::new().route("/wait", wait));
+        let router = routes.into_router(node.clone()).expect("routes");
+        let started = node.host().now();
+        assert_eq!(call(&router, "GET", "/wait", "").await.status(), 200);
+        assert!(node.host().now().saturating_sub(started).as_secs() <= 5);
+    });
 }

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use catga_core::saga::AttemptError;
 use catga_core::{Fault, FaultCode, Offset, PersonCipher, person_record};
 use catga_journal::Journal;
+use catga_telemetry::FaultTexts;
 use futures_util::FutureExt;
 
 use super::retry_after;
@@ -50,6 +51,11 @@ pub(crate) struct ErrorWatch(Offset);
 impl ErrorTexts {
     pub(crate) fn new(journal: Arc<dyn Journal>, cipher: Option<Arc<dyn PersonCipher>>) -> Self {
         Self { journal, cipher, key: OnceLock::new() }
+    }
+
+    /// What logs and spans show of the faults of calls.
+    pub(crate) fn in_logs(&self) -> FaultTexts {
+        if self.cipher.is_some() { FaultTexts::Withheld } else { FaultTexts::Shown }
     }
 
     /// Call this before the program's code runs.

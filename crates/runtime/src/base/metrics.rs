@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use catga_core::Context;
 use catga_journal::Journal;
-use catga_telemetry::NodeTracer;
+use catga_telemetry::{FaultTexts, NodeTracer};
 use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
@@ -47,12 +47,13 @@ pub(crate) struct HandlerMetrics {
     failed: Counter,
     pub(crate) reruns: Counter,
     duration: Histogram,
+    pub(crate) texts: FaultTexts,
     /// None without telemetry.
     observer: Option<Arc<CommandObserver>>,
 }
 
 impl Metrics {
-    pub(crate) fn new(tracer: Option<Arc<NodeTracer>>) -> Self {
+    pub(crate) fn new(tracer: Option<Arc<NodeTracer>>, texts: FaultTexts) -> Self {
         let mut registry = Registry::with_prefix("catga");
         let commands = Family::<OutcomeLabels, Counter>::default();
         registry.register("commands", "Durable commands answered", commands.clone());
@@ -72,7 +73,7 @@ impl Metrics {
             "Handler runs that were repeated after a conflict",
             reruns.clone(),
         );
-        let telemetry = TelemetryMetrics::new(&mut registry, tracer);
+        let telemetry = TelemetryMetrics::new(&mut registry, tracer, texts);
         Self { registry: Mutex::new(registry), telemetry, commands, durations, reruns }
     }
 
@@ -85,6 +86,7 @@ impl Metrics {
             failed: count("failed"),
             reruns: self.reruns.get_or_create(&MessageLabel { message }).clone(),
             duration: self.durations.get_or_create(&MessageLabel { message }).clone(),
+            texts: self.telemetry.texts,
             observer: self.telemetry.observer(message),
         }
     }

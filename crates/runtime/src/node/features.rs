@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::{Aggregate, Command, Decryption, Fault, NewEvent, StreamKey, StreamName};
+use catga_core::{
+    Aggregate, Command, Decryption, Fault, NewEvent, Offset, StreamKey, StreamName, ViewSet,
+};
 
 use super::Node;
 use crate::base::late::Late;
@@ -126,6 +128,19 @@ impl Node {
     /// Decrypts personal data, and erases people.
     pub fn people(&self) -> People {
         People(Late::of(&(self.0.clone() as Arc<dyn Running>)))
+    }
+
+    /// What the logs of this node show of a fault.
+    #[doc(hidden)]
+    pub fn fault_texts(&self) -> catga_telemetry::FaultTexts {
+        self.0.context.error_texts.in_logs()
+    }
+
+    /// The views and tables that lack an effect up to `offset`.
+    #[doc(hidden)]
+    pub fn views_behind(&self, offset: Offset) -> ViewSet {
+        // Each service knows all views.
+        self.0.views.values().next().map_or(ViewSet::STOPPED, |any| any.guarded.behind(offset))
     }
 
     /// Erases the person whose id an operator has typed.

@@ -43,7 +43,10 @@ pub(super) async fn stream_named(node: &Node, name: &str) -> Result<StreamName, 
 }
 
 /// The tag whose value has the text after its key. If no event has that one, the tag that events show as `text`.
-pub(super) async fn tag(node: &Node, text: &str) -> Result<Tag, Fault> {
+pub(super) async fn tag(node: &Node, text: &str) -> Result<Tag, Rejection> {
+    if !text.contains('/') && !has_any(node.events().tag(Tag::from_stored(text))).await? {
+        return Err(Rejection::invalid("tag", "needs a name and a value, such as `sku/tea`"));
+    }
     let Some((key, value)) = split(text) else { return Ok(Tag::from_stored(text)) };
     let own = Tag::new(key, value);
     let Some(shown) = StreamName::readings(key, value).into_iter().nth(1) else { return Ok(own) };

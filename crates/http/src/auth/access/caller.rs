@@ -2,6 +2,7 @@ use std::convert::Infallible;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{FromRequestParts, OptionalFromRequestParts};
 use axum::http::request::Parts;
@@ -11,6 +12,9 @@ use super::{AccessError, Guard};
 use crate::request::call_headers::CallHeaders;
 use crate::response::problem::current_trace;
 use crate::{Principal, Problem};
+
+/// How often [`Caller::ended`] asks the authenticator.
+const ENDED_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The authenticated caller, as an extractor for the handlers of [`Routes::merge`](crate::Routes::merge).
 ///
@@ -57,15 +61,16 @@ impl Caller {
     }
 
     /// Completes once the credential has expired, is revoked, cannot be checked, or has lost a grant. The credential
-    /// is rechecked every minute. A long-running handler, such as a WebSocket, should then end.
+    /// is rechecked every 5 s. A long-running handler, such as a WebSocket, should then end.
     pub fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let Self { authenticated: AuthenticatedCaller { principal, guard }, request } =
             self.clone();
-        async move { guard.credential_ended(principal, &request).await }
+        async move { guard.credential_ended(principal, &request, ENDED_INTERVAL).await }
     }
 
-    /// Checks the credential again.
-    pub(crate) async fn is_valid(&self) -> bool {
+    /// Checks the credential now, as [`ended`](Self::ended) does. Call it before each message that a revoked caller
+    /// must not get.
+    pub async fn is_valid(&self) -> bool {
         let AuthenticatedCaller { principal, guard } = &self.authenticated;
         guard.recheck(principal, &self.request).await.is_some()
     }

@@ -8,9 +8,10 @@ use catga_core::Fault;
 use super::{Access, AccessError, cross_site};
 use crate::auth::callers::Throttle;
 use crate::auth::rates::Limit;
+use crate::response::problem::FAULT_TEXTS;
 use crate::{Principal, Problem, Rate};
 
-/// How often the credential of a long-running response is rechecked.
+/// How often the credential of a silent stream is rechecked. It is also checked before each message.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Prevents a busy loop if each recheck returns a slightly later expiry.
@@ -81,10 +82,12 @@ impl Guard {
 
     /// The response to `fault`, with as much of its text as the clients of this route may read.
     pub(crate) fn problem(&self, fault: &Fault, has_key: bool, trace: u128) -> Problem {
-        match (self.access.knows_callers || self.access.has_layers) && !self.is_for_operators() {
+        let is_caller =
+            (self.access.knows_callers || self.access.has_layers) && !self.is_for_operators();
+        FAULT_TEXTS.sync_scope(self.access.fault_texts, || match is_caller {
             true => Problem::fault_for_caller(fault, has_key, trace),
             false => Problem::fault(fault, has_key, trace),
-        }
+        })
     }
 
     /// True if it admits every request as anonymous.
@@ -141,12 +144,17 @@ impl Guard {
     }
 
     /// Completes once the credential in `request` no longer authenticates `caller` with all its grants.
-    pub(crate) async fn credential_ended(&self, mut caller: Principal, request: &Parts) {
+    pub(crate) async fn credential_ended(
+        &self,
+        mut caller: Principal,
+        request: &Parts,
+        interval: Duration,
+    ) {
         let host = &self.access.host;
         loop {
             let left = caller.until.map(|until| until.as_millis().saturating_sub(host.wall_ms()));
             let left = left.map_or(Duration::MAX, Duration::from_millis);
-            host.sleep(left.clamp(RECHECK_INTERVAL_MIN, RECHECK_INTERVAL)).await;
+            host.sleep(left.clamp(RECHECK_INTERVAL_MIN, interval)).await;
             let Some(now) = self.recheck(&caller, request).await else { return };
             caller = now;
         }

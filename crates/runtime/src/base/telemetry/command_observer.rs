@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Context, NodeName};
-use catga_telemetry::{NodeTracer, OpenSpan, Span, SpanKind, Work};
+use catga_telemetry::{FaultTexts, NodeTracer, OpenSpan, Span, SpanKind, Work};
 use prometheus_client::metrics::counter::Counter;
 
 use super::finished::{CommandOrigin, CommandResult, FinishedCommand};
@@ -15,6 +15,7 @@ const SLOW: &str = "catga_runtime::slow";
 #[derive(Debug)]
 pub(crate) struct CommandObserver {
     pub(super) tracer: Arc<NodeTracer>,
+    pub(super) texts: FaultTexts,
     pub(super) message: &'static str,
     pub(super) seconds: [Counter<f64>; STAGE_NAMES.len()],
 }
@@ -71,7 +72,7 @@ impl CommandObserver {
             CommandResult::Rejected(Some(code)) => span.set_text("catga.code", code),
             CommandResult::Failed(fault) => {
                 span.set_text("error.type", fault.code().as_str());
-                span.set_error(fault.message());
+                span.set_error(self.texts.message(fault));
             }
             _ => {}
         }

@@ -3,7 +3,7 @@ use std::sync::atomic::Ordering;
 
 use catga_host::BackgroundWriter;
 use catga_journal::{Journal, Role};
-use catga_telemetry::NodeTracer;
+use catga_telemetry::{FaultTexts, NodeTracer};
 use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::counter::Counter;
@@ -20,6 +20,7 @@ type Label = (&'static str, &'static str);
 #[derive(Debug, Default)]
 pub(crate) struct TelemetryMetrics {
     tracer: Option<Arc<NodeTracer>>,
+    pub(crate) texts: FaultTexts,
     stage_seconds: Family<[Label; 2], Counter<f64>>,
     lost_lines: Counter,
     lost_spans: Counter,
@@ -30,8 +31,12 @@ pub(crate) struct TelemetryMetrics {
 }
 
 impl TelemetryMetrics {
-    pub(crate) fn new(registry: &mut Registry, tracer: Option<Arc<NodeTracer>>) -> Self {
-        let metrics = Self { tracer, ..Self::default() };
+    pub(crate) fn new(
+        registry: &mut Registry,
+        tracer: Option<Arc<NodeTracer>>,
+        texts: FaultTexts,
+    ) -> Self {
+        let metrics = Self { tracer, texts, ..Self::default() };
         let help = "Lines of this process that its log has dropped";
         registry.register("log_lines_lost", help, metrics.lost_lines.clone());
         registry.register("is_leader", "1 if this node leads", metrics.is_leader.clone());
@@ -56,7 +61,7 @@ impl TelemetryMetrics {
         let seconds = STAGE_NAMES.map(|stage| {
             self.stage_seconds.get_or_create(&[("message", message), ("stage", stage)]).clone()
         });
-        Some(Arc::new(CommandObserver { tracer, message, seconds }))
+        Some(Arc::new(CommandObserver { tracer, texts: self.texts, message, seconds }))
     }
 
     /// Updates the values that are counted elsewhere, and begins the page with the unprefixed metrics.

@@ -41,7 +41,7 @@ impl ObservedCall {
     ) {
         let took = host.now().saturating_sub(self.started);
         metrics.record(CommandResult::of(answer), took);
-        log::<M>(answer, report.as_ref(), took);
+        log::<M>(metrics, answer, report.as_ref(), took);
         if let Some(stopwatch) = &self.stopwatch {
             stopwatch.finish(answer, report.map(|report| report.message_id));
         }
@@ -64,7 +64,12 @@ pub(crate) fn layer_panicked<M: Request>(
     Err(fault.with_outcome(outcome).into())
 }
 
-fn log<M: Request>(answer: &Answer<M::Reply, M::Error>, report: Option<&Report>, took: Duration) {
+fn log<M: Request>(
+    metrics: &HandlerMetrics,
+    answer: &Answer<M::Reply, M::Error>,
+    report: Option<&Report>,
+    took: Duration,
+) {
     let id = report.map(|report| tracing::field::display(report.message_id));
     let duration_ms = took.as_secs_f64() * 1e3;
     match answer {
@@ -80,6 +85,7 @@ fn log<M: Request>(answer: &Answer<M::Reply, M::Error>, report: Option<&Report>,
             tracing::debug!(command = M::NAME, id, duration_ms, %fault, "failed");
         }
         Err(Failure::Fault(fault)) => {
+            let fault = metrics.texts.logged(fault);
             tracing::warn!(command = M::NAME, id, duration_ms, %fault, "failed");
         }
     }

@@ -140,6 +140,13 @@ impl GuardedViews {
         }
     }
 
+    /// All views of the node that lack an effect up to `offset`, whether they are covered or not.
+    pub(crate) fn behind(&self, offset: Offset) -> ViewSet {
+        let all = self.all.get().into_iter().flat_map(|all| &all.numbered).enumerate();
+        let behind = all.filter(|(_, folded)| folded.get() < offset);
+        ViewSet(behind.fold(ViewSet::STOPPED.0, |set, (number, _)| set | bit(number)))
+    }
+
     fn members(&self, set: u64) -> impl Iterator<Item = &Arc<Watermark>> {
         let all = self.all.get().filter(|_| set != 0).map_or(&[][..], |all| &all.numbered);
         let numbered = all.iter().enumerate();

@@ -207,9 +207,12 @@ impl Assembly {
     ) -> Node {
         let context = commands.node.clone();
         let NodeContext { name, host, journal, .. } = &*context;
-        commands.releases.namesakes.get_or_init(|| self.wiring.namesakes);
+        commands.releases.start(self.wiring.namesakes, now);
         self.wiring.views.link(&self.views);
-        let metrics = Arc::new(Metrics::new(commands.node.tracer.clone()));
+        let metrics = Arc::new(Metrics::new(
+            commands.node.tracer.clone(),
+            commands.node.error_texts.in_logs(),
+        ));
         metrics.register(|registry| commands.node.misses.register(registry));
         self.wiring.dependencies.start(&context, &metrics);
         let mut registry = self.registry;
