@@ -1,128 +1,21 @@
-//! `#[derive(Event)]`.
+//! Owns `#[derive(Event)]`. A type with its options goes in, and the impls of the traits of events come out.
 
-use proc_macro2::{Ident, Span, TokenStream};
-use quote::{ToTokens, quote, quote_spanned};
-use syn::parse::{Parse, ParseStream};
-use syn::punctuated::Punctuated;
+mod options;
+
+use proc_macro2::TokenStream;
+use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
-use syn::{Data, DeriveInput, Index, LitStr, Member, Token, Type, parenthesized, token};
+use syn::{Data, DeriveInput, Index, Member, Type};
 
-use crate::message::MessageOptions;
+use self::options::{EventOptions, KNOWN, Key};
 use crate::past::check_past;
 use crate::syntax::errors::Errors;
 use crate::syntax::names::{did_you_mean, listed};
-use crate::syntax::options::{Options, stored_name, value};
+use crate::syntax::options::Options;
 use crate::syntax::spans::located;
-
-const KNOWN: &[&str] =
-    &["name", "stream", "key", "tag", "ephemeral", "format", "version", "past", "past_stream"];
 
 /// The largest tuple that implements `StreamKey`.
 const KEY_PARTS_MAX: usize = 4;
-
-#[derive(Default)]
-struct EventOptions {
-    message: MessageOptions,
-    stream: Option<Type>,
-    key: Option<Key>,
-    tags: Vec<Ident>,
-    past: Vec<Type>,
-    past_streams: Vec<LitStr>,
-    ephemeral: Option<Span>,
-}
-
-impl EventOptions {
-    fn read(&mut self, name: &Ident, input: ParseStream) -> syn::Result<()> {
-        if self.message.read(name, input)? {
-            return Ok(());
-        }
-        match name.to_string().as_str() {
-            "stream" => self.stream = Some(value(name, input, "stream = Order")?),
-            "key" => self.key = Some(value(name, input, "key = order_id")?),
-            "tag" => self.tags.push(value(name, input, "tag = customer_id")?),
-            "past" => self.past.push(value(name, input, "past = OrderCreatedV1")?),
-            "past_stream" => {
-                self.past_streams.push(stored_name(name, input, "past_stream = \"cart\"")?)
-            }
-            _ => self.ephemeral = Some(name.span()),
-        }
-        Ok(())
-    }
-
-    fn check(&self, item: &DeriveInput, errors: &mut Errors) {
-        let ident = &item.ident;
-        match (&self.ephemeral, &self.stream, &self.key) {
-            (Some(ephemeral), stream, key) if stream.is_some() || key.is_some() => errors.at(
-                *ephemeral,
-                "an ephemeral event is not recorded, so it has neither `stream` nor `key`: leave \
-                 out `ephemeral` or those",
-            ),
-            (Some(ephemeral), ..) if !self.tags.is_empty() => errors.at(
-                *ephemeral,
-                "an ephemeral event is not recorded, so no condition finds it by a `tag`: leave \
-                 out `ephemeral` or the tag",
-            ),
-            (Some(ephemeral), ..) if !self.past.is_empty() => errors.at(
-                *ephemeral,
-                "an ephemeral event is not recorded, so it has no past schemas: leave out \
-                 `ephemeral` or `past`",
-            ),
-            (None, None, Some(key)) => errors.on(
-                key,
-                "this event has a key and no stream: add `stream = …`, the aggregate that it \
-                 belongs to",
-            ),
-            (None, Some(stream), None) => errors.on(
-                stream,
-                "this event has a stream and no key: add `key = …`, the field (or a tuple of \
-                 fields) that tells one stream from another",
-            ),
-            (None, None, None) => errors.at(
-                ident.span(),
-                format!(
-                    "`{ident}` is neither recorded nor ephemeral: add `stream = \
-                     …, key = …` or `ephemeral` to `#[event(…)]`"
-                ),
-            ),
-            _ => {}
-        }
-    }
-}
-
-/// `order_id` or `(tenant, order_id)`.
-enum Key {
-    One(Member),
-    Several(Punctuated<Member, Token![,]>),
-}
-
-impl Key {
-    fn fields(&self) -> Vec<&Member> {
-        match self {
-            Self::One(field) => vec![field],
-            Self::Several(fields) => fields.iter().collect(),
-        }
-    }
-}
-
-impl Parse for Key {
-    fn parse(input: ParseStream) -> syn::Result<Self> {
-        if !input.peek(token::Paren) {
-            return input.parse().map(Self::One);
-        }
-        let fields;
-        parenthesized!(fields in input);
-        Punctuated::parse_terminated(&fields).map(Self::Several)
-    }
-}
-
-impl ToTokens for Key {
-    fn to_tokens(&self, tokens: &mut TokenStream) {
-        match self {
-            Self::One(field) => field.to_tokens(tokens),
-            Self::Several(fields) => fields.to_tokens(tokens),
-        }
-    }
-}
 
 pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let item: DeriveInput = match syn::parse2(input) {

@@ -9,6 +9,7 @@ use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
 use crate::syntax::block;
 use crate::syntax::errors::Errors;
 use crate::syntax::options::{Options, seconds, stored_name};
+use crate::syntax::spans::located;
 
 const FOLD: FoldKind =
     FoldKind { attribute: "aggregate", can_construct: true, returns_rows: false };
@@ -153,7 +154,7 @@ fn folds(
     has_constructor: bool,
 ) -> TokenStream {
     let FoldMethod { method, event, meta, constructs, cfgs } = step;
-    let meta_argument = meta.as_ref().map(|ty| quote_spanned!(ty.span()=> , meta));
+    let meta_argument = meta.as_ref().map(|ty| quote_spanned!(located(ty.span())=> , meta));
     let body = if *constructs {
         quote! {
             match state {
@@ -176,7 +177,8 @@ fn folds(
             }
         } else {
             // The span makes a missing `Default` point at the aggregate.
-            quote_spanned! { state.span()=> let mut state: Self = state.unwrap_or_default(); }
+            let or_default = quote_spanned!(state.span()=> unwrap_or_default());
+            quote! { let mut state: Self = state.#or_default; }
         };
         quote! {
             #start

@@ -10,6 +10,7 @@ use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
 use crate::syntax::block;
 use crate::syntax::errors::Errors;
 use crate::syntax::options::{Options, stored_name, value, version};
+use crate::syntax::spans::located;
 
 const FOLD: FoldKind =
     FoldKind { attribute: "projection", can_construct: false, returns_rows: false };
@@ -70,7 +71,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         .map(|FoldMethod { event, cfgs, .. }| quote!(#(#cfgs)* <#event as #root::Event>::NAMES));
     let arms = steps.iter().map(|step| {
         let FoldMethod { method, event, meta, cfgs, .. } = step;
-        let meta = meta.as_ref().map(|ty| quote_spanned!(ty.span()=> , &event.meta));
+        let meta = meta.as_ref().map(|ty| quote_spanned!(located(ty.span())=> , &event.meta));
         quote! {
             #(#cfgs)*
             if event.is::<#event>() {

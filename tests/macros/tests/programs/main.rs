@@ -8,6 +8,7 @@ mod generic_service;
 mod messages;
 mod order_service;
 mod service_in_parts;
+mod within_macro_rules;
 
 #[path = "../ui/orders.rs"]
 mod orders;
