@@ -82,7 +82,7 @@ impl MessageKey {
         let half = |hash: u64| xxh3_64_with_seed(&hash.to_le_bytes(), content) & LOW_HALF;
         let halves = (half(headers) << 32) | half(mapped.unwrap_or(headers));
         // Earlier builds compare the digest with the content, so it has halves only where headers can matter.
-        let needs_halves = has_map && headers != 0 && !is_from_outbox(message);
+        let needs_halves = has_map && !is_from_outbox(message);
         let digest = if needs_halves { halves } else { content };
         Some(Self { key, body: body_hash(&message.body, false), content, halves, digest })
     }

@@ -113,6 +113,8 @@ fn a_header_counts_if_it_changes_the_command() {
     let (numbers, letters) = take_as(by_header, with("account", ["ann", "bob", "ann", "bob"]));
     assert_eq!((numbers, letters.len()), (vec![1], 1));
     assert_eq!(take_as(by_header, with("attempt", ["1", "2", "3", "4"])), (vec![1], vec![]));
+    let after_none = [vec![booking(|_| ())], with("account", ["bob"; 4])].concat();
+    assert_eq!(take_as(by_header, after_none).1.len(), 1);
     let changing = |inbox: Inbox| {
         let calls = AtomicU64::new(1);
         inbox.map(move |_| Ok(Some(book("a", calls.fetch_add(1, Ordering::Relaxed)))))
