@@ -4,6 +4,7 @@
 mod digest;
 pub(crate) mod encoded;
 pub(crate) mod read_back;
+mod reread;
 pub(crate) mod skipped_fields;
 mod value_hash;
 
@@ -15,6 +16,7 @@ use serde::de::DeserializeOwned;
 use self::digest::Digest;
 pub use self::encoded::encoded;
 pub use self::read_back::{ReadBack, ReadBackError, read_back, read_back_encoded};
+pub use self::reread::Reread;
 pub use self::value_hash::has_unordered_data;
 use crate::payload_hash;
 

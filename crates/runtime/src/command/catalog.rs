@@ -9,16 +9,18 @@ use bytes::Bytes;
 use catga_core::saga::{AttemptError, Driver, SagaInfo, StepResult};
 use catga_core::{
     Context, CurrentCall, Dispatch, EncodedCommand, Envelope, Failure, Fault, Format, Handle,
-    Journalled, Offset, Request, Slot,
+    Journalled, Offset, Request, Reread, Slot,
 };
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
 
 use super::schemas::{CommandSchemas, reply_since};
 use super::stored::StoredCommand;
+use crate::Finding;
 use crate::command::Commands;
 use crate::command::admission::PayloadHashes;
 use crate::command::commit::JoinedJob;
+use crate::command::releases::renamed_fields::{Reader, field_in_doubt};
 use crate::command::sends::{Cause, CurrentJob};
 use crate::command::views::Views;
 
@@ -60,6 +62,8 @@ pub(crate) struct CatalogEntry {
     /// Caches [`reply_since`], which iterates over all past versions.
     pub(crate) reply_since: LazyLock<u32>,
     check: fn(&[u8]) -> Result<(), String>,
+    reread: Reader,
+    pub(crate) reread_reply: Reader,
     /// Describes an encoded rejection.
     pub(crate) rejection: fn(&[u8]) -> String,
     /// Encodes a command from the JSON of an operator.
@@ -116,6 +120,8 @@ impl Catalog {
             schemas: CommandSchemas::of::<M>(),
             reply_since: LazyLock::new(reply_since::<M>),
             check: |payload| decode::<M>(payload).map(drop),
+            reread: Reread::of::<M::Format, M>,
+            reread_reply: Reread::of::<M::Format, M::Reply>,
             rejection: |error| match M::Format::decode::<M::Error>(error) {
                 Ok(rejection) => rejection.to_string(),
                 Err(error) => error.to_string(),
@@ -144,6 +150,17 @@ impl Catalog {
         let entry = self.get(&command.name)?;
         let payload = entry.schemas.payload_of(command)?;
         (entry.check)(&payload).map(|()| (entry, payload))
+    }
+
+    /// The finding about a field of `command` that this build may have renamed.
+    pub(crate) fn field_in_doubt(&self, command: &StoredCommand) -> Option<Finding> {
+        let entry = self.0.get(&*command.name)?;
+        field_in_doubt(
+            &command.name,
+            "input",
+            entry.reread,
+            &entry.schemas.payload_of(command).ok()?,
+        )
     }
 
     /// Rejects a compensation that this build cannot run.

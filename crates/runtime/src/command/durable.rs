@@ -43,6 +43,7 @@ use crate::command::Commands;
 use crate::command::admission::call_context::check_tenant;
 use crate::command::admission::{AdmittedCommand, CommandLookup};
 use crate::command::forward::is_retried_at_leader;
+use crate::command::releases::renamed_fields::check_answer;
 use crate::command::views::Views;
 
 /// Runs handlers that take a [`Tx`]. A handler may run several times; its effect is recorded once.
@@ -79,7 +80,7 @@ impl<R, E> Execution<R, E> {
     /// Withholds an answer that was recorded for another tenant.
     fn for_caller<M: Request>(self, commands: &Commands, context: &Context) -> Self {
         let Self::Recorded(_, outcome) = &self else { return self };
-        check_tenant(&commands.node, M::NAME, context, outcome.tenant.as_deref(), &outcome.payload)
+        check_tenant(&commands.node, M::NAME, context, outcome.tenant.as_deref())
             .map_or_else(Self::Failed, |()| self)
     }
 
@@ -367,6 +368,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         // A retry by idempotency key reports the id of the first call.
         report.message_id = outcome.message_id;
         self.wait_visible(offset, report).await;
+        if self.commands.releases.is_before_start(offset) {
+            check_answer::<M>(&self.commands.node, outcome);
+        }
         self.versions.decode::<M>(payload, outcome, Some(offset))
     }
 

@@ -3,10 +3,11 @@
 //! `docs/internals/releases.md` describes the rules.
 
 mod assessment;
+mod field_probe;
 mod gate;
 mod namesakes;
 mod registrations;
-mod renamed_fields;
+pub(crate) mod renamed_fields;
 mod schema;
 mod survey;
 
@@ -78,6 +79,17 @@ impl Releases {
             changes: Watermark::default(),
             wants_assessment: Notify::new(),
         }
+    }
+
+    /// Takes the event types of a node that starts at the offset `now`.
+    pub(crate) fn start(&self, mut namesakes: Namesakes, now: Offset) {
+        namesakes.renamed_fields.started = now;
+        self.namesakes.get_or_init(|| namesakes);
+    }
+
+    /// True if `offset` was recorded before this node started, so possibly by another release.
+    pub(crate) fn is_before_start(&self, offset: Offset) -> bool {
+        self.namesakes.get().is_some_and(|it| offset <= it.renamed_fields.started)
     }
 
     /// The fault of this node, once the journal has a schema that this release cannot read.

@@ -25,6 +25,7 @@ mod pauses;
 mod provenance;
 mod random_functions;
 mod releases;
+mod renamed_fields;
 mod renames;
 mod rules;
 mod schedules;

@@ -1,14 +1,9 @@
 use catga_core::{Context, Fault};
 use catga_engine::{IdempotencyKey, Metadata};
-use serde_json::Value;
 
 use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::incidents;
-use crate::base::payload_json::payload_json;
-
-/// A shorter id of a tenant occurs in answers by chance.
-const TELLING_BYTES_MIN: usize = 3;
 
 /// The metadata of a call, as its effect records it.
 pub(crate) fn metadata(context: &Context) -> Metadata {
@@ -37,41 +32,24 @@ pub(crate) fn tenant_beside_key(context: &Context) -> Option<&str> {
         .then_some(tenant)
 }
 
-/// Refuses or reports a call whose key has an `answer` for another tenant. The scope of keys cannot get the tenant
+/// Refuses a call whose key is `recorded` for another tenant. The scope of keys cannot get the tenant
 /// instead: the retry of a command that an earlier build has recorded would then run again.
 pub(crate) fn check_tenant(
     node: &NodeContext,
     command: &str,
     context: &Context,
     recorded: Option<&str>,
-    answer: &[u8],
 ) -> Result<(), Fault> {
-    let tenants = tenant_beside_key(context).zip(recorded);
-    let Some((_, other)) = tenants.filter(|(own, other)| own != other) else { return Ok(()) };
+    if tenant_beside_key(context).zip(recorded).is_none_or(|(own, other)| own == other) {
+        return Ok(());
+    }
     if context.owner_of_key().is_none() {
-        // The program may mean one command for all tenants.
+        // Only the program can correct its key, and the fault may reach only its caller.
         let message = format!(
-            "two tenants have sent `{command}` with one key, so it ran only for the first; put the tenant into the \
+            "two tenants have sent `{command}` with one key, so the second was refused; put the tenant into the \
              key, or if it is one command for all, send it with `.context(Context::default())`"
         );
         incidents::warn(node, Finding::new("key-shared", message).with("command", command));
-        if other.len() < TELLING_BYTES_MIN || !names(&payload_json(answer), other) {
-            return Ok(());
-        }
     }
     Err(Fault::invalid("the key was used in another tenant; put the tenant into the key"))
-}
-
-/// True if a text in `value` has the word `tenant`.
-fn names(value: &Value, tenant: &str) -> bool {
-    match value {
-        Value::Array(items) => items.iter().any(|it| names(it, tenant)),
-        Value::Object(fields) => fields.values().any(|it| names(it, tenant)),
-        _ => value.as_str().is_some_and(|text| {
-            text.match_indices(tenant).any(|(at, _)| {
-                !text[..at].ends_with(char::is_alphanumeric)
-                    && !text[at + tenant.len()..].starts_with(char::is_alphanumeric)
-            })
-        }),
-    }
 }

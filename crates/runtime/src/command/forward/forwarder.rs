@@ -160,7 +160,7 @@ impl Forwarder {
         let offset = resolution?;
         call.set_in_doubt(false);
         let outcome = self.node.outcome(offset).await?;
-        check_tenant(&self.node, name, command.3, outcome.tenant.as_deref(), &outcome.payload)?;
+        check_tenant(&self.node, name, command.3, outcome.tenant.as_deref())?;
         Ok(EncodedAnswer { outcome, offset: Some(offset), stages: None })
     }
 

@@ -20,7 +20,7 @@ pub(crate) struct Namesakes {
     /// By each current and former name.
     events: BTreeMap<&'static str, Vec<EventType>>,
     aggregates: Mutex<Aggregates>,
-    renamed_fields: RenamedFields,
+    pub(super) renamed_fields: RenamedFields,
     /// By the name, the version and the category of the event.
     doubts: Mutex<BTreeMap<(&'static str, u32, String), Finding>>,
 }
@@ -57,6 +57,12 @@ impl Namesakes {
 
     pub(crate) fn add_with_stream<E: StreamEvent>(&mut self) {
         self.add::<E>();
+        if E::CATEGORIES.is_empty() {
+            // An `Event` that is implemented by hand gets the events of its name in all streams.
+            for it in self.events.values_mut().flatten().filter(|it| it.id == TypeId::of::<E>()) {
+                it.categories = const { &[E::Stream::CATEGORY] };
+            }
+        }
         let streams = &mut self.aggregates.get_mut().streams;
         streams.entry(E::Stream::CATEGORY).or_default().insert(type_name::<E::Stream>());
     }

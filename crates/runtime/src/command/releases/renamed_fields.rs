@@ -1,92 +1,103 @@
-//! Finds a field that a new version of an event may have renamed without a past schema. It is no error, since a removed
-//! field and an added one look the same.
+//! Reports a field that a release may have renamed without a past schema. It is no error, since a removed field and an
+//! added one look the same. What was recorded in the current version since the node started is not compared.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use catga_core::{EventShape, RecordedEvent};
+use catga_core::{EventShape, Offset, RecordedEvent, Request, Reread};
+use catga_journal::RecordedOutcome;
 use parking_lot::Mutex;
-use serde_json::Value;
 
-use crate::base::payload_json::payload_json;
+pub(crate) use super::field_probe::Reader;
+use super::field_probe::renamed_field;
+use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::incidents;
+use crate::command::schemas::reply_since;
 
-/// After this many events of a type, only one in [`SAMPLED`] is compared: each is decoded three more times.
+/// After this many events of a type, only one in [`SAMPLED`] is compared, so that a rebuild stays fast.
 const COMPARED_MAX: u64 = 1000;
 const SAMPLED: u64 = 64;
 
-/// The event types with earlier versions, each with the number of such events that the node has read.
+/// Compares recorded events with their types.
 #[derive(Debug, Default)]
-pub(super) struct RenamedFields(Mutex<Vec<(EventShape, u64)>>);
+pub(super) struct RenamedFields {
+    /// The offset that the node had applied when it started.
+    pub(super) started: Offset,
+    /// True if a type has earlier versions.
+    has_versions: AtomicBool,
+    /// The event types, each with the number of its earlier events that the node has read. Those with earlier
+    /// versions come first.
+    shapes: Mutex<Vec<(EventShape, u64)>>,
+}
 
 impl RenamedFields {
     pub(super) fn add(&self, shape: EventShape) {
-        let mut shapes = self.0.lock();
-        if shape.version > 1 && shapes.iter().all(|(known, _)| known.id != shape.id) {
+        let mut shapes = self.shapes.lock();
+        if shapes.iter().all(|(known, _)| known.id != shape.id) {
             shapes.push((shape, 0));
+            shapes.sort_by_key(|(it, _)| it.version <= 1);
+            self.has_versions.fetch_or(shape.version > 1, Ordering::Relaxed);
         }
     }
 
-    /// Calls `report` with each event in doubt, its name, and the reason.
+    /// Calls `report` with each event in doubt, its name, and the reason. The `events` are in the journal's order.
     pub(super) fn check(
         &self,
         events: &[RecordedEvent],
         report: impl Fn(&RecordedEvent, &'static str, String),
     ) {
+        let is_old = |event: &RecordedEvent| event.meta.position.offset <= self.started;
+        let has_old = events.first().is_some_and(is_old);
+        if !has_old && !self.has_versions.load(Ordering::Relaxed) {
+            return;
+        }
         let mut compared = Vec::new();
-        for (shape, count) in self.0.lock().iter_mut() {
-            for event in
-                events.iter().filter(|it| it.schema < shape.version && *it.name == *shape.name)
-            {
+        for (shape, count) in
+            self.shapes.lock().iter_mut().take_while(|(it, _)| has_old || it.version > 1)
+        {
+            let earlier = events.iter().filter(|it| {
+                it.schema < shape.version || (it.schema == shape.version && is_old(it))
+            });
+            for event in earlier.filter(|it| *it.name == *shape.name) {
                 *count += 1;
                 if *count <= COMPARED_MAX || count.is_multiple_of(SAMPLED) {
                     compared.push((*shape, event));
                 }
             }
         }
-        for (shape, event) in compared {
+        for (EventShape { name, reads_directly, reread, .. }, event) in compared {
             // The reader of the event reports a panic.
-            if let Ok(Some(reason)) = catch_unwind(AssertUnwindSafe(|| compare(&shape, event))) {
-                report(event, shape.name, reason);
+            if catch_unwind(AssertUnwindSafe(|| reads_directly(event))).unwrap_or(false)
+                && let Some(why) = renamed_field(reread, &event.payload)
+            {
+                report(event, name, format!("`{name}` version {} {why}", event.schema));
             }
         }
     }
 }
 
-fn compare(shape: &EventShape, event: &RecordedEvent) -> Option<String> {
-    let (read, recorded) = (payload_json(&(shape.reencode)(event)?), payload_json(&event.payload));
-    let (unread, missing) = renamed(&recorded, &read, (shape.fields)())?;
-    Some(format!(
-        "`{}` version {} has the field `{unread}`, which version {} does not read, and lacks `{missing}`; add a past \
-         schema that says whether the field was renamed",
-        shape.name, event.schema, shape.version
-    ))
+/// The finding about a stored `part` of `command`, such as its reply, if a field of it may have been renamed.
+pub(crate) fn field_in_doubt(
+    command: &str,
+    part: &str,
+    reader: Reader,
+    payload: &[u8],
+) -> Option<Finding> {
+    let message = format!("a stored {part} of `{command}` {}", renamed_field(reader, payload)?);
+    Some(Finding::new("field-in-doubt", message).with("command", command).with("part", part))
 }
 
-/// A field of `recorded` whose value is not `read`, and one beside it that is missing.
-fn renamed<'a>(
-    recorded: &'a Value,
-    read: &'a Value,
-    declared: &[&'a str],
-) -> Option<(&'a str, &'a str)> {
-    if let (Value::Array(recorded), Value::Array(read)) = (recorded, read) {
-        // A set is read in another order, so an item must differ from all.
-        let differs =
-            |item| read.iter().try_fold(None, |_, it| renamed(item, it, &[]).map(Some))?;
-        return recorded.iter().take(16).find_map(differs);
+/// Compares the recorded answer that a retry gets, unless a past schema reads it.
+#[cold]
+pub(crate) fn check_answer<M: Request>(node: &NodeContext, outcome: &RecordedOutcome) {
+    let (part, reader, since): (_, Reader, _) = match outcome.refused {
+        true => ("rejection", Reread::of::<M::Format, M::Error>, M::VERSION),
+        false => ("reply", Reread::of::<M::Format, M::Reply>, reply_since::<M>()),
+    };
+    if (since..=M::VERSION).contains(&outcome.version.map_or(1, |it| it.handler))
+        && let Some(finding) = field_in_doubt(M::NAME, part, reader, &outcome.payload)
+    {
+        incidents::warn(node, finding);
     }
-    let lacks = |value: &Value, name: &str| value.is_object() && value.get(name).is_none();
-    // The value of an alias is read under another name.
-    let is_moved =
-        |value: &Value| fields(read).any(|(name, it)| it == value && lacks(recorded, name));
-    let unread = fields(recorded).find(|&(name, value)| {
-        !value.is_null() && !declared.contains(&name) && lacks(read, name) && !is_moved(value)
-    });
-    let mut names = fields(read).map(|it| it.0).chain(declared.iter().copied());
-    let here = unread.and_then(|(unread, _)| Some((unread, names.find(|it| lacks(recorded, it))?)));
-    here.or_else(|| fields(recorded).find_map(|(name, value)| renamed(value, read.get(name)?, &[])))
-}
-
-/// The fields of a struct. A map with more than 256 entries is data.
-fn fields(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
-    let entries = value.as_object().filter(|it| it.len() <= 256).into_iter().flatten();
-    entries.map(|(name, value)| (name.as_str(), value))
 }

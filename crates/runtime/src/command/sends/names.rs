@@ -1,4 +1,6 @@
-//! The names of sends, which all tenants share.
+//! The names of sends, which all commands and tenants share.
+
+use std::collections::BTreeMap;
 
 use catga_core::{Context, StagedSend, StreamName};
 use prost::Message;
@@ -21,6 +23,26 @@ struct Waiting {
     command: StoredCommand,
     #[prost(message, required, tag = "2")]
     context: StoredContext,
+}
+
+/// Reports the `sends` of a transaction that it replaces itself by another command, so that they can never run.
+pub(crate) fn check_commands(node: &NodeContext, sends: &[StagedSend]) {
+    let mut named = BTreeMap::new();
+    for send in sends {
+        if let StagedSend::Unsend(name) = send {
+            named.remove(name);
+        } else if let StagedSend::Send { command, name: Some(name), .. } = send
+            && let Some(lost) = named.insert(name, &*command.name)
+            && *lost != *command.name
+        {
+            let message = format!(
+                "a transaction sends `{lost}` and `{}` under the name `{name}`, so the first never runs; give each \
+                 its own name, or remove the first with `tx.unsend`",
+                command.name
+            );
+            incidents::warn(node, Finding::new("send-name-shared", message).with("command", lost));
+        }
+    }
 }
 
 /// Reports the sends of other tenants that `sends` replace or remove. The program may mean that.

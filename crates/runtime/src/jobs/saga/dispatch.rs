@@ -171,13 +171,14 @@ impl<'a> Caller<'a> {
             }
             let may_be_foreign = offer.is_none() && tenant_beside_key(context).is_some();
             if may_be_foreign {
-                Box::pin(self.check_tenant(&id, &[])).await?;
+                Box::pin(self.check_tenant(&id)).await?;
             }
             // A waiting caller does not count against `limits.in_flight`, which the steps need.
             drop(call);
             let (answer, offset) = self.answer(&id, asked, until, offer).await?;
             if may_be_foreign {
-                Box::pin(self.check_tenant(&id, &answer.payload)).await?;
+                // This node may not have applied the saga at the first check.
+                Box::pin(self.check_tenant(&id)).await?;
             }
             if is_of_job {
                 Box::pin(called_by_job::note_answer(&*commands.node.journal, &id)).await;
@@ -205,11 +206,11 @@ impl<'a> Caller<'a> {
         Ok(SagaId::new(name, &key, context.owner_of_key()))
     }
 
-    async fn check_tenant(&self, id: &SagaId, answer: &[u8]) -> Result<(), Fault> {
+    async fn check_tenant(&self, id: &SagaId) -> Result<(), Fault> {
         let saga = Instance::load(&*self.agenda.commands.node.journal, id).await;
         let saga = saga.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
         let tenant = saga.as_ref().and_then(|saga| saga.history.began.context.tenant.as_deref());
-        check_tenant(&self.agenda.commands.node, &id.parts().0, self.context, tenant, answer)
+        check_tenant(&self.agenda.commands.node, &id.parts().0, self.context, tenant)
     }
 
     /// True unless the call repeats a saga that runs or has finished.

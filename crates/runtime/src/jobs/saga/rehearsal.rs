@@ -14,8 +14,9 @@ use super::event::StepKind;
 use super::function::Function;
 use super::instance::Instance;
 use super::run_history::RunOutcome;
-use super::upcast::current_result;
+use super::upcast::{current_result, fields_in_doubt};
 use super::{PREFIX, SagaId, SagaRecord};
+use crate::base::incidents;
 use crate::base::supervisor::{Interrupted, Work, WorkKind};
 use crate::command::catalog::Catalog;
 use crate::jobs::agenda::Agenda;
@@ -47,7 +48,7 @@ pub struct Rehearsal {
     pub failed: usize,
     /// The names of the first 100 of them, each with the reason.
     pub findings: Vec<String>,
-    /// Up to 100 suspected renames of a step or an id, each with one affected saga. They do not pause a saga.
+    /// Up to 100 suspected renames of a step, an id or a field. They do not pause a saga.
     pub warnings: Vec<String>,
 }
 
@@ -91,6 +92,8 @@ async fn rehearse_on(
             None => check(),
         };
     let is_own = |command: &str| !skips_unknown || catalog.get(command).is_ok();
+    let mut doubts = BTreeMap::new();
+    let by_text = |it: crate::Finding| (it.to_string(), it);
     let mut scan = RecordScan::new(journal, sends::PREFIX, "");
     while goes_on(rehearsal.sends)
         && let Some(send) = scan.next::<SendRecord>().await?
@@ -98,6 +101,7 @@ async fn rehearse_on(
         rehearsal.sends += 1;
         if is_own(&send.record.command.name) {
             let checked = guarded(WorkKind::Send, &send.name, &mut || {
+                doubts.extend(catalog.field_in_doubt(&send.record.command).map(by_text));
                 catalog.entry_of(&send.record.command).map(drop)
             });
             rehearsal.note("send", &send.name, checked);
@@ -115,12 +119,20 @@ async fn rehearse_on(
         {
             let mut warnings = Vec::new();
             let checked = guarded(WorkKind::Saga, &open.name, &mut || {
+                doubts.extend(fields_in_doubt(catalog, &saga.history).into_iter().map(by_text));
                 check(catalog, &saga, build, &mut warnings)
             });
             rehearsal.note("saga", &open.name, checked);
             warnings.iter().for_each(|warning| rehearsal.warn(&open.name, warning));
         }
     }
+    for (text, finding) in doubts {
+        match &commands {
+            Some(commands) => incidents::warn(&commands.node, finding),
+            None => rehearsal.warnings.push(text),
+        }
+    }
+    rehearsal.warnings.truncate(FINDINGS_MAX);
     Ok(rehearsal)
 }
 

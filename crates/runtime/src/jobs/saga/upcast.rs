@@ -4,9 +4,11 @@ use catga_core::saga::StepResult;
 use catga_core::{Answer, EncodedCommand, Fault, FaultCode, Outcome, Request};
 
 use super::event::{Plan, StoredResult};
-use super::run_history::RecordedStep;
+use super::run_history::{RecordedStep, RunHistory};
+use crate::Finding;
 use crate::command::catalog::Catalog;
 use crate::command::payload_order::PayloadOrder;
+use crate::command::releases::renamed_fields::field_in_doubt;
 use crate::command::schemas::CommandSchemas;
 use crate::command::stored::StoredCommand;
 
@@ -36,6 +38,21 @@ pub(super) fn current_result(
             .map(StepResult::Reply),
         (result, _) => Ok(result),
     }
+}
+
+/// The findings about fields that this build may have renamed in the input, the replies or the compensations of a run.
+pub(super) fn fields_in_doubt(catalog: &Catalog, history: &RunHistory) -> Vec<Finding> {
+    let replies = history.steps.iter().filter_map(|step| {
+        let name = step.plan.command()?;
+        let result = step.completion.as_ref().map(|it| &it.result).or(step.deferred.as_ref())?;
+        let StepResult::Reply(reply) = current_result(catalog, &step.plan, result).ok()? else {
+            return None;
+        };
+        field_in_doubt(name, "reply", catalog.get(name).ok()?.reread_reply, &reply)
+    });
+    let compensations = history.steps.iter().filter_map(|it| it.plan.compensation.as_ref());
+    let commands = compensations.chain([&history.began.input]);
+    commands.filter_map(|it| catalog.field_in_doubt(it)).chain(replies).collect()
 }
 
 /// The possible digests of a step's input in the current schema, or the recorded digest if the plan lacks the input.

@@ -6,6 +6,7 @@ use super::{SendRecord, key};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::sends::SendOrigin;
+use crate::command::sends::names::check_commands;
 use crate::command::stored::{StoredCommand, StoredContext};
 use crate::jobs::agenda::time::Now;
 
@@ -29,6 +30,9 @@ pub(crate) fn stage(
         return Err(Fault::new(FaultCode::Overloaded, message));
     }
     let (now, context) = (Now::of(commands), StoredContext::new(sender.context, sender.id));
+    if sends.len() > 1 {
+        check_commands(&commands.node, sends);
+    }
     let (mut writes, series) = (Writes::default(), series_of(sends));
     for (index, send) in sends.iter().enumerate() {
         match send {

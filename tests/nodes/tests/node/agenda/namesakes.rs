@@ -102,6 +102,33 @@ fn an_event_of_another_aggregate_is_skipped_and_reported_unless_that_is_declared
     assert_eq!(published(Catga::builder(), Outbox::event::<Moved>), (vec![1, 2], vec![]));
 }
 
+#[derive(Serialize, Deserialize)]
+struct ByHand {
+    id: u64,
+}
+
+impl catga::Message for ByHand {
+    const NAME: &'static str = "created";
+    type Format = catga::MessagePack;
+}
+
+impl Event for ByHand {
+    const EPHEMERAL: bool = false;
+
+    fn stream(&self) -> Option<catga::StreamName> {
+        Some(catga::StreamName::of::<Order>(&self.id))
+    }
+}
+
+impl catga::StreamEvent for ByHand {
+    type Stream = Order;
+}
+
+#[test]
+fn an_event_without_categories_is_reported_in_another_aggregate() {
+    assert_eq!(published(with_invoices(), Outbox::event::<ByHand>).1, ["event-in-doubt"]);
+}
+
 #[test]
 fn an_event_that_has_moved_with_a_new_version_is_still_read() {
     let read = published(Catga::builder(), Outbox::event::<Third>);

@@ -8,23 +8,37 @@ fn findings(app: &TestApp) -> Vec<&'static str> {
     app.node().health().findings.iter().map(|it| it.code).collect()
 }
 
-fn invoice() -> Reply {
-    Ok(format!("invoice of {:?}", Context::current().tenant))
+#[test]
+fn a_key_of_the_program_is_refused_in_another_tenant() {
+    run(1, async |host| {
+        let app = TestApp::start(&host, function!(|_, _, _| ok(""))).await;
+        let node = app.node();
+        let refused = Some(FaultCode::InvalidMessage);
+        for (tenant, fault) in [("acme", None), ("acme", None), ("beta", refused)] {
+            assert_eq!(findings(&app), [""; 0]);
+            assert_eq!(code(&node.send(note("a")).tenant(tenant).key("k").await), fault);
+            assert_eq!(code(&node.send(Flow { number: 0 }).tenant(tenant).key("k").await), fault);
+        }
+        assert_eq!(findings(&app), ["key-shared"; 2]);
+        assert_eq!(node.send(note("a")).context(Context::default()).key("k").await, ok("1"));
+    });
 }
 
 #[test]
-fn a_key_of_the_program_is_reported_and_gives_no_answer_that_names_another_tenant() {
+fn two_commands_that_one_transaction_sends_under_one_name_are_reported() {
     run(1, async |host| {
-        let app = TestApp::start(&host, function!(|_, _, _| invoice())).await;
-        app.partner.set_transaction(|_| invoice());
-        let node = app.node();
-        for (tenant, fault) in [("acme", None), ("beta", Some(FaultCode::InvalidMessage))] {
+        let app = TestApp::start(&host, function!(|_, _, _| REFUSED)).await;
+        for removed in ["n", "other"] {
             assert_eq!(findings(&app), [""; 0]);
-            assert_eq!(node.send(note("a")).tenant(tenant).key("k").await, ok("1"));
-            assert_eq!(code(&node.send(Transact {}).tenant(tenant).key("k").await), fault);
-            assert_eq!(code(&node.send(Flow { number: 0 }).tenant(tenant).key("k").await), fault);
+            let recorded = app.transact(move |tx| {
+                tx.send(note("a")).after(HOUR).named("n");
+                tx.send(note("b")).after(HOUR).named("n");
+                tx.unsend(removed);
+                tx.send(tell("c")).after(HOUR).named("n");
+            });
+            recorded.await.expect("recorded");
         }
-        assert_eq!(findings(&app), ["key-shared"; 3]);
+        assert_eq!(findings(&app), ["send-name-shared"]);
     });
 }
 

@@ -1,0 +1,125 @@
+//! A field that a release renames without a new version is reported.
+
+use catga::Builder;
+
+use crate::agenda::fixture::*;
+
+/// A message with this is stored as JSON.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "kind")]
+enum Origin {
+    Web { ip: std::net::IpAddr },
+}
+
+/// A release in which each message has lines with these fields.
+macro_rules! release {
+    ($name:ident, $($fields:tt)*) => {
+        mod $name {
+            use super::*;
+
+            #[derive(Clone, Serialize, Deserialize)]
+            #[serde(tag = "kind")]
+            enum Line {
+                Goods { $($fields)* },
+            }
+
+            #[derive(Event, Serialize, Deserialize)]
+            #[event(name = "sold", stream = Item, key = id)]
+            struct Sold { id: u64, lines: Vec<Line> }
+
+            #[derive(Clone, Default)]
+            struct Item;
+
+            #[aggregate(name = "item")]
+            impl Item {
+                fn sold(&mut self, _event: &Sold) {}
+            }
+
+            #[derive(Command, Serialize, Deserialize)]
+            #[command(name = "sell", reply = Vec<Line>)]
+            struct Sell;
+
+            #[derive(Command, Serialize, Deserialize)]
+            #[command(name = "quote", reply = Vec<Line>)]
+            struct Quote;
+
+            #[derive(Command, Serialize, Deserialize)]
+            #[command(name = "bill")]
+            struct Bill(Vec<Line>, Origin);
+
+            #[derive(Command, Serialize, Deserialize)]
+            #[command(name = "ship")]
+            struct Ship(Vec<Line>);
+
+            fn lines() -> Vec<Line> {
+                serde_json::from_str(LINES).expect("lines")
+            }
+
+            struct Shop;
+
+            #[service]
+            impl Shop {
+                async fn sell(&self, _cmd: Sell, tx: &mut Tx) -> Answer<Vec<Line>> {
+                    tx.open::<Item>(&1).await?.emit(Sold { id: 1, lines: lines() })?;
+                    tx.send(Bill(lines(), Origin::Web { ip: [127, 0, 0, 1].into() })).after(HOUR);
+                    tx.send(Ship(lines()));
+                    Ok(lines())
+                }
+
+                async fn quote(&self, _cmd: Quote) -> Answer<Vec<Line>> {
+                    Ok(lines())
+                }
+
+                async fn bill(&self, _cmd: Bill) -> Answer<()> {
+                    Ok(())
+                }
+
+                async fn ship(&self, _cmd: Ship, saga: &Saga) -> Answer<()> {
+                    saga.send(Quote).await?;
+                    saga.next::<Sold>(&2).await?;
+                    Ok(())
+                }
+            }
+
+            pub(super) async fn findings(builder: Builder) -> Vec<String> {
+                let node = builder.data_dir("/data").service(|_| Shop).start().await;
+                let node = node.expect("it starts");
+                node.send(Sell).key("k").await.expect("sold");
+                node.send(Sell).await.expect("sold");
+                node.host().sleep(SECOND).await;
+                let findings = node.health().degraded;
+                node.shutdown().await;
+                findings
+            }
+        }
+    };
+}
+
+const LINES: &str = r#"[{"kind": "Goods"}, {"kind": "Goods", "discount": 30, "tax": 7}]"#;
+
+release!(first, discount: Option<u64>, tax: Option<u64>);
+release!(renamed, #[serde(skip_serializing_if = "Option::is_none")] rebate: Option<u64>, tax: Option<u64>);
+release!(aliased_and_removed, #[serde(alias = "discount")] rebate: Option<u64>);
+
+fn after_first(next: impl AsyncFn(Builder) -> Vec<String>) -> Vec<String> {
+    run(1, async |host| {
+        let builder = || Catga::builder().host(host.clone());
+        assert_eq!(first::findings(builder()).await, [""; 0]);
+        host.power_cut().await;
+        next(builder()).await
+    })
+}
+
+#[test]
+fn a_renamed_field_is_reported_in_events_commands_and_replies() {
+    let found = after_first(renamed::findings);
+    for name in ["`sold`", "`bill`", "`ship`", "`quote`", "`sell`"] {
+        let names = |it: &String| [name, "`discount`", "`rebate`"].iter().all(|x| it.contains(x));
+        assert!(found.iter().any(names), "{name}: {found:#?}");
+    }
+}
+
+#[test]
+fn an_alias_and_a_removed_field_are_not_reported() {
+    assert_eq!(after_first(aliased_and_removed::findings), [""; 0]);
+}
