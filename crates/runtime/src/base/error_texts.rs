@@ -19,6 +19,7 @@ use catga_telemetry::FaultTexts;
 use futures_util::FutureExt;
 
 use super::retry_after;
+use super::supervisor::Interrupted;
 
 /// The person to whom all error texts belong. Each erasure writes its record. No program has this id, since its `%`
 /// would be escaped.
@@ -94,7 +95,10 @@ impl ErrorTexts {
         let (AttemptError::Transient(text)
         | AttemptError::Permanent(text)
         | AttemptError::Postponed { error: text, .. }) = &mut error;
-        *text = self.clean(since, &*text);
+        // The census looks for this text. An error of the program begins with its code.
+        if !text.starts_with(Interrupted::TIMED_OUT) {
+            *text = self.clean(since, &*text);
+        }
         error
     }
 

@@ -69,10 +69,8 @@ pub(crate) struct Warnings {
     census: Vec<Finding>,
     /// The schedules that are due and not sent yet, with the wall time of the occurrence.
     pub(crate) due_schedules: BTreeMap<String, u64>,
-    /// The schedules whose last occurrence was skipped, since its command could not be made.
-    pub(crate) skipped_schedules: BTreeMap<String, Finding>,
-    /// The schedules whose last occurrence has run and not succeeded.
-    pub(crate) rejected_schedules: BTreeMap<String, Finding>,
+    /// The schedules that are stopped, since making their command ends the process.
+    pub(crate) stopped_schedules: BTreeMap<String, Finding>,
     pub(crate) rehearsal: Option<String>,
     /// Why the leader cannot forget events.
     pub(crate) retention: Option<String>,
@@ -124,8 +122,7 @@ impl Agenda {
         let rehearsal = warnings.rehearsal.iter().map(|why| Finding::new("rehearsal-failed", why));
         let retention =
             warnings.retention.iter().map(|why| Finding::new("forgetting-overdue", why));
-        let kept = warnings.census.iter().chain(warnings.skipped_schedules.values());
-        let kept = kept.chain(warnings.rejected_schedules.values());
+        let kept = warnings.census.iter().chain(warnings.stopped_schedules.values());
         kept.cloned().chain(rehearsal).chain(retention).chain(overdue).collect()
     }
 

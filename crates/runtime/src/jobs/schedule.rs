@@ -20,8 +20,8 @@ use self::cron::Cron;
 pub(crate) use self::occurrence::Occurrence;
 pub use self::status::ScheduleStatus;
 pub(crate) use self::status::Schedules;
-use crate::StartFault;
 use crate::command::catalog::Catalog;
+use crate::{Finding, StartFault};
 
 pub(crate) const PREFIX: &str = "catga.schedule/";
 
@@ -94,6 +94,20 @@ pub(crate) struct ScheduleRecord {
     /// The name of the command of the last send.
     #[prost(string, tag = "6")]
     command: String,
+    /// The message of the finding, if the last occurrence that has run has not succeeded.
+    #[prost(string, optional, tag = "7")]
+    rejected: Option<String>,
+    /// The same if the command of the last occurrence could not be made.
+    #[prost(string, optional, tag = "8")]
+    skipped: Option<String>,
+}
+
+impl ScheduleRecord {
+    pub(crate) fn into_findings(self, name: &str) -> impl Iterator<Item = Finding> {
+        [("schedule-skipped", self.skipped), ("schedule-rejected", self.rejected)]
+            .into_iter()
+            .filter_map(move |(code, text)| Some(Finding::new(code, text?).with("schedule", name)))
+    }
 }
 
 fn key(name: &str) -> StreamName {

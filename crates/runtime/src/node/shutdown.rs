@@ -20,7 +20,7 @@ impl Node {
     ///    These sends, steps and deliveries can still call the node, and its sagas in the first half of that time.
     /// 2. A leader transfers its leadership within 5 s.
     /// 3. Deliveries to subscribers with `each = "node"` have the rest of that time to complete. They can still call
-    ///    the node, but not its sagas. Then the listener for peers closes.
+    ///    the node. In a program with sagas, the last of them begin in step 1. Then the listener for peers closes.
     /// 4. The node writes their cursors and the last checkpoints of its projections, and closes its tables, within
     ///    10 s each, and closes the journal.
     ///
@@ -34,6 +34,19 @@ impl Node {
         Box::pin(self.drain_and_stop())
     }
 
+    /// Ends the deliveries that may call a saga, while sagas still run.
+    async fn stop_callers_of_sagas(&self) {
+        let (inner, context) = (&self.0, &self.0.context);
+        let until = context.host.now().saturating_add(context.limits.drain_wait / 2);
+        inner.subscriptions.stop_owned().await;
+        if inner.agenda.catalog.sagas().next().is_some() {
+            let stopped = inner.subscriptions.stop_node_subscribers();
+            // A slower delivery must not delay the transfer of the leadership.
+            let left = until.saturating_sub(context.host.now());
+            let _ = timeout(&*context.host, left, stopped).await;
+        }
+    }
+
     async fn drain_and_stop(&self) -> bool {
         let inner = &self.0;
         if !inner.context.lifecycle.drain() {
@@ -43,7 +56,7 @@ impl Node {
         let until = inner.context.host.now().saturating_add(inner.context.limits.drain_wait);
         // Sends, steps and deliveries may need the admission of commands, so they end first.
         let idle = async {
-            inner.agenda.stop(inner.subscriptions.stop_owned()).await;
+            inner.agenda.stop(self.stop_callers_of_sagas()).await;
             inner.commands.admission.idle().await;
         };
         let drained =

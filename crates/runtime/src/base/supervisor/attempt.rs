@@ -38,7 +38,7 @@ impl Drop for Attempt {
 /// Why an attempt has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Interrupted {
-    #[error("the attempt timed out after {0:?} (`limits.attempt_timeout`)")]
+    #[error("{text} {0:?} (`limits.attempt_timeout`)", text = Self::TIMED_OUT)]
     TimedOut(Duration),
     #[error("the attempt panicked: {0}")]
     Panicked(String),
@@ -48,4 +48,9 @@ pub(crate) enum Interrupted {
          of memory"
     )]
     Crashed(u16),
+}
+
+impl Interrupted {
+    /// How the text of a timeout begins. A recorded failure has only its text.
+    pub(crate) const TIMED_OUT: &str = "the attempt timed out after";
 }

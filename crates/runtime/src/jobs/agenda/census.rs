@@ -38,6 +38,7 @@ struct Census {
     sagas: BTreeMap<(String, &'static str), i64>,
     waiting_sends: usize,
     dead_sends: usize,
+    of_schedules: Vec<Finding>,
     /// The number of jobs with each problem, and the first of them.
     problems: BTreeMap<Problem, (usize, String)>,
 }
@@ -70,8 +71,7 @@ pub(super) fn clear(agenda: &Agenda) {
     agenda.metrics.sends.clear();
     agenda.warnings().census.clear();
     agenda.warnings().due_schedules.clear();
-    agenda.warnings().skipped_schedules.clear();
-    agenda.warnings().rejected_schedules.clear();
+    agenda.warnings().stopped_schedules.clear();
     agenda.commands.sends.correct(agenda.commands.sends.get(), 0);
 }
 
@@ -94,7 +94,9 @@ impl Census {
         let mut scan = RecordScan::new(journal, schedule::PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<ScheduleRecord>().await? {
             census.add_job(&name, is_held(record.incarnation));
-            if !agenda.schedules.iter().any(|schedule| schedule.name == name) {
+            if agenda.schedules.iter().any(|schedule| schedule.name == name) {
+                census.of_schedules.extend(record.into_findings(&name));
+            } else {
                 census.note(
                     (
                         "schedules-unknown",
@@ -181,6 +183,6 @@ impl Census {
         let warnings = problems.map(|((code, jobs), (count, first))| {
             Finding::new(code, format!("{jobs}: {count}, such as {first}"))
         });
-        agenda.warnings().census = warnings.collect();
+        agenda.warnings().census = warnings.chain(self.of_schedules.iter().cloned()).collect();
     }
 }

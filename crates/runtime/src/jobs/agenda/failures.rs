@@ -5,7 +5,7 @@ use prost::Message;
 use super::time::{Now, Time};
 use crate::base::error_texts::shortened;
 use crate::base::retry_after;
-use crate::base::supervisor::BACKOFF;
+use crate::base::supervisor::{BACKOFF, Interrupted};
 use crate::command::Commands;
 
 /// The number of failed attempts at which the leader's health warns about a send or a step.
@@ -51,8 +51,10 @@ impl Failures {
     }
 
     pub(crate) fn are_many(&self) -> bool {
-        // Long waits between the attempts must not delay the warning.
+        // Long attempts, and long waits between them, must not delay the warning.
         let waited = retry_after::of(&self.last_error).saturating_mul(self.attempts);
-        self.attempts >= WARN_ATTEMPTS || waited > BACKOFF.longest(u32::MAX)
+        self.attempts >= WARN_ATTEMPTS
+            || waited > BACKOFF.longest(u32::MAX)
+            || self.last_error.contains(Interrupted::TIMED_OUT)
     }
 }

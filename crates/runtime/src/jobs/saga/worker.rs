@@ -92,7 +92,7 @@ pub(crate) async fn run(
                 if let Some(occurrence) = occurrence
                     && let Some(answer) = machine.saga.history.answer()
                 {
-                    occurrence.answered(answer.is_success(), "`sagas status`");
+                    Box::pin(occurrence.answered(answer.is_success(), "`sagas status`")).await;
                 }
                 if machine.saga.history.steps.len() >= LONG_REPLAY_STEPS && machine.is_waiting() {
                     resting.put(machine);

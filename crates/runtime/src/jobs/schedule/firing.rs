@@ -7,6 +7,7 @@ use super::cron::Cron;
 use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord, key};
 use crate::Finding;
 use crate::base::context::Feature;
+use crate::base::error_texts::shortened;
 use crate::base::supervisor::{Interrupted, WorkKind};
 use crate::command::Commands;
 use crate::command::commit::Writes;
@@ -98,7 +99,7 @@ impl CheckedSchedule {
             format!("schedule {name} skips all occurrences: its command cannot be made: {why}");
         tracing::error!(schedule = name, %why, "a schedule is stopped");
         let finding = Finding::new("schedule-skipped", message).with("schedule", name);
-        agenda.warnings().skipped_schedules.insert(name.clone(), finding);
+        agenda.warnings().stopped_schedules.insert(name.clone(), finding);
         pending().await
     }
 
@@ -153,7 +154,7 @@ impl CheckedSchedule {
                 (record.last_ms, record.send) = (Some(at.as_millis()), send.id.clone());
                 self.command.clone_into(&mut record.command);
                 send.write(commands, &record.send, Some(now.ready()), writes);
-                agenda.warnings().skipped_schedules.remove(&self.name);
+                record.skipped = None;
             }
             // It is tried again until the next occurrence is due.
             Err(fault) if cron.after(at).is_none_or(|next| next > now.wall) => return Err(fault),
@@ -162,8 +163,7 @@ impl CheckedSchedule {
                 let name = &self.name;
                 let message =
                     format!("schedule {name} has skipped {at}; send its command by hand: {error}");
-                let finding = Finding::new("schedule-skipped", message).with("schedule", name);
-                agenda.warnings().skipped_schedules.insert(name.clone(), finding);
+                record.skipped = Some(shortened(&message));
             }
         }
         Ok(())

@@ -1,10 +1,11 @@
 //! Reports an occurrence that does not succeed, since no caller gets its answer.
 
-use catga_core::Fault;
+use catga_core::{Fault, NO_CONTEXT};
 
 use super::{ScheduleRecord, key};
-use crate::Finding;
-use crate::command::stored::read;
+use crate::base::supervisor::WorkKind;
+use crate::command::commit::Writes;
+use crate::command::stored::{encode, read};
 use crate::jobs::agenda::Agenda;
 
 /// A send or a saga of a schedule.
@@ -38,17 +39,31 @@ impl<'a> Occurrence<'a> {
     }
 
     /// Begins or ends the finding. It only names the `place` of the error, which may have personal data.
-    pub(crate) fn answered(self, is_success: bool, place: &str) {
-        let Self { agenda, schedule, command, id } = self;
-        let rejected = &mut agenda.warnings().rejected_schedules;
-        if is_success {
-            rejected.remove(schedule);
-            return;
-        }
-        let message = format!(
+    pub(crate) async fn answered(self, is_success: bool, place: &str) {
+        let Self { schedule, command, id, .. } = &self;
+        let rejected = (!is_success).then(|| format!(
             "the last occurrence of schedule {schedule} has not succeeded: see {place} for `{command}` {id}"
-        );
-        let finding = Finding::new("schedule-rejected", message).with("schedule", schedule);
-        rejected.insert(schedule.to_owned(), finding);
+        ));
+        let work = self.agenda.commands.node.supervisor.work(WorkKind::Schedule, schedule);
+        self.agenda.retrying(&work, || self.record(rejected.as_ref())).await;
+    }
+
+    async fn record(&self, rejected: Option<&String>) -> Result<(), Fault> {
+        let (commands, key) = (&self.agenda.commands, key(self.schedule));
+        while let Some((offset, record)) =
+            read::<ScheduleRecord>(&*commands.node.journal, &key).await?
+            && record.rejected.as_ref() != rejected
+        {
+            let mut writes = Writes::default();
+            writes.require(key.clone(), Some(offset));
+            writes.put(
+                key.clone(),
+                encode(&ScheduleRecord { rejected: rejected.cloned(), ..record }),
+            );
+            if commands.committer.commit_writes(writes, &NO_CONTEXT).await?.is_some() {
+                break;
+            }
+        }
+        Ok(())
     }
 }

@@ -114,7 +114,7 @@ impl DueSend<'_> {
                         .get(&command)
                         .is_ok_and(|it| matches!(it.handler, Handler::Saga(_)))
                 {
-                    occurrence.answered(rejection.is_none(), "the log");
+                    Box::pin(occurrence.answered(rejection.is_none(), "the log")).await;
                 }
                 if let Some(rejection) = rejection {
                     tracing::info!(send, command, rejection, "the handler rejected a send");

@@ -15,11 +15,12 @@ use super::monitor::Lane;
 use super::partition::moved;
 use super::{BridgeMonitor, FailedMessage, Inbox, MessageEffect, Retried};
 use crate::base::race::unless;
+use crate::base::retry_after;
 use crate::base::supervisor::{BACKOFF, Interrupted, Work, WorkKind};
 use crate::command::catalog::{Handlers, JoinedError};
 use crate::command::commit::Writes;
 
-/// How often a full dead letter queue is checked for room.
+/// How often a full dead letter queue is checked for room, and a waiting message for a skip.
 const PAUSE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// An inbox of a running node.
@@ -175,6 +176,7 @@ impl Intake<'_> {
                 }
                 Err(AttemptError::Outage(error)) => {
                     self.wait_after(work, &error).await?;
+                    self.wait_until(now + retry_after::of(&error), retried.as_ref()).await?;
                     // The handler may have a retryable fault for this message alone.
                     let lasted = now.saturating_sub(*outage_since.get_or_insert(now));
                     if lasted >= limits.retry_period {
@@ -187,6 +189,7 @@ impl Intake<'_> {
                     attempts += 1;
                     tracing::warn!(bridge, attempts, error, "the command of {name} failed");
                     self.sleep(wait).await?;
+                    self.wait_until(now + retry_after::of(&error), retried.as_ref()).await?;
                 }
                 Err(AttemptError::Failed(error) | AttemptError::Permanent(error)) => {
                     (attempts, command) = (attempts + 1, Err(error));
@@ -194,6 +197,18 @@ impl Intake<'_> {
             }
             self.check_fence(&origin).await?;
         }
+    }
+
+    /// Waits until `due`, unless an operator skips the message.
+    async fn wait_until(
+        &self,
+        due: Duration,
+        message: Option<&Retried>,
+    ) -> Result<(), Interruption> {
+        while self.host().now() < due && !message.is_some_and(Retried::is_skipped) {
+            self.sleep(PAUSE_INTERVAL).await?;
+        }
+        Ok(())
     }
 
     /// Records the message `name` as failed, in `effect`.
