@@ -221,6 +221,11 @@ impl<P: Projection> ViewCell<P> {
         Ok(true)
     }
 
+    /// Exchanges the state for that of `other`, which is folded up to the same offset.
+    pub fn swap(&self, other: &mut Self) {
+        std::mem::swap(&mut *self.state.write(), other.state.get_mut());
+    }
+
     /// The offset up to which events are folded.
     pub fn offset(&self) -> Offset {
         Offset(self.offset.load(Ordering::Acquire))

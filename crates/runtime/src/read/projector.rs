@@ -8,6 +8,7 @@ mod checkpointer;
 mod durable_offset;
 mod erased;
 mod forced_pace;
+mod refolding;
 mod restoring;
 
 use std::fmt;
@@ -19,7 +20,7 @@ use catga_core::{
     Fault, FaultCode, Offset, Position, Projection, Quarantined, RecordedEvent, ViewCell,
     panic_message,
 };
-use catga_host::{Host, Task, timeout};
+use catga_host::{BoxFuture, Host, Task, timeout};
 use catga_journal::{Journal, Watermark};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
@@ -76,9 +77,9 @@ impl Projector {
 
     /// Restores the last checkpoint from `store`, which also gets the new ones. Called before
     /// [`run`](Self::run). Blocks.
-    async fn resume(&self, store: ViewStore, journal: Arc<dyn Journal>) {
+    async fn resume(&self, store: ViewStore, journal: Arc<dyn Journal>, build: Option<u64>) {
         let (cell, provenance) = (Arc::clone(&self.cell), Arc::clone(&self.provenance));
-        let opened = Arc::new(Checkpointer::open(cell, store, provenance, journal).await);
+        let opened = Arc::new(Checkpointer::open(cell, store, provenance, journal, build).await);
         let checkpointer = self.checkpointer.get_or_init(|| opened);
         if let Some(offset) = checkpointer.checkpointed() {
             self.folded.advance(offset);
@@ -95,7 +96,10 @@ impl Projector {
             runtime.runtime_flavor() == RuntimeFlavor::MultiThread
                 && runtime.metrics().num_workers() <= count
         });
-        let task = Box::pin(self.run(commands.clone()));
+        let task: BoxFuture<'static, ()> = match self.inherited() {
+            Some(checkpointer) => Box::pin(self.run_and_refold(checkpointer, commands.clone())),
+            None => Box::pin(self.run(commands.clone())),
+        };
         match is_crowded {
             true => commands.node.host.spawn_thread("projection", task),
             false => commands.node.host.spawn("projection", task),
@@ -246,7 +250,8 @@ pub(crate) async fn resume(
     let mut tasks = Vec::new();
     for projector in projectors {
         let (projector, store, journal) = (projector.clone(), store.clone(), journal.clone());
-        let task = async move { projector.resume(store, journal).await };
+        let build = host.build_id();
+        let task = async move { projector.resume(store, journal, build).await };
         tasks.push(host.spawn_thread("resume", Box::pin(task)));
     }
     let names: Vec<_> = projectors.iter().map(Projector::name).collect();

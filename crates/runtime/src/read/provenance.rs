@@ -89,7 +89,7 @@ impl EventVisitor for EventTypes {
 
 /// The provenance of `$view`. `Projection` and `TableProjection` have the same items, and no common trait.
 macro_rules! provenance {
-    ($kind:literal, $view:ident, $trial:ident, $default_digest:expr) => {{
+    ($kind:literal, $view:ident, $trial:expr, $default_digest:expr) => {{
         let mut types = EventTypes::default();
         $view::visit_events(&mut types);
         Provenance {
@@ -100,7 +100,7 @@ macro_rules! provenance {
             folds_hash: $view::FOLDS_HASH,
             fold_hashes: $view::FOLD_HASHES,
             default_digest: $default_digest,
-            samples: Samples::new(types.readers, trials::$trial::<$view>),
+            samples: Samples::new(types.readers, $trial),
             accept: $view::ACCEPT,
             forgotten: $view::NEEDS_FORGOTTEN.then(|| ForgottenEvents::of(&types.categories)),
             lacks: OnceLock::new(),
@@ -115,13 +115,13 @@ impl Provenance {
         provenance!(
             "projection",
             P,
-            of_projection,
+            (trials::of_projection::<P>, false),
             P::STATE_DIGEST.and_then(|digest| Some(digest(&saved()?)))
         )
     }
 
     pub(crate) fn of_table<T: TableProjection>() -> Self {
-        provenance!("table", T, of_table, None)
+        provenance!("table", T, (trials::of_table::<T>, true), None)
     }
 
     /// Notes that the view has folded `event`.
@@ -326,7 +326,7 @@ impl Provenance {
         journal: &dyn Journal,
         upto: Offset,
     ) -> Option<Vec<RecordedEvent>> {
-        if self.kind == "table" {
+        if self.samples.are_tried {
             return None;
         }
         let page = journal.page(Offset::ZERO, &Filter::Names(self.events), FIRST_EVENTS).await;

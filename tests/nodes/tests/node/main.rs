@@ -23,6 +23,7 @@ mod one_stream;
 mod personal_data;
 mod projections;
 mod queries;
+mod restarts;
 mod sessions;
 mod stalls;
 mod startup;

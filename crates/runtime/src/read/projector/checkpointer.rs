@@ -30,7 +30,12 @@ pub(super) struct Checkpointer {
     provenance: Arc<Provenance>,
     journal: Arc<dyn Journal>,
     /// Held while a checkpoint is written, so that an older one never replaces a newer one.
-    write_lock: Arc<AsyncMutex<()>>,
+    pub(super) write_lock: Arc<AsyncMutex<()>>,
+    build: Option<u64>,
+    /// True while another executable has folded a part of the view.
+    pub(super) is_view_inherited: AtomicBool,
+    /// The same for the last checkpoint on disk.
+    is_inherited: AtomicBool,
     /// The offset of the last checkpoint on disk; zero if there is none.
     checkpointed: AtomicU64,
     schedule: Mutex<CheckpointSchedule>,
@@ -50,11 +55,14 @@ impl Checkpointer {
         store: ViewStore,
         provenance: Arc<Provenance>,
         journal: Arc<dyn Journal>,
+        build: Option<u64>,
     ) -> Self {
         let incarnation = journal.incarnation();
         let key = CheckpointKey { projection: cell.name(), version: cell.version(), incarnation };
-        let (offset, len) =
-            restore(&*cell, (&store, &key), &provenance, &*journal).await.unwrap_or_default();
+        let (offset, len, is_inherited) =
+            restore(&*cell, (&store, &key), &provenance, &*journal, build)
+                .await
+                .unwrap_or_default();
         Self {
             cell,
             store,
@@ -62,6 +70,9 @@ impl Checkpointer {
             provenance,
             journal,
             write_lock: Arc::default(),
+            build,
+            is_view_inherited: AtomicBool::new(is_inherited),
+            is_inherited: AtomicBool::new(is_inherited),
             checkpointed: AtomicU64::new(offset.0),
             schedule: Mutex::new(CheckpointSchedule::new(len)),
             forced: Mutex::default(),
@@ -171,7 +182,7 @@ impl Checkpointer {
     ) {
         let state = self.encode(&*self.cell);
         let _ = encoded.map(|encoded| encoded.send(()));
-        self.write(state).await;
+        self.write(state, self.is_view_inherited.load(Ordering::Relaxed)).await;
         drop(lock);
     }
 
@@ -192,8 +203,13 @@ impl Checkpointer {
                 fold(&*copy, upto, &*self.journal).await.and_then(|()| self.encode(&*copy))
             }
         };
-        self.write(state).await;
+        self.write(state, self.is_inherited.load(Ordering::Relaxed)).await;
         drop(lock);
+    }
+
+    /// Writes a `copy` that this executable has folded from the first event. The caller holds the lock. Blocks.
+    pub(super) async fn save_refolded(&self, copy: &dyn ErasedProjection) {
+        self.write(self.encode(copy), false).await;
     }
 
     /// Encodes the state of `cell`; none if the projection has no checkpoints.
@@ -209,7 +225,7 @@ impl Checkpointer {
         state
     }
 
-    async fn write(&self, state: Result<Option<(Offset, Vec<u8>)>, String>) {
+    async fn write(&self, state: Result<Option<(Offset, Vec<u8>)>, String>, is_inherited: bool) {
         let (offset, state) = match state {
             Ok(Some(state)) => state,
             Ok(None) => return self.unsupported.store(true, Ordering::Relaxed),
@@ -217,7 +233,8 @@ impl Checkpointer {
         };
         self.schedule().saved(state.len() as u64);
         let written = async {
-            let proof = self.provenance.proof(&*self.journal, offset).await;
+            let mut proof = self.provenance.proof(&*self.journal, offset).await;
+            proof.build = if is_inherited { Some(0) } else { self.build };
             if self.checkpointed().is_none() {
                 self.store.remove_proof(&self.key).await?;
             }
@@ -227,6 +244,7 @@ impl Checkpointer {
         match written.await {
             Ok(()) => {
                 self.checkpointed.store(offset.0, Ordering::Release);
+                self.is_inherited.store(is_inherited, Ordering::Relaxed);
                 let projection = self.key.projection;
                 if self.failing.swap(false, Ordering::Relaxed) {
                     tracing::info!(projection, %offset, "checkpoints are written again");

@@ -1,10 +1,12 @@
+use std::any::Any;
+
 use catga_core::{
     DecodeError, EncodeError, Offset, Position, Projection, Quarantined, RecordedEvent, ViewCell,
 };
 use catga_journal::Filter;
 
 /// A [`ViewCell`] without the type of its projection.
-pub(super) trait ErasedProjection: Send + Sync {
+pub(super) trait ErasedProjection: Any + Send + Sync {
     fn name(&self) -> &'static str;
     fn version(&self) -> u32;
     fn filter(&self) -> Filter;
@@ -15,6 +17,7 @@ pub(super) trait ErasedProjection: Send + Sync {
     fn save(&self) -> Result<Option<(Offset, Vec<u8>)>, EncodeError>;
     fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError>;
     fn unsaved_struct(&self, bytes: &[u8]) -> Option<&'static str>;
+    fn swap(&self, copy: &mut dyn Any);
     /// A new cell without events.
     fn empty(&self) -> Box<dyn ErasedProjection>;
     /// A new cell with the state in `bytes`; none if the projection has no checkpoints.
@@ -65,6 +68,10 @@ impl<P: Projection> ErasedProjection for ViewCell<P> {
 
     fn unsaved_struct(&self, bytes: &[u8]) -> Option<&'static str> {
         P::unsaved_struct(bytes)
+    }
+
+    fn swap(&self, copy: &mut dyn Any) {
+        ViewCell::swap(self, copy.downcast_mut().expect("it is a cell of the same projection"));
     }
 
     fn empty(&self) -> Box<dyn ErasedProjection> {

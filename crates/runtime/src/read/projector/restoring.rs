@@ -11,8 +11,9 @@ use crate::base::stamp::has_history;
 use crate::read::provenance::{Origin, Provenance};
 use crate::read::view_store::{CheckpointKey, ViewStore};
 
-/// Restores the last checkpoint into `cell`, and returns its offset and size. If it is not usable, logs why and returns
-/// none. The journal must have applied everything that was committed before this process started. Blocks.
+/// Restores the last checkpoint into `cell`, and returns its offset, its size and whether another executable than
+/// `build` has folded it. If it is not usable, logs why and returns none. The journal must have applied everything
+/// that was committed before this process started. Blocks.
 ///
 /// A checkpoint of other folds is still used if a rebuild would lack forgotten events. That is a finding.
 pub(super) async fn restore(
@@ -20,7 +21,8 @@ pub(super) async fn restore(
     (store, key): (&ViewStore, &CheckpointKey),
     provenance: &Provenance,
     journal: &dyn Journal,
-) -> Option<(Offset, u64)> {
+    build: Option<u64>,
+) -> Option<(Offset, u64, bool)> {
     let projection = key.projection;
     let (offset, state) = match store.read(key) {
         Ok(found) => found?,
@@ -76,13 +78,16 @@ pub(super) async fn restore(
         (_, Some(why)) => provenance.set_doubt(format!("{why}; {KEPT}")),
         (_, None) => {}
     }
-    let current = provenance.proof(journal, offset).await;
+    let is_inherited =
+        proof.as_ref().and_then(|it| it.build).zip(build).is_some_and(|(was, is)| was != is);
+    let mut current = provenance.proof(journal, offset).await;
+    current.build = if is_inherited { Some(0) } else { build };
     if proof.as_ref() != Some(&current)
         && let Err(error) = store.write_proof(key, &current).await
     {
         tracing::warn!(projection, %error, "cannot write the proof of a checkpoint");
     }
-    Some((offset, state.len() as u64))
+    Some((offset, state.len() as u64, is_inherited))
 }
 
 /// Says so if `state` lacks a field of the projection.

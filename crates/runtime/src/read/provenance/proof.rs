@@ -44,6 +44,9 @@ pub(crate) struct Proof {
     /// What the folds made of the samples.
     #[prost(btree_map = "fixed64, fixed64", tag = "14")]
     pub(super) outcomes: Outcomes,
+    /// The executable that has folded all events of a projection; zero if several have.
+    #[prost(fixed64, optional, tag = "15")]
+    pub(crate) build: Option<u64>,
 }
 
 impl Proof {

@@ -48,6 +48,8 @@ pub(crate) struct Sample {
 pub(super) struct Samples {
     readers: Vec<Reader>,
     trial: Trial,
+    /// True if the folds have no state, so that the trials fold the samples.
+    pub(super) are_tried: bool,
     schemas: Mutex<Vec<Schema>>,
     /// The samples of the last proof, and their outcomes.
     tried: Mutex<(Vec<Sample>, Outcomes)>,
@@ -58,12 +60,13 @@ struct Schema {
     name: Arc<str>,
     version: u32,
     offered: u64,
-    samples: Vec<(Sample, RecordedEvent)>,
+    /// With their events, if they are tried.
+    samples: Vec<(Sample, Option<RecordedEvent>)>,
 }
 
 impl Samples {
-    pub(super) fn new(readers: Vec<Reader>, trial: Trial) -> Self {
-        Self { readers, trial, schemas: Mutex::default(), tried: Mutex::default() }
+    pub(super) fn new(readers: Vec<Reader>, (trial, are_tried): (Trial, bool)) -> Self {
+        Self { readers, trial, are_tried, schemas: Mutex::default(), tried: Mutex::default() }
     }
 
     /// Keeps a sample of `event`, if it is one of the first of its schema or the next one is due.
@@ -87,11 +90,9 @@ impl Samples {
             let (offset, index) = (event.meta.position.offset.0, event.meta.index);
             let fields = self.read(event).into_iter().take(FIELDS_MAX).collect();
             // Copied, since it may be a part of a large buffer.
-            let payload = Bytes::copy_from_slice(&event.payload);
-            samples.push((
-                Sample { offset, index, fields },
-                RecordedEvent { payload, ..event.clone() },
-            ));
+            let payload = self.are_tried.then(|| Bytes::copy_from_slice(&event.payload));
+            let event = payload.map(|payload| RecordedEvent { payload, ..event.clone() });
+            samples.push((Sample { offset, index, fields }, event));
         }
     }
 
@@ -102,6 +103,7 @@ impl Samples {
         if first.is_some() || !all().map(|(sample, _)| sample).eq(&tried.0) {
             let (samples, events): (_, Vec<_>) = all().cloned().unzip();
             drop(schemas);
+            let events: Vec<_> = events.into_iter().flatten().collect();
             *tried =
                 (samples, trials::outcomes(self.trial, &trials::inputs(first, &events), &tried.1));
         }

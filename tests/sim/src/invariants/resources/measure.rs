@@ -77,7 +77,7 @@ impl MeasuredNode<'_> {
             "name lookup" => 1 + self.peers,
             // Keeps running after the first received snapshot.
             "snapshot-receive" => 1,
-            "projection" => PROJECTIONS,
+            "projection" | "refold" => PROJECTIONS,
             // One connection in each direction.
             "peer link" | "peer" => self.peers,
             _ => 0,

@@ -1,0 +1,115 @@
+//! Folds a view again that another executable has folded, since no proof shows each change of the code.
+//!
+//! A copy folds the history in the background, and then replaces the view. The two are not compared: equal states may
+//! have different encodings.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use catga_core::{Fault, Offset, RecordedEvent, panic_message};
+use catga_host::{AbortOnDrop, timeout};
+use tokio::sync::{OwnedMutexGuard, oneshot};
+
+use super::{Checkpointer, ErasedProjection, PAGE, Projector};
+use crate::base::race::{unless, yield_now};
+use crate::base::supervisor::WorkKind;
+use crate::command::Commands;
+
+/// How long a start waits for the copy, before it serves the view of the checkpoint.
+const START_WAIT: Duration = Duration::from_secs(1);
+
+/// The copy, and the lock that keeps the view from replacing its checkpoint.
+type Refolded = (Box<dyn ErasedProjection>, OwnedMutexGuard<()>);
+
+impl Projector {
+    /// The checkpointer, if another executable has folded the view.
+    pub(super) fn inherited(&self) -> Option<Arc<Checkpointer>> {
+        self.checkpointer.get().filter(|it| it.is_view_inherited.load(Ordering::Relaxed)).cloned()
+    }
+
+    /// As [`run`](Self::run), and replaces the view once its copy has caught up.
+    pub(super) async fn run_and_refold(
+        self,
+        checkpointer: Arc<Checkpointer>,
+        commands: Arc<Commands>,
+    ) {
+        let (host, projection) = (&*commands.node.host, self.name());
+        let (sender, mut receiver) = oneshot::channel();
+        let (this, files, shared) = (self.clone(), checkpointer.clone(), commands.clone());
+        let refold = async move { drop(sender.send(this.refold(&files, &shared).await)) };
+        let _task = AbortOnDrop(host.spawn_behind("refold", Box::pin(refold)));
+        let refolded = match timeout(host, START_WAIT, &mut receiver).await {
+            Ok(refolded) => Some(refolded),
+            Err(_) => unless(self.clone().run(commands.clone()), receiver).await,
+        };
+        let Some(refolded) = refolded else { return };
+        let replaced = async {
+            if let Some((mut copy, _lock)) = refolded.unwrap_or(Ok(None))? {
+                self.catch_up(&*copy, &commands).await?;
+                self.cell.swap(&mut *copy);
+                checkpointer.is_view_inherited.store(false, Ordering::Relaxed);
+                tracing::info!(projection, "this executable has folded all events again");
+            }
+            Ok::<_, Fault>(())
+        };
+        if let Err(error) = replaced.await {
+            tracing::warn!(projection, %error, "cannot fold all events again; the checkpoint stays in use");
+        }
+        self.run(commands).await;
+    }
+
+    /// Folds all events into a copy, and writes its checkpoint. None if it would lack forgotten events. Blocks.
+    async fn refold(
+        &self,
+        checkpointer: &Checkpointer,
+        commands: &Commands,
+    ) -> Result<Option<Refolded>, Fault> {
+        if self.lacks((Offset::ZERO, self.cell.offset()), commands).await? {
+            return Ok(None);
+        }
+        let copy = self.cell.empty();
+        self.catch_up(&*copy, commands).await?;
+        let lock = checkpointer.write_lock.clone().lock_owned().await;
+        // Beyond the last checkpoint, whose events may be forgotten.
+        self.catch_up(&*copy, commands).await?;
+        checkpointer.save_refolded(&*copy).await;
+        // Commands wait while the rest is folded.
+        self.catch_up(&*copy, commands).await?;
+        Ok(Some((copy, lock)))
+    }
+
+    /// Folds `copy` up to the offset that the view has now.
+    async fn catch_up(
+        &self,
+        copy: &dyn ErasedProjection,
+        commands: &Commands,
+    ) -> Result<(), Fault> {
+        let (node, end) = (&commands.node, self.cell.offset());
+        let work = node.supervisor.work(WorkKind::Task, &format!("refolding {}", self.name()));
+        while copy.offset() < end {
+            let (after, filter) = (copy.offset(), copy.filter());
+            let mut page = commands.releases.page(&*node.journal, after, &filter, PAGE).await?;
+            page.events.retain(|event| event.meta.position.offset <= end);
+            let upto = page.upto.min(end);
+            if self.lacks((after, upto), commands).await? {
+                return Err(Fault::internal("some of its events were forgotten meanwhile"));
+            }
+            let attempt = work.begin(after.0).map_err(|why| Fault::internal(why.to_string()))?;
+            catch_unwind(AssertUnwindSafe(|| copy.fold(&page.events, upto)))
+                .map_err(|panic| format!("a fold panicked: {}", panic_message(&*panic)))
+                .and_then(|folded| folded.map_err(|(at, error)| format!("{at}: {error}")))
+                .map_err(Fault::internal)?;
+            drop(attempt);
+            yield_now().await;
+        }
+        Ok(())
+    }
+
+    async fn lacks(&self, range: (Offset, Offset), commands: &Commands) -> Result<bool, Fault> {
+        let filter = self.cell.filter();
+        let wants = |event: &RecordedEvent| filter.wants(&event.name);
+        self.provenance.needs_forgotten(&*commands.node.journal, range, &wants).await
+    }
+}
