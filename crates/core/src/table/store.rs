@@ -94,6 +94,15 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(None)))
     }
 
+    /// Says how another program has changed the rows, and how an operator accepts that; none if no change is known.
+    /// It is called outside of a transaction.
+    ///
+    /// # Errors
+    /// When that cannot be read.
+    fn foreign_change(&self) -> TableFuture<'_, Result<Option<String>, TableError>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
+
     /// Checks the statement `sql` against the schema without running it, outside of a transaction.
     ///
     /// # Errors

@@ -24,3 +24,18 @@ pub(crate) const SELECT_NOTE: &str = "select value from catga_notes where name =
 
 pub(crate) const WRITE_NOTE: &str = "insert into catga_notes values ($1, $2) \
                                      on conflict (name) do update set value = excluded.value";
+
+/// Finds a table that another program has written or replaced, as a restore of that table alone does. A restore of the
+/// whole schema replaces Catga's own tables too, and its rows fit its position.
+pub(crate) const SELECT_FOREIGN_CHANGE: &str = r"
+    with tables as (
+        select *, id <> coalesce(to_regclass(quote_ident(name))::oid, 0) as is_replaced from catga_watched
+    )
+    select format(
+        '%s `%s`; if the rows are right, run `delete from %I.catga_watched`',
+        coalesce(change, 'another program has dropped or replaced'), name, current_schema()
+    )
+    from tables
+    where change is not null
+        or is_replaced and not exists (select from tables where is_replaced and name like 'catga\_%')
+    order by name limit 1";

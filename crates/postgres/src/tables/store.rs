@@ -12,6 +12,7 @@ use futures_util::future::{Either, select};
 use tokio::sync::Mutex;
 use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
+use tokio_postgres::types::{FromSqlOwned, ToSql};
 
 use crate::error::{is_disconnected, statement_error, store_error};
 use crate::location::Location;
@@ -19,14 +20,14 @@ use crate::session::Session;
 use crate::tables::query;
 use crate::tables::readers::Readers;
 use crate::tables::schema::{
-    SELECT_FINAL_POSITION, SELECT_NOTE, SELECT_POSITION, TOUCH, open, remove_former, schema_name,
-    search_path,
+    SELECT_FINAL_POSITION, SELECT_FOREIGN_CHANGE, SELECT_NOTE, SELECT_POSITION, TOUCH, open,
+    remove_former, schema_name, search_path,
 };
 use crate::tables::writer::{self, TransactionError};
 
 /// Ends the open transaction of a stalled node, so that another node can continue. A healthy node sends its next
-/// statement at once.
-const SETTINGS: &str = "set idle_in_transaction_session_timeout = '10s'";
+/// statement at once. `catga.folds` tells its writes from those of other programs.
+const SETTINGS: &str = "set idle_in_transaction_session_timeout = '10s'; set catga.folds = 'on'";
 
 /// Turns `synchronous_commit = off` into `local`, since the events of committed rows may be forgotten. All other
 /// values already wait for the sync.
@@ -236,12 +237,16 @@ impl PostgresTableStore {
         }
     }
 
-    async fn read_note(&self, name: &str) -> Result<Option<Vec<u8>>, TableError> {
+    async fn read_value<T: FromSqlOwned + Send>(
+        &self,
+        select: &'static str,
+        params: &[&(dyn ToSql + Sync)],
+    ) -> Result<Option<T>, TableError> {
         let mut writer = self.writer.lock().await;
         let session = self.session(&mut writer).await?;
         let read = async {
-            let select = session.prepare(SELECT_NOTE).await?;
-            session.client.query_opt(&select, &[&name]).await?.map(|row| row.try_get(0)).transpose()
+            let select = session.prepare(select).await?;
+            session.client.query_opt(&select, params).await?.map(|row| row.try_get(0)).transpose()
         };
         match read.await {
             Ok(value) => Ok(value),
@@ -317,7 +322,11 @@ impl TableStore for PostgresTableStore {
     }
 
     fn note(&self, name: &'static str) -> TableFuture<'_, Result<Option<Vec<u8>>, TableError>> {
-        Box::pin(self.read_note(name))
+        Box::pin(async move { self.read_value(SELECT_NOTE, &[&name]).await })
+    }
+
+    fn foreign_change(&self) -> TableFuture<'_, Result<Option<String>, TableError>> {
+        Box::pin(self.read_value(SELECT_FOREIGN_CHANGE, &[]))
     }
 
     fn prepare(&self, sql: &'static str) -> TableFuture<'_, Result<(), TableError>> {

@@ -3,6 +3,7 @@
 mod conformance;
 mod connections;
 mod crashes;
+mod foreign_changes;
 mod former_versions;
 mod log;
 mod proxy;

@@ -79,6 +79,8 @@ pub(crate) struct TableState {
     provenance: Arc<Provenance>,
     /// As of `folded`.
     dead_letters: Mutex<Arc<DeadLetters>>,
+    /// How another program has changed the rows.
+    foreign_change: Mutex<Option<String>>,
     /// Set once the database is open.
     queries: OnceLock<Queries>,
 }
@@ -101,6 +103,7 @@ impl TableState {
             least: AtomicU64::new(0),
             provenance: Arc::new(Provenance::of_table::<T>()),
             dead_letters: Mutex::default(),
+            foreign_change: Mutex::default(),
             queries: OnceLock::new(),
         }
     }
@@ -157,7 +160,12 @@ impl TableState {
             Finding::new("table-stopped", message).with("table", name)
         });
         let dead_letters = self.dead_letters().finding(name);
-        stopped.into_iter().chain(dead_letters).chain(self.provenance.findings())
+        let changed = self.foreign_change.lock().as_ref().map(|how| {
+            let message =
+                format!("table `{name}` may be wrong: {how}; otherwise {}", notes::REBUILD);
+            Finding::new("view-unproven", message).with("table", name)
+        });
+        stopped.into_iter().chain(dead_letters).chain(changed).chain(self.provenance.findings())
     }
 }
 

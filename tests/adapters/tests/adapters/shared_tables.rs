@@ -236,3 +236,33 @@ async fn a_node_starts_once_its_database_does() {
     assert!(invalid.contains("the URL of PostgreSQL has no host"), "{invalid}");
     assert!(!invalid.contains("secret"));
 }
+
+/// Its fold notes a change, as the trigger does for another program.
+struct Edited;
+
+#[table(name = "edited", schema = "create table edited (sku text)")]
+impl Edited {
+    fn sold(_event: &Sold) -> Rows {
+        rows!("update catga_watched set change = 'ann has emptied' where name = 'edited'")
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_by_another_program_is_a_finding() {
+    let server = catga_servers::Postgres::start(&[]).expect("a server");
+    let log = SharedLog::new(&NAMES);
+    for node in 0..2 {
+        log.elect(Some(node));
+        let builder = Catga::builder().tables(Postgres::new(server.url())).service(|n| {
+            let _ = n.table::<Edited>();
+            Shop { sales: n.table(), in_memory: n.projection() }
+        });
+        let started =
+            builder.name(NAMES[node]).backend(Member { log: log.clone(), node }).start().await;
+        let started = started.expect("starts");
+        let is_reported =
+            || started.health().degraded.concat().contains("ann has emptied `edited`");
+        wait_until("only the second node reports it", || is_reported() == (node == 1)).await;
+        sell(&started, &mut fastrand::Rng::with_seed(7)).await;
+    }
+}

@@ -50,8 +50,9 @@ pub(crate) async fn open(
     let opened = async {
         create(session, place, location).await?;
         let schema = schema_name(place);
-        let added = add_notes(session, &schema).await;
-        added.map_err(|error| store_error(session, &error, &schema, location))
+        let failed = |error: Error| store_error(session, &error, &schema, location);
+        add_notes(session, &schema).await.map_err(failed)?;
+        watch(session, &schema).await.map_err(failed)
     };
     let opened = opened.await;
     let end = if opened.is_ok() { "commit" } else { "rollback" };
@@ -67,6 +68,16 @@ async fn add_notes(session: &Session, schema: &str) -> Result<(), Error> {
         client.batch_execute(CREATE_NOTES).await?;
     }
     Ok(())
+}
+
+/// Lets the database note the writes of other programs. A table also works without that: its user may not be allowed
+/// to create triggers, or another program may hold a lock.
+async fn watch(session: &Session, schema: &str) -> Result<(), Error> {
+    let sql = concat!("savepoint watch; set local lock_timeout = '5s';", include_str!("watch.sql"));
+    let Err(error) = session.client.batch_execute(sql).await else { return Ok(()) };
+    let reason = session.reason(&error);
+    tracing::warn!(schema, reason, "cannot watch a table for the writes of other programs");
+    session.client.batch_execute("rollback to watch").await
 }
 
 async fn create(

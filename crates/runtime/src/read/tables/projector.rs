@@ -21,13 +21,13 @@ use crate::command::Commands;
 use crate::read::provenance::{Origin, Proof};
 
 /// The maximum number of events in one read from the journal.
-const PAGE: usize = 1024;
+pub(super) const PAGE: usize = 1024;
 
 /// The number of effects without rows after which the position is stored anyway, to bound what a start rereads.
 const POSITION_GAP: u64 = 10_000;
 
 /// How often the position in the database is read while there are no events. Another node may have moved it, and a
-/// database that was restored has an older one.
+/// database that was restored has an older one. Changes by other programs are looked for as often.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often a table whose dead letters are full looks for a retry or a discard.
@@ -114,8 +114,15 @@ impl TableProjector {
         if self.table.stopped.get().is_some() {
             return;
         }
-        let journal = &*commands.node.journal;
+        let (journal, mut check_at) = (&*commands.node.journal, Duration::ZERO);
         loop {
+            if commands.node.host.now() >= check_at && self.folder.work.outage().is_none() {
+                check_at = commands.node.host.now() + IDLE_POLL_INTERVAL;
+                // The next transaction reports an outage.
+                if let Ok(change) = self.store.foreign_change().await {
+                    *self.table.foreign_change.lock() = change;
+                }
+            }
             match self.advance(&commands, &mut check).await {
                 Ok(()) => {
                     self.folder.work.advanced();

@@ -1,0 +1,39 @@
+//! A table knows when another program has changed its rows.
+
+use crate::table::*;
+
+/// Gives `table` another identity, as a restore does.
+fn replace(table: &str) -> String {
+    format!(
+        "create table fresh (like {table} including all); insert into fresh table {table}; \
+         drop table {table}; alter table fresh rename to {table};"
+    )
+}
+
+#[tokio::test]
+async fn a_change_by_another_program_is_known_until_an_operator_accepts_it() {
+    let server = server(&[]);
+    let as_earlier_release = "update catga_progress set used_at = now(); delete from sales";
+    let whole_schema = ["sales", "catga_progress", "catga_notes"].map(replace).concat();
+    let cases = [
+        ("select from sales; analyze sales; create index on sales (cents)", false),
+        ("begin; delete from sales; rollback", false),
+        (as_earlier_release, false),
+        (&whole_schema, false),
+        (&replace("sales"), true),
+        ("update sales set cents = 1", true),
+        ("delete from sales", true),
+        ("truncate sales", true),
+    ];
+    for ((sql, is_change), at) in cases.into_iter().zip(0..) {
+        let running = open(&server.url()).await.expect("opened");
+        write(&*running, at, at + 1, &sold(&at.to_string())).await.expect("written");
+        execute(&server, &format!("set search_path = sales_1_7; {sql}")).await;
+        let change = running.foreign_change().await.expect("read");
+        assert_eq!(change.is_some(), is_change, "{sql}: {change:?}");
+        let restarted = open(&server.url()).await.expect("opened");
+        assert_eq!(restarted.foreign_change().await.expect("read"), change, "{sql}");
+        execute(&server, "delete from sales_1_7.catga_watched").await;
+        assert_eq!(running.foreign_change().await.expect("read"), None);
+    }
+}
