@@ -9,6 +9,9 @@ use crate::{DeadLetter, Finding};
 /// they share a stream. The table's database stores them with the rows, so the nodes that share it agree on them.
 ///
 /// It stores them in two parts, a base and a short tail, so that one more effect does not rewrite all.
+///
+/// Beyond `limits.parked`, a parked effect is not listed unless it adds a stream. The history has it: each effect on a
+/// stream of an earlier held one is held too.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DeadLetters {
     /// The offset of the effect that last changed them.
@@ -22,6 +25,7 @@ pub(super) struct DeadLetters {
     tags: BTreeSet<u64>,
     failed: usize,
     pub(super) has_unknown_tags: bool,
+    pub(super) has_unlisted: bool,
 }
 
 /// What a transaction changes in the dead letters.
@@ -56,9 +60,12 @@ pub(super) struct HeldEffect {
     /// The hashes of the tags of those events.
     #[prost(fixed64, repeated, tag = "4")]
     tags: Vec<u64>,
-    /// False if an earlier release has stored it.
+    /// False if an earlier release has stored it, or if unlisted effects may have any tags.
     #[prost(bool, tag = "5")]
     has_tags: bool,
+    /// True if parked effects after it may not be listed.
+    #[prost(bool, tag = "6")]
+    pub(super) precedes_unlisted: bool,
 }
 
 /// The event at which an effect has failed.
@@ -83,7 +90,28 @@ impl HeldEffect {
         let streams: BTreeSet<_> = events.iter().map(|event| event.meta.stream.as_str()).collect();
         let streams = streams.into_iter().map(str::to_owned).collect();
         let tags = events.iter().flat_map(|event| &*event.tags).map(hash_of).collect();
-        Self { offset: at.0, streams, failure, tags, has_tags: true }
+        Self { offset: at.0, streams, failure, tags, has_tags: true, precedes_unlisted: false }
+    }
+
+    /// True if it only waits behind the effects of `held`, and holds back no further stream.
+    pub(super) fn follows(&self, held: &[&DeadLetters]) -> bool {
+        self.failure.is_none()
+            && self.streams.iter().all(|stream| held.iter().any(|it| it.has_stream(stream)))
+    }
+
+    /// What must be listed of an effect that [follows](Self::follows) `held`, once the list is full.
+    pub(super) fn beyond_limit(self, held: &[&DeadLetters]) -> Option<Self> {
+        let has_tags = held.iter().any(|it| it.has_unknown_tags)
+            || self.has_tags
+                && self.tags.iter().all(|tag| held.iter().any(|it| it.tags.contains(tag)));
+        let is_implied = has_tags && held.iter().any(|it| it.has_unlisted);
+        (!is_implied).then_some(Self { has_tags, precedes_unlisted: true, ..self })
+    }
+}
+
+impl Part {
+    pub(super) fn has_unlisted(&self) -> bool {
+        self.effects.iter().any(|effect| effect.precedes_unlisted)
     }
 }
 
@@ -129,7 +157,7 @@ impl DeadLetters {
     /// A tail of about the square root of the base makes the fewest writes.
     fn rewrites_base(&self, change: &Change) -> bool {
         let tail_len = self.effects.len() - self.base_len + change.added.effects.len();
-        change.replaces || tail_len > self.base_len.isqrt()
+        change.replaces || change.added.has_unlisted || tail_len > self.base_len.isqrt()
     }
 
     pub(super) fn push(&mut self, effect: HeldEffect) {
@@ -137,6 +165,7 @@ impl DeadLetters {
         self.tags.extend(&effect.tags);
         self.failed += usize::from(effect.failure.is_some());
         self.has_unknown_tags |= !effect.has_tags;
+        self.has_unlisted |= effect.precedes_unlisted;
         self.effects.push(effect);
     }
 
@@ -189,9 +218,10 @@ impl DeadLetters {
     pub(super) fn finding(&self, table: &str) -> Option<Finding> {
         let first = self.effects.iter().find_map(|effect| effect.failure.as_ref())?;
         let (failed, parked) = self.counts();
+        let more = if self.has_unlisted { " or more" } else { "" };
         let message = format!(
             "table `{table}` lacks the rows of its dead letters ({failed}) and of the effects behind them \
-             ({parked}); retry or discard them with `letters {table}`. The first error: {}",
+             ({parked}{more}); retry or discard them with `letters {table}`. The first error: {}",
             first.error
         );
         Some(Finding::new("table-dead-letters", message).with("table", table))

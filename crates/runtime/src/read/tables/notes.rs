@@ -10,6 +10,10 @@ const PROOF: &str = "proof";
 const DEAD_LETTERS: &str = "dead-letters";
 const TAIL: &str = "dead-letters-tail";
 
+/// Precedes dead letters with unlisted effects. No message begins so: earlier releases, which would lose those effects,
+/// cannot decode it.
+const HAS_UNLISTED: &[u8] = &[0];
+
 /// The position of a database, and its notes. They may be newer than the position, which then fences the next
 /// transaction.
 #[derive(Debug, Default)]
@@ -49,7 +53,8 @@ impl Notes {
         proof.dead_letters_at = known.changed_at.max(change.at);
         let changed = (change.at > 0).then(|| {
             let (part, is_base) = known.part_with(change);
-            (if is_base { DEAD_LETTERS } else { TAIL }, part.encode_to_vec())
+            let mark = if part.has_unlisted() { HAS_UNLISTED } else { &[] };
+            (if is_base { DEAD_LETTERS } else { TAIL }, [mark, &part.encode_to_vec()].concat())
         });
         [(PROOF, proof.encode_to_vec())].into_iter().chain(changed).collect()
     }
@@ -59,7 +64,8 @@ async fn read<T: Message + Default>(
     store: &dyn TableStore,
     name: &'static str,
 ) -> Result<Option<T>, TableError> {
-    let decoded = store.note(name).await?.map(|bytes| T::decode(&*bytes)).transpose();
+    let decode = |bytes: Vec<u8>| T::decode(bytes.strip_prefix(HAS_UNLISTED).unwrap_or(&bytes));
+    let decoded = store.note(name).await?.map(decode).transpose();
     decoded.map_err(|error| {
         TableError::Damaged(format!("cannot decode its note `{name}`: {error}; {REBUILD}"))
     })

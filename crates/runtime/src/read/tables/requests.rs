@@ -7,6 +7,7 @@ use catga_host::timeout;
 use catga_journal::Journal;
 use parking_lot::Mutex;
 
+use super::dead_letters::HeldEffect;
 use super::{TableDefinition, TableState};
 use crate::DeadLetter;
 use crate::base::context::check_incarnation;
@@ -27,6 +28,10 @@ impl Request {
     /// True if `event` is a request, for any table.
     pub(super) fn is(event: &RecordedEvent) -> bool {
         [RETRY, DISCARD].contains(&&*event.name)
+    }
+
+    pub(super) fn is_for(self, effect: &HeldEffect) -> bool {
+        effect.offset == self.effect.0 && effect.failure.is_some()
     }
 
     /// None if the request is for another table or version. Its payload has the version (u32) and the offset (u64), in

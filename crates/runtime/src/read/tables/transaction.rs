@@ -1,10 +1,14 @@
+use std::collections::BTreeSet;
+
 use catga_core::{Fault, Offset, RecordedEvent, Statement};
 use catga_journal::Filter;
 
 use super::batch::{Batch, Step};
 use super::dead_letters::{Change, DeadLetters, FailedEvent, HeldEffect};
 use super::folder::Folder;
+use super::projector::PAGE;
 use super::requests::Request;
+use crate::base::race::yield_now;
 use crate::command::Commands;
 
 /// The most characters of an error that a dead letter keeps.
@@ -52,7 +56,6 @@ impl<'a> Transaction<'a> {
             folder,
             commands,
         };
-        let offset = |event: &RecordedEvent| event.meta.position.offset;
         for events in batch.events.chunk_by(|one, next| offset(one) == offset(next)) {
             let at = offset(&events[0]);
             if Request::is(&events[0]) {
@@ -74,16 +77,16 @@ impl<'a> Transaction<'a> {
                 }
                 Some(failure)
             };
+            let effect = HeldEffect::new(at, events, failure);
             // The limits do not hold before a request, or the table would never reach the one that makes room.
-            if let Some(why) = this.no_room_for(failure.as_ref(), can_keep)
+            if let Some(why) = this.no_room_for(&effect, can_keep)
                 && (!can_keep
                     || Request::newest(&*commands.node.journal, &folder.definition).await? < at)
             {
                 (this.stop, this.upto) = (Some(why), Offset(at.0 - 1));
                 break;
             }
-            this.change.at = at.0;
-            this.change.added.push(HeldEffect::new(at, events, failure));
+            this.hold(effect, at);
         }
         Ok(this)
     }
@@ -127,47 +130,97 @@ impl<'a> Transaction<'a> {
 
     /// Retries or discards a dead letter, and folds the effects that no longer wait behind one.
     async fn handle(&mut self, request: Request, at: Offset) -> Result<(), Fault> {
-        let is_requested = |it: &HeldEffect| it.offset == request.effect.0 && it.failure.is_some();
-        let effects: Vec<_> = self.held().flat_map(DeadLetters::effects).cloned().collect();
-        if !effects.iter().any(is_requested) {
+        let listed: Vec<_> =
+            self.held().into_iter().flat_map(DeadLetters::effects).cloned().collect();
+        if !listed.iter().any(|it| request.is_for(it)) {
             return Ok(());
         }
         self.change = Change { at: at.0, replaces: true, ..Change::default() };
-        let filter = Filter::Names(self.folder.definition.events);
-        for mut effect in effects {
-            if is_requested(&effect) && request.is_discard {
-                continue;
-            }
-            let is_released =
-                effect.failure.is_none() && !effect.streams.iter().any(|it| self.is_held(it));
-            if is_requested(&effect) || is_released {
-                let before = Offset(effect.offset.saturating_sub(1));
-                let mut events = self.commands.node.journal.page(before, &filter, 1).await?.events;
-                events.retain(|event| event.meta.position.offset.0 == effect.offset);
-                let attempts =
-                    effect.failure.as_ref().map_or(1, |it| it.attempts.saturating_add(1));
-                let Err(failure) = self.add_effect(&events, at, attempts) else { continue };
-                effect.failure = Some(failure);
-            }
-            self.change.added.push(effect);
+        let (mut listed, mut streams) = (listed.into_iter().peekable(), BTreeSet::new());
+        while let Some(effect) = listed.next_if(|it| !it.precedes_unlisted) {
+            streams.extend(effect.streams.iter().cloned());
+            self.reconsider(effect, request, at).await?;
         }
+        // From here on, only the history has all held effects.
+        let mut after = listed.peek().map_or(at, |it| Offset(it.offset.saturating_sub(1)));
+        let (commands, filter) = (self.commands, Filter::Names(self.folder.definition.events));
+        while after < at {
+            let mut page =
+                commands.releases.page(&*commands.node.journal, after, &filter, PAGE).await?;
+            page.events.retain(|event| offset(event) < at);
+            for events in page.events.chunk_by(|one, next| offset(one) == offset(next)) {
+                let known = listed.next_if(|it| it.offset == offset(&events[0]).0);
+                if known.is_some()
+                    || events.iter().any(|it| streams.contains(it.meta.stream.as_str()))
+                {
+                    let failure = known.and_then(|it| it.failure);
+                    let effect = HeldEffect::new(offset(&events[0]), events, failure);
+                    streams.extend(effect.streams.iter().cloned());
+                    self.reconsider(effect, request, at).await?;
+                }
+            }
+            after = page.upto;
+            yield_now().await;
+        }
+        match listed.next() {
+            Some(it) => {
+                Err(Fault::internal(format!("its held effect {} is not in the history", it.offset)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Discards or folds a held `effect` if `request` allows that, or holds it again.
+    async fn reconsider(
+        &mut self,
+        mut effect: HeldEffect,
+        request: Request,
+        at: Offset,
+    ) -> Result<(), Fault> {
+        if request.is_for(&effect) && request.is_discard {
+            return Ok(());
+        }
+        let is_released =
+            effect.failure.is_none() && !effect.streams.iter().any(|it| self.is_held(it));
+        if request.is_for(&effect) || is_released {
+            let filter = Filter::Names(self.folder.definition.events);
+            let before = Offset(effect.offset.saturating_sub(1));
+            let mut events = self.commands.node.journal.page(before, &filter, 1).await?.events;
+            events.retain(|event| offset(event).0 == effect.offset);
+            let attempts = effect.failure.as_ref().map_or(1, |it| it.attempts.saturating_add(1));
+            let Err(failure) = self.add_effect(&events, at, attempts) else { return Ok(()) };
+            effect.failure = Some(failure);
+        }
+        self.hold(effect, at);
         Ok(())
     }
 
-    /// Why the table stops instead of holding one more effect, which has failed with `failure` or must be parked.
-    fn no_room_for(&self, failure: Option<&FailedEvent>, can_keep: bool) -> Option<String> {
+    fn hold(&mut self, effect: HeldEffect, at: Offset) {
+        let (held, is_full) = (self.held(), self.counts().1 >= self.commands.node.limits.parked);
+        let listed = if is_full && effect.follows(&held) {
+            effect.beyond_limit(&held)
+        } else {
+            Some(effect)
+        };
+        if let Some(effect) = listed {
+            self.change.at = at.0;
+            self.change.added.push(effect);
+        }
+    }
+
+    /// Why the table stops instead of holding one more `effect`.
+    fn no_room_for(&self, effect: &HeldEffect, can_keep: bool) -> Option<String> {
         const REMEDY: &str = "retry or discard the dead letters with `letters`";
-        let counts = self.held().map(DeadLetters::counts);
-        let (failed, parked) = counts.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
+        let (failed, parked) = self.counts();
         let limits = &self.commands.node.limits;
-        match failure {
+        match &effect.failure {
             Some(FailedEvent { error, .. }) if !can_keep => {
                 Some(format!("{error}; correct its fold, raise its version and restart the node"))
             }
             Some(FailedEvent { error, .. }) if failed >= limits.dead_letters => Some(format!(
                 "{error}; its dead letters have reached `limits.dead_letters`: {REMEDY}"
             )),
-            None if parked >= limits.parked => Some(format!(
+            None if parked >= limits.parked && !effect.follows(&self.held()) => Some(format!(
                 "the effects behind its dead letters have reached `limits.parked`: {REMEDY}"
             )),
             _ => None,
@@ -175,11 +228,26 @@ impl<'a> Transaction<'a> {
     }
 
     /// The effects that the rows lack so far, oldest first.
-    fn held(&self) -> impl Iterator<Item = &DeadLetters> {
-        (!self.change.replaces).then_some(self.known).into_iter().chain([&self.change.added])
+    fn held(&self) -> Vec<&DeadLetters> {
+        (!self.change.replaces)
+            .then_some(self.known)
+            .into_iter()
+            .chain([&self.change.added])
+            .collect()
+    }
+
+    /// The numbers of failed and of listed parked effects.
+    fn counts(&self) -> (usize, usize) {
+        let counts = self.held().into_iter().map(DeadLetters::counts);
+        counts.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
     }
 
     fn is_held(&self, stream: &str) -> bool {
-        self.held().any(|letters| letters.has_stream(stream))
+        !self.change.replaces && self.known.has_stream(stream)
+            || self.change.added.has_stream(stream)
     }
+}
+
+fn offset(event: &RecordedEvent) -> Offset {
+    event.meta.position.offset
 }

@@ -105,15 +105,43 @@ async fn a_discard_ends_the_stop_of_a_table_whose_dead_letters_are_full() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = start_v2(dir.path(), 1).await;
     for last in [3, 4] {
-        for cents in [-1, 1, 2, last] {
-            sell(&node, "tea", &[cents]).await;
+        for (sku, cents) in [("milk", -1), ("tea", -1), ("tea", last)] {
+            sell(&node, sku, &[cents]).await;
         }
         assert_eq!(findings(&node), ["table-stopped", "table-dead-letters"]);
-        let letter = node.dead_letters("sales").await.expect("listed").remove(0);
-        node.discard_dead_letter("sales", letter.position, letter.index).await.expect("requested");
-        wait_until("the table runs again", || findings(&node).is_empty()).await;
+        for left in [1, 0] {
+            let letter = node.dead_letters("sales").await.expect("listed").remove(0);
+            node.discard_dead_letter("sales", letter.position, letter.index)
+                .await
+                .expect("requested");
+            wait_until("the table runs again", || findings(&node).len() == left).await;
+        }
         assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("tea", 1, last)]));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn any_number_of_effects_wait_behind_a_dead_letter() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start_v2(dir.path(), 2).await;
+    for cents in [-1, 1, 2, 3, 4, -1, 5, 6, 7, 8, 9] {
+        sell(&node, "tea", &[cents]).await;
+    }
+    for cents in [1, -1, 2] {
+        sell(&node, "milk", &[cents]).await;
+    }
+    assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("milk", 1, 1)]));
+    node.send(SellFirst { sku: "rice".into() }).await.expect("no held effect has its tag");
+    node.shutdown().await;
+    let node = start_v2(dir.path(), 2).await;
+    for (milk, tea) in [(1, 4), (1, 9), (2, 9)] {
+        let letter = node.dead_letters("sales").await.expect("listed").remove(0);
+        node.discard_dead_letter("sales", letter.position, letter.index).await.expect("requested");
+        letters(&node).await;
+        let rows = vec![sale("milk", 1, milk), sale("rice", 1, 1), sale("tea", 1, tea)];
+        assert_eq!(node.ask(GetSales {}).await, Ok(rows));
+    }
+    assert_eq!(letters(&node).await, []);
 }
 
 /// A table whose last dead letter is stored while a query runs.

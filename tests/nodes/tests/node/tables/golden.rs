@@ -4,6 +4,7 @@
 
 use catga::DataDir;
 use catga_tests::copy_dir;
+use catga_tests::shop::{CancelOrder, shop};
 
 use super::*;
 
@@ -51,6 +52,49 @@ async fn data_of_this_build_is_readable() {
     std::fs::write(path.join("failed-at.txt"), failed_at.to_string()).expect("written");
     node.shutdown().await;
     check(&path).await;
+}
+
+/// Starts a node that lists one parked effect, and whose schedules never succeed.
+async fn start_troubled(dir: &Path, cron: &str) -> Node {
+    let mut limits = catga::Limits::default();
+    limits.parked = 1;
+    let skipped = catga::Schedule::new("skipped", cron, |_| -> Sell { panic!("no command") });
+    let builder = shop()
+        .service(|n| Shop::<SalesV2> { sales: n.table(), in_memory: n.projection() })
+        .schedule("rejected", cron, || CancelOrder { id: Uuid::nil().into() })
+        .schedule_with(skipped.missed(catga::Missed::All));
+    let builder = builder.name("golden").limits(limits);
+    let node =
+        builder.data_dir(DataDir::new(dir).segment_bytes(4096)).start().await.expect("starts");
+    let has = |code| node.health().findings.iter().any(|it| it.code == code);
+    wait_until("both are reported", || has("schedule-rejected") && has("schedule-skipped")).await;
+    node
+}
+
+/// `GOLDEN_UNLISTED=DIR` writes such a directory.
+#[tokio::test]
+async fn unlisted_effects_and_the_findings_of_schedules_are_readable() {
+    const RARELY: &str = "0 0 29 2 *";
+    if let Some(path) = std::env::var_os("GOLDEN_UNLISTED") {
+        start_troubled(path.as_ref(), "* * * * * *").await.shutdown().await;
+        let node = start_troubled(path.as_ref(), RARELY).await;
+        for cents in [-1, 1, 2, 3, 4] {
+            sell(&node, "tea", &[cents]).await;
+        }
+        while node.schedules().await.expect("listed").iter().any(|it| !it.cron.starts_with(RARELY))
+        {
+            tokio::task::yield_now().await;
+        }
+        node.shutdown().await;
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables/unlisted"), dir.path());
+    let node = start_troubled(dir.path(), RARELY).await;
+    let letter = node.dead_letters("sales").await.expect("listed").remove(0);
+    assert_eq!(letter.parked, 2);
+    node.discard_dead_letter("sales", letter.position, letter.index).await.expect("requested");
+    assert!(node.dead_letters("sales").await.expect("listed").is_empty());
+    assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("tea", 1, 4)]));
 }
 
 /// `SalesV2` with the same source, and another `rows!`.
