@@ -19,7 +19,7 @@ pub struct AnswerVersion {
 }
 
 impl AnswerVersion {
-    /// The write that an effect needs to carry these versions.
+    /// The write that an effect needs to carry these versions. It must be its last one.
     pub fn to_write(self) -> RecordWrite {
         let numbers = (self.handler, self.reply_since, self.caller);
         RecordWrite { key: StreamName::new(CATEGORY, &numbers), value: None }
@@ -27,11 +27,9 @@ impl AnswerVersion {
 
     /// The versions among the writes of an effect, if it has them.
     pub fn of(writes: &[RecordWrite]) -> Option<Self> {
-        writes.iter().find_map(|write| {
-            let numbers = write.key.as_str().strip_prefix(CATEGORY)?.strip_prefix('/')?;
-            let mut numbers = numbers.split('/').map(|number| number.parse().ok());
-            let mut next = || numbers.next().flatten();
-            Some(Self { handler: next()?, reply_since: next()?, caller: next()? })
-        })
+        let numbers = writes.last()?.key.as_str().strip_prefix(CATEGORY)?.strip_prefix('/')?;
+        let mut numbers = numbers.split('/').map(|number| number.parse().ok());
+        let mut next = || numbers.next().flatten();
+        Some(Self { handler: next()?, reply_since: next()?, caller: next()? })
     }
 }

@@ -12,7 +12,7 @@ use super::id_names::IdNames;
 use super::instance::Instance;
 use super::record::Blocker;
 use super::run_history::RunHistory;
-use super::stand_ins::{Place, StandIns, changed_input};
+use super::stand_ins::{Batch, Place, StandIns, batch_of, changed_input};
 use super::unclaimed::{Likeness, UnclaimedSteps, has_same_kind};
 use super::upcast::current_result;
 use crate::command::catalog::{Catalog, Handler};
@@ -226,8 +226,9 @@ impl Function {
         let (mut others, mut matched) = (Vec::new(), Ok(()));
         let requests: Vec<_> = self.driver.take_boxed_requests().collect();
         let events = requests.iter().filter(|(_, it)| matches!(it.action, Action::Event(_)));
-        let waits: Vec<_> =
-            events.map(|(_, it)| Some(self.unclaimed.find(catalog, history, it)?.0)).collect();
+        let found = events.map(|(_, it)| self.unclaimed.find(catalog, history, it));
+        let mut waits: Vec<_> = found.map(|it| Some(batch_of(it?.0, history))).collect();
+        waits.sort_unstable();
         for (id, request) in requests {
             if let Some(name) =
                 request.name.as_ref().filter(|name| !self.names.insert((*name).clone()))
@@ -287,7 +288,7 @@ impl Function {
     fn same_step(
         &self,
         request: &StepRequest,
-        waits: &[Option<u32>],
+        waits: &[Option<Batch>],
         catalog: &Catalog,
         history: &RunHistory,
     ) -> Result<Option<u32>, Blocker> {

@@ -23,6 +23,13 @@ const INPUT_CHARS_MAX: usize = 130;
 /// The most steps between a timer and the wait for an event that it limits.
 const RACE_STEPS_MAX: u32 = 8;
 
+/// The steps that were planned together: the step whose result they followed, and their time.
+pub(super) type Batch = (Option<u32>, Timestamp);
+
+pub(super) fn batch_of(number: u32, history: &RunHistory) -> Batch {
+    (history.step(number).after, history.step(number).planned_at)
+}
+
 /// How far a replay has come among the recorded steps.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Place {
@@ -119,21 +126,20 @@ impl StandIns {
         Ok(())
     }
 
-    /// The recorded timer with the time of `request`, which has no name. `waits` has the recorded step of each event
-    /// that the function asks for together with it.
+    /// The recorded timer with the time of `request`, which has no name. `waits` has the recorded batches of the events
+    /// that the function asks for together with it, sorted.
     ///
     /// Two timers may have the same time. If one is a timeout for an event and the other is not, taking the wrong one
     /// would decide that race a second time.
     pub(super) fn same_timer(
         &self,
         request: &StepRequest,
-        waits: &[Option<u32>],
+        waits: &[Option<Batch>],
         unclaimed: &UnclaimedSteps,
         history: &RunHistory,
     ) -> Result<Option<u32>, Blocker> {
-        let batch = |number: u32| (history.step(number).after, history.step(number).planned_at);
-        let is_with_waits =
-            |timer: u32| waits.iter().flatten().any(|it| batch(*it) == batch(timer));
+        let batch = |number: u32| batch_of(number, history);
+        let is_with_waits = |timer: u32| waits.binary_search(&Some(batch(timer))).is_ok();
         let has_unasked_wait = |timer: u32| {
             let near = timer.saturating_sub(RACE_STEPS_MAX)..=timer.saturating_add(RACE_STEPS_MAX);
             near.filter(|it| (*it as usize) < history.steps.len()).any(|it| {
@@ -150,7 +156,7 @@ impl StandIns {
                     return Ok(Some(timer));
                 }
                 [] if has_unasked_wait(timer) => ("with", "without"),
-                [_, ..]
+                [.., Some(_)]
                     if !is_with_waits(timer) && unclaimed.all_same(request).any(is_with_waits) =>
                 {
                     ("without", "with")

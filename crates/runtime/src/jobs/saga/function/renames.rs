@@ -49,12 +49,17 @@ impl Function {
         let unasked = self.unclaimed.all();
         let is_midway = unasked.iter().any(|step| history.step(*step).is_open());
         let (mut asked_later, mut trials) = (std::mem::take(&mut self.asked_later), 0);
-        for request in self.new.values().filter(|it| !Self::is_declared_new(it, &unasked, history))
-        {
+        // An operator has answered a changed input of these commands with `skip`.
+        let skipped = unasked.iter().map(|step| history.step(*step));
+        let skipped = skipped.filter(|step| step.is_skipped && step.plan.name.is_none());
+        let declared_new: BTreeSet<_> = skipped.map(|step| step.plan.operation.as_str()).collect();
+        let mut in_doubt: Vec<_> = unasked.difference(&asked_later).copied().collect();
+        for request in self.new.values().filter(|it| !declared_new.contains(it.operation)) {
+            if trials == TRIALS_MAX {
+                break;
+            }
             let is_candidate = |it: &u32| self.may_be(request, *it, is_midway, history);
-            let candidates: Vec<_> = unasked.iter().copied().filter(is_candidate).collect();
-            let mut likeliest = candidates.clone();
-            likeliest.retain(|step| !asked_later.contains(step));
+            let mut likeliest: Vec<_> = in_doubt.iter().copied().filter(is_candidate).collect();
             likeliest.sort_by_key(|step| unlikeness(request, &history.step(*step).plan));
             for number in likeliest.into_iter().take(CANDIDATES_MAX) {
                 let step = history.step(number);
@@ -85,8 +90,10 @@ impl Function {
                 let is_asked =
                     |it: &&u32| !trial.function.unclaimed.contains(**it, &history.step(**it).plan);
                 asked_later.extend(unasked.iter().filter(is_asked));
+                in_doubt.retain(|step| !asked_later.contains(step));
                 // The function asks for other recorded steps first, so the request is not in this step's place.
-                let is_moved = candidates.iter().any(|it| *it < number && asked_later.contains(it));
+                let is_moved =
+                    unasked.range(..number).any(|it| asked_later.contains(it) && is_candidate(it));
                 let is_other =
                     is_moved && (trial.has_later_steps || !has_same_input(request, &step.plan));
                 if !asked_later.contains(&number) && !is_other {
@@ -96,17 +103,6 @@ impl Function {
         }
         self.asked_later = asked_later;
         Ok(())
-    }
-
-    /// True if an operator has answered a changed input of this command with `skip`.
-    fn is_declared_new(
-        request: &StepRequest,
-        unasked: &BTreeSet<u32>,
-        history: &RunHistory,
-    ) -> bool {
-        unasked.iter().map(|step| history.step(*step)).any(|step| {
-            step.is_skipped && step.plan.name.is_none() && step.plan.operation == request.operation
-        })
     }
 
     /// True if `request` may be the step `number`, which the function has not asked for. `is_midway` is true if it has
