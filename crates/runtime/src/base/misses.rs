@@ -62,20 +62,42 @@ impl MissCheck {
         self.selected_page(journal, range, None, &|event| filter.wants(&event.name)).await;
     }
 
+    /// As [`selected_page`](Self::selected_page). A certain miss is also a finding, since no state of a subscriber
+    /// shows it. The names of compacted events are gone, so those prove nothing.
+    pub(crate) async fn subscribed_page(
+        &mut self,
+        node: &NodeContext,
+        range: (Offset, Offset),
+        wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
+    ) {
+        if self.selected_page(&*node.journal, range, None, wants).await
+            && matches!(node.journal.has_forgotten(range, &|_| false).await, Ok(false))
+        {
+            let name = self.reader.name;
+            let text = format!(
+                "subscriber `{name}` has missed events that were forgotten before it read them; check its work for \
+                 the ended streams, and choose a longer `ended`"
+            );
+            let finding = Finding::new("subscriber-missed-events", text).with("subscriber", name);
+            node.incidents.report(finding, node.host.now());
+        }
+    }
+
     /// As [`page`](Self::page), for a reader of the events for which `wants` is true, all of which are in `stream`.
+    /// Returns true if it has reported a miss.
     pub(crate) async fn selected_page(
         &mut self,
         journal: &dyn Journal,
         (after, mut upto): (Offset, Offset),
         stream: Option<&StreamName>,
         wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
-    ) {
+    ) -> bool {
         if after >= journal.forgotten_upto() {
             self.expects_all = Some(after > Offset::ZERO);
-            return;
+            return false;
         }
         if !*self.expects_all.get_or_insert(after > Offset::ZERO) {
-            return;
+            return false;
         }
         if let Some(stream) = stream
             && let Ok(mark) = journal.record(&KeptFrom::key(stream)).await
@@ -98,5 +120,6 @@ impl MissCheck {
                  the ended streams, and choose a longer `ended`"
             );
         }
+        self.expects_all == Some(false)
     }
 }

@@ -60,7 +60,7 @@ impl<'a> NodeSubscriber<'a> {
                     let wants = |event: &RecordedEvent| {
                         filter.wants(&event.name) && !cursor.is_past(EventPosition::of(event))
                     };
-                    check.selected_page(journal, (cursor.upto, page.upto), None, &wants).await;
+                    check.subscribed_page(&commands.node, (cursor.upto, page.upto), &wants).await;
                     for event in &page.events {
                         let position = EventPosition::of(event);
                         if cursor.is_past(position) {

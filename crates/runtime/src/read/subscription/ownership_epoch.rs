@@ -195,7 +195,7 @@ impl<'o> OwnershipEpoch<'o> {
         let wants = |event: &RecordedEvent| {
             filter.wants(&event.name) && !cursor.is_past(EventPosition::of(event))
         };
-        self.miss_check.selected_page(journal, (cursor.upto, page.upto), None, &wants).await;
+        self.miss_check.subscribed_page(&commands.node, (cursor.upto, page.upto), &wants).await;
         if let SubscriptionTarget::Outbox(outbox) = target
             && !Box::pin(self.publishing.publish_page(&mut self.recorder, outbox, &page.events))
                 .await?

@@ -77,5 +77,9 @@ fn subscribers_that_a_release_has_left_out_are_counted_when_they_return() {
             restart(with_auditors, &[]).await,
             [r#"{kind="subscriber",name="audit"} 1"#, r#"{kind="subscriber",name="display"} 1"#]
         );
+        for name in ["audit", "display"] {
+            let reasons = app.node().health().degraded.concat();
+            assert!(reasons.contains(&format!("subscriber `{name}` has missed")), "{reasons}");
+        }
     });
 }
