@@ -27,6 +27,7 @@ mod random_functions;
 mod releases;
 mod renamed_fields;
 mod renames;
+mod rounds;
 mod rules;
 mod schedules;
 mod sends;

@@ -9,7 +9,8 @@ use prost::Message;
 /// Begins a cause that is recorded as the answer of an effect without a caller. No JSON or MessagePack has its first byte.
 const MARK: &[u8] = b"\xc1catga.cause";
 
-/// The most links that a job passes from the sagas that it has called to the next one, which records them.
+/// The most links that a job passes from the sagas that it has called to the next one, which records them, and
+/// that a subscriber passes to its next round.
 const LINKS_MAX: usize = 64;
 
 /// Where a chain of subscribers, sends and sagas began. Its sagas get the events from there on, however late they begin.
@@ -48,6 +49,11 @@ pub(crate) struct Chain {
 }
 
 impl Chain {
+    /// Its name in the keys of records.
+    pub(crate) fn key(self) -> String {
+        format!("{:x}.{:x}.{:x}.{:x}", self.offset, self.event.0, self.event.1, self.command)
+    }
+
     /// The version of the event that began the chain, if that is in `stream`.
     pub(crate) fn version_in(self, stream: &str) -> u64 {
         if self.event.0 == payload_hash(stream.as_bytes()) { self.event.1 } else { 0 }
@@ -55,8 +61,8 @@ impl Chain {
 }
 
 impl Cause {
-    /// The cause of what `subscriber` records for `event`. That is the event, unless it belongs to a chain
-    /// that has not come to this subscriber before.
+    /// The cause of what `subscriber` records for `event`. That is the event, unless it belongs to a chain. If that
+    /// has come to this subscriber before, a round begins at the event.
     pub(crate) async fn of_delivery(
         journal: &dyn Journal,
         subscriber: &str,
@@ -71,8 +77,14 @@ impl Cause {
             }
             && let Some(recorded) = outcome.payload.strip_prefix(MARK)
             && let Ok(mut cause) = Self::decode(recorded)
-            && cause.add(&format!("subscriber {subscriber}"))
+            && let is_new = cause.add(&format!("subscriber {subscriber}"))
+            && (is_new || cause.links.len() < LINKS_MAX)
         {
+            if !is_new {
+                cause.begin_again(Some(meta.position.offset.0));
+                // Without its version: earlier events of other types in this stream count.
+                cause.stream = meta.stream.to_string();
+            }
             cause.links.insert(format!("{} {}", event.name, meta.stream), meta.version);
             return Ok(cause);
         }

@@ -3,6 +3,7 @@
 use prost::Message;
 
 use super::event::Plan;
+use super::receipts::Receipt;
 use super::record::Blocker;
 use crate::command::sends::Cause;
 use crate::jobs::agenda::failures::Failures;
@@ -21,6 +22,8 @@ fn fields_of_earlier_releases_keep_their_meaning() {
     assert_eq!(read::<Blocker>(b"\x32\x05\x12\x03pay").asked.expect("a plan").operation, "pay");
     let chain = read::<Cause>(b"\x30\x05\x3a\x07order/1\x40\x02").chain("pay", 9);
     assert_eq!((chain.offset, chain.version_in("order/1")), (5, 2));
+    let receipt = read::<Receipt>(b"\x0a\x04\x08\x05\x10\x02\x11\x07\0\0\0\0\0\0\0");
+    assert_eq!((receipt.event.offset, receipt.event.version, receipt.family), (5, 2, 7));
     let linked = read::<Cause>(b"\x2a\x10\x0a\x0cpaid order/1\x10\x07");
     assert_eq!(linked.version_in("order/1", &["paid order/1".to_owned()]), 7);
 }

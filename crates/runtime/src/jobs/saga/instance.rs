@@ -179,7 +179,7 @@ impl Instance {
                 tuple_order: began.tuple_order,
             })
         });
-        let has_event = matches!(&change, SagaChange::Completed(result) if result.event.is_some());
+        let got = if let SagaChange::Completed(result) = &change { result.event } else { None };
         let event = SagaEvent { summary, ..SagaEvent::new(at, step, change) };
         self.append(&event);
         let history = &mut self.history;
@@ -187,8 +187,9 @@ impl Instance {
         self.record.is_compensating = history.outcome.is_some();
         self.record.is_half_full =
             history.steps.len() > STEPS_MAX / 2 || history.bytes > RUN_BYTES_MAX / 2;
-        if has_event {
+        if let Some(event) = got {
             self.share_cursor(step);
+            self.write_receipts(step, event);
         }
     }
 

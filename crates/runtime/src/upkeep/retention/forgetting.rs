@@ -17,7 +17,7 @@ use crate::command::stored::unreadable;
 use crate::command::streams::retention_queue::RetentionQueue;
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::saga::event::ANSWERED;
-use crate::jobs::saga::saga_needing;
+use crate::jobs::saga::{receipts_before, saga_needing};
 use crate::read::subscription::{recorded_subscribers, streams_with_dead_letters};
 
 /// The maximum number of entries in one effect.
@@ -25,6 +25,9 @@ const BATCH: usize = 256;
 
 /// The maximum total size of their keys.
 const BATCH_BYTES: usize = 256 << 10;
+
+/// The most receipts of sagas that one effect removes.
+const RECEIPTS_MAX: usize = 2048;
 
 /// How long an entry may be blocked before the leader reports a health warning.
 const WARN_AFTER: Duration = Duration::from_hours(7 * 24);
@@ -172,7 +175,7 @@ impl Batch {
     /// Commits the marks. After a conflict, the entries stay for the next round.
     async fn commit(self, commands: &Commands, holds: &Holds) -> Result<(), Fault> {
         let Self { mut writes, marks, .. } = self;
-        let streams = marks.len();
+        let (streams, mut receipts) = (marks.len(), Vec::new());
         writes.append(holds.reports_unchanged.clone());
         for (stream, kept) in marks {
             let key = KeptFrom::key(&stream);
@@ -183,14 +186,28 @@ impl Batch {
                 writes.require(key, head.map(|head| head.offset));
                 writes.records.push(kept.write(&stream));
             }
+            if stream.category() != catga_core::saga::CATEGORY {
+                receipts.extend(receipts_before(&*commands.node.journal, &stream, kept).await?);
+            }
         }
+        let mut removals = receipts.chunks(RECEIPTS_MAX).map(removal_of);
+        writes.append(removals.next().unwrap_or_default());
         if !writes.records.is_empty()
             && let Some(offset) = commands.committer.commit_writes(writes, &NO_CONTEXT).await?
         {
             tracing::debug!(streams, %offset, "forgot the earlier events of streams");
+            for removal in removals {
+                commands.committer.commit_writes(removal, &NO_CONTEXT).await?;
+            }
         }
         Ok(())
     }
+}
+
+fn removal_of(keys: &[StreamName]) -> Writes {
+    let mut writes = Writes::default();
+    keys.iter().for_each(|key| writes.delete(key.clone()));
+    writes
 }
 
 /// Why `entry` must wait for a saga; none if it need not.

@@ -177,7 +177,7 @@ pub(crate) struct TestApp {
     pub(crate) configure: fn(Builder) -> Builder,
     /// A directory on the simulated disk. By default the node has a log without timers, so that days pass quickly.
     pub(crate) dir: Option<&'static str>,
-    cluster: TestCluster,
+    pub(crate) cluster: TestCluster,
     node: Option<Node>,
 }
 

@@ -1,6 +1,7 @@
 //! Gives an event from before the round of a saga to that saga, unless another saga of its chain has got it.
 //!
-//! The recorded results of waits say who has got an event. Claims in memory decide between sagas that ask at once.
+//! [Receipts](crate::jobs::saga::receipts) say what later rounds have got. The first round cannot know that others
+//! follow, so its recorded results are searched. Claims in memory decide between sagas that ask at once.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +17,7 @@ use crate::command::sends::Chain;
 use crate::command::stored::decode;
 use crate::jobs::saga::event::{COMPLETED, EventCursor, SagaChange, SagaEvent};
 use crate::jobs::saga::instance::Instance;
+use crate::jobs::saga::receipts::{early_key, last_key};
 use crate::jobs::saga::searched::Search;
 use crate::jobs::saga::{EventWaits, PREFIX, SagaId};
 
@@ -23,17 +25,20 @@ use crate::jobs::saga::{EventWaits, PREFIX, SagaId};
 const PAGE: usize = 256;
 const PAGES_MAX: usize = 64;
 
-/// The most entries of each map. With more, those of the oldest chain are dropped.
+/// The most entries of each map. With more, older ones are dropped.
 const KEPT_MAX: usize = 16_384;
 
 /// An event of a chain, by its offset and index.
 type Claimed = (Chain, Offset, u32);
 
+type Offers = BTreeMap<Claimed, (u64, bool)>;
+
 /// What this node has offered to the sagas of chains.
 #[derive(Debug, Default)]
 pub(in crate::jobs::saga) struct Claims {
     /// The hash of the family that was first offered an event, and whether the event came before its round.
-    offered: Mutex<BTreeMap<Claimed, (u64, bool)>>,
+    /// The second map has the older claims, so that none is dropped just after it was made.
+    offered: Mutex<[Offers; 2]>,
     /// The last event that a chain is known to have got, so that a round does not check those of all rounds before.
     taken: Mutex<BTreeMap<(Chain, Search), EventCursor>>,
     /// Results up to this offset may have no claim here: they are those of a former leader, or their claims were dropped.
@@ -45,12 +50,13 @@ impl Claims {
     fn claim(&self, chain: Chain, saga: &Instance, event: &RecordedEvent, is_early: bool) -> bool {
         let (family, mut offered) = (payload_hash(saga.family().as_bytes()), self.offered.lock());
         let key = (chain, event.meta.position.offset, event.meta.index);
-        if offered.len() >= KEPT_MAX
-            && offered.first_key_value().is_some_and(|(_, (_, was_early))| *was_early)
-        {
+        let [newer, older] = &mut *offered;
+        let claim = older.get(&key).copied().unwrap_or((family, is_early));
+        let (first, was_early) = *newer.entry(key).or_insert(claim);
+        if newer.len() >= KEPT_MAX / 2 {
+            *older = std::mem::take(newer);
             *self.unclaimed_upto.lock() = None;
         }
-        let (first, was_early) = *entry(&mut offered, key, (family, is_early));
         first == family || !(is_early || was_early)
     }
 }
@@ -66,14 +72,20 @@ impl EventWait {
         let (journal, claims, mut wait) = (&*node.journal, &watcher.claims, self.clone());
         let (chain, round) = saga.chain().unzip();
         let round = round.unwrap_or_default();
+        let plan = &saga.history.step(self.step).plan;
         let search = |chain| (chain, (self.stream.clone(), self.matches as usize));
         if let Some(chain) = chain.filter(|it| it.offset < round && self.cursor.offset <= round) {
             let version = self.cursor.version.max(chain.version_in(self.stream.as_str()));
-            let taken = claims.taken.lock().get(&search(chain)).copied();
-            let taken = taken.filter(|it| it.offset < round && it.version > version);
-            wait.cursor = taken.unwrap_or(EventCursor { offset: chain.offset, version });
+            let recorded = Box::pin(saga.foreign_receipt(journal, last_key(chain, plan))).await?;
+            let found = claims.taken.lock().get(&search(chain)).copied();
+            let taken = recorded.into_iter().chain(found).max_by_key(|it| it.version);
+            wait.cursor = match taken.filter(|it| it.version > version) {
+                Some(taken) if taken.offset < round => taken,
+                Some(_) => EventCursor { offset: round, version },
+                None => EventCursor { offset: chain.offset, version },
+            };
         }
-        // From the first wait on, so that no later event needs a search.
+        // From the first wait on, so that no later event needs a read of its receipt.
         claims.unclaimed_upto.lock().get_or_insert(journal.applied().get());
         while let Some(event) = wait.find(journal, &watcher.searched, end).await? {
             let Some(chain) = chain else { return Ok(Some(event)) };
@@ -82,13 +94,14 @@ impl EventWait {
             let is_early = wait.cursor.offset < round;
             let applied = journal.applied().get();
             let unclaimed = *claims.unclaimed_upto.lock().get_or_insert(applied);
-            let search_upto =
-                |end| Box::pin(wait.is_taken(journal, (chain, saga), &event.name, (is_early, end)));
             let is_taken = match is_early {
-                true => search_upto(applied).await?,
-                // Its own round gets the event, unless a later one is known to have got it.
+                true => {
+                    Box::pin(wait.is_taken(journal, (chain, saga), &event.name, applied)).await?
+                }
+                // Its own round gets the event, unless a later one has got it.
                 false if wait.cursor.offset < unclaimed.0 => {
-                    Some(search_upto(unclaimed).await? == Some(true))
+                    let key = early_key(chain, plan, wait.cursor.version);
+                    Some(Box::pin(saga.foreign_receipt(journal, key)).await?.is_some())
                 }
                 false => Some(false),
             };
@@ -112,13 +125,13 @@ impl EventWait {
     }
 
     /// Whether another family of `chain` has got the event `name` at the cursor; none if the journal cannot tell. It
-    /// searches the results up to `end`. Unless the event `is_early` for `saga`, only later rounds count.
+    /// searches the results up to `end`.
     async fn is_taken(
         &self,
         journal: &dyn Journal,
         (chain, saga): (Chain, &Instance),
         name: &str,
-        (is_early, end): (bool, Offset),
+        end: Offset,
     ) -> Result<Option<bool>, Fault> {
         let mut after = Offset(self.cursor.offset);
         let plan = &saga.history.step(self.step).plan;
@@ -130,9 +143,7 @@ impl EventWait {
                     && result.event == Some(self.cursor)
                     && let Some(job) = meta.stream.as_str().strip_prefix(PREFIX)
                     && let Some(other) = Instance::load(journal, &SagaId::of_job(job)).await?
-                    && let Some((other_chain, round)) = other.chain()
-                    && other_chain == chain
-                    && (is_early || self.cursor.offset < round)
+                    && other.chain().is_some_and(|(it, _)| it == chain)
                     && other.family() != saga.family()
                 {
                     // One effect may have events of the same version in several streams.
