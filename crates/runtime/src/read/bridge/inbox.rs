@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_broker::{BrokerMessage, Source};
-use catga_core::{Command, Context, Decryption, EncodedCommand, StreamName, panic_message};
+use catga_core::{Command, Context, EncodedCommand, StreamName, panic_message};
 
 use super::MapError;
 use super::cloud_event::{context_of, type_of};
@@ -35,7 +35,6 @@ pub struct Inbox {
     pub(super) source: Source,
     mappings: Vec<CommandMapping>,
     ignores_others: bool,
-    allows_personal: bool,
     /// True if ids are idempotency keys.
     pub(super) deduplicates: bool,
     pub(super) allows_missing_ids: bool,
@@ -52,8 +51,7 @@ struct CommandMapping {
     map: Box<Map>,
 }
 
-/// The flag is true if the message may contain a `Personal`.
-type Map = dyn Fn(&BrokerMessage, bool) -> Result<Option<EncodedCommand>, MapError> + Send + Sync;
+type Map = dyn Fn(&BrokerMessage) -> Result<Option<EncodedCommand>, MapError> + Send + Sync;
 
 impl Inbox {
     /// An inbox without commands. The journal stores its offsets and dead letters under `name`, which no subscriber
@@ -66,7 +64,6 @@ impl Inbox {
             source,
             mappings: Vec::new(),
             ignores_others: false,
-            allows_personal: false,
             allows_missing_ids: false,
             key_retention: None,
             principal: None,
@@ -111,12 +108,6 @@ impl Inbox {
         Self { allows_missing_ids: true, ..self }
     }
 
-    /// Accepts the encrypted values of `Personal` fields, as an outbox publishes them. Use it only if you trust all
-    /// producers: a value may be that of any person. By default such a message is a dead letter.
-    pub fn allow_personal(self) -> Self {
-        Self { allows_personal: true, ..self }
-    }
-
     /// Sets the principal of its commands. By default they have none, since message headers are not trusted.
     pub fn principal(self, principal: impl Into<Arc<str>>) -> Self {
         Self { principal: Some(principal.into()), ..self }
@@ -127,10 +118,8 @@ impl Inbox {
         is_by_type: bool,
         map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
     ) -> Self {
-        let map = Box::new(move |message: &BrokerMessage, allows_personal: bool| {
-            let command =
-                if allows_personal { map(message) } else { Decryption::refuse_in(|| map(message)) };
-            let encoded = command?.as_ref().map(EncodedCommand::of).transpose();
+        let map = Box::new(move |message: &BrokerMessage| {
+            let encoded = map(message)?.as_ref().map(EncodedCommand::of).transpose();
             encoded.map_err(|fault| fault.message().into())
         });
         let message = MessageType::of::<C>();
@@ -178,10 +167,9 @@ impl Inbox {
                 continue;
             }
             let message = if *is_by_type { typed } else { message };
-            let mapped = catch_unwind(AssertUnwindSafe(|| map(message, self.allows_personal)))
-                .unwrap_or_else(
-                    |panic| Err(format!("panicked: {}", panic_message(&*panic)).into()),
-                );
+            let mapped = catch_unwind(AssertUnwindSafe(|| map(message))).unwrap_or_else(|panic| {
+                Err(format!("panicked: {}", panic_message(&*panic)).into())
+            });
             match mapped {
                 Ok(None) => {}
                 Ok(command) => return Ok(command),

@@ -52,20 +52,3 @@ fn discarded_message_is_forgotten() {
         assert_eq!(failed(&node).await, [Value::Null; 0]);
     });
 }
-
-#[test]
-fn only_an_inbox_that_says_so_reads_encrypted_personal_data() {
-    catga_testkit::run(3, async |host| {
-        let inbox = |name, number| {
-            let queue = MemoryBroker::new().queue(name);
-            queue.push(message("1", &json!({ "person": "ann", "encrypted": "00" })));
-            Inbox::new(name, queue).map(move |message| {
-                Ok(Some(book(message.json::<catga::Personal<String>>()?.person(), number)))
-            })
-        };
-        let builder = ledger().host(host).take(inbox(IN, 1)).take(inbox("own", 2).allow_personal());
-        let node = builder.start().await.expect("it starts");
-        assert_eq!(wait_until_counted(&node, 1).await, [2]);
-        assert!(wait_until_letters(&node, IN, 1).await[0].error.contains("Personal"));
-    });
-}
