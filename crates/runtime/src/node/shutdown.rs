@@ -20,7 +20,8 @@ impl Node {
     ///    These sends, steps and deliveries can still call the node, and its sagas in the first half of that time.
     /// 2. A leader transfers its leadership within 5 s.
     /// 3. Deliveries to subscribers with `each = "node"` have the rest of that time to complete. They can still call
-    ///    the node. In a program with sagas, the last of them begin in step 1. Then the listener for peers closes.
+    ///    the node. With sagas and a data directory, the last of them begin in step 1. Then the listener for peers
+    ///    closes.
     /// 4. The node writes their cursors and the last checkpoints of its projections, and closes its tables, within
     ///    10 s each, and closes the journal.
     ///
@@ -40,7 +41,7 @@ impl Node {
         let until = context.host.now().saturating_add(context.limits.drain_wait / 2);
         inner.subscriptions.stop_owned().await;
         if inner.agenda.catalog.sagas().next().is_some() {
-            let stopped = inner.subscriptions.stop_node_subscribers();
+            let stopped = inner.subscriptions.stop_durable_node_subscribers();
             // A slower delivery must not delay the transfer of the leadership.
             let left = until.saturating_sub(context.host.now());
             let _ = timeout(&*context.host, left, stopped).await;

@@ -354,6 +354,11 @@ impl Subscriptions {
         stop(self.all.iter().filter(|subscription| !subscription.is_cluster_wide())).await;
     }
 
+    /// Stops only those that store a cursor, and so get the remaining events after a restart.
+    pub(crate) async fn stop_durable_node_subscribers(&self) {
+        stop(self.all.iter().filter(|subscription| subscription.node_cursor.get().is_some())).await;
+    }
+
     /// Makes the cursors of the stopped node subscribers durable.
     pub(crate) async fn finish(&self, host: &Arc<dyn Host>) {
         self.cursors.finish(host).await;
