@@ -73,7 +73,7 @@ struct Fees(u64);
 #[projection(name = "fees")]
 impl Fees {
     fn filed(&mut self, event: &Filed) {
-        self.0 += if event.case == Case::Rare { RARE_FEE.get() } else { 1 };
+        self.0 = self.0.strict_add(if event.case == Case::Rare { RARE_FEE.get() } else { 1 });
     }
 }
 
@@ -233,6 +233,22 @@ fn another_executable_folds_a_projection_again_once() {
             }
             assert_eq!((node.ask(GetFees {}).await, codes(&node)), (Ok(expected), vec![]));
             node.send(File(Case::Usual)).await.expect("filed");
+            node.shutdown().await;
+        }
+    });
+}
+
+#[test]
+fn a_view_that_another_executable_cannot_fold_again_is_a_finding() {
+    run(1, async |host| {
+        for (build, fee, expected) in [(1, 0, vec![]), (2, u64::MAX, vec!["view-unproven"])] {
+            host.set_build_id(build);
+            RARE_FEE.set(fee);
+            let (node, _) = start(&host, Catga::builder()).await;
+            for case in [Case::Usual; 40].into_iter().chain([Case::Rare]).filter(|_| build == 1) {
+                node.send(File(case)).await.expect("filed");
+            }
+            assert_eq!((node.ask(GetFees {}).await, codes(&node)), (Ok(40), expected));
             node.shutdown().await;
         }
     });

@@ -13,6 +13,7 @@ use catga_host::{AbortOnDrop, timeout};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::{Checkpointer, ErasedProjection, PAGE, Projector};
+use crate::Finding;
 use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
@@ -56,6 +57,11 @@ impl Projector {
         };
         if let Err(error) = replaced.await {
             tracing::warn!(projection, %error, "cannot fold all events again; the checkpoint stays in use");
+            let text = format!(
+                "projection `{projection}` may be wrong: this executable cannot fold its events again: {error}"
+            );
+            let finding = Finding::new("view-unproven", text).with("projection", projection);
+            commands.node.incidents.report(finding, host.now());
         }
         self.run(commands).await;
     }
