@@ -146,8 +146,7 @@ pub(crate) fn checked_name(name: &(impl StreamKey + ?Sized)) -> Result<String, S
 }
 
 fn push_escaped(out: &mut String, part: &str) {
-    // Without an early exit, the compiler compares many bytes at once.
-    if !part.bytes().fold(false, |found, byte| found | (byte == b'/') | (byte == b'%')) {
+    if memchr::memchr2(b'/', b'%', part.as_bytes()).is_none() {
         return out.push_str(part);
     }
     for c in part.chars() {

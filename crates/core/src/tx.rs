@@ -47,6 +47,7 @@ pub struct Tx {
     ids: AtomicU64,
 }
 
+/// Keep it below 1 KiB: glibc takes several times as long for larger allocations.
 struct TxState {
     message_id: MessageId,
     incarnation: u64,
@@ -239,12 +240,12 @@ impl Tx {
     /// # Errors
     /// The first fault of a method that returns no `Result`, such as `emit`.
     pub fn finish(self) -> Result<Staged, Fault> {
-        let mut staged = std::mem::take(&mut *self.shared.staged());
+        let mut staged = self.shared.staged();
         if let Some(fault) = staged.error.take() {
             return Err(fault);
         }
         staged.collect_states();
-        Ok(staged)
+        Ok(std::mem::take(&mut *staged))
     }
 }
 

@@ -27,7 +27,7 @@ pub struct Staged {
     pub(super) continued: Vec<StreamName>,
     pub(super) streams: SmallMap<StreamName, StagedStream, 2>,
     /// True for each tag that has a condition.
-    pub(super) tags: SmallMap<Tag, bool, 2>,
+    pub(super) tags: SmallMap<Tag, bool, 1>,
     /// The index of each person in `people`.
     pub(super) person_indexes: SmallMap<Arc<str>, usize, 1>,
     /// The first fault of a method that returns no `Result`.

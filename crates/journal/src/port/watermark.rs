@@ -39,7 +39,8 @@ impl Watermark {
 
     /// Raises the watermark to `offset` and wakes the tasks that wait for it; never lowers it.
     pub fn advance(&self, offset: Offset) {
-        let mut due = Vec::new();
+        // Usually one task waits, which needs no allocation.
+        let (mut last, mut earlier) = (None, Vec::new());
         {
             let mut waiting = self.waiting.lock();
             if offset.0 <= self.reached.load(Ordering::Relaxed) {
@@ -50,10 +51,10 @@ impl Watermark {
                 if first.key().0 > offset.0 {
                     break;
                 }
-                due.push(first.remove());
+                earlier.extend(last.replace(first.remove()));
             }
         }
-        due.into_iter().for_each(Waker::wake);
+        earlier.into_iter().chain(last).for_each(Waker::wake);
     }
 
     /// Ends all present and future waits above the current offset.
