@@ -19,8 +19,9 @@ use crate::node::NodeInner;
 use crate::node::modules::module_warnings;
 use crate::{CertificateStatus, Finding, ModuleStatus, Node, NodeState, ProjectionStatus};
 
-/// How often a node checks itself, so that a finding has its start time even if no probe asks.
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// How often a node checks itself, so that a finding has its start time even if no probe asks. These checks are
+/// most of what an idle node does, so they set the cost of a day in a test with virtual time.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The health of a node, for probes and operators.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
