@@ -54,12 +54,14 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     if !args.only.is_empty() {
         return run_all(chosen(stages, &args.only)?);
     }
-    for Stage { steps, beside } in stages {
+    for Stage { steps, beside, has_priority } in stages {
         if beside.is_empty() {
             run_all(steps)?;
         } else {
             let names: Vec<_> = beside.iter().map(Step::name).collect();
-            let mut other = Command::new(&this);
+            let is_nice = has_priority && cfg!(unix);
+            let mut other = Command::new(if is_nice { Path::new("nice") } else { &this });
+            other.args(is_nice.then_some(&this));
             other.args(["test", "--only", &names.join(",")]).args(args.long.then_some("--long"));
             run_beside(steps, other)?;
         }
@@ -73,24 +75,28 @@ struct Stage {
     steps: Vec<Step>,
     /// They run meanwhile, since they would leave cores idle, and do not wait for the lock of the same build directory.
     beside: Vec<Step>,
+    /// The steps beside get only idle cores, so that they delay no test with a timeout.
+    has_priority: bool,
 }
 
 /// Returns the steps, the fastest first. `this` is the path of this program.
 fn stages(tier: Tier, tests: Command, this: &Path) -> Result<[Stage; 4]> {
-    let stage = |steps| Stage { steps, beside: Vec::new() };
+    let stage = |steps| Stage { steps, beside: Vec::new(), has_priority: false };
     let texts = stage(vec![
         Step::program("format", arguments("fmt --all --check")),
         Step::check("tidy", tidy::run),
     ]);
     let clippy = arguments("clippy --workspace --all-targets --locked -- -D warnings");
     let mut checks = stage(vec![Step::program("clippy", clippy)]);
-    let mut tests = stage(vec![Step::program("tests", tests)]);
+    let mut tests = Stage { has_priority: true, ..stage(vec![Step::program("tests", tests)]) };
     let mut campaigns = stage(Vec::new());
     if tier >= Tier::Standard {
-        checks.steps.extend([package::step(package::Depth::Check), docs::step()]);
+        let build = arguments("test --workspace --locked --tests --no-run --quiet");
+        checks.steps.push(Step::program("build", build));
         checks.beside.push(Step::check("servers", catga_servers::install_missing));
         checks.beside.push(Step::check("budget", || budget::run(&budget::Args::default())));
         tests.beside.push(Step::program("doctests", arguments("test --doc --workspace --locked")));
+        tests.beside.extend([package::step(package::Depth::Check), docs::step()]);
     }
     if tier == Tier::Long {
         checks.beside.push(Step::check("tansu", catga_servers::Tansu::install_if_missing));
