@@ -96,7 +96,11 @@ fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     found
 }
 
-fn holds(content: &[u8], what: &[u8]) -> bool {
+fn holds(mut content: &[u8], what: &[u8]) -> bool {
+    // Most of a log segment is zeros.
+    while content.ends_with(&[0; 4096]) {
+        content = &content[..content.len() - 2048];
+    }
     content.windows(what.len()).any(|part| part == what)
 }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use catga_crash_test::{Kill, KillTiming, Ledger, Plan, Target, audit, compare_nodes, run};
 use catga_fleet::Servers;
+use catga_fuzz::by_tier;
 use tempfile::TempDir;
 
 use super::frames::{Frames, flip};
@@ -17,7 +18,7 @@ async fn stopped_cluster() -> (TempDir, Servers, Arc<Ledger>) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut servers = start_cluster(dir.path()).await;
     let kills = vec![Kill { orders: 300, target: Target::Leader, timing: KillTiming::UnderLoad }];
-    let plan = Plan { clients: 8, orders: 1_000, kills, seed: fastrand::u64(..) };
+    let plan = Plan { clients: 8, orders: by_tier(500, 1_000), kills, seed: fastrand::u64(..) };
     println!("seed {}", plan.seed);
     let (ledger, report) = run(&mut servers, &plan, |_| {}).await.expect("the crash test runs");
     assert!(report.passed(), "{report}");
@@ -44,7 +45,8 @@ async fn corrupt_history_of_a_follower_is_repaired_and_never_served() {
     let records = Frames::of(path.clone()).records();
     // Within a payload: the padding between records is not read.
     let within = |record: usize| records[record].at + 24 + records[record].len / 2;
-    for at in [within(records.len() / 2), 30, within(records.len() / 5)] {
+    let places = [within(records.len() / 2), 30, within(records.len() / 5)];
+    for at in places.into_iter().take(by_tier(2, 3)) {
         flip(&path, at);
         let output = verify(&data).expect_err("the history is corrupt");
         assert!(output.contains(".history"), "{at}: {output}");
