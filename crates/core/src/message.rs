@@ -140,6 +140,10 @@ pub trait Event: Message {
     /// readers take each event of its name, also that of another aggregate.
     const CATEGORIES: &'static [&'static str] = &[];
 
+    /// The names of its tags, if they are known.
+    #[doc(hidden)]
+    const TAG_NAMES: &'static [&'static str] = &[];
+
     /// The fields of each past schema.
     #[doc(hidden)]
     const PAST_FIELDS: &'static [&'static [&'static str]] = &[];

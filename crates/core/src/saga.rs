@@ -26,8 +26,8 @@ pub use self::request::{Action, EventMatcher, RequestId, StepRequest};
 pub use self::result::{AttemptError, StepResult};
 pub use self::step::Step;
 use crate::{
-    Answer, Command, Context, DomainError, Due, Fault, Format, StreamEvent, StreamKey, StreamName,
-    Timestamp, Wire,
+    Answer, Command, Context, DomainError, Due, Fault, Format, Reread, StreamEvent, StreamKey,
+    StreamName, Timestamp, Wire,
 };
 
 /// The category of the streams of sagas.
@@ -61,7 +61,8 @@ impl<F: Format> Saga<F> {
         mut call: impl FnMut() -> C + Send + 's,
     ) -> Step<'s, Answer<T, E>> {
         let call = ExternalCall::new(move || Box::pin(StepResult::attempt::<F, T, E>(call())));
-        let request = StepRequest::new(Action::Call, "run", 0);
+        let mut request = StepRequest::new(Action::Call, "run", 0);
+        request.reread = Some(Reread::of::<F, T>);
         Step::new(&self.link, Ok(request), StepResult::answer::<F, T, E>).calling(call).named(name)
     }
 

@@ -156,8 +156,10 @@ fn tags_of(
                 .then(|| quote! { tags.push(#root::Tag::new(#name, #field)); })
         })
         .collect();
+    let names = options.tags.iter().map(|tag| tag.to_string().replace("r#", ""));
     (!pushes.is_empty()).then(|| {
         quote! {
+            const TAG_NAMES: &'static [&'static str] = &[#(#names),*];
             fn tags(&self, tags: &mut ::std::vec::Vec<#root::Tag>) {
                 #(#pushes)*
             }
@@ -262,6 +264,7 @@ mod tests {
                 fn place_in_stream() -> ::core::option::Option<::catga::StreamPlace> {
                     <Order as ::catga::Stream>::place_of(<Self as ::catga::Message>::NAME)
                 }
+                const TAG_NAMES: &'static [&'static str] = &["customer_id"];
                 fn tags(&self, tags: &mut ::std::vec::Vec<::catga::Tag>) {
                     tags.push(::catga::Tag::new("customer_id", &self.customer_id));
                 }

@@ -1,9 +1,12 @@
 use std::any::{TypeId, type_name};
 
 use crate::{
-    Aggregate, Event, EventVisitor, RecordedEvent, Reread, Stream, StreamEvent, StreamPlace,
-    next_past,
+    Aggregate, Event, EventVisitor, RecordedEvent, Reread, Stream, StreamEvent, StreamName,
+    StreamPlace, Tag, next_past,
 };
+
+/// The stream and the tags of an event.
+type Place = (StreamName, Vec<Tag>);
 
 /// A type-erased [`Event`], which the runtime compares with recorded events.
 #[doc(hidden)]
@@ -12,6 +15,11 @@ pub struct EventShape {
     pub id: TypeId,
     pub name: &'static str,
     pub version: u32,
+    pub names: &'static [&'static str],
+    pub categories: &'static [&'static str],
+    pub tags: &'static [&'static str],
+    /// Where it would record an event of its name; none if it does not decode it.
+    pub place_of: fn(&RecordedEvent) -> Option<Place>,
     /// The category and the Rust type of its stream, if an aggregate folds it.
     pub stream: Option<(&'static str, &'static str)>,
     /// True if it decodes an event without a past schema.
@@ -25,6 +33,17 @@ impl EventShape {
             id: TypeId::of::<E>(),
             name: E::NAME,
             version: E::VERSION,
+            names: E::NAMES,
+            categories: E::CATEGORIES,
+            tags: E::TAG_NAMES,
+            place_of: |event| {
+                if !event.has_name_of::<E>() {
+                    return None;
+                }
+                let (event, mut tags) = (event.decode::<E>().ok()?, Vec::new());
+                event.tags(&mut tags);
+                Some((event.stream()?, tags))
+            },
             stream: None,
             reads_directly: |event| {
                 let past = next_past(event.schema, E::VERSION, |it| E::past(&event.name, it));

@@ -1,8 +1,12 @@
 use std::time::Duration;
 
 use crate::{
-    Command, Due, EncodedCommand, Event, Format, RecordedEvent, StreamName, Timestamp, payload_hash,
+    Command, Due, EncodedCommand, Event, EventShape, Format, RecordedEvent, Reread, StreamName,
+    Timestamp, payload_hash,
 };
+
+/// [`Reread::of`] for one type.
+type Reader = fn(&[u8]) -> Result<Reread, String>;
 
 /// Identifies a request within one [`Driver`](super::Driver).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,6 +27,9 @@ pub struct StepRequest {
     pub compensation: Option<EncodedCommand>,
     /// The time after which the step ends with a fault.
     pub within: Option<Duration>,
+    /// Reads the reply of a call.
+    #[doc(hidden)]
+    pub reread: Option<Reader>,
 }
 
 /// What a step does.
@@ -55,11 +62,22 @@ pub struct EventMatcher {
     pub names: &'static [&'static str],
     /// True for an event of the stream that has the awaited type.
     pub matches: fn(&RecordedEvent) -> bool,
+    /// The awaited type.
+    #[doc(hidden)]
+    pub shape: fn() -> EventShape,
 }
 
 impl StepRequest {
     pub(super) fn new(action: Action, operation: &'static str, digest: u64) -> Self {
-        Self { action, operation, digest, name: None, compensation: None, within: None }
+        Self {
+            action,
+            operation,
+            digest,
+            name: None,
+            compensation: None,
+            within: None,
+            reread: None,
+        }
     }
 
     pub(super) fn with_command<C: Command>(
@@ -87,8 +105,12 @@ impl StepRequest {
 
     pub(super) fn event<E: Event>(stream: StreamName) -> Self {
         let digest = payload_hash(stream.as_str().as_bytes());
-        let matcher =
-            EventMatcher { stream, names: E::NAMES, matches: RecordedEvent::has_name_of::<E> };
+        let matcher = EventMatcher {
+            stream,
+            names: E::NAMES,
+            matches: RecordedEvent::has_name_of::<E>,
+            shape: EventShape::of::<E>,
+        };
         Self::new(Action::Event(matcher), E::NAME, digest)
     }
 

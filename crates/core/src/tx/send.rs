@@ -69,6 +69,16 @@ impl Tx {
         !self.shared.staged().sends.is_empty()
     }
 
+    /// True if the transaction may replace or remove a send; called by the runtime.
+    #[doc(hidden)]
+    pub fn has_named_sends(&self) -> bool {
+        self.shared
+            .staged()
+            .sends
+            .iter()
+            .any(|it| !matches!(it, StagedSend::Send { name: None, .. }))
+    }
+
     /// The changes of the transaction to the sends; called by the runtime.
     #[doc(hidden)]
     pub fn staged_sends(&self) -> Vec<StagedSend> {

@@ -32,7 +32,7 @@ use catga_journal::failpoints::Failpoint;
 use self::attempt::Conflict;
 use self::calls::EdgeCall;
 use self::command_log::{ObservedCall, layer_panicked};
-use self::encoding::{payload, shape_of};
+use self::encoding::{check_retry, payload, shape_of};
 use self::outcome::{emitted_without_load, undecodable};
 use self::routing::Route;
 use self::stream_reader::StreamReader;
@@ -168,6 +168,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     return answer;
                 }
                 Execution::Recorded(offset, outcome) => {
+                    check_retry(&commands.node, message.as_ref(), &payload);
                     let answer = self.recorded_answer::<M>(&payload, offset, &outcome, report);
                     return Box::pin(answer).await;
                 }

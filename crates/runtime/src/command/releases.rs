@@ -5,7 +5,9 @@
 mod assessment;
 mod field_probe;
 mod gate;
+mod moved_events;
 mod namesakes;
+mod oldest_events;
 mod registrations;
 pub(crate) mod renamed_fields;
 mod schema;

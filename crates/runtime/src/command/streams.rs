@@ -167,6 +167,12 @@ impl Source for Streams {
                 let later = self.node.journal.stream_after(stream, state.version).await?;
                 return Ok(AggregateSlice { state: Some(state), later, next: None });
             }
+            let types = self.releases.namesakes.get();
+            if let Some(check) = types.and_then(|it| it.move_check(aggregate.id, aggregate.events))
+            {
+                // Damage in other streams must not fail this load.
+                _ = Box::pin(check.load(&self.node, stream)).await;
+            }
             if let Some(codec) = aggregate.snapshots
                 && let Some(slice) = Box::pin(self.read_from_snapshot(stream, codec)).await?
             {
@@ -174,7 +180,7 @@ impl Source for Streams {
             }
             let slice = self.read_page(stream, Offset::ZERO).await?;
             if !slice.later.events.is_empty()
-                && let Some(namesakes) = self.releases.namesakes.get()
+                && let Some(namesakes) = types
             {
                 namesakes.add_folded(aggregate.id, aggregate.events);
                 namesakes.check_fields(&slice.later.events);

@@ -162,6 +162,9 @@ impl Events {
         let limit = limit.clamp(1, PAGE_EVENTS);
         let started = host.now();
         let (low, high) = self.range(journal)?;
+        if !self.selection.tags.is_empty() {
+            Box::pin(self.check_tags(low)).await;
+        }
         let at = if self.is_back { high.next() } else { low };
         let bound = if self.is_back { self.before } else { self.after };
         let mut next = bound.unwrap_or_else(|| self.node.commands().node.position(at).into());
@@ -231,6 +234,17 @@ impl Events {
         let applied = journal.applied().get();
         let high = self.before.map_or(applied, |before| before.offset_upto().min(applied));
         Ok((low, high.max(low)))
+    }
+
+    /// Reports the events after `low` that an earlier release has recorded without a selected tag.
+    async fn check_tags(&self, low: Offset) {
+        let (commands, selection) = (self.node.commands(), &self.selection);
+        let Some(types) = commands.releases.namesakes.get() else { return };
+        let wants =
+            |it: &RecordedEvent| it.meta.position.offset > low && selection.has_apart_from_tags(it);
+        for tag in &selection.tags {
+            types.check_tag(&commands.node, (tag, selection.shapes()), &wants).await;
+        }
     }
 
     /// Skips effects in `(low, high]` that have no matching event.

@@ -19,6 +19,7 @@ mod ledger;
 mod long_lives;
 mod matching;
 mod misses;
+mod moved_events;
 mod namesakes;
 mod past_schemas;
 mod pauses;

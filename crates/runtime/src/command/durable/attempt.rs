@@ -21,7 +21,7 @@ use crate::command::commit::{Proposal, changed_meanwhile};
 use crate::command::faults::{invalid_effect, too_late};
 use crate::command::payload_order::list_order;
 use crate::command::people::keys::people_added;
-use crate::command::sends::names::check_tenants;
+use crate::command::sends::names::check_replaced;
 use crate::command::sends::{CurrentJob, SendOrigin};
 use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::queues::EffectDecision;
@@ -95,8 +95,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         if let Err(fault) = commands.gate.admit_tx(call, &tx, answer.is_ok()).await {
             return Ok(Execution::Failed(fault));
         }
-        if context.tenant.is_some() && answer.is_ok() && tx.has_sends() {
-            Box::pin(check_tenants(&commands.node, context, &tx.staged_sends())).await;
+        if answer.is_ok() && tx.has_named_sends() {
+            Box::pin(check_replaced(&commands.node, context, &tx.staged_sends(), Some(M::NAME)))
+                .await;
         }
         // Not async, so that the large effect is not stored in this future.
         let proposed =

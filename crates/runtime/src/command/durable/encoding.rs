@@ -6,6 +6,9 @@ use catga_core::{
 use catga_engine::RecordedAnswer;
 
 use super::unhandled;
+use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::incidents;
 use crate::command::admission::{PayloadHashes, PayloadShape};
 use crate::command::faults::unencodable;
 use crate::command::payload_order::{list_order, tuple_order};
@@ -28,6 +31,19 @@ pub(crate) fn payload<M: Request>(
     let read = read.map_err(|error| error.fault(format_args!("command `{}`", M::NAME)))?;
     *message = Some(read.value);
     Ok((read.bytes, hashes))
+}
+
+/// Reports a retry whose payload stands for another value too. A node with peers has rejected it.
+#[cold]
+pub(super) fn check_retry<M: Request>(node: &NodeContext, message: Option<&M>, payload: &Bytes) {
+    if let Some(message) = message.filter(|_| node.peers.is_none())
+        && let Err(error @ ReadBackError::Changed { .. }) =
+            read_back_encoded::<M::Format, _>(message, payload)
+    {
+        let message =
+            format!("`{}` may have got the answer of another command, since it {error}", M::NAME);
+        incidents::warn(node, Finding::new("retry-in-doubt", message).with("command", M::NAME));
+    }
 }
 
 #[cold]

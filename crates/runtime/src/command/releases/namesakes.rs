@@ -8,6 +8,7 @@ use catga_core::{
 };
 use parking_lot::Mutex;
 
+use super::moved_events::MovedEvents;
 use super::renamed_fields::RenamedFields;
 use crate::Finding;
 
@@ -21,6 +22,7 @@ pub(crate) struct Namesakes {
     events: BTreeMap<&'static str, Vec<EventType>>,
     aggregates: Mutex<Aggregates>,
     pub(super) renamed_fields: RenamedFields,
+    pub(super) moved: MovedEvents,
     /// By the name, the version and the category of the event.
     doubts: Mutex<BTreeMap<(&'static str, u32, String), Finding>>,
 }
@@ -129,6 +131,7 @@ impl Namesakes {
     }
 
     pub(crate) fn findings(&self) -> Vec<Finding> {
+        let missed = self.missed_by_loads();
         let Aggregates { streams, views } = &*self.aggregates.lock();
         let shared = streams.iter().filter_map(|(category, types)| {
             let folds_all = |view: &Vec<_>| types.iter().all(|it| view.contains(it));
@@ -141,7 +144,7 @@ impl Namesakes {
                 Finding::new("aggregate-name-shared", message).with("category", category)
             })
         });
-        shared.chain(self.doubts.lock().values().cloned()).collect()
+        shared.chain(self.doubts.lock().values().cloned()).chain(missed).collect()
     }
 }
 

@@ -41,6 +41,11 @@ impl RenamedFields {
         }
     }
 
+    /// The event types that `wants` accepts.
+    pub(super) fn shapes(&self, wants: impl Fn(&EventShape) -> bool) -> Vec<EventShape> {
+        self.shapes.lock().iter().map(|(shape, _)| *shape).filter(wants).collect()
+    }
+
     /// Calls `report` with each event in doubt, its name, and the reason. The `events` are in the journal's order.
     pub(super) fn check(
         &self,

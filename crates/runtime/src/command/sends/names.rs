@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use catga_core::{Context, StagedSend, StreamName};
 use prost::Message;
 
+use super::CurrentJob;
 use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::incidents;
@@ -35,30 +36,62 @@ pub(crate) fn check_commands(node: &NodeContext, sends: &[StagedSend]) {
             && let Some(lost) = named.insert(name, &*command.name)
             && *lost != *command.name
         {
-            let message = format!(
-                "a transaction sends `{lost}` and `{}` under the name `{name}`, so the first never runs; give each \
-                 its own name, or remove the first with `tx.unsend`",
-                command.name
-            );
+            let message = replaced(name, lost, &command.name);
             incidents::warn(node, Finding::new("send-name-shared", message).with("command", lost));
         }
     }
 }
 
-/// Reports the sends of other tenants that `sends` replace or remove. The program may mean that.
-pub(crate) async fn check_tenants(node: &NodeContext, context: &Context, sends: &[StagedSend]) {
-    let Some(tenant) = context.tenant.as_deref() else { return };
+/// Reports the recorded sends that `sends` take from another tenant, or replace by another command. The send of the
+/// `running` command may pass its name on.
+pub(crate) async fn check_replaced(
+    node: &NodeContext,
+    context: &Context,
+    sends: &[StagedSend],
+    running: Option<&str>,
+) {
+    // A job without a `Tx` calls a command to send the next one, and its own command is not known here.
+    let is_running = |command: &str| {
+        running.is_some_and(|it| {
+            it == command || matches!(CurrentJob::get(), Some(CurrentJob::Caused(_)))
+        })
+    };
+    // By name, the last command; none if the transaction removes the recorded send.
+    let mut named = BTreeMap::new();
     for send in sends {
-        if let StagedSend::Send { name: Some(name), .. } | StagedSend::Unsend(name) = send
-            && let Ok(Some((_, waiting))) = read::<Waiting>(&*node.journal, &key(name)).await
-            && let Some(other) = waiting.context.tenant.filter(|other| other != tenant)
-        {
-            let message = format!(
-                "the tenant `{tenant}` replaces or removes the send `{name}` of the tenant `{other}`; put the tenant \
-                 into the name, or if it is one send for all, make it in a call without a tenant"
-            );
-            let finding = Finding::new("send-name-shared", message);
-            incidents::warn(node, finding.with("command", waiting.command.name));
+        match send {
+            StagedSend::Unsend(name) => _ = named.insert(name, None),
+            StagedSend::Send { command, name: Some(name), .. }
+                if named.get(name) != Some(&None) =>
+            {
+                named.insert(name, Some(&*command.name));
+            }
+            StagedSend::Send { .. } => {}
         }
     }
+    named.retain(|_, command| command.is_some() || context.tenant.is_some());
+    for (name, command) in named {
+        let Ok(Some((_, waiting))) = read::<Waiting>(&*node.journal, &key(name)).await else {
+            continue;
+        };
+        let lost = waiting.command.name;
+        let message = match (context.tenant.as_deref().zip(waiting.context.tenant), command) {
+            (Some((tenant, other)), _) if other != tenant => format!(
+                "the tenant `{tenant}` replaces or removes the send `{name}` of the tenant `{other}`; put the tenant \
+                 into the name, or if it is one send for all, make it in a call without a tenant"
+            ),
+            (_, Some(command)) if command != lost && !is_running(&lost) => {
+                replaced(name, &lost, command)
+            }
+            _ => continue,
+        };
+        incidents::warn(node, Finding::new("send-name-shared", message).with("command", lost));
+    }
+}
+
+fn replaced(name: &str, lost: &str, command: &str) -> String {
+    format!(
+        "`{lost}` and `{command}` are sent under the name `{name}`, so the first never runs; give each its own name, \
+         or remove the first with `tx.unsend`"
+    )
 }

@@ -31,6 +31,8 @@ pub(super) struct Function {
     pub(super) dropped: Vec<u32>,
     /// The steps whose results are not delivered to the function yet, in the order of the results.
     undelivered: BTreeMap<u32, (RequestId, u32)>,
+    /// The request of each recorded step, if a rehearsal wants them.
+    pub(super) claimed: Option<Vec<(u32, StepRequest)>>,
     pub(super) ids: IdNames,
     unclaimed: UnclaimedSteps,
     stand_ins: StandIns,
@@ -88,6 +90,7 @@ impl Function {
             resumed: Vec::new(),
             dropped: Vec::new(),
             undelivered: BTreeMap::new(),
+            claimed: None,
             ids: IdNames::of(history),
             unclaimed: UnclaimedSteps::of(catalog, history),
             stand_ins: StandIns::new(build),
@@ -351,6 +354,9 @@ impl Function {
             )));
         }
         self.unclaimed.remove(number, plan);
+        if let Some(claimed) = &mut self.claimed {
+            claimed.push((number, (*request).clone()));
+        }
         let is_kept = |id| {
             self.numbers.get(id).is_some_and(|step| history.step(*step).compensation.is_some())
         };

@@ -14,7 +14,7 @@ use super::event::StepKind;
 use super::function::Function;
 use super::instance::Instance;
 use super::run_history::RunOutcome;
-use super::upcast::{current_result, fields_in_doubt};
+use super::upcast::{current_result, fields_in_doubt, result_in_doubt};
 use super::{PREFIX, SagaId, SagaRecord};
 use crate::base::incidents;
 use crate::base::supervisor::{Interrupted, Work, WorkKind};
@@ -120,7 +120,7 @@ async fn rehearse_on(
             let mut warnings = Vec::new();
             let checked = guarded(WorkKind::Saga, &open.name, &mut || {
                 doubts.extend(fields_in_doubt(catalog, &saga.history).into_iter().map(by_text));
-                check(catalog, &saga, build, &mut warnings)
+                check(catalog, &saga, build, &mut warnings, &mut |it| doubts.extend([by_text(it)]))
             });
             rehearsal.note("saga", &open.name, checked);
             warnings.iter().for_each(|warning| rehearsal.warn(&open.name, warning));
@@ -187,6 +187,7 @@ fn check(
     saga: &Instance,
     build: Option<u64>,
     warnings: &mut Vec<String>,
+    doubt: &mut dyn FnMut(crate::Finding),
 ) -> Result<(), String> {
     let history = &saga.history;
     let may_run = history.steps.iter().filter(|step| match history.outcome {
@@ -202,7 +203,10 @@ fn check(
         None => {}
     }
     let mut function = Function::start(catalog, saga, build).map_err(|block| block.reason)?;
+    function.claimed = Some(Vec::new());
     function.replay(catalog, history).map_err(|block| block.reason)?;
+    let claimed = function.claimed.iter().flatten();
+    claimed.filter_map(|(step, request)| result_in_doubt(history, *step, request)).for_each(doubt);
     *warnings = function.suspected_renames(history);
     for step in function.open.keys().map(|number| history.step(*number)) {
         if let Some(deferred) = &step.deferred {

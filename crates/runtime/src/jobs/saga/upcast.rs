@@ -1,6 +1,8 @@
 //! Reads what a saga has recorded under a past version of a command. A [`StepResult`] has the current schema.
 
-use catga_core::saga::StepResult;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use catga_core::saga::{Action, StepRequest, StepResult};
 use catga_core::{Answer, EncodedCommand, Fault, FaultCode, Outcome, Request};
 
 use super::event::{Plan, StoredResult};
@@ -53,6 +55,27 @@ pub(super) fn fields_in_doubt(catalog: &Catalog, history: &RunHistory) -> Vec<Fi
     let compensations = history.steps.iter().filter_map(|it| it.plan.compensation.as_ref());
     let commands = compensations.chain([&history.began.input]);
     commands.filter_map(|it| catalog.field_in_doubt(it)).chain(replies).collect()
+}
+
+/// The same for the result of a call or a wait, whose type only the `request` of the step `number` knows.
+pub(super) fn result_in_doubt(
+    history: &RunHistory,
+    number: u32,
+    request: &StepRequest,
+) -> Option<Finding> {
+    let (saga, step) = (&history.began.input.name, history.step(number));
+    let result = step.completion.as_ref().map(|it| &it.result).or(step.deferred.as_ref())?;
+    match (result.to_result(&step.plan.target), &request.action) {
+        (StepResult::Reply(reply), _) => field_in_doubt(saga, "result", request.reread?, &reply),
+        (StepResult::Event(event), Action::Event(matcher)) => {
+            let shape = (matcher.shape)();
+            // The replay reports a panic.
+            let is_direct =
+                catch_unwind(AssertUnwindSafe(|| (shape.reads_directly)(&event))).ok()?;
+            field_in_doubt(saga, "event", is_direct.then_some(shape.reread)?, &event.payload)
+        }
+        _ => None,
+    }
 }
 
 /// The possible digests of a step's input in the current schema, or the recorded digest if the plan lacks the input.

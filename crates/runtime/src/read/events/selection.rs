@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use catga_core::{Event, RecordedEvent, StreamName, Tag, Timestamp};
+use catga_core::{Event, EventShape, RecordedEvent, StreamName, Tag, Timestamp};
 use catga_journal::{Filter, Search};
 
 /// The filters of an event reader.
@@ -19,14 +19,18 @@ pub(super) struct Selection {
 #[derive(Clone, Debug)]
 pub(super) enum EventKind {
     /// A type, under its present and past names.
-    Type { names: &'static [&'static str], is: fn(&RecordedEvent) -> bool },
+    Type {
+        names: &'static [&'static str],
+        is: fn(&RecordedEvent) -> bool,
+        shape: fn() -> EventShape,
+    },
     /// A stored name.
     Name(Arc<str>),
 }
 
 impl EventKind {
     pub(super) fn of<E: Event>() -> Self {
-        Self::Type { names: E::NAMES, is: RecordedEvent::is::<E> }
+        Self::Type { names: E::NAMES, is: RecordedEvent::is::<E>, shape: EventShape::of::<E> }
     }
 
     fn has(&self, event: &RecordedEvent) -> bool {
@@ -62,11 +66,23 @@ impl Selection {
         search
     }
 
+    /// The selected types.
+    pub(super) fn shapes(&self) -> Vec<EventShape> {
+        let shape_of = |kind: &EventKind| match kind {
+            EventKind::Type { shape, .. } => Some(shape()),
+            EventKind::Name(_) => None,
+        };
+        self.kinds.iter().filter_map(shape_of).collect()
+    }
+
     pub(super) fn has(&self, event: &RecordedEvent) -> bool {
-        let Self { stream, kinds, tags, correlation, since } = self;
+        self.tags.iter().all(|tag| event.tags.contains(tag)) && self.has_apart_from_tags(event)
+    }
+
+    pub(super) fn has_apart_from_tags(&self, event: &RecordedEvent) -> bool {
+        let Self { stream, kinds, tags: _, correlation, since } = self;
         stream.as_ref().is_none_or(|stream| event.meta.stream == *stream)
             && (kinds.is_empty() || kinds.iter().any(|kind| kind.has(event)))
-            && tags.iter().all(|tag| event.tags.contains(tag))
             && (correlation.is_none() || event.meta.correlation == *correlation)
             && since.is_none_or(|since| event.meta.at >= since)
     }

@@ -14,7 +14,7 @@ use super::progress::SubscriberProgress;
 use crate::base::context::Feature;
 use crate::command::commit::Writes;
 use crate::command::people::keys::people_added;
-use crate::command::sends::names::check_tenants;
+use crate::command::sends::names::check_replaced;
 use crate::command::sends::{Cause, SendOrigin};
 use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::{boundary_writes, not_ended};
@@ -196,7 +196,7 @@ async fn handle_with_tx(
         let origin = format!("{}/{}/{}/{}", subscription.name, meta.stream, meta.version, meta.at);
         let cause = cause.as_ref();
         let sender = SendOrigin { context, origin, id: meta.message_id, is_job: false, cause };
-        check_tenants(&commands.node, context, &staged.sends).await;
+        check_replaced(&commands.node, context, &staged.sends, None).await;
         match commands.send_writes(&staged.sends, &sender) {
             Ok(writes) => records.extend(writes.records),
             Err(fault) => return Ok(Err(unrecorded(fault))),

@@ -8,6 +8,7 @@ use catga_core::{Fault, Offset, StreamName, Timestamp, payload_hash};
 use catga_journal::{Filter, Journal};
 
 use super::event_wait::EventWait;
+use crate::command::Commands;
 use crate::command::catalog::AttemptResult;
 use crate::command::stored::{encode, read, unreadable};
 use crate::jobs::agenda::Agenda;
@@ -128,7 +129,7 @@ impl Signals {
         let has_renewed_waits = renew_waits(agenda, saga, function.as_deref_mut()).await?;
         self.note_changes(journal, end).await?;
         let (children, awaited) = self.take_stale(&saga.history, function.as_deref_mut());
-        let waits = self.event_waits(journal, saga, awaited).await?;
+        let waits = self.event_waits(&agenda.commands, saga, awaited).await?;
         waits.iter().for_each(|wait| watcher.watch(&wait.stream, journal));
         let (mut signals, watched_from) = (Vec::<Signal>::new(), journal.applied().get());
         for step in children {
@@ -158,6 +159,9 @@ impl Signals {
             if let Some(event) =
                 wait.next((&agenda.commands.node, watcher), saga, watched_from).await?
             {
+                if let Some(types) = agenda.commands.releases.namesakes.get() {
+                    types.check_fields(std::slice::from_ref(&event));
+                }
                 let place = (event.meta.position.offset, event.meta.index);
                 signals.push((place, wait.step, Ok(StepResult::Event(Box::new(event)))));
             } else if let Some((offset, at, fault)) = wait.ended(journal, watched_from).await? {
@@ -235,10 +239,11 @@ impl Signals {
 
     async fn event_waits(
         &mut self,
-        journal: &dyn Journal,
+        commands: &Commands,
         saga: &Instance,
         awaited: BTreeMap<u32, EventMatcher>,
     ) -> Result<Vec<EventWait>, Fault> {
+        let (journal, types) = (&*commands.node.journal, commands.releases.namesakes.get());
         let mut waits = BTreeMap::new();
         for (step, matcher) in awaited {
             let plan = &saga.history.step(step).plan;
@@ -247,6 +252,14 @@ impl Signals {
                 Entry::Vacant(entry) => {
                     let cursor = saga.event_cursor(journal, plan, matcher.names).await?;
                     let stream = StreamName::from_stored(plan.target.as_str());
+                    let id = (matcher.shape)().id;
+                    if let Some(check) =
+                        types.and_then(|it| it.move_check(id, || vec![(matcher.shape)()]))
+                    {
+                        let after = Offset(cursor.offset.saturating_sub(1));
+                        // Damage in other streams must not stop this saga.
+                        _ = Box::pin(check.wait(&commands.node, &stream, after)).await;
+                    }
                     entry.insert(EventWait { step, stream, matches: matcher.matches, cursor });
                 }
             }

@@ -1,0 +1,190 @@
+//! Reports a load, a wait or a read by tag that misses events, since an earlier release gave them another stream or
+//! other tags.
+
+use std::any::TypeId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use catga_core::{EventShape, Fault, Offset, RecordedEvent, StreamName, Tag};
+use catga_journal::Filter;
+use parking_lot::Mutex;
+
+use super::Namesakes;
+use super::oldest_events::{Changes, OldestEvents, PAGE, place_of};
+use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::incidents;
+use crate::command::streams::boundaries::ended_key;
+
+#[derive(Debug, Default)]
+pub(super) struct MovedEvents {
+    /// By the type of the aggregate or of the event.
+    oldest: Mutex<BTreeMap<TypeId, Arc<OldestEvents>>>,
+    /// An event that a load has missed, for each name and category.
+    missed: Mutex<BTreeMap<(Arc<str>, String), RecordedEvent>>,
+}
+
+/// The check of a reader of one stream.
+pub(crate) struct MoveCheck<'a> {
+    types: &'a Namesakes,
+    oldest: Arc<OldestEvents>,
+}
+
+impl Namesakes {
+    /// None if the events of the aggregate or the event `id` are known to be in their streams.
+    pub(crate) fn move_check(
+        &self,
+        id: TypeId,
+        shapes: impl FnOnce() -> Vec<EventShape>,
+    ) -> Option<MoveCheck<'_>> {
+        let oldest = self.oldest(id, shapes);
+        let has_moved = |it: &Changes| it.rekeyed.is_some() || !it.categories.is_empty();
+        oldest.changes.get().is_none_or(has_moved).then_some(MoveCheck { types: self, oldest })
+    }
+
+    fn oldest(&self, id: TypeId, shapes: impl FnOnce() -> Vec<EventShape>) -> Arc<OldestEvents> {
+        Arc::clone(self.moved.oldest.lock().entry(id).or_insert_with(|| {
+            let shapes = shapes();
+            shapes.iter().for_each(|shape| self.renamed_fields.add(*shape));
+            Arc::new(OldestEvents::new(shapes))
+        }))
+    }
+
+    /// True if the node knows a type that would record `event` where it is.
+    fn is_in_place(&self, event: &RecordedEvent) -> bool {
+        let named = self.renamed_fields.shapes(|it| it.names.contains(&&*event.name));
+        named.iter().any(|shape| belongs_in(shape, event, &event.meta.stream))
+    }
+
+    /// The findings about loads. A handler may load the former stream after the present one, which ends the finding.
+    pub(super) fn missed_by_loads(&self) -> Vec<Finding> {
+        let mut missed = self.moved.missed.lock();
+        missed.retain(|_, event| !self.is_in_place(event));
+        let advice =
+            "restore the former name and key of the aggregate, or load the former streams too";
+        missed.values().map(|event| moved("a load", event, advice)).collect()
+    }
+
+    /// Reports old events that lack a tag of the name of `tag`, if the reader `wants` them otherwise. It checks the
+    /// types that the node knows, and those that the reader has `selected`.
+    pub(crate) async fn check_tag(
+        &self,
+        node: &NodeContext,
+        (tag, selected): (&Tag, Vec<EventShape>),
+        wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
+    ) {
+        let name = name_of(tag);
+        let has_tag = |shape: &EventShape| shape.tags.contains(&name);
+        selected.into_iter().filter(has_tag).for_each(|shape| self.renamed_fields.add(shape));
+        for shape in self.renamed_fields.shapes(has_tag) {
+            let oldest = self.oldest(shape.id, || vec![shape]);
+            let Ok(Some(changes)) = oldest.search(node, self.renamed_fields.started).await else {
+                continue;
+            };
+            let mut lacking = changes.untagged.iter().filter(|(it, _)| name_of(it) == name);
+            // A field that is as new as its tag has one default in all old events.
+            let values: BTreeSet<_> = lacking.clone().map(|(it, _)| it).collect();
+            if (values.len() > 1 || values.contains(tag)) && lacking.any(|(_, it)| wants(it)) {
+                let message = format!(
+                    "a read by the tag `{name}` misses the events `{}` that an earlier release has recorded without \
+                     it; read them by type or from a view, or read only `.after(…)` them",
+                    shape.name
+                );
+                let finding = Finding::new("events-untagged", message).with("event", shape.name);
+                incidents::warn(node, finding.with("tag", name));
+            }
+        }
+    }
+}
+
+impl MoveCheck<'_> {
+    /// Notes an event that the load of `stream` misses, unless its own stream has ended.
+    pub(crate) async fn load(self, node: &NodeContext, stream: &StreamName) -> Result<(), Fault> {
+        let Self { types, oldest } = &self;
+        let Some(changes) = oldest.search(node, types.renamed_fields.started).await? else {
+            return Ok(());
+        };
+        let mut missed = self.under_same_key(node, changes, stream, Offset::ZERO).await?;
+        // With its own category as a past one, the aggregate also loads the streams of the former keys.
+        if let Some((shape, event)) = &changes.rekeyed
+            && !shape.categories.split_first().is_some_and(|(own, past)| past.contains(own))
+        {
+            missed.push(event.clone());
+        }
+        for event in missed {
+            if node.journal.record(&ended_key(&event.meta.stream)).await?.is_none() {
+                let key = (Arc::clone(&event.name), event.meta.stream.category().to_owned());
+                types.moved.missed.lock().insert(key, event);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports an event after `after` that a saga's wait on `stream` misses.
+    pub(crate) async fn wait(
+        self,
+        node: &NodeContext,
+        stream: &StreamName,
+        after: Offset,
+    ) -> Result<(), Fault> {
+        let started = self.types.renamed_fields.started;
+        let Some(changes) = self.oldest.search(node, started).await? else { return Ok(()) };
+        let mut missed = self.under_same_key(node, changes, stream, after).await?;
+        if let Some((shape, _)) = changes.rekeyed.as_ref().filter(|_| after < started) {
+            let page = node.journal.page(after, &Filter::Names(shape.names), PAGE).await?;
+            missed.extend(self.first_missed(page.events, stream));
+        }
+        for event in missed {
+            let is_own = self.oldest.shapes.iter().any(|it| event.is_in(it.categories));
+            if is_own || !self.types.is_in_place(&event) {
+                let advice = "let the open sagas wait for its former type, or publish it again";
+                incidents::warn(node, moved("a saga", &event, advice));
+            }
+        }
+        Ok(())
+    }
+
+    /// The first event after `after` that belongs in `stream`, for each other category.
+    async fn under_same_key(
+        &self,
+        node: &NodeContext,
+        changes: &Changes,
+        stream: &StreamName,
+        after: Offset,
+    ) -> Result<Vec<RecordedEvent>, Fault> {
+        let (key, mut missed) = (stream.as_str().split_once('/').unwrap_or_default().1, Vec::new());
+        for category in &changes.categories {
+            let former = StreamName::from_stored(format!("{category}/{key}"));
+            let page = node.journal.stream_page(&former, after, PAGE).await?;
+            missed.extend(self.first_missed(page.events, stream));
+        }
+        Ok(missed)
+    }
+
+    fn first_missed(
+        &self,
+        events: Vec<RecordedEvent>,
+        stream: &StreamName,
+    ) -> Option<RecordedEvent> {
+        let mut others = events.into_iter().filter(|event| event.meta.stream != *stream);
+        others.find(|event| self.oldest.shapes.iter().any(|it| belongs_in(it, event, stream)))
+    }
+}
+
+fn belongs_in(shape: &EventShape, event: &RecordedEvent, stream: &StreamName) -> bool {
+    place_of(shape, event).is_some_and(|(own, _)| own == *stream)
+}
+
+fn name_of(tag: &Tag) -> &str {
+    tag.as_str().split('/').next().unwrap_or_default()
+}
+
+fn moved(reader: &str, event: &RecordedEvent, advice: &str) -> Finding {
+    let (name, category) = (&event.name, event.meta.stream.category());
+    let message = format!(
+        "{reader} misses `{name}` at {} in the streams `{category}`, since this release gives that event another \
+         stream; {advice}; if it is another event, declare its aggregate with `.aggregate::<A>()`",
+        event.meta.position
+    );
+    Finding::new("events-moved", message).with("event", name).with("category", category)
+}

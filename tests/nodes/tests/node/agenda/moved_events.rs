@@ -1,0 +1,205 @@
+//! A release that changes the aggregate, the key or the tags of an event is reported to those who miss the old events.
+
+use crate::agenda::fixture::*;
+
+/// The event `noted` of another release, with its aggregate.
+macro_rules! release {
+    ($event:ident, $aggregate:ident, $category:literal, $($options:tt)*) => {
+        #[derive(Event, Serialize, Deserialize)]
+        #[event(name = "noted", stream = $aggregate, $($options)*)]
+        struct $event {
+            book: String,
+            text: String,
+            #[serde(default)]
+            shelf: u32,
+        }
+
+        #[derive(Clone, Default)]
+        struct $aggregate;
+
+        #[aggregate(name = $category)]
+        impl $aggregate {
+            fn noted(&mut self, _event: &$event) {}
+        }
+    };
+}
+
+release!(Renamed, Diary, "diary", key = book);
+release!(Moved, Album, "album", key = book, past_stream = "book");
+release!(Rekeyed, ByText, "book", key = text);
+release!(Tagged, WithTags, "book", key = book, tag = text, tag = shelf);
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "load")]
+struct Load(String, String);
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "patch")]
+struct Patch {
+    phone: Option<()>,
+}
+
+struct Loading;
+
+#[service]
+impl Loading {
+    async fn load(&self, cmd: Load, tx: &mut Tx) -> Answer<()> {
+        match &*cmd.0 {
+            "diary" => _ = tx.load::<Diary>(&cmd.1).await?,
+            "album" => _ = tx.load::<Album>(&cmd.1).await?,
+            "by text" => _ = tx.load::<ByText>(&cmd.1).await?,
+            _ => _ = tx.load::<Book>(&cmd.1).await?,
+        }
+        Ok(())
+    }
+
+    async fn patch(&self, _cmd: Patch, _tx: &mut Tx) -> Answer<()> {
+        Ok(())
+    }
+}
+
+/// Runs `test` with the saga `new`, after `old` has begun and the books `a` and `b` have got a note.
+fn after_release(old: Function, new: Function, test: impl AsyncFn(&TestApp)) {
+    run(1, async |host| {
+        let mut app = TestApp::start_with(&host, old, |it| it.service(|_| Loading)).await;
+        app.publish("before", "zero").await;
+        app.begin().await;
+        app.publish("a", "one").await;
+        app.publish("b", "two").await;
+        app.release(new).await;
+        test(&app).await;
+    });
+}
+
+/// A saga that sleeps, and then waits for an event.
+macro_rules! waiting {
+    ($event:ident, $key:literal) => {
+        function!(|saga, _, _| {
+            saga.sleep(MINUTE).await;
+            Ok(saga.next::<$event>($key).await?.book)
+        })
+    };
+}
+
+fn after_restart(test: impl AsyncFn(&TestApp)) {
+    after_release(waiting!(Noted, "a"), waiting!(Noted, "a"), test);
+}
+
+fn codes(app: &TestApp) -> Vec<&'static str> {
+    app.node().health().findings.iter().map(|it| it.code).collect()
+}
+
+async fn load(app: &TestApp, aggregate: &str, key: &str) -> Vec<&'static str> {
+    app.node().send(Load(aggregate.into(), key.into())).await.expect("loaded");
+    codes(app)
+}
+
+#[test]
+fn a_load_that_misses_events_is_reported_unless_their_stream_is_loaded_too() {
+    for aggregate in ["diary", "album"] {
+        after_restart(async |app| {
+            assert_eq!(load(app, aggregate, "new").await, [""; 0]);
+            assert_eq!(load(app, aggregate, "b").await, ["events-moved"]);
+            assert_eq!(load(app, "book", "b").await, [""; 0]);
+        });
+    }
+}
+
+#[test]
+fn a_load_by_another_key_is_reported() {
+    after_restart(async |app| assert_eq!(load(app, "by text", "two").await, ["events-moved"]));
+}
+
+#[test]
+fn a_wait_that_misses_an_event_is_reported() {
+    for (new, found) in [
+        (waiting!(Moved, "a"), &["events-moved"][..]),
+        (waiting!(Renamed, "a"), &["events-moved"]),
+        (waiting!(Rekeyed, "one"), &["events-moved"]),
+        (waiting!(Moved, "before"), &[]),
+        (waiting!(Noted, "a"), &[]),
+    ] {
+        after_release(waiting!(Noted, "a"), new, async |app| {
+            app.pass(2 * MINUTE).await;
+            assert_eq!(codes(app), found);
+        });
+    }
+}
+
+#[test]
+fn a_read_by_a_tag_that_old_events_lack_is_reported() {
+    after_restart(async |app| {
+        let (all, text) = (app.node().events().of::<Tagged>(), Tag::new("text", "two"));
+        all.clone().tag(Tag::new("shelf", &7)).page(9).await.expect("read");
+        all.clone().tag(text.clone()).after(app.node().position()).page(9).await.expect("read");
+        assert_eq!(codes(app), [""; 0]);
+        all.tag(text).page(9).await.expect("read");
+        assert_eq!(codes(app), ["events-untagged"]);
+    });
+}
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "noted", stream = Book, key = book)]
+struct Reworded {
+    book: String,
+    words: Option<String>,
+}
+
+#[test]
+fn a_renamed_field_of_an_event_that_only_a_saga_reads_is_reported() {
+    after_release(waiting!(Noted, "a"), waiting!(Reworded, "a"), async |app| {
+        app.pass(2 * MINUTE).await;
+        assert_eq!(codes(app), ["event-in-doubt"]);
+    });
+}
+
+#[test]
+fn a_renamed_field_of_a_recorded_result_is_reported() {
+    macro_rules! quoting {
+        ($event:ident) => {
+            function!(|saga, _, _| {
+                let json = r#"{"book": "a", "text": "one"}"#;
+                let quote = async || Ok(serde_json::from_str(json).expect("JSON"));
+                let _quote: Answer<$event> = saga.run("quote", quote).await;
+                saga.next::<$event>("a").await?;
+                saga.sleep(HOUR).await;
+                ok("")
+            })
+        };
+    }
+    run(1, async |host| {
+        let mut app = TestApp::start(&host, quoting!(Noted)).await;
+        app.begin().await;
+        app.publish("a", "one").await;
+        app.pass(SECOND).await;
+        app.release(quoting!(Reworded)).await;
+        assert_eq!(codes(&app), ["field-in-doubt"; 2]);
+    });
+}
+
+#[test]
+fn a_retry_that_is_encoded_like_another_command_is_reported() {
+    after_restart(async |app| {
+        for (phone, found) in [(None, &[][..]), (None, &[]), (Some(()), &["retry-in-doubt"])] {
+            app.node().send(Patch { phone }).key("patch").await.expect("answered");
+            assert_eq!(codes(app), found);
+        }
+    });
+}
+
+#[test]
+fn a_send_that_another_command_replaces_is_reported_unless_it_is_removed_first() {
+    after_restart(async |app| {
+        let remind = |tx: &mut Tx| _ = tx.send(note("remind")).after(HOUR).named("7");
+        app.transact(remind).await.expect("sent");
+        app.transact(remind).await.expect("replaced");
+        let expire = |tx: &mut Tx| {
+            tx.unsend("7");
+            tx.send(tell("expire")).after(HOUR).named("7");
+        };
+        app.transact(expire).await.expect("replaced");
+        assert_eq!(codes(app), [""; 0]);
+        app.transact(remind).await.expect("replaced");
+        assert_eq!(codes(app), ["send-name-shared"]);
+    });
+}
