@@ -84,9 +84,7 @@ impl Commands {
         let forwarder = Arc::new(Forwarder::new(node.clone(), balancer.clone()));
         let ids = Arc::new(MessageIds::open(node.clone(), forwarder.clone()).await?);
         let admission = Arc::new(Admission::new(node.clone(), ids.clone()));
-        let releases = Arc::new(Releases::new(node.clone(), release));
-        // The error is ignored here, since the first reader hits it again.
-        let _ = releases.read_registrations(&*node.journal).await;
+        let releases = Arc::new(Releases::open(node.clone(), release).await?);
         let committer = Arc::new(Committer::new(
             node.clone(),
             ids.clone(),

@@ -41,8 +41,10 @@ pub(crate) struct Releases {
     pub(crate) own: Release,
     /// Set before the readers start.
     pub(crate) namesakes: OnceLock<Namesakes>,
-    /// None without peers.
+    /// None without peers: no other node then writes a registration.
     registrations: Option<Registrations>,
+    /// Lets one task write a registration for all waiting tasks.
+    registering: tokio::sync::Mutex<()>,
     /// True while a changed schema of this node has no registration.
     has_unregistered: AtomicBool,
     /// Why this node cannot read the journal any further.
@@ -63,24 +65,31 @@ struct ReleasesState {
 }
 
 impl Releases {
-    pub(crate) fn new(node: Arc<NodeContext>, own: Release) -> Self {
+    pub(crate) async fn open(node: Arc<NodeContext>, own: Release) -> Result<Self, Fault> {
         let (journal, has_peers) = (&*node.journal, node.peers.is_some());
         // A journal without journal time does not support range reads of records.
-        let registrations =
-            (has_peers && journal.time_ms().is_some()).then(|| Registrations::new(journal));
-        let has_unregistered =
-            registrations.is_some() && own.schemas.iter().any(Schema::is_changed);
-        Self {
+        let can_register = journal.time_ms().is_some();
+        let registrations = (has_peers && can_register).then(|| Registrations::new(journal));
+        let has_unregistered = can_register && own.schemas.iter().any(Schema::is_changed);
+        let this = Self {
             node,
             own,
             namesakes: OnceLock::new(),
             registrations,
+            registering: ().into(),
             has_unregistered: has_unregistered.into(),
             outdated: SetOnce::new(),
             state: Mutex::default(),
             changes: Watermark::default(),
             wants_assessment: Notify::new(),
+        };
+        if has_peers {
+            // The first reader hits the error again.
+            let _ = this.read_registrations(&*this.node.journal).await;
+        } else if can_register {
+            this.read_all_registrations(&*this.node.journal).await?;
         }
+        Ok(this)
     }
 
     /// Takes the event types of a node that starts at the offset `now`.
@@ -144,8 +153,8 @@ impl Releases {
     pub(crate) fn check_release(&self) -> Result<(), Fault> {
         let Some(fault) = self.outdated() else { return Ok(()) };
         let assessment = self.assessment(self.node.journal.term());
-        match self.node.leads()
-            && assessment.is_some_and(|assessment| assessment.stand_ins.is_empty())
+        match self.node.peers.is_none()
+            || self.node.leads() && assessment.is_some_and(|it| it.stand_ins.is_empty())
         {
             true => Err(fault.clone()),
             false => Err(Fault::new(FaultCode::NotLeader, fault.message().to_owned())),

@@ -95,7 +95,9 @@ impl ReleaseGate {
                 Some(orderer) if !orderer.head.has_handler => Writer::Caller,
                 _ => Writer::Command,
             };
-            Box::pin(self.pass(&schemas, writer, call.orderer.is_none(), call.until)).await?;
+            if !schemas.is_empty() {
+                Box::pin(self.pass(&schemas, writer, call.orderer.is_none(), call.until)).await?;
+            }
         }
         // The handler may have loaded a stream without its renamed events.
         if self.releases.may_be_outdated() {
@@ -111,6 +113,9 @@ impl ReleaseGate {
         }
         let schemas: Vec<_> =
             events.iter().filter_map(|it| self.releases.unregistered(it)).collect();
+        if schemas.is_empty() {
+            return Ok(());
+        }
         let until = self.node.host.now().saturating_add(self.node.limits.deadline);
         Box::pin(self.pass(&schemas, Writer::Job, self.node.leads(), until)).await
     }
@@ -149,6 +154,9 @@ impl ReleaseGate {
             let seen = releases.changes.get();
             if schemas.iter().all(|it| releases.is_registered(it.0)) {
                 return Ok(());
+            }
+            if self.node.peers.is_none() {
+                break true;
             }
             if as_leader && !self.node.leads() {
                 return Err(not_leader("this node no longer leads"));

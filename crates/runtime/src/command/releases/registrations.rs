@@ -29,8 +29,6 @@ pub(super) struct Registrations {
     changes: Mutex<Changes>,
     /// Lets one task read the registrations for all waiting tasks.
     reading: tokio::sync::Mutex<()>,
-    /// Lets one task write a registration for all waiting tasks.
-    turn: tokio::sync::Mutex<()>,
 }
 
 /// Counts the notifications of the watch.
@@ -44,7 +42,7 @@ struct Changes {
 impl Registrations {
     pub(super) fn new(journal: &dyn Journal) -> Self {
         let changes = Mutex::new(Changes { notified: 1, read: 0 });
-        Self { watch: journal.watch_records(PREFIX), changes, reading: ().into(), turn: ().into() }
+        Self { watch: journal.watch_records(PREFIX), changes, reading: ().into() }
     }
 
     /// The number of notifications, if the registrations must be read.
@@ -74,7 +72,7 @@ impl Releases {
         Ok(())
     }
 
-    async fn read_all_registrations(&self, journal: &dyn Journal) -> Result<(), Fault> {
+    pub(super) async fn read_all_registrations(&self, journal: &dyn Journal) -> Result<(), Fault> {
         let (mut registered, mut next) = (Vec::new(), Some(PREFIX.to_owned()));
         while let Some(from) = next {
             let page = journal.records(PREFIX, &from, PAGE).await?;
@@ -116,8 +114,7 @@ impl ReleaseGate {
     /// Records the registration of `schema`, unless it exists.
     pub(super) async fn register(&self, schema: &Schema) -> Result<(), Fault> {
         let releases = &self.releases;
-        let Some(registrations) = &releases.registrations else { return Ok(()) };
-        let _turn = registrations.turn.lock().await;
+        let _turn = releases.registering.lock().await;
         releases.read_registrations(&*self.node.journal).await?;
         if releases.is_registered(schema) {
             return Ok(());
@@ -125,7 +122,7 @@ impl ReleaseGate {
         let mut writes = Writes::default();
         let key = format!("{PREFIX}{}/{}", schema.name, schema.version);
         writes.put(StreamName::from_stored(key), schema.encode_to_vec().into());
-        if self.node.leads() || self.balancer.balance.is_some() {
+        if self.node.runs_here() || self.balancer.balance.is_some() {
             self.committer.commit_writes(writes, &NO_CONTEXT).await?;
         } else {
             let mut call = self
@@ -134,8 +131,11 @@ impl ReleaseGate {
                 .await?;
             self.committer.append_writes(&mut call, writes, &NO_CONTEXT).await?;
         }
-        // The watch may be notified after the verdict.
-        registrations.watch.written(PREFIX);
+        match &releases.registrations {
+            // The watch may be notified after the verdict.
+            Some(registrations) => registrations.watch.written(PREFIX),
+            None => releases.read_all_registrations(&*self.node.journal).await?,
+        }
         tracing::info!(%schema, "recording the first event of a changed schema");
         Ok(())
     }

@@ -243,7 +243,9 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             return Err(journal_fault(fault));
         }
         let last_reading = LastReading::read(&*journal).await;
-        for projector in &mut assembly.table_projectors {
+        // An outdated release leaves the stored views as they are, for the newer one.
+        let is_current = commands.releases.outdated().is_none();
+        for projector in assembly.table_projectors.iter_mut().filter(|_| is_current) {
             if let Err(fault) = projector.resume(&*journal).await {
                 deadlines_task.abort();
                 journal.shutdown().await;
@@ -252,7 +254,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         }
         Box::pin(withdraw_report(&commands)).await;
         let mut hashing = None;
-        if let Some(views) = views {
+        if let Some(views) = views.filter(|_| is_current) {
             let projectors = &assembly.wiring.projectors;
             resume(projectors, &host, &views, &journal).await;
             if host.build_id().is_some() {
