@@ -18,7 +18,7 @@ use crate::log_limit::LogLimit;
 use crate::query;
 use crate::scrub::Scrub;
 use crate::statement_timer::StatementTimer;
-use crate::values::bind;
+use crate::values::{bind, check_storable};
 
 /// One table in its own database. Its row in `catga_progress` has the position, and a hash of the schema.
 pub(crate) struct SqliteStore {
@@ -123,6 +123,7 @@ impl SqliteStore {
             timer.begin(index);
             let run = || -> Result<()> {
                 let mut prepared = timer.connection.prepare_cached(statement.sql)?;
+                check_storable(&statement.values)?;
                 bind(&mut prepared, &statement.values)?;
                 // A statement may return rows, which are not read.
                 let mut rows = prepared.raw_query();

@@ -20,6 +20,14 @@ pub(crate) fn bind(statement: &mut Statement<'_>, values: &[SqlValue]) -> Result
     Ok(())
 }
 
+/// Refuses `NaN`, which SQLite would store as null.
+pub(crate) fn check_storable(values: &[SqlValue]) -> Result<()> {
+    let nan = values.iter().position(|it| matches!(it, SqlValue::Real(it) if it.is_nan()));
+    let Some(index) = nan else { return Ok(()) };
+    let message = format!("SQLite cannot store NaN: pass `None` or a number as `${}`", index + 1);
+    Err(Error::ToSqlConversionFailure(message.into()))
+}
+
 fn bind_value(statement: &mut Statement<'_>, index: usize, value: &SqlValue) -> Result<()> {
     let mut bind = |value: ValueRef<'_>| statement.raw_bind_parameter(index, value);
     match value {
