@@ -4,6 +4,7 @@
 mod attempt;
 mod calls;
 pub(crate) mod command_log;
+mod conflict;
 pub(crate) mod encoding;
 mod joined;
 mod outcome;
@@ -29,9 +30,9 @@ use catga_core::{
 use catga_journal::RecordedOutcome;
 use catga_journal::failpoints::Failpoint;
 
-use self::attempt::Conflict;
 use self::calls::EdgeCall;
 use self::command_log::{ObservedCall, layer_panicked};
+use self::conflict::Conflict;
 use self::encoding::{check_retry, payload, shape_of};
 use self::outcome::{emitted_without_load, undecodable};
 use self::routing::Route;
@@ -242,10 +243,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     call.enter(Stage::CatchUp);
                     self.metrics.reruns.inc();
                     // Wait before reading the views, so that they include the changes of the previous command.
-                    let turn =
-                        commands.streams.wait_for_stream(conflict.stream.as_ref(), call.until);
-                    let permit = Box::pin(turn).await;
-                    StreamReader::after_conflict(commands.streams.clone(), call.until, permit)
+                    let streams = commands.streams.clone();
+                    Box::pin(StreamReader::after_conflict(streams, call.until, conflict)).await
                 }
             };
             if let Err(fault) = self.catch_up(call, context, last_conflict.as_ref()).await {
@@ -329,20 +328,17 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             wanted = wanted.max(Offset(orderer.head.applied));
         }
         wanted = wanted.max(conflict.map_or(Offset::ZERO, |conflict| conflict.at));
-        let tagged = conflict.filter(|conflict| conflict.is_on_tag).map(|conflict| conflict.at);
+        let is_on_tag = conflict.is_some_and(|conflict| conflict.is_on_tag);
         let applied = commands.node.journal.applied();
         // The usual case, which reads no clock.
-        if tagged.is_none()
-            && applied.get() >= wanted
-            && self.views.are_at_after_yield(wanted).await
-        {
+        if !is_on_tag && applied.get() >= wanted && self.views.are_at_after_yield(wanted).await {
             return Ok(());
         }
         let reached = async {
             applied.reach(wanted).await;
             self.views.reach(wanted).await;
-            if let Some(tagged) = tagged {
-                Box::pin(self.views.guarded.reach(tagged)).await;
+            if is_on_tag {
+                Box::pin(self.views.guarded.reach(wanted)).await;
             }
         };
         let until = call

@@ -6,6 +6,7 @@ pub(crate) mod boundaries;
 pub(crate) mod queues;
 pub(crate) mod retention_queue;
 pub(crate) mod snapshots;
+pub(crate) mod tag_turn;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -41,6 +42,8 @@ pub(crate) struct Streams {
     people: Arc<PersonKeys>,
     releases: Arc<Releases>,
     pub(super) queues: Arc<StreamQueues>,
+    /// Separate, since a tag may have the name of a stream.
+    tag_queues: Arc<StreamQueues>,
     aggregates: AggregateCache,
     /// Set before the node serves, if it has a disk and knows its build.
     pub(crate) snapshots: OnceLock<Arc<Snapshots>>,
@@ -52,8 +55,16 @@ impl Streams {
         people: Arc<PersonKeys>,
         releases: Arc<Releases>,
     ) -> Self {
-        let (queues, snapshots) = Default::default();
-        Self { node, people, releases, queues, aggregates: AggregateCache::new(), snapshots }
+        let (queues, tag_queues, snapshots) = Default::default();
+        Self {
+            node,
+            people,
+            releases,
+            queues,
+            tag_queues,
+            aggregates: AggregateCache::new(),
+            snapshots,
+        }
     }
 
     /// Waits for the permit of `stream`, and for the decision on the last effect on it, until the deadline.

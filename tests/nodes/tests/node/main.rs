@@ -13,6 +13,7 @@ mod former_names;
 mod guards;
 mod history;
 mod hot_streams;
+mod hot_tags;
 mod large_views;
 mod layers;
 mod lifecycle;

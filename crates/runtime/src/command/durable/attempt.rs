@@ -5,12 +5,13 @@ use std::sync::Arc;
 use catga_core::saga::StepResult;
 use catga_core::{
     Answer, CallSite, CatchPanic, Context, Durable, Fault, FaultCode, Handle, Layer, Offset,
-    Request, Service, Source, StreamName, Tx, ViewSet, handler_panicked,
+    Request, Service, Source, Tx, ViewSet, handler_panicked,
 };
 use catga_engine::{InvalidEffect, RecordedAnswer, Verdict};
 use catga_journal::failpoints::Failpoint;
 
 use super::calls::HandlerCall;
+use super::conflict::{Conflict, Subject};
 use super::encoding::recorded;
 use super::stream_reader::StreamReader;
 use super::{DurableDispatch, Execution};
@@ -28,23 +29,26 @@ use crate::command::streams::queues::EffectDecision;
 use crate::command::streams::{boundary_writes, not_ended};
 use crate::command::views::Guard;
 
-/// An attempt that was not recorded, since another effect came first.
-pub(super) struct Conflict {
-    /// The offset of that effect.
-    pub(super) at: Offset,
-    /// The stream in whose queue the command waits before it runs again.
-    pub(super) stream: Option<StreamName>,
-    /// True if the attempt started from an undecided effect that was not recorded.
-    pub(super) ran_ahead: bool,
-    /// True if a tag or a person has changed, and no stream.
-    pub(super) is_on_tag: bool,
+/// Why an attempt proposes no effect.
+enum Unproposed {
+    /// This kind of answer is not recorded.
+    Unrecorded,
+    /// Other commands wait for one of its tags.
+    Queued(Box<Conflict>),
+    Failed(Fault),
+}
+
+impl From<Fault> for Unproposed {
+    fn from(fault: Fault) -> Self {
+        Self::Failed(fault)
+    }
 }
 
 /// A proposed effect.
 struct ProposedEffect {
     pending: Proposal,
-    /// The streams of the conditions of the handler, in order. Joined conditions follow them.
-    conditions: Box<[Option<StreamName>]>,
+    /// The subjects of the conditions of the handler, in order. Joined conditions follow them.
+    conditions: Box<[Subject]>,
     decision: Option<EffectDecision>,
 }
 
@@ -102,21 +106,16 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         // Not async, so that the large effect is not stored in this future.
         let proposed =
             match self.propose::<M>(&answer, (tx, (guard, read)), context, call, &reader, order) {
-                Ok(Some(proposed)) => proposed,
-                unrecorded => {
+                Ok(proposed) => proposed,
+                Err(Unproposed::Queued(conflict)) => return Err(*conflict),
+                Err(unrecorded) => {
                     // No condition guards an unrecorded answer, so check that the effects it started from were recorded.
                     if !reader.start_counted().await {
-                        let at = Offset::ZERO;
-                        return Err(Conflict {
-                            at,
-                            stream: None,
-                            ran_ahead: true,
-                            is_on_tag: false,
-                        });
+                        return Err(Conflict::RAN_AHEAD);
                     }
                     return Ok(match unrecorded {
-                        Err(fault) => Execution::Failed(fault),
-                        Ok(_) => Execution::Completed(answer, None),
+                        Unproposed::Failed(fault) => Execution::Failed(fault),
+                        _ => Execution::Completed(answer, None),
                     });
                 }
             };
@@ -144,11 +143,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 Execution::Failed(changed_meanwhile())
             }
             Ok(Verdict::Conflict { at, condition }) => {
-                let failed = conditions.get(condition as usize).cloned().flatten();
-                let is_on_tag = failed.is_none();
-                // A tag has no queue, but the commands that change it may share a stream with this one.
-                let stream = failed.or_else(|| conditions.iter().flatten().next().cloned());
-                return Err(Conflict { at, stream, ran_ahead: reader.ran_ahead(), is_on_tag });
+                return Err(Conflict::on(&conditions, condition as usize, at, reader.ran_ahead()));
             }
             Ok(Verdict::Invalid(InvalidEffect::PayloadMismatch)) => {
                 match commands.admission.same_command(call, inspect).await {
@@ -167,7 +162,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         })
     }
 
-    /// Proposes the effect of an attempt; none if this kind of answer is not recorded.
+    /// Proposes the effect of an attempt.
     fn propose<M: Request>(
         &self,
         answer: &Answer<M::Reply, M::Error>,
@@ -176,11 +171,14 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         call: &mut AdmittedCommand<'_>,
         reader: &StreamReader,
         order: u64,
-    ) -> Result<Option<ProposedEffect>, Fault> {
+    ) -> Result<ProposedEffect, Unproposed> {
         let commands = &self.commands;
-        let Some(recorded) = recorded::<M>(answer, call.joined.is_some())? else { return Ok(None) };
+        let Some(recorded) = recorded::<M>(answer, call.joined.is_some())? else {
+            return Err(Unproposed::Unrecorded);
+        };
         let mut staged = tx.finish()?;
-        if self.views.guarded.finish(views, &mut staged.conditions)? {
+        let requires_tag = self.views.guarded.finish(views, &mut staged.conditions)?;
+        if requires_tag {
             self.views.guarded.check_tags(&commands.node, M::NAME, &mut staged);
         }
         if answer.is_err() {
@@ -200,7 +198,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                      limit is {limit} (`limits.answer_bytes`)",
                     M::NAME
                 ),
-            ));
+            )
+            .into());
         }
         if let RecordedAnswer::Reply(reply) = &recorded {
             self.versions.check_reply_to::<M>(call, reply)?;
@@ -209,9 +208,14 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             forwarded.proposed = recorded.clone();
         }
         let changed = reader.changed(&staged);
-        let conditions = staged.conditions.iter().map(|condition| condition.stream().cloned());
+        let conditions = staged.conditions.iter().map(Subject::of);
         let appended = staged.appended_streams();
-        let conditions = conditions.chain(appended.iter().cloned().map(Some)).collect();
+        let conditions: Box<[_]> =
+            conditions.chain(appended.iter().cloned().map(Subject::Stream)).collect();
+        if requires_tag && let Some(index) = reader.must_queue(&staged) {
+            let conflict = Conflict::on(&conditions, index, Offset::ZERO, true);
+            return Err(Unproposed::Queued(Box::new(conflict)));
+        }
         staged.conditions.extend(appended.iter().map(not_ended));
         // New keys are recorded even for a rejection, which may contain personal data.
         let (added, records) = people_added(&staged.people);
@@ -239,7 +243,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             let answer = match std::mem::take(&mut effect.answer) {
                 RecordedAnswer::Reply(reply) => StepResult::Reply(reply),
                 RecordedAnswer::Rejection(error) => StepResult::Rejection(error),
-                RecordedAnswer::None => return Err(Fault::internal("a command has no answer")),
+                RecordedAnswer::None => {
+                    return Err(Fault::internal("a command has no answer").into());
+                }
             };
             if let Some(cause) =
                 joined.cause.filter(|it| it.is_event() && !effect.events.is_empty())
@@ -253,6 +259,6 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let attempt = effect.attempt;
         let pending = commands.committer.propose(call, effect)?;
         let decision = reader.pass_on(attempt, changed, staged.states);
-        Ok(Some(ProposedEffect { pending, conditions, decision }))
+        Ok(ProposedEffect { pending, conditions, decision })
     }
 }

@@ -9,11 +9,13 @@ use catga_core::{
 use catga_journal::failpoints::Failpoint;
 use parking_lot::{Mutex, MutexGuard};
 
+use super::conflict::Conflict;
 use crate::base::context::NodeContext;
 use crate::command::admission::AdmittedCommand;
 use crate::command::forward::OnConflict;
 use crate::command::streams::Streams;
 use crate::command::streams::queues::{EffectDecision, StreamPermit, UndecidedEffect};
+use crate::command::streams::tag_turn::TagTurn;
 
 /// Reads streams for one attempt at a command, in the order of the commands on each stream.
 ///
@@ -35,6 +37,7 @@ struct UsedStreams {
     permits: Vec<StreamPermit>,
     /// The undecided effects from whose states the attempt started.
     started_from: Vec<UndecidedEffect>,
+    tag: Option<Box<TagTurn>>,
 }
 
 impl StreamReader {
@@ -51,15 +54,27 @@ impl StreamReader {
         }
     }
 
-    /// A reader for an attempt after a conflict on the stream of `permit`.
-    pub(super) fn after_conflict(
+    /// A reader for an attempt after `conflict`, once it is the command's turn.
+    pub(super) async fn after_conflict(
         streams: Arc<Streams>,
         until: Duration,
-        permit: Option<StreamPermit>,
+        conflict: &Conflict,
     ) -> Self {
-        let permits = permit.into_iter().collect();
-        let used = UsedStreams { permits, ..UsedStreams::default() };
+        let mut used = UsedStreams::default();
+        if let Some(tag) = &conflict.tag {
+            used.tag = TagTurn::wait(&streams, tag, until).await;
+        }
+        used.permits.extend(streams.wait_for_stream(conflict.stream.as_ref(), until).await);
         Self { streams, until, may_run_ahead: false, queues_up: true, used: Mutex::new(used) }
+    }
+
+    /// The index of a condition of `staged` on a tag whose queue the command must join. A first attempt that overtook
+    /// the queue would make its commands lose again.
+    pub(super) fn must_queue(&self, staged: &Staged) -> Option<usize> {
+        if let Some(turn) = &mut self.used().tag {
+            turn.keep_for(staged);
+        }
+        self.may_run_ahead.then(|| TagTurn::overtaken_by(&self.streams, staged))?
     }
 
     /// True if the attempt started from undecided effects.
@@ -70,8 +85,8 @@ impl StreamReader {
     /// Releases the permits and waits for the verdicts on the effects from which the attempt started. True if all were
     /// recorded, so the handler saw valid state.
     pub(super) async fn start_counted(&self) -> bool {
-        let UsedStreams { permits, started_from } = std::mem::take(&mut *self.used());
-        drop(permits);
+        let UsedStreams { permits, started_from, tag } = std::mem::take(&mut *self.used());
+        drop((permits, tag));
         if Failpoint::UndecidedStateAnswered.is_active() {
             return true;
         }
@@ -102,7 +117,12 @@ impl StreamReader {
         changed: Vec<StreamName>,
         states: Vec<(StreamName, AggregateState)>,
     ) -> Option<EffectDecision> {
-        let permits = std::mem::take(&mut self.used().permits);
+        let mut used = self.used();
+        if let Some(turn) = &mut used.tag {
+            turn.pass_on(attempt);
+        }
+        let permits = std::mem::take(&mut used.permits);
+        drop(used);
         let decision = (!changed.is_empty())
             .then(|| EffectDecision::announce(&self.streams.queues, attempt, changed, states));
         drop(permits);

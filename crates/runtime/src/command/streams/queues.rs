@@ -34,7 +34,7 @@ pub(crate) struct StreamQueues {
 #[derive(Debug, Default)]
 struct Queue {
     has_holder: bool,
-    /// True while the holder waits for the log. The stall timeout does not apply then.
+    /// True while the holder waits for the log. The others then wait for the decision timeout too.
     awaits_decision: bool,
     /// How many permits were passed on.
     passed_on: u64,
@@ -91,6 +91,7 @@ impl StreamQueues {
             queue.waiting.push_back(sender);
             queue.passed_on
         };
+        let mut stalled = Duration::ZERO;
         loop {
             let until = host.now().saturating_add(STALL_TIMEOUT);
             if let Ok(permit) = deadlines.by(until, &mut permit).await {
@@ -98,8 +99,12 @@ impl StreamQueues {
             }
             let by_stream = self.by_stream.lock();
             match by_stream.get(stream) {
-                Some(queue) if queue.awaits_decision || queue.passed_on > passed_on => {
-                    passed_on = queue.passed_on;
+                Some(queue) if queue.passed_on > passed_on => {
+                    (passed_on, stalled) = (queue.passed_on, Duration::ZERO);
+                }
+                // Bounded, since the holder's caller may have stopped polling it.
+                Some(queue) if queue.awaits_decision && stalled <= DECISION_TIMEOUT => {
+                    stalled += STALL_TIMEOUT;
                 }
                 // The permit may have arrived after the timeout.
                 _ => {
@@ -123,6 +128,11 @@ impl StreamQueues {
         if let Some(queue) = self.by_stream.lock().get_mut(stream) {
             queue.awaits_decision = awaits;
         }
+    }
+
+    /// True if `stream` is in use.
+    pub(crate) fn contains(&self, stream: &StreamName) -> bool {
+        self.by_stream.lock().contains_key(stream)
     }
 
     /// The number of streams in use.
