@@ -18,6 +18,17 @@ struct Inner {
     message: String,
     fields: Vec<FieldFault>,
     retry_after: Option<Duration>,
+    calls: EndedCalls,
+}
+
+/// How many calls have ended with a fault. A fault that is passed on stays equal to itself.
+#[derive(Clone, Copy, Eq)]
+struct EndedCalls(u32);
+
+impl PartialEq for EndedCalls {
+    fn eq(&self, _other: &Self) -> bool {
+        true
+    }
 }
 
 /// Whether a failed call was executed. This does not cover earlier calls with the same id or key.
@@ -179,6 +190,7 @@ impl Fault {
             message: message.into(),
             fields: Vec::new(),
             retry_after: None,
+            calls: EndedCalls(0),
         }))
     }
 
@@ -259,6 +271,19 @@ impl Fault {
     /// The time after which a retry may succeed, if it is known.
     pub fn retry_after(&self) -> Option<Duration> {
         self.0.retry_after
+    }
+
+    /// How many calls have ended with this fault: more than one if a handler has passed on that of a nested call.
+    #[doc(hidden)]
+    pub fn ended_calls(&self) -> u32 {
+        self.0.calls.0
+    }
+
+    /// Adds to the [`ended_calls`](Self::ended_calls); called by the runtime.
+    #[doc(hidden)]
+    #[inline]
+    pub fn add_ended_calls(&mut self, calls: u32) {
+        self.0.calls.0 = self.0.calls.0.saturating_add(calls);
     }
 
     /// True if a retry with the same id may succeed.

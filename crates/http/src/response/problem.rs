@@ -97,9 +97,9 @@ impl Problem {
     #[cold]
     pub(crate) fn fault_for_caller(fault: &Fault, has_key: bool, trace: u128) -> Self {
         let mut problem = Self::fault(fault, has_key, trace);
-        if problem.body.detail == fault.message()
-            && let Some(detail) = public_text::replacement(fault)
-        {
+        let Some(detail) = public_text::replacement(fault) else { return problem };
+        problem.body.errors.clear();
+        if problem.body.detail == fault.message() {
             let (trace_id, shown) = (&problem.body.trace_id, logged(fault));
             // An overload or an outage fails all requests, and `/health` reports it.
             if fault.is_retryable() {

@@ -53,14 +53,31 @@ pub(crate) fn json_bytes(status: StatusCode, body: Vec<u8>) -> Response {
 
 /// Keeps a response out of shared caches, unless the program has decided on those.
 pub(crate) fn keep_private(response: &mut Response) {
-    let headers = response.headers_mut();
-    let given = headers.get_all(CACHE_CONTROL).iter().filter_map(|list| list.to_str().ok());
-    let names = given.flat_map(|list| list.split([',', '='])).map(str::trim);
-    let decisions = ["private", "no-store", "public", "s-maxage"];
-    let is_decided = { names }.any(|name| decisions.iter().any(|it| name.eq_ignore_ascii_case(it)));
-    if !is_decided {
-        headers.append(CACHE_CONTROL, HeaderValue::from_static("private"));
+    let mut value = HeaderValue::from_static("private");
+    if response.headers().contains_key(CACHE_CONTROL) {
+        let names = directives(response).filter_map(|it| it.split('=').next());
+        if is_private(response) || has_any(names, ["public", "s-maxage"]) {
+            return;
+        }
+        // One line, since some caches read only the first.
+        let list = directives(response).fold("private".to_owned(), |list, it| list + ", " + it);
+        value = HeaderValue::try_from(list).unwrap_or(value);
     }
+    response.headers_mut().insert(CACHE_CONTROL, value);
+}
+
+/// True if no shared cache may store the response.
+pub(crate) fn is_private(response: &Response) -> bool {
+    has_any(directives(response), ["private", "no-store"])
+}
+
+fn directives(response: &Response) -> impl Iterator<Item = &str> {
+    let lists = response.headers().get_all(CACHE_CONTROL).iter();
+    lists.filter_map(|list| list.to_str().ok()).flat_map(|list| list.split(',')).map(str::trim)
+}
+
+fn has_any<'a>(mut given: impl Iterator<Item = &'a str>, names: [&str; 2]) -> bool {
+    given.any(|it| names.iter().any(|name| it.eq_ignore_ascii_case(name)))
 }
 
 pub(crate) fn set_position(response: &mut Response, position: Position) {

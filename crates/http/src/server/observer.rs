@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::header::CACHE_CONTROL;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
@@ -21,7 +20,7 @@ use prometheus_client::registry::Unit;
 
 use self::conventions::ServerDurations;
 use crate::response::problem::FAULT_TEXTS;
-use crate::response::reply::{POSITION, keep_private, set_position};
+use crate::response::reply::{POSITION, is_private, keep_private, set_position};
 
 /// The target of the log line of each request, so that a filter can exclude it.
 const ACCESS: &str = "catga_http::access";
@@ -119,6 +118,8 @@ struct DeferredRecord {
     metrics: RouteMetrics,
     trace: Option<u128>,
     message: Option<MessageId>,
+    /// True if the response was private before the layers, which may replace its `Cache-Control`.
+    was_private: bool,
 }
 
 impl RouteMetrics {
@@ -131,10 +132,12 @@ impl RouteMetrics {
         message: Option<MessageId>,
     ) {
         if self.observer.is_deferring {
+            let was_private = is_private(response);
             response.extensions_mut().insert(DeferredRecord {
                 metrics: self.clone(),
                 trace,
                 message,
+                was_private,
             });
         } else {
             self.record_status(response.status(), started, trace, message);
@@ -190,8 +193,8 @@ pub(crate) async fn observe(
     response
 }
 
-/// Records the responses of the program's layers, and keeps those that a layer may have authorized out of shared
-/// caches.
+/// Records the responses of the program's layers, and keeps those to a caller, and those that a layer may have
+/// authorized, out of shared caches.
 pub(crate) async fn observe_layers(
     State(observer): State<Arc<Observer>>,
     request: Request,
@@ -204,15 +207,16 @@ pub(crate) async fn observe_layers(
         .into_iter()
         .any(|it| request.headers().contains_key(it));
     let mut response = FAULT_TEXTS.scope(observer.node.fault_texts(), next.run(request)).await;
-    if has_credential && path.is_some() && !response.headers().contains_key(CACHE_CONTROL) {
-        keep_private(&mut response);
-    }
     let status = response.status();
-    let DeferredRecord { metrics, trace, message } =
+    let DeferredRecord { metrics, trace, message, was_private } =
         response.extensions_mut().remove().unwrap_or_else(|| {
             let path = path.as_ref().map_or("none", MatchedPath::as_str);
-            DeferredRecord { metrics: observer.route(&method, path, status), trace, message: None }
+            let metrics = observer.route(&method, path, status);
+            DeferredRecord { metrics, trace, message: None, was_private: false }
         });
+    if was_private || (has_credential && path.is_some()) {
+        keep_private(&mut response);
+    }
     metrics.record_status(status, started, trace, message);
     response
 }

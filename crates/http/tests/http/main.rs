@@ -2,6 +2,7 @@
 
 mod admin;
 mod bodies;
+mod cache_control;
 mod callers;
 mod calls;
 mod client;
@@ -13,6 +14,7 @@ mod key_times;
 mod layers;
 mod logging;
 mod names;
+mod nested_faults;
 mod nested_live_query;
 mod nesting;
 mod notes;

@@ -7,6 +7,7 @@ mod batches;
 mod current_call;
 mod leaders;
 mod lost_calls;
+mod nested_faults;
 mod overload;
 mod random_faults;
 mod starting;

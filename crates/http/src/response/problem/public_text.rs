@@ -5,7 +5,7 @@ use catga_core::{Fault, FaultCode, FaultKind, Outcome};
 /// The `detail` that a caller gets in place of the text of `fault`; none if that text is about the caller's request.
 ///
 /// Any other text may quote a statement, the error of a database or of a step, or the key of another caller's stream.
-/// So a new code is private until it is listed here.
+/// So a new code is private until it is listed here. The fault of a nested call is about a message of the program.
 pub(super) fn replacement(fault: &Fault) -> Option<String> {
     let what = match (fault.code(), fault.kind()) {
         (
@@ -17,11 +17,11 @@ pub(super) fn replacement(fault: &Fault) -> Option<String> {
             | FaultCode::CommandTooLarge
             | FaultCode::NotFound
             | FaultCode::WrongState
-            | FaultCode::SagaRunning,
+            | FaultCode::SagaRunning
+            // The reason of a cancellation is written for the caller.
+            | FaultCode::SagaCancelled,
             _,
-        ) => return None,
-        // The reason of a cancellation is written for the caller.
-        (FaultCode::SagaCancelled, _) => return None,
+        ) if fault.ended_calls() <= 1 => return None,
         (FaultCode::PersonErased, _) => "the person was erased",
         (FaultCode::StreamExists, _) => "the stream exists already",
         (FaultCode::StreamEnded, _) => "the stream has ended",

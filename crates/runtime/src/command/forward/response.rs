@@ -83,6 +83,7 @@ impl ForwardResponse {
                 message: fault.message().to_owned(),
                 fields: fault.fields().iter().cloned().map(Into::into).collect(),
                 retry,
+                ended_calls: fault.ended_calls(),
                 retry_after_ms: fault.retry_after().map(|time| time.as_millis() as u64),
             }),
             Self::Head(head) => ResponseBody::Head(head),
@@ -182,7 +183,8 @@ fn fault(failed: wire::Failed) -> Fault {
     };
     let outcome = if failed.unknown { Outcome::Unknown } else { Outcome::NotExecuted };
     let fields = failed.fields.into_iter().map(|it| FieldFault { field: it.field, what: it.what });
-    let fault = Fault::new(code, message).with_outcome(outcome).with_fields(fields.collect());
+    let mut fault = Fault::new(code, message).with_outcome(outcome).with_fields(fields.collect());
+    fault.add_ended_calls(failed.ended_calls);
     match failed.retry_after_ms {
         Some(ms) => fault.with_retry_after(Duration::from_millis(ms)),
         None => fault,

@@ -320,6 +320,9 @@ pub(super) struct Failed {
     pub(super) retry: bool,
     #[prost(uint64, optional, tag = "6")]
     pub(super) retry_after_ms: Option<u64>,
+    /// How many nested calls have ended with the fault.
+    #[prost(uint32, tag = "7")]
+    pub(super) ended_calls: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]

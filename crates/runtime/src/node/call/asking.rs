@@ -12,7 +12,7 @@ pin_project_lite::pin_project! {
     /// A query that is not sent yet: set [options](CallOptions) and await it for the answer.
     #[must_use = "a query that is not awaited is not asked"]
     pub struct Asking<'a, M: Query> {
-        level: ReadLevel,
+        level: Option<ReadLevel>,
         #[pin]
         call: CallFuture<'a, M>,
     }
@@ -21,12 +21,12 @@ pin_project_lite::pin_project! {
 impl<'a, M: Query> Asking<'a, M> {
     #[inline]
     pub(crate) fn new(node: &'a NodeInner, message: M) -> Self {
-        Self { level: M::LEVEL, call: CallFuture::new(node, message, None) }
+        Self { level: Some(M::LEVEL), call: CallFuture::new(node, message, None) }
     }
 
     /// Overrides the read level of the query.
     pub fn level(mut self, level: ReadLevel) -> Self {
-        self.level = level;
+        self.level = Some(level);
         self
     }
 }
@@ -48,7 +48,7 @@ impl<M: Query> Future for Asking<'_, M> {
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        this.call.poll_at(cx, *this.level)
+        this.call.poll_at(cx, this.level)
     }
 }
 

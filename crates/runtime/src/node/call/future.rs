@@ -2,7 +2,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Context, CurrentCall, Envelope, ReadLevel, Request, Slot};
+use catga_core::{Answer, Context, CurrentCall, Envelope, Failure, ReadLevel, Request, Slot};
 
 use crate::node::NodeInner;
 
@@ -47,20 +47,21 @@ impl<'a, M: Request> CallFuture<'a, M> {
         (envelope.context, envelope.is_complete) = (context, true);
     }
 
-    /// Polls a call that is handled once this node has reached the read level.
+    /// Polls a call that is handled once this node has reached the read level. It takes `level` if the call must
+    /// wait: the slot then holds another `CallFuture`, and only that one may count the call.
     #[inline]
     pub(crate) fn poll_at(
         self: Pin<&mut Self>,
         cx: &mut task::Context<'_>,
-        level: ReadLevel,
+        level: &mut Option<ReadLevel>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         let seen = self.context().is_some_and(|context| context.after.is_some());
-        if level == ReadLevel::Local && !seen {
+        if matches!(level, Some(ReadLevel::Local)) && !seen {
             return self.poll(cx);
         }
         let this = self.project();
-        match this.message.take() {
-            Some(message) => {
+        match this.message.take().zip(level.take()) {
+            Some((message, level)) => {
                 let (node, mut envelope) = (*this.node, this.envelope.take());
                 if CurrentCall::is_set() {
                     // Inherit now, so that the inherited deadline limits the wait.
@@ -80,7 +81,7 @@ impl<M: Request> Future for CallFuture<'_, M> {
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         let is_first_poll = this.message.is_some();
-        let polled = match this.message.take() {
+        let mut polled = match this.message.take() {
             Some(message) if this.envelope.is_none() && !CurrentCall::is_set() => {
                 this.node.start(message, None, this.slot, cx)
             }
@@ -92,6 +93,9 @@ impl<M: Request> Future for CallFuture<'_, M> {
             None => this.current.enter(|| poll_slot(this.slot, cx)),
         };
         catga_core::count_call::<M>(is_first_poll, &polled);
+        if let Poll::Ready(Err(Failure::Fault(fault))) = &mut polled {
+            fault.add_ended_calls(1);
+        }
         polled
     }
 }
