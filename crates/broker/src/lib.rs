@@ -6,6 +6,7 @@
 //! against their contracts.
 
 mod error;
+mod finite;
 mod message;
 mod structured;
 mod text;

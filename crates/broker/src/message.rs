@@ -4,6 +4,8 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::finite::FiniteCheck;
+
 /// A message to or from a broker.
 ///
 /// A received key, id or header that is not UTF-8 is escaped by [`text_of`](crate::text_of).
@@ -64,8 +66,9 @@ impl BrokerMessage {
     /// Sets the body to `value` as JSON.
     ///
     /// # Errors
-    /// When JSON cannot represent it, such as a map whose keys are tuples.
+    /// When JSON cannot represent it, such as an infinity, NaN, or a map whose keys are tuples.
     pub fn set_json(&mut self, value: &impl Serialize) -> serde_json::Result<()> {
+        value.serialize(FiniteCheck)?;
         self.body = serde_json::to_vec(value)?.into();
         self.content_type = Some("application/json".to_owned());
         Ok(())

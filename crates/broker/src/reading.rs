@@ -28,6 +28,8 @@ pub enum Reading {
     Adopted(u64),
     /// The broker has removed unread messages. Reading goes on at this offset.
     Removed(u64),
+    /// No further message before this bookmark is for the inbox, so their removal is no loss.
+    Passed(Bookmark),
 }
 
 /// What [`Topic::resume`](crate::Topic::resume) reads.

@@ -1,15 +1,20 @@
 //! Reads a stream in order, with an ephemeral consumer and without acknowledgements.
 //!
 //! The proof of a bookmark is the time at which the server stored the last message.
+//!
+//! A stream does not tell the subjects of removed messages. So each removal after the bookmark is reported, and an idle
+//! reader moves the bookmark past the messages of other subjects.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use async_nats::datetime::from_nanos;
+use async_nats::jetstream::Message;
 use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, PullConsumer, pull};
-use async_nats::jetstream::stream::{RetentionPolicy, Stream};
+use async_nats::jetstream::stream::{Config, RetentionPolicy, Stream};
 use catga_broker::{Bookmark, Entry, Reading, Readings, Unavailable};
 use futures_util::StreamExt;
-use futures_util::stream::{iter, try_unfold};
+use futures_util::stream::{ReadyChunks, iter, try_unfold};
 use tokio::time::timeout;
 
 use super::JetStream;
@@ -25,18 +30,23 @@ const BATCH: usize = 32;
 /// The time without a message after which the server is asked about the consumer.
 const IDLE: Duration = Duration::from_secs(2);
 
+/// How many idle periods pass without a search after one that got no answer, since its timeout delays messages.
+const SEARCH_PAUSE: u32 = 30;
+
 pub(super) struct StreamReader {
     stream: Stream,
     stored: StoredMessages,
     filter: String,
-    /// True if the inbox wants each message, so that a gap is a loss.
-    wants_all: bool,
+    /// True unless newer messages of a subject replace older ones, which is no loss.
+    keeps_all: bool,
     /// The sequence after the last message; zero before the first one.
     next: u64,
     /// None until the NATS client can parse the next message.
     consumer: Option<Box<Consumer>>,
-    /// An entry that follows the report of a gap.
-    after_gap: Option<Reading>,
+    /// What has arrived and is not yet returned.
+    ready: VecDeque<Result<Reading, Unavailable>>,
+    /// The idle periods before the next search.
+    search_pause: u32,
     /// The backlog that the inbox knows.
     reported: u64,
     _connection: NatsConnection,
@@ -44,7 +54,7 @@ pub(super) struct StreamReader {
 
 struct Consumer {
     handle: PullConsumer,
-    messages: pull::Stream,
+    messages: ReadyChunks<pull::Stream>,
     delivered: u64,
 }
 
@@ -65,23 +75,23 @@ impl StreamReader {
             ));
         }
         let keeps_all = config.max_messages_per_subject <= 0 && !config.allow_rollup;
-        let wants_all = keeps_all && (["", ">"].contains(&filter) || config.subjects == [filter]);
         let mut reader = Self {
             stream,
             stored: StoredMessages::new(context, name),
             filter: filter.to_owned(),
-            wants_all,
+            keeps_all,
             next: from.offset,
             consumer: None,
-            after_gap: None,
+            ready: VecDeque::new(),
+            search_pause: 0,
             reported: 0,
             _connection: connection,
         };
         let mut opening = reader.check(from).await?.map(Reading::Adopted);
         if (1..first).contains(&from.offset) {
             reader.next = first;
-            opening = wants_all.then_some(Reading::Removed(first));
-            if !wants_all {
+            opening = keeps_all.then_some(Reading::Removed(first));
+            if !keeps_all {
                 let (stream, from) = (name, from.offset);
                 tracing::warn!(
                     stream,
@@ -118,75 +128,116 @@ impl StreamReader {
     }
 
     async fn unfold(mut self) -> Result<Option<(Reading, Self)>, Unavailable> {
-        let reading = match self.after_gap.take() {
-            Some(entry) => entry,
-            None => self.next_reading().await?,
-        };
-        Ok(Some((reading, self)))
-    }
-
-    async fn next_reading(&mut self) -> Result<Reading, Unavailable> {
-        let Some(consumer) = &mut self.consumer else { return self.begin().await };
-        // The consumer sequence shows a lost delivery. The client reconnects silently, so only a request detects a
-        // lost server or consumer.
-        let lost = || Err(Unavailable::new("a delivery has not arrived; reading again"));
         loop {
-            let Ok(message) = timeout(IDLE, consumer.messages.next()).await else {
-                let info = consumer.handle.info().await.map_err(Unavailable::new)?;
-                if info.delivered.consumer_sequence != consumer.delivered {
-                    return lost();
-                }
-                if std::mem::replace(&mut self.reported, info.num_pending) != info.num_pending {
-                    return Ok(Reading::Waiting(info.num_pending));
-                }
-                continue;
-            };
-            let message = message.ok_or_else(|| Unavailable::new("the consumer has ended"))?;
-            let message = message.map_err(Unavailable::new)?;
-            let info = message.info().map_err(Unavailable::new)?;
-            consumer.delivered += 1;
-            if info.consumer_sequence != consumer.delivered {
-                return lost();
+            match self.ready.pop_front() {
+                Some(reading) => return Ok(Some((reading?, self))),
+                None => self.receive().await?,
             }
-            let (offset, behind) = (info.stream_sequence, info.pending);
-            let entry = Entry { offset, behind, message: received(&message) };
-            return self.passed(entry, nanos(info.published)).await;
         }
     }
 
-    /// Returns the next message if its delivery would break the connection, and otherwise creates the consumer.
-    async fn begin(&mut self) -> Result<Reading, Unavailable> {
-        let first = self.stored.first_from(self.next, &self.filter).await;
-        if let Some(stored) = first.filter(|stored| stored.breaks_client) {
-            let (offset, last) = (stored.sequence, self.stream.cached_info().state.last_sequence);
-            let behind = last.saturating_sub(offset);
-            return self
-                .passed(Entry { offset, behind, message: stored.message }, stored.time)
-                .await;
+    /// Adds what arrives within one idle period to `ready`.
+    async fn receive(&mut self) -> Result<(), Unavailable> {
+        let Some(consumer) = &mut self.consumer else { return self.begin().await };
+        let Ok(messages) = timeout(IDLE, consumer.messages.next()).await else {
+            // The client reconnects silently, so only a request detects a lost server or consumer.
+            let info = consumer.handle.info().await.map_err(Unavailable::new)?;
+            if info.delivered.consumer_sequence != consumer.delivered {
+                return Err(lost());
+            }
+            if std::mem::replace(&mut self.reported, info.num_pending) != info.num_pending {
+                self.ready.push_back(Ok(Reading::Waiting(info.num_pending)));
+            }
+            return self.pass_others().await;
+        };
+        let messages = messages.ok_or_else(|| Unavailable::new("the consumer has ended"))?;
+        let entries =
+            messages.into_iter().map(|it| consumer.entry(&it.map_err(Unavailable::new)?)).collect();
+        self.accept(entries).await
+    }
+
+    /// Takes the next message if its delivery would break the connection, and otherwise creates the consumer.
+    async fn begin(&mut self) -> Result<(), Unavailable> {
+        match self.stored.first_from(self.next, &self.filter).await {
+            Some(stored) if stored.breaks_client => {
+                let (offset, last) =
+                    (stored.sequence, self.stream.cached_info().state.last_sequence);
+                let entry =
+                    Entry { offset, behind: last.saturating_sub(offset), message: stored.message };
+                return self.accept(vec![Ok((entry, stored.time))]).await;
+            }
+            Some(_) => {}
+            None => check_filter(&self.filter, &self.stream.cached_info().config)?,
         }
         let start = DeliverPolicy::ByStartSequence { start_sequence: self.next.max(1) };
         let handle = self.create_consumer(start, INACTIVE_THRESHOLD).await?;
         let messages = handle.stream().max_messages_per_batch(BATCH).messages().await;
         self.reported = handle.cached_info().num_pending;
-        let messages = messages.map_err(Unavailable::new)?;
+        let messages = messages.map_err(Unavailable::new)?.ready_chunks(BATCH);
         self.consumer = Some(Box::new(Consumer { handle, messages, delivered: 0 }));
-        Ok(Reading::Waiting(self.reported))
+        self.ready.push_back(Ok(Reading::Waiting(self.reported)));
+        Ok(())
     }
 
-    /// Returns `entry`, or first the messages that the stream's limits have removed before it.
-    async fn passed(&mut self, entry: Entry, time: u64) -> Result<Reading, Unavailable> {
-        let (offset, expected) =
-            (entry.offset, std::mem::replace(&mut self.next, entry.offset + 1));
-        self.reported = entry.behind;
-        let entry = Reading::entry(entry, time);
-        if self.wants_all && (1..offset).contains(&expected) {
-            let first = self.stream.info().await.map_err(Unavailable::new)?.state.first_sequence;
-            if first > expected {
-                self.after_gap = Some(entry);
-                return Ok(Reading::Removed(first.min(offset)));
+    /// Adds `entries` to `ready`, each after the removal before it. One request serves all their gaps.
+    async fn accept(
+        &mut self,
+        entries: Vec<Result<(Entry, u64), Unavailable>>,
+    ) -> Result<(), Unavailable> {
+        let mut known_first = None;
+        for entry in entries {
+            if let Ok((Entry { offset, behind, .. }, _)) = entry {
+                if self.keeps_all && (1..offset).contains(&self.next) {
+                    let first = match known_first {
+                        Some(first) => first,
+                        None => *known_first.insert(self.first_sequence().await?),
+                    };
+                    self.skip_removed(first.min(offset));
+                }
+                (self.next, self.reported) = (offset + 1, behind);
+            }
+            self.ready.push_back(entry.map(|(entry, time)| Reading::entry(entry, time)));
+        }
+        Ok(())
+    }
+
+    /// Moves the bookmark to the end of the stream if no message waits. Before its first message an inbox stays at
+    /// the start, so that a corrected filter misses nothing.
+    async fn pass_others(&mut self) -> Result<(), Unavailable> {
+        self.search_pause = self.search_pause.saturating_sub(1);
+        if !self.keeps_all || self.next == 0 || self.search_pause > 0 {
+            return Ok(());
+        }
+        let state = &self.stream.info().await.map_err(Unavailable::new)?.state;
+        let end = Bookmark { offset: state.last_sequence + 1, proof: nanos(state.last_timestamp) };
+        if end.offset <= self.next {
+            return Ok(());
+        }
+        // The leader of the stream answers this. The consumer's count may come from a replica that lags.
+        match self.stored.has_from(self.next, &self.filter).await {
+            None => self.search_pause = SEARCH_PAUSE,
+            Some(true) => {}
+            Some(false) => {
+                // Asked after the search, which does not find a message that was just removed.
+                let first = self.first_sequence().await?;
+                self.skip_removed(first.min(end.offset));
+                if std::mem::replace(&mut self.next, end.offset) < end.offset {
+                    self.ready.push_back(Ok(Reading::Passed(end)));
+                }
             }
         }
-        Ok(entry)
+        Ok(())
+    }
+
+    async fn first_sequence(&mut self) -> Result<u64, Unavailable> {
+        Ok(self.stream.info().await.map_err(Unavailable::new)?.state.first_sequence)
+    }
+
+    fn skip_removed(&mut self, first: u64) {
+        if first > self.next {
+            self.next = first;
+            self.ready.push_back(Ok(Reading::Removed(first)));
+        }
     }
 
     async fn create_consumer(
@@ -204,5 +255,47 @@ impl StreamReader {
             ..pull::Config::default()
         };
         self.stream.create_consumer(config).await.map_err(Unavailable::new)
+    }
+}
+
+impl Consumer {
+    /// The entry of `message`, and its time. The consumer sequence shows a lost delivery.
+    fn entry(&mut self, message: &Message) -> Result<(Entry, u64), Unavailable> {
+        let info = message.info().map_err(Unavailable::new)?;
+        self.delivered += 1;
+        if info.consumer_sequence != self.delivered {
+            return Err(lost());
+        }
+        let (offset, behind) = (info.stream_sequence, info.pending);
+        Ok((Entry { offset, behind, message: received(message) }, nanos(info.published)))
+    }
+}
+
+fn lost() -> Unavailable {
+    Unavailable::new("a delivery has not arrived; reading again")
+}
+
+/// Fails if no new message of the stream can match `filter`.
+fn check_filter(filter: &str, stream: &Config) -> Result<(), Unavailable> {
+    let has_others =
+        stream.mirror.is_some() || stream.sources.is_some() || stream.subject_transform.is_some();
+    if filter.is_empty() || has_others || stream.subjects.iter().any(|it| overlap(it, filter)) {
+        return Ok(());
+    }
+    let subjects = stream.subjects.join("`, `");
+    Err(Unavailable::new(format!(
+        "the filter `{filter}` matches none of its subjects: `{subjects}`"
+    )))
+}
+
+/// True if some subject matches both patterns.
+fn overlap(one: &str, other: &str) -> bool {
+    let (mut one, mut other) = (one.split('.'), other.split('.'));
+    loop {
+        match (one.next(), other.next()) {
+            (None, None) | (Some(">"), Some(_)) | (Some(_), Some(">")) => return true,
+            (Some(one), Some(other)) if one == other || one == "*" || other == "*" => {}
+            _ => return false,
+        }
     }
 }

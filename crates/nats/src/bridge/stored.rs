@@ -21,6 +21,9 @@ use tokio::time::timeout;
 /// The server does not answer a user who lacks the permission.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The code of the error "no message found".
+const NO_MESSAGE: u64 = 10_037;
+
 /// The messages of a stream. A request that fails finds nothing, since an inbox also works without the permission.
 pub(super) struct StoredMessages {
     context: Context,
@@ -38,6 +41,7 @@ pub(super) struct StoredMessage {
 #[derive(Deserialize)]
 struct Response {
     message: Option<EncodedMessage>,
+    error: Option<Value>,
 }
 
 #[derive(Deserialize)]
@@ -62,14 +66,24 @@ impl StoredMessages {
 
     /// The first message from `sequence` on that `filter` matches. An empty filter matches all.
     pub(super) async fn first_from(&self, sequence: u64, filter: &str) -> Option<StoredMessage> {
-        let filter = if filter.is_empty() { ">" } else { filter };
-        self.get(&json!({"seq": sequence.max(1), "next_by_subj": filter})).await
+        self.get(&search(sequence, filter)).await
+    }
+
+    /// Whether `filter` matches a message from `sequence` on; none if the server does not tell.
+    pub(super) async fn has_from(&self, sequence: u64, filter: &str) -> Option<bool> {
+        match self.request(&search(sequence, filter)).await?.error {
+            Some(error) => (error["err_code"] == NO_MESSAGE).then_some(false),
+            None => Some(true),
+        }
+    }
+
+    async fn request(&self, request: &Value) -> Option<Response> {
+        timeout(TIMEOUT, self.context.request(self.operation.clone(), request)).await.ok()?.ok()
     }
 
     async fn get(&self, request: &Value) -> Option<StoredMessage> {
-        let response = timeout(TIMEOUT, self.context.request(self.operation.clone(), request));
-        let response: Response = response.await.ok()?.ok()?;
-        let EncodedMessage { subject, seq, time, hdrs, data } = response.message?;
+        let EncodedMessage { subject, seq, time, hdrs, data } =
+            self.request(request).await?.message?;
         let (headers, is_valid) = parse_headers(&STANDARD.decode(hdrs).ok()?);
         Some(StoredMessage {
             sequence: seq,
@@ -79,6 +93,10 @@ impl StoredMessages {
             breaks_client: !is_valid || subject.contains(char::REPLACEMENT_CHARACTER),
         })
     }
+}
+
+fn search(sequence: u64, filter: &str) -> Value {
+    json!({"seq": sequence.max(1), "next_by_subj": if filter.is_empty() { ">" } else { filter }})
 }
 
 /// Returns the headers, and whether the client can parse them. A line without a colon is a name without a value.

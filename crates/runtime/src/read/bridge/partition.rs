@@ -115,6 +115,7 @@ impl<'a> PartitionIntake<'a> {
                     self.record(Bookmark { proof, ..self.bookmark }).await?
                 }
                 Some(Reading::Removed(first)) => self.report_removed(first).await?,
+                Some(Reading::Passed(after)) => self.record(after).await?,
                 // Otherwise ignored messages would count as lost once the broker removes them.
                 None => self.record(self.bookmark).await?,
                 Some(_) => {}

@@ -162,3 +162,34 @@ async fn a_stream_that_loses_its_end_or_begins_again_says_where_its_unread_messa
     broker.create().await.purge().keep(1).await.expect("purged");
     assert!(divergence().await.is_some(), "also without the message at that offset");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_filter_reports_only_removed_messages_that_it_has_not_passed() {
+    let (broker, dir) =
+        (Broker::start(Duration::from_secs(2)).await, tempfile::tempdir().expect("a directory"));
+    let stream = broker.nats.stream("in").filter("in.a");
+    broker.publish([1]).await;
+    let node = start(stream.clone(), dir.path()).await;
+    wait_until_counted(&node, 1).await;
+    let before = node.position();
+    broker.context.publish("in.b", "".into()).await.expect("sent").await.expect("stored");
+    wait_until(&node, "the other subject is passed", async || node.position() != before).await;
+    node.shutdown().await;
+
+    broker.publish([3, 4]).await;
+    broker.create().await.purge().keep(1).await.expect("purged");
+    let node = start(stream, dir.path()).await;
+    assert_eq!(wait_until_counted(&node, 2).await, [1, 4]);
+    let letters = wait_until_letters(&node, IN, 1).await;
+    assert!(letters[0].error.contains("removed the offsets 3 to 3"), "{letters:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_filter_that_no_subject_can_match_fails() {
+    let broker = Broker::start(Duration::from_secs(2)).await;
+    for (filter, can_match) in [("inn.>", false), ("in", false), ("*.a.b", true), (">", true)] {
+        let stream = broker.nats.stream("in").filter(filter);
+        let mut readings = stream.resume("in", Bookmark::default()).await.expect("opened");
+        assert_eq!(readings.next().await.expect("a reading").is_ok(), can_match, "{filter}");
+    }
+}
