@@ -33,6 +33,11 @@ impl SettingKey {
         key
     }
 
+    /// Its nested variable, such as `CATGA__SHOP__FEE`.
+    pub(crate) fn variable(&self) -> String {
+        format!("CATGA__{}", self.names.join("__").to_uppercase().replace('-', "_"))
+    }
+
     /// The key of the outermost section.
     pub(crate) fn root(&self) -> Self {
         self.names.iter().take(1).fold(Self::default(), |key, name| key.child(name))

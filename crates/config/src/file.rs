@@ -9,6 +9,7 @@ use toml::de::{DeTable, DeValue};
 
 use crate::Origin;
 use crate::entry::{SettingKey, SourceEntry, Value};
+use crate::kind::trimmed;
 
 /// The maximum size of a file.
 const BYTES_MAX: usize = 64 << 10;
@@ -43,6 +44,26 @@ pub(crate) fn parse(path: &Path, text: &str) -> Result<FileContents, String> {
         }
     }
     Ok(parser.contents)
+}
+
+/// Turns a text that is a TOML array into a list. Other items may have brackets too, as `[::1]` has.
+pub(crate) fn parse_array(value: &mut Value) -> Result<(), &'static str> {
+    let expected = r#"it must be a list of plain values, such as a,b or ["a","b"]"#;
+    let Value::Text(text) = value else { return Ok(()) };
+    let text = trimmed(text).to_owned();
+    let Some(inner) = text.strip_prefix('[').and_then(|it| it.strip_suffix(']')) else {
+        return Ok(());
+    };
+    match DeValue::parse(&text).map(Spanned::into_inner) {
+        Ok(DeValue::Array(items)) => {
+            let items: Option<_> = items.iter().map(|item| scalar(item.get_ref())).collect();
+            *value = Value::List(items.ok_or(expected)?);
+            Ok(())
+        }
+        // Splitting it at commas would part the two brackets.
+        _ if inner.contains(',') && !inner.contains(']') => Err(expected),
+        _ => Ok(()),
+    }
 }
 
 struct Parser<'a> {

@@ -100,6 +100,15 @@ pub(crate) fn time() -> Kind<Duration> {
     Kind::new(ValueKind::Time, |from, name| from.duration(name, TIME))
 }
 
+pub(crate) fn positive_time() -> Kind<Duration> {
+    Kind::new(ValueKind::Time, |from, name| match from.duration(name, TIME)? {
+        Some(Duration::ZERO) => {
+            Err(VariableError { name, value: "0".into(), expected: "it must be a time above 0" })
+        }
+        time => Ok(time),
+    })
+}
+
 pub(crate) fn bytes() -> Kind<usize> {
     Kind::new(ValueKind::Bytes, |from, name| parsed(from, name, parse_bytes, BYTES))
 }

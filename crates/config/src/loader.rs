@@ -83,7 +83,7 @@ impl Loader {
     /// When a file cannot be read, a name is unknown, a value is invalid, or one source gives a setting two values.
     /// All errors are reported together, unless the TOML file cannot be read or parsed.
     pub fn load(&self) -> Result<Config, ConfigError> {
-        let mut variables = self.variables.clone().unwrap_or_else(of_process);
+        let variables = self.variables.clone().unwrap_or_else(of_process);
         let own: Vec<_> = self.sections.iter().map(|(key, _)| key.clone()).collect();
         let paths = SETTINGS.all().into_iter().filter(|setting| setting.path().contains('.'));
         let sections: Vec<_> =
@@ -98,23 +98,24 @@ impl Loader {
         faults.extend(empty_sections_of_callers(&empty_tables, &entries));
         let mut warnings = variables::misspellings_of_config(&variables);
         warnings.extend(ignored_tables(&empty_tables, &entries, &own));
-        warnings.extend(variables::misspellings_of_settings(&variables, &entries));
+        warnings.extend(variables::misspellings_of_hold(&variables));
         if file.is_none() && self.text.is_none() {
             warnings.extend(misnamed_file(Path::new("")));
         }
 
         let mut reader = SettingReader { faults, ..SettingReader::new(&entries) };
-        let mut framework = SETTINGS.clone();
-        framework.load(&mut AllSources { reader: &mut reader, variables: &mut variables });
+        let (mut framework, mut effective) = (SETTINGS.clone(), variables.clone());
+        framework.load(&mut AllSources { reader: &mut reader, variables: &mut effective });
         for (key, check) in &self.sections {
             warnings.extend(check(&mut reader, key));
         }
+        warnings.extend(variables::misspellings_of_settings(&variables, &entries, &reader.known));
         reader.reject_unknown(self.allows_other_sections.then_some(sections.as_slice()));
         let SettingReader { listing, faults, .. } = reader;
         if !faults.is_empty() {
             return Err(ConfigError { faults });
         }
-        let (framework, variables) = (Arc::new(framework), variables.into_iter().collect());
+        let (framework, variables) = (Arc::new(framework), effective.into_iter().collect());
         Ok(Config { file, entries, sections: own, framework, variables, listing, warnings })
     }
 

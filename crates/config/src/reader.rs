@@ -41,7 +41,7 @@ impl<'a> SettingReader<'a> {
             may_be_file: kind.is_secret(),
             keeps_blank: kind == ValueKind::Secret || setting.is_protection,
         };
-        let Some(found) = self.find(&key, rules) else {
+        let Some(mut found) = self.find(&key, rules) else {
             let value = (!setting.default.is_empty()).then(|| setting.default.to_owned());
             let (path, overridden) = (key.to_string(), Vec::new());
             self.listing.push(ListedSetting { path, value, origin: None, overridden });
@@ -55,6 +55,11 @@ impl<'a> SettingReader<'a> {
                 found.entry.origin
             ));
             return None;
+        }
+        if kind == ValueKind::List {
+            file::parse_array(&mut found.entry.value)
+                .map_err(|why| self.invalid(&found, why))
+                .ok()?;
         }
         kind.check(&found.entry).map_err(|why| self.invalid(&found, why)).ok()?;
         Some(found)

@@ -107,9 +107,8 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
             (Err(Error::Reported), _) => {}
             (Err(Error::Missing(field)), _) => {
                 let key = key.child(field);
-                let variable = key.names.join("__").to_uppercase().replace('-', "_");
-                let fault =
-                    format!("`{key}` is not set; set it in the file, or as CATGA__{variable}");
+                let variable = key.variable();
+                let fault = format!("`{key}` is not set; set it in the file, or as {variable}");
                 self.reader.faults.push(fault);
             }
             // The messages of serde and of the program may quote the value.

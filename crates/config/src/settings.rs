@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::LimitSettings;
 use crate::kind::{
     JournalKind, bind, bytes, connection, count, journal, list, number, path, port, positive,
-    secret, shared_secret, text, time, unchecked,
+    positive_time, secret, shared_secret, text, time, unchecked,
 };
 use crate::typed_section::sections;
 
@@ -95,9 +95,9 @@ sections! {
         cors_origins: Vec<String> = list().variable("CORS_ORIGINS"), "The origins of web pages that may call";
         trusted_proxies: Vec<String> = list().variable("TRUSTED_PROXIES"), "The proxies whose `X-Forwarded-For` counts";
         connections_max: usize = positive().default("4096"), "The most open connections of clients";
-        header_wait: Duration = time().default("10s"), "How long the head of a request may take to arrive";
-        body_wait: Duration = time().default("30s"), "How long the body of a request may take to arrive";
-        answer_wait: Duration = time().default("30s"), "How long a client may read nothing of its response";
+        header_wait: Duration = positive_time().default("10s"), "How long the head of a request may take to arrive";
+        body_wait: Duration = positive_time().default("30s"), "How long the body of a request may take to arrive";
+        answer_wait: Duration = positive_time().default("30s"), "How long a client may read nothing of its response";
         // Load balancers close idle connections after 60 s (nginx, AWS), and must be the first to close.
         idle_timeout: Duration = time().variable("HTTP_IDLE_TIMEOUT").default("75s"), "How long a connection may be idle";
         grace: Duration = time().variable("DRAIN_WAIT").default("500ms"), "How long a draining server still serves";

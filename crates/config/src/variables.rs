@@ -6,12 +6,15 @@ use std::ffi::OsString;
 use catga_host::{folded_name, visible_name};
 
 use crate::entry::{SettingKey, SourceEntry, Value};
-use crate::{AnySetting, Origin, SETTINGS};
+use crate::{Origin, SETTINGS};
 
 pub(crate) type Variables = BTreeMap<String, OsString>;
 
 /// The variable that names the file of settings.
 const CONFIG: &str = "CATGA_CONFIG";
+
+/// The variable that holds the jobs of a node. The runtime reads it.
+const HOLD: &str = "CATGA_HOLD_JOBS";
 
 /// Returns the variables that name a setting, begin with `CATGA__`, or belong to one of `sections`.
 pub(crate) fn entries(
@@ -68,15 +71,36 @@ pub(crate) fn misspellings_of_config(variables: &Variables) -> Vec<String> {
     }
 }
 
-/// Returns a warning for each variable that is not read, and resembles a variable of a setting that is not set.
+/// Returns a warning for each variable that resembles `CATGA_HOLD_JOBS`, unless that is set.
+pub(crate) fn misspellings_of_hold(variables: &Variables) -> Vec<String> {
+    let is_near = |name: &&String| {
+        strsim::osa_distance(folded_name(name).trim_start_matches("catga"), "holdjobs") <= 1
+    };
+    let warning = |name: &String| {
+        format!("the variable {} has no effect; to hold jobs, set {HOLD}", name.escape_default())
+    };
+    variables
+        .keys()
+        .filter(|_| !variables.contains_key(HOLD))
+        .filter(is_near)
+        .map(warning)
+        .collect()
+}
+
+/// Returns a warning for each variable that is not read, and resembles that of a `known` setting which no other
+/// variable sets. A setting from the code has none, since the program may have read the variable itself.
 pub(crate) fn misspellings_of_settings(
     variables: &Variables,
     entries: &[SourceEntry],
+    known: &[SettingKey],
 ) -> Vec<String> {
-    let mut unset = SETTINGS.all();
-    unset.retain(|setting| {
-        let key = SettingKey::parse(setting.path());
-        !entries.iter().any(|entry| entry.key == key || entry.key == key.of_file())
+    let framework = SETTINGS.all().into_iter();
+    let framework = framework.map(|it| (SettingKey::parse(it.path()), it.variable().to_owned()));
+    let mut unset: Vec<_> =
+        framework.chain(known.iter().map(|key| (key.clone(), key.variable()))).collect();
+    unset.retain(|(key, _)| {
+        let mut given = entries.iter().filter(|entry| !matches!(entry.origin, Origin::File(..)));
+        !given.any(|entry| entry.key == *key || entry.key == key.of_file())
     });
     let is_read = |name: &String| {
         entries.iter().any(|entry| matches!(&entry.origin, Origin::Variable(it) if it == name))
@@ -86,26 +110,23 @@ pub(crate) fn misspellings_of_settings(
     let unread = variables.iter().filter(|(name, value)| !is_read(name) && !is_of_service(value));
     let warning = |(name, _): (&String, _)| {
         let folded = folded_name(name);
-        let setting = unset.iter().find(|setting| resembles(&folded, setting))?;
-        Some(format!(
-            "the variable {} has no effect; to set `{}`, name it {}",
-            name.escape_default(),
-            setting.path(),
-            setting.variable()
-        ))
+        let (key, variable) =
+            unset.iter().find(|(key, variable)| resembles(&folded, key, variable))?;
+        let name = name.escape_default();
+        Some(format!("the variable {name} has no effect; to set `{key}`, name it {variable}"))
     };
     unread.filter_map(warning).collect()
 }
 
-/// True if the [folded](folded_name) `name` was probably meant for `setting`.
-fn resembles(name: &str, setting: &AnySetting) -> bool {
-    let variable = folded_name(setting.variable());
+/// True if the [folded](folded_name) `name` was probably meant for the setting `key` with this `variable`.
+fn resembles(name: &str, key: &SettingKey, variable: &str) -> bool {
+    let (is_short, variable) = (!variable.contains("__"), folded_name(variable));
     if let Some(rest) = name.strip_prefix("catga") {
-        return rest == variable || rest == folded_name(setting.path()).replace('.', "");
+        return rest == variable || rest == folded_name(&key.names.concat());
     }
     // Shorter names are close to those of other programs, as `CLUSTER_ID` is to `CLUSTER_IP`.
     let typos_max = usize::from(variable.len() >= 10);
-    !setting.variable().contains("__") && strsim::osa_distance(name, &variable) <= typos_max
+    is_short && strsim::osa_distance(name, &variable) <= typos_max
 }
 
 /// The setting of a short name, such as `PORT` or `ADMIN_TOKEN_FILE`.

@@ -81,3 +81,62 @@ fn an_empty_table_of_callers_is_an_error_unless_another_source_fills_it() {
     }
     assert!(loader("[http]\n[limits]", &[]).load().is_ok());
 }
+
+#[derive(Default, serde::Deserialize)]
+#[serde(default)]
+struct Library {
+    late_fee: f32,
+    banned: Vec<String>,
+}
+
+fn library(name: &str, value: &str) -> Loader {
+    loader("lib.late_fee = 1\nlimits.reruns = 1", &[(name, value)]).section::<Library>("lib")
+}
+
+#[test]
+fn a_misspelled_hold_or_override_of_the_file_is_a_warning() {
+    for (name, meant) in [
+        ("CATGA_HOLD_JOB", "CATGA_HOLD_JOBS"),
+        ("HOLD_JOBS", "CATGA_HOLD_JOBS"),
+        ("CATGA_HOLDJOBS", "CATGA_HOLD_JOBS"),
+        ("CATGA_LIB_LATE_FEE", "CATGA__LIB__LATE_FEE"),
+        ("CATGA_LIB__BANNED", "CATGA__LIB__BANNED"),
+        ("CATGA_LIMITS_RERUNS", "CATGA__LIMITS__RERUNS"),
+    ] {
+        let warnings = |name| library(name, "1").load().expect("valid").warnings().to_vec();
+        assert!(matches!(&*warnings(name), [only] if only.ends_with(meant)), "{name}");
+        assert!(warnings(meant).is_empty(), "{meant}");
+    }
+}
+
+#[test]
+fn a_variable_may_have_an_array() {
+    for (text, items) in [
+        (r#"["a", "b,c"]"#, &["a", "b,c"][..]),
+        ("[]", &[]),
+        ("[::1],[::2]", &["[::1]", "[::2]"]),
+        ("[a-z]", &["[a-z]"]),
+    ] {
+        let config = library("Lib__Banned", text).load().expect(text);
+        assert_eq!(config.section::<Library>("lib").expect(text).banned, items);
+    }
+    let config = library("Http__Tokens__GrantClaims", "['a', 'b']").load().expect("valid");
+    let claims = config.framework().http.tokens.grant_claims.get().expect("valid");
+    assert_eq!(claims.expect("set"), ["a", "b"]);
+}
+
+#[test]
+fn a_value_that_cannot_work_is_an_error_with_its_variable() {
+    for (name, value) in [
+        ("Lib__LateFee", "1e60"),
+        ("Lib__LateFee", "NaN"),
+        ("Lib__Banned", "[a,b]"),
+        ("Http__Header_Wait", "0s"),
+        ("Http__Body_Wait", "0s"),
+        ("Http__Answer_Wait", "0"),
+    ] {
+        assert!(faults(&library(name, value))[0].starts_with(name), "{name}");
+    }
+    let config = library("Lib__LateFee", "inf").load().expect("it is meant");
+    assert!(config.section::<Library>("lib").expect("valid").late_fee.is_infinite());
+}

@@ -1,3 +1,5 @@
+use std::str::FromStr;
+
 use serde::de::value::{
     MapAccessDeserializer, MapDeserializer, SeqDeserializer, StringDeserializer,
 };
@@ -10,7 +12,7 @@ use crate::entry::{SourceEntry, Value, variant_name};
 use crate::kind::TIME;
 use crate::kind::trimmed;
 use crate::reader::FoundValue;
-use crate::{parse_duration, secret};
+use crate::{file, parse_duration, secret};
 
 macro_rules! integers {
     ($($method:ident $visit:ident $type:ty,)*) => {$(
@@ -54,7 +56,8 @@ impl SettingDeserializer<'_, '_> {
             items.sort_by_key(index);
             return Ok(items.into_iter().map(Child::at).collect());
         }
-        let FoundValue { entry, is_hidden } = self.value()?;
+        let FoundValue { mut entry, is_hidden } = self.value()?;
+        file::parse_array(&mut entry.value).map_err(|why| Error::Invalid(why.to_owned()))?;
         let items = match &entry.value {
             Value::List(items) => items.clone(),
             value => {
@@ -124,11 +127,11 @@ impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
     }
 
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_f64(visitor)
+        visitor.visit_f32(self.parse("it must be a number from -3.4e38 to 3.4e38", float)?)
     }
 
     fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_f64(self.parse("it must be a number, such as 0.5", |text| text.parse().ok())?)
+        visitor.visit_f64(self.parse("it must be a number, such as 0.5", float)?)
     }
 
     fn deserialize_char<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -243,4 +246,10 @@ impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
 /// The number of an item in an array of tables.
 fn index(key: &crate::entry::SettingKey) -> Option<usize> {
     key.names.last()?.parse().ok()
+}
+
+/// Rejects NaN, and a number that is too large for `T`. An infinity must be written as `inf`.
+fn float<T: FromStr + Copy + Into<f64>>(text: &str) -> Option<T> {
+    let number: T = text.parse().ok()?;
+    (f64::is_finite(number.into()) || text.contains(['i', 'I'])).then_some(number)
 }

@@ -178,3 +178,11 @@ fn errors_of_prefixes_name_the_setting_and_its_line() {
         assert!(error.ends_with(&expected), "{error}");
     }
 }
+
+#[tokio::test]
+async fn an_invalid_limit_names_its_origin() {
+    for toml in ["limits.deadline = '0s'", "limits.dead_letters = 5000"] {
+        let error = configured(toml).start().await.expect_err(toml).to_string();
+        assert!(error.contains("(catga.toml:1)"), "{error}");
+    }
+}

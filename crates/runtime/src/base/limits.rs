@@ -1,6 +1,6 @@
 //! Checks the limits that a program has set.
 
-use catga_config::{LimitSettings, Limits};
+use catga_config::{LimitSettings, Limits, Settings, with_origins};
 
 use crate::StartFault;
 
@@ -24,6 +24,17 @@ pub(crate) fn check_limits(limits: &Limits, faults: &mut Vec<StartFault>) {
         if limit > most {
             let why = format!("it must be at most {most}; {advice}");
             faults.push(StartFault::BadOption { option, value: limit.to_string(), why });
+        }
+    }
+}
+
+/// Adds the line or variable that has set it to the fault of each limit.
+pub(crate) fn add_origins(settings: &Settings, faults: &mut [StartFault]) {
+    for fault in faults {
+        if let StartFault::BadOption { option, value, .. } = fault {
+            let mut limits = settings.limits.all();
+            limits.retain(|limit| limit.path() == *option);
+            *value = with_origins(&value, &limits);
         }
     }
 }

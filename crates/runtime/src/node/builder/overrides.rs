@@ -9,6 +9,7 @@ use catga_core::{Fault, Layer, NodeName};
 use catga_host::{BoxFuture, Host};
 
 use super::Builder;
+use crate::base::limits::add_origins;
 use crate::{Backend, Limits, Parts, StartFault};
 
 /// The settings that a configuration can override before a node starts.
@@ -56,6 +57,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         faults.extend(applied.map(StartFault::from));
         steps.push(Box::new(|assembly| {
             assembly.wiring.faults.extend(faults);
+            if let Some(settings) = &settings {
+                add_origins(settings, &mut assembly.wiring.faults);
+            }
             assembly.settings = settings;
         }));
         Builder { options, backend, edge, handlers, steps }
