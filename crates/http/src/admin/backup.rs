@@ -7,7 +7,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use catga_core::{Fault, FaultCode};
-use catga_runtime::{Backup, BackupError, Backups, Node};
+use catga_runtime::{Backup, BackupError, Backups, Finding, Node};
+use parking_lot::Mutex;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -60,17 +61,26 @@ pub(crate) struct BackupDirectory {
     backups: Backups,
     /// True if the directory had backups at startup, or a backup has been made since.
     had_backups: Arc<AtomicBool>,
+    /// Why the directory was unusable, until the next backup is made.
+    unusable: Arc<Mutex<Option<String>>>,
 }
 
 impl BackupDirectory {
     /// Creates the directory if it is missing.
     pub(crate) async fn open(node: &Node, backups: Backups) -> Self {
+        let unusable = Arc::new(Mutex::new(None::<String>));
+        let watched = Arc::downgrade(&unusable);
+        node.register_check(move || {
+            let why = watched.upgrade()?.lock().clone();
+            Some(Vec::from_iter(why.map(|why| Finding::new("backups-unusable", why))))
+        });
         let had_backups = backups.prepare(&node.host().files()).await.unwrap_or_else(|error| {
             tracing::warn!(dir = %backups.dir().display(), %error, "no backups can be made");
+            *unusable.lock() = Some(format!("no backups can be made: {error}"));
             false
         });
         backups.warn_of_other_journals(&node.host().files(), node.position().incarnation);
-        Self { backups, had_backups: Arc::new(had_backups.into()) }
+        Self { backups, had_backups: Arc::new(had_backups.into()), unusable }
     }
 
     /// Returns an error text if the directory is unreadable or has lost its backups.
@@ -101,12 +111,14 @@ pub(super) async fn back_up(State(state): State<AdminState>, headers: HeaderMap)
     };
     if let Some(why) = directory.missing(&state.node) {
         state.node.backup_not_started(directory.backups.dir(), &why);
+        *directory.unusable.lock() = Some(why.clone());
         let fault = Fault::new(FaultCode::BackupFailed, why);
         return Problem::fault(&fault, true, trace).into_response();
     }
     match state.node.backup(directory.backups.clone()).await {
         Ok(backup) => {
             directory.had_backups.store(true, Ordering::Relaxed);
+            *directory.unusable.lock() = None;
             (StatusCode::CREATED, Json(BackupMade::from(backup))).into_response()
         }
         Err(error) => problem(error, directory.backups.dir(), trace).into_response(),

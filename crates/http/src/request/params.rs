@@ -6,8 +6,12 @@ pub(crate) mod param_value;
 
 use std::borrow::Cow;
 
+use catga_host::without_mark;
+use serde_json::Value;
+
 use self::param_value::{Param, ParamValue};
 use crate::request::invalid::Invalid;
+use crate::request::message::json_with_params::is_same;
 use crate::routes::fields::Fields;
 
 /// The parameters of a request, from the path and the query string.
@@ -51,6 +55,30 @@ impl<'a> Params<'a> {
     /// The parameters of a command, which are all in the path.
     pub(crate) fn of_command(fields: &'a Fields, given: Vec<Param<'a>>) -> Self {
         Self { fields, given, is_query: false, filled: Vec::new() }
+    }
+
+    /// Adds an error for each field of a command in `query`, unless the path or the body has the same value.
+    #[cold]
+    pub(crate) fn reject_fields_in(&self, query: &str, body: &[u8], invalid: &mut Vec<Invalid>) {
+        let mut json: Option<Value> = None;
+        let mut rejected = Vec::new();
+        for (name, text) in form_urlencoded::parse(query.as_bytes()) {
+            let name = self.fields.list_name(&name).unwrap_or(&name);
+            let Some((name, _)) = self.fields.by_name.get_key_value(name) else { continue };
+            let json = json.get_or_insert_with(|| {
+                serde_json::from_slice(without_mark(body)).unwrap_or_default()
+            });
+            let is_repeated = self.get(name) == Some(&text) || is_same(&json[name], &text);
+            if (self.is_filled(name) || !is_repeated) && !rejected.contains(&name) {
+                rejected.push(name);
+            }
+        }
+        let why =
+            "is in the query string, but a command takes its fields from the path and the body";
+        invalid.extend(rejected.into_iter().map(|name| match self.is_filled(name) {
+            true => Invalid::filled(name),
+            false => Invalid::field(name, why),
+        }));
     }
 
     /// Sets a server-filled field. Adds an error to `invalid` if the client also sent it.

@@ -1,12 +1,16 @@
 use axum::http::header::LINK;
 use axum::http::{HeaderValue, Uri};
 use axum::response::Response;
-use serde::{Deserialize, Deserializer, Serialize, de};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use utoipa::ToSchema;
 
 const LIMIT: usize = 50;
 
 const LIMIT_MAX: usize = 1000;
+
+/// An empty `after` means the first page. So a cursor with no other character than this, also the empty one, is
+/// written with one more.
+const EMPTY: char = '∅';
 
 /// The name of the schema of [`Paged`], by which a route recognizes it.
 pub(crate) const PAGED: &str = "CatgaPaged";
@@ -25,7 +29,7 @@ pub(crate) const PAGED: &str = "CatgaPaged";
 #[schema(as = CatgaPage, description = "A part of a list")]
 pub struct Page {
     /// The `next` of the previous page; absent for the first page.
-    #[serde(default, deserialize_with = "cursor")]
+    #[serde(default, deserialize_with = "cursor", serialize_with = "write_cursor")]
     pub after: Option<String>,
     /// The maximum number of items: 1 to 1000.
     #[serde(default = "default_limit", deserialize_with = "limit")]
@@ -40,6 +44,7 @@ pub struct Paged<T> {
     /// The items, in order.
     pub items: Vec<T>,
     /// The `after` of the next page; none if this is the last one.
+    #[serde(default, deserialize_with = "cursor", serialize_with = "write_cursor")]
     pub next: Option<String>,
 }
 
@@ -71,7 +76,23 @@ fn default_limit() -> usize {
 
 /// Treats an empty string as absent, since forms send empty values.
 fn cursor<'de, D: Deserializer<'de>>(source: D) -> Result<Option<String>, D::Error> {
-    Ok(Option::<String>::deserialize(source)?.filter(|cursor| !cursor.is_empty()))
+    let mut cursor = Option::<String>::deserialize(source)?.filter(|cursor| !cursor.is_empty());
+    if let Some(cursor) = cursor.as_mut().filter(|cursor| is_marked(cursor)) {
+        cursor.pop();
+    }
+    Ok(cursor)
+}
+
+#[allow(clippy::ref_option, reason = "serde passes a reference to the field")]
+fn write_cursor<S: Serializer>(cursor: &Option<String>, to: S) -> Result<S::Ok, S::Error> {
+    match cursor {
+        Some(cursor) if is_marked(cursor) => to.serialize_some(&format!("{cursor}{EMPTY}")),
+        _ => cursor.serialize(to),
+    }
+}
+
+fn is_marked(cursor: &str) -> bool {
+    cursor.chars().all(|it| it == EMPTY)
 }
 
 /// The error names the field, since serde loses the path within a flattened struct.

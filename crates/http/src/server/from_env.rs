@@ -89,11 +89,6 @@ pub(super) fn backups(
         (backups, dir) => backups.or(dir.map(Backups::new)),
     };
     let Some(keep) = keep else { return Ok(backups) };
-    if backups.is_none() {
-        tracing::warn!(
-            "BACKUP_KEEP has no effect because BACKUP_DIR is not set: no backups are made"
-        );
-    }
     Ok(backups.map(|backups| backups.keep(keep.get())))
 }
 

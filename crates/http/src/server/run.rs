@@ -79,6 +79,11 @@ impl Server {
         {
             tracing::warn!("no backups can be made: they need an admin token, and none is set");
         }
+        if settings.backups.is_none() && all.backup.keep.is_set() && !all.backup.dir.is_set() {
+            tracing::warn!(
+                "BACKUP_KEEP has no effect because BACKUP_DIR is not set: no backups are made"
+            );
+        }
         let mut stop = ShutdownSignal::listen(&node, drain_on).map_err(ServeError::Signals)?;
         let drains = node.limits().drain_wait.saturating_mul(2).saturating_add(grace);
         let exit_watch = matches!(stop, ShutdownSignal::Signals(_))

@@ -140,6 +140,11 @@ async fn an_operator_makes_backups_in_the_configured_directory() {
     let detail = problem["detail"].as_str().expect("a text");
     let names = format!("in {}, which BACKUP_DIR ", below.display());
     assert!(detail.contains(&names) && detail.contains("(os error 20)"), "{detail}");
+    let is_reported =
+        async || serving.ask("GET /health", &right).await.contains("backups-unusable");
+    assert!(is_reported().await);
+    std::fs::remove_file(&file).and_then(|()| std::fs::create_dir_all(&below)).expect("repaired");
+    assert_eq!((back_up(&serving, &right).await.0, is_reported().await), (201, false));
 
     let serving = start("third", None).await;
     let (status, problem) = back_up(&serving, &right).await;

@@ -129,3 +129,14 @@ async fn a_body_that_is_too_large_when_decompressed_is_413() {
         assert_eq!((status, &*detail), (413, what), "{codings}");
     }
 }
+
+#[tokio::test]
+async fn a_field_of_a_command_in_the_query_string_is_not_ignored() {
+    let shop = start().await;
+    let got = shop.send("POST /orders?customerId=D", &[], ORDER).await;
+    assert_eq!(got.status, 400);
+    assert!(got.errors()[0].starts_with("customerId: is in the query string"), "{got:?}");
+    assert_eq!(shop.send("DELETE /orders/7?orderId=8", &[], "").await.status, 400);
+    assert_eq!(shop.send("POST /orders?customerId=C&utm=1", &[], ORDER).await.status, 201);
+    assert!(shop.send("DELETE /orders/7?orderId=7&utm=1", &[], "").await.status.is_success());
+}

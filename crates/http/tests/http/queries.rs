@@ -264,7 +264,7 @@ async fn fields_of_flattened_structs_have_their_types() {
 async fn an_unknown_parameter_is_ignored() {
     let wares = wares().await;
     for line in ["GET /wares", "GET /shops/7/pages/2", "POST /pages/2"] {
-        let line = format!("{line}?_=1765929600000&utm_source=a&utm_source=b&colour[]=x&note=n");
+        let line = format!("{line}?_=1765929600000&utm_source=a&utm_source=b&colour[]=x");
         let body = if line.starts_with("POST") { r#"{"ids":[]}"# } else { "" };
         let got = wares.send(&line, &[], body).await;
         assert_eq!(got.status, 200, "{line}: {got:?}");

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use catga::{Call, Catga, Fault, Layer, Limits, Offset, Position, Settled};
-use catga_http::{ApiKeys, Principal, Routes, get};
+use catga_http::{ApiKeys, Page, Principal, Routes, get};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use serde_json::{Value, json};
@@ -339,5 +339,17 @@ async fn a_stream_ends_with_the_problem_once_its_query_is_denied() {
         );
         assert_eq!(source.event().await, None);
         served.ship(&order).await;
+    }
+}
+
+#[test]
+fn a_page_can_begin_after_the_empty_key() {
+    for key in ["", "∅", "∅∅", "a"] {
+        let paged = Page { after: None, limit: 1 }.of([1, 2], |_| key);
+        let page = serde_json::from_value::<Page>(json!({"after": json!(paged)["next"]}));
+        let page = page.expect("a page");
+        assert_eq!(page.after.as_deref(), Some(key));
+        assert_eq!(serde_json::from_value(json!(page)).ok(), Some(page));
+        assert_eq!(serde_json::from_value(json!(paged)).ok(), Some(paged));
     }
 }

@@ -27,7 +27,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         };
         let (fields, filled) =
             (&self.fields, self.caller_fields.values(admitted, &self.guard.access)?);
-        let query = parts.uri.query().filter(|_| !D::IS_COMMAND);
+        let query = parts.uri.query();
         let has_only_path = body.is_empty() && invalid.is_empty() && filled.is_empty();
         if let (Some(path), None, true) = (&path, query, has_only_path)
             && let Some(message) = message::from_path(fields, path.iter())
@@ -48,6 +48,9 @@ impl<M: catga_core::Request> Endpoint<M> {
         };
         for (name, text) in missing {
             params.fill(name, text, &mut invalid);
+        }
+        if let Some(query) = query.filter(|_| D::IS_COMMAND) {
+            params.reject_fields_in(query, body, &mut invalid);
         }
         let message = message::read(body, &params, self.required.as_deref(), &mut invalid);
         let message = message.ok_or(CallError::Invalid(invalid))?;
