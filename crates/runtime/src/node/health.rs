@@ -19,9 +19,13 @@ use crate::node::NodeInner;
 use crate::node::modules::module_warnings;
 use crate::{CertificateStatus, Finding, ModuleStatus, Node, NodeState, ProjectionStatus};
 
-/// How often a node checks itself, so that a finding has its start time even if no probe asks. These checks are
-/// most of what an idle node does, so they set the cost of a day in a test with virtual time.
-const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// How often a node checks itself, so that a finding has its start time even if no probe asks.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The same after [`IDLE_CHECKS`] checks without work. They are most of what an idle node does, so they set the cost
+/// of a day in a test with virtual time.
+const IDLE_INTERVAL: Duration = Duration::from_secs(60);
+const IDLE_CHECKS: u64 = 60;
 
 /// The health of a node, for probes and operators.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -182,9 +186,13 @@ fn balance_warnings(node: &Node) -> Vec<Finding> {
 
 /// Checks the health of `node` now and then, until it is dropped.
 pub(crate) async fn keep_checking(host: Arc<dyn Host>, node: Weak<NodeInner>) {
+    let (mut applied, mut idle) = (0, 0);
     loop {
-        host.sleep(CHECK_INTERVAL).await;
+        host.sleep(if idle < IDLE_CHECKS { CHECK_INTERVAL } else { IDLE_INTERVAL }).await;
         let Some(node) = node.upgrade() else { return };
+        let before = std::mem::replace(&mut applied, node.context.journal.applied().get().0);
+        // While timers wait, an idle leader records the time once a minute.
+        idle = if applied > before + 1 { 0 } else { idle + 1 };
         Node(node).health();
     }
 }
