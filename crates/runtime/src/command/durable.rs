@@ -33,8 +33,8 @@ use catga_journal::failpoints::Failpoint;
 use self::calls::EdgeCall;
 use self::command_log::{ObservedCall, layer_panicked};
 use self::conflict::Conflict;
-use self::encoding::{check_retry, payload, shape_of};
-use self::outcome::{emitted_without_load, undecodable};
+use self::encoding::{check_retry, is_lossy, payload, shape_of};
+use self::outcome::{emitted_without_load, not_repeatable, undecodable};
 use self::routing::Route;
 use self::stream_reader::StreamReader;
 use crate::base::context::check_incarnation;
@@ -236,6 +236,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let mut last_conflict: Option<Conflict> = None;
         let mut is_current = commands.node.peers.is_none();
         let mut conflicts = 0;
+        let runs_once = message.as_ref().is_some_and(|it| is_lossy(it, payload));
         while conflicts <= commands.node.limits.reruns {
             let reader = match &last_conflict {
                 None => StreamReader::new(commands.streams.clone(), call),
@@ -255,6 +256,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             }
             if message.is_none() {
                 match M::Format::decode(payload) {
+                    Ok(_) if runs_once => return Execution::Failed(not_repeatable(M::NAME)),
                     Ok(again) => *message = Some(again),
                     Err(error) => return Execution::Failed(undecodable::<M>(call, &error)),
                 }

@@ -45,6 +45,11 @@ pub(crate) fn list_order<T: Serialize>(value: &T) -> u64 {
     }
 }
 
+/// True if `value` has a `Some` of nothing, such as `Some(None)`, which a payload does not tell from `None`.
+pub(crate) fn has_empty_some<T: Serialize>(value: &T) -> bool {
+    value.serialize(Pass::SearchEmptySome).is_err()
+}
+
 /// True if two values of [`tuple_order`] prove that their payloads differ. Earlier builds have recorded zero.
 pub(crate) const fn tuples_differ(one: u64, other: u64) -> bool {
     one != other && one != 0 && other != 0
@@ -57,11 +62,13 @@ enum Pass {
     Search,
     /// The same, and it stops at a list too.
     SearchLists,
+    /// Hashes nothing, and stops only at a `Some` whose value gives [`NOTHING`].
+    SearchEmptySome,
     Tuples,
     Lists,
 }
 
-/// The search has found a tuple, or the value cannot be serialized.
+/// The search has succeeded, or the value cannot be serialized.
 #[derive(Debug)]
 struct Stop;
 
@@ -89,7 +96,7 @@ const COMPOUND: u64 = 5;
 impl Pass {
     #[inline]
     const fn is_search(self) -> bool {
-        matches!(self, Self::Search | Self::SearchLists)
+        !matches!(self, Self::Tuples | Self::Lists)
     }
 
     #[inline]
@@ -112,7 +119,7 @@ impl Pass {
     }
 
     fn tuple(self, variant: &'static str, len: usize) -> Result<Compound, Stop> {
-        if self.is_search() && len > 1 {
+        if matches!(self, Self::Search | Self::SearchLists) && len > 1 {
             return Err(Stop);
         }
         Ok(Compound { is_ordered: len > 1, ..self.unordered(variant) })
@@ -219,11 +226,14 @@ impl Serializer for Pass {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, Stop> {
-        value.serialize(self)
+        match value.serialize(self)? {
+            NOTHING if self == Self::SearchEmptySome => Err(Stop),
+            hash => Ok(hash),
+        }
     }
 
     fn serialize_unit(self) -> Result<u64, Stop> {
-        Ok(self.hash(NOTHING, &[]))
+        Ok(if self == Self::SearchEmptySome { NOTHING } else { self.hash(NOTHING, &[]) })
     }
 
     fn serialize_unit_struct(self, _: &'static str) -> Result<u64, Stop> {

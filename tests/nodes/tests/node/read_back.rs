@@ -4,6 +4,7 @@ mod answers;
 mod commands;
 mod events;
 mod past;
+mod reruns;
 mod views;
 
 use std::fmt::Debug;

@@ -11,7 +11,7 @@ use crate::base::context::NodeContext;
 use crate::base::incidents;
 use crate::command::admission::{PayloadHashes, PayloadShape};
 use crate::command::faults::unencodable;
-use crate::command::payload_order::{list_order, tuple_order};
+use crate::command::payload_order::{has_empty_some, list_order, tuple_order};
 
 /// Encodes the command and hashes it.
 ///
@@ -31,6 +31,11 @@ pub(crate) fn payload<M: Request>(
     let read = read.map_err(|error| error.fault(format_args!("command `{}`", M::NAME)))?;
     *message = Some(read.value);
     Ok((read.bytes, hashes))
+}
+
+/// True if `payload` has lost a `Some(None)` of `message`, so that it would run as another command after a conflict.
+pub(super) fn is_lossy<M: Request>(message: &M, payload: &Bytes) -> bool {
+    has_empty_some(message) && read_back_encoded::<M::Format, _>(message, payload).is_err()
 }
 
 /// Reports a retry whose payload stands for another value too. A node with peers has rejected it.

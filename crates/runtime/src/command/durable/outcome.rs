@@ -46,3 +46,13 @@ pub(super) fn emitted_without_load<M: Request>(at: Offset) -> Fault {
         ),
     )
 }
+
+/// The fault of a command that has conflicted, and whose payload is not decoded as the same command.
+#[cold]
+pub(super) fn not_repeatable(command: &str) -> Fault {
+    let message = format!(
+        "`{command}` conflicted with another command and was not executed; try again. The node cannot repeat it, \
+         since it would read `Some(None)` as `None`: use an enum for such a field"
+    );
+    Fault::new(FaultCode::Contention, message)
+}
