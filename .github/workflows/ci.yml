@@ -25,7 +25,7 @@ jobs:
       matrix:
         steps:
           - format,tidy,clippy,budget
-          - packages,documentation,doctests
+          - packages,documentation,doctests --long
           - servers,tests
     steps:
       - uses: actions/checkout@v4
