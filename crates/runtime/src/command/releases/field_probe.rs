@@ -9,6 +9,12 @@ use std::panic::catch_unwind;
 use catga_core::Reread;
 use rmpv::Value;
 
+/// The most copies of one payload that are decoded.
+const PROBES_MAX: usize = 256;
+
+/// The most structs in which one name is probed, so that the values of a large map leave probes for other structs.
+const PLACES_MAX: usize = 8;
+
 /// [`Reread::of`] for one type.
 pub(crate) type Reader = fn(&[u8]) -> Result<Reread, String>;
 
@@ -26,23 +32,35 @@ fn search(reader: Reader, payload: &[u8]) -> Option<(String, String)> {
     let Reread { bytes, omitted } = reader(payload).ok().filter(|it| it.bytes != payload)?;
     let ((stored, is_json), (read, _)) = (parse(payload)?, parse(&bytes)?);
     let read = structs(&read);
-    structs(&stored).iter().find_map(|(path, shapes)| {
-        let written = read.get(path)?.keys().flatten().map(|(name, _)| *name);
-        let written: BTreeSet<_> = written.collect();
-        shapes.iter().find_map(|(fields, place)| {
-            let error_with =
-                |added: &[&str]| reader(&extended(&stored, is_json, place, added)?).err();
-            let (ignored, _) = fields.iter().find(|(name, has_value)| {
-                *has_value && !written.contains(name) && error_with(&[name]).is_none()
-            })?;
-            let missing = written.iter().chain(&omitted).find(|name| {
-                fields.iter().all(|(it, _)| it != *name)
-                    && error_with(&[name, name]).is_some()
-                    && !error_with(&[name]).is_some_and(|it| it.contains("duplicate field"))
-            })?;
-            Some(((*ignored).to_owned(), (*missing).to_owned()))
-        })
-    })
+    let (mut probes, mut places) = (0..PROBES_MAX, BTreeMap::new());
+    // The outer none ends the search.
+    let mut error_with = |place: &[usize], added: &[&str]| {
+        probes.next()?;
+        Some(reader(&extended(&stored, is_json, place, added)?).err())
+    };
+    for (path, shapes) in structs(&stored) {
+        let Some(written) = read.get(&path) else { continue };
+        let written: BTreeSet<_> = written.keys().flatten().map(|(name, _)| *name).collect();
+        for (fields, place) in shapes {
+            for &(ignored, _) in fields.iter().filter(|it| it.1 && !written.contains(it.0)) {
+                let has_turn = places.entry(ignored).or_insert(0..PLACES_MAX).next().is_some();
+                if !has_turn || error_with(&place, &[ignored])?.is_some() {
+                    continue;
+                }
+                let names: BTreeSet<_> = fields.iter().map(|(name, _)| *name).collect();
+                for &name in written.iter().chain(&omitted).filter(|it| !names.contains(*it)) {
+                    if error_with(&place, &[name, name])?.is_some()
+                        && !error_with(&place, &[name])?
+                            .is_some_and(|it| it.contains("duplicate field"))
+                    {
+                        return Some((ignored.to_owned(), name.to_owned()));
+                    }
+                }
+                break;
+            }
+        }
+    }
+    None
 }
 
 /// Also returns true for JSON.

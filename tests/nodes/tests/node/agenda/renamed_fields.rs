@@ -123,3 +123,47 @@ fn a_renamed_field_is_reported_in_events_commands_and_replies() {
 fn an_alias_and_a_removed_field_are_not_reported() {
     assert_eq!(after_first(aliased_and_removed::findings), [""; 0]);
 }
+
+thread_local! {
+    /// How many prices were decoded.
+    static DECODED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
+fn counted<'de, D: serde::Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+    DECODED.set(DECODED.get() + 1);
+    u64::deserialize(from)
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Price {
+    #[serde(deserialize_with = "counted")]
+    cents: u64,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct NotedPrice {
+    cents: u64,
+    note: u64,
+}
+
+type Prices<T> = Option<std::collections::BTreeMap<String, T>>;
+
+const PRICES: usize = 200;
+
+#[expect(clippy::unnecessary_wraps, reason = "the default of a field")]
+fn prices() -> Prices<NotedPrice> {
+    Some((0..PRICES).map(|it| (it.to_string(), NotedPrice::default())).collect())
+}
+
+release!(noted, #[serde(default = "prices")] prices: Prices<NotedPrice>);
+release!(unnoted, prices: Prices<Price>);
+
+#[test]
+fn a_map_of_structs_is_not_decoded_again_for_each_of_them() {
+    run(1, async |host| {
+        noted::findings(Catga::builder().host(host.clone())).await;
+        host.power_cut().await;
+        assert_eq!(unnoted::findings(Catga::builder().host(host)).await, [""; 0]);
+        assert!(DECODED.get() < 2 * PRICES * PRICES, "{}", DECODED.get());
+    });
+}
