@@ -175,12 +175,13 @@ impl Intake<'_> {
                     (attempts, command) = (attempts + 1, Err(error));
                 }
                 Err(AttemptError::Outage(error)) => {
-                    self.wait_after(work, &error).await?;
-                    self.wait_until(now + retry_after::of(&error), retried.as_ref()).await?;
                     // The handler may have a retryable fault for this message alone.
                     let lasted = now.saturating_sub(*outage_since.get_or_insert(now));
-                    if lasted >= limits.retry_period {
-                        command = command.and(Err(error));
+                    if lasted >= limits.retry_period && command.is_ok() {
+                        command = Err(error);
+                    } else {
+                        self.wait_after(work, &error).await?;
+                        self.wait_until(now + retry_after::of(&error), retried.as_ref()).await?;
                     }
                 }
                 Err(AttemptError::Failed(error)) if attempts + 1 < limits.delivery_attempts => {

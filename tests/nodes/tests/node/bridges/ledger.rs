@@ -82,6 +82,10 @@ impl Ledger {
         match cmd.note.as_str() {
             "hang" => std::future::pending().await,
             "busy" => return Err(Fault::new(FaultCode::Overloaded, "the account is busy").into()),
+            "later" => {
+                let fault = Fault::new(FaultCode::DependencyUnavailable, "the bank is closed");
+                return Err(fault.with_retry_after(Duration::from_secs(60)).into());
+            }
             "erased" => return Err(Fault::new(FaultCode::PersonErased, "it is so").into()),
             _ => {}
         }

@@ -181,3 +181,17 @@ async fn a_message_that_ends_each_process_is_a_dead_letter() {
     }
     panic!("the message is attempted at each start");
 }
+
+#[test]
+fn an_inbox_does_not_wait_after_its_last_attempt() {
+    catga_testkit::run(4, async |host| {
+        let (topic, mut limits) = (topic_of([]), Limits::default());
+        limits.retry_period = Duration::from_secs(30);
+        topic.push(message("1", &Book { note: "later".to_owned(), ..book("a", 1) }));
+        topic.push(message("2", &book("a", 2)));
+        let builder = ledger().host(host.clone()).limits(limits);
+        let node = builder.take(Inbox::new(IN, topic).command::<Book>()).start().await;
+        host.sleep(Duration::from_secs(70)).await;
+        assert_eq!(numbers(&node.expect("it starts")).await, [2]);
+    });
+}
