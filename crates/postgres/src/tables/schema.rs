@@ -25,6 +25,12 @@ pub(crate) const SELECT_NOTE: &str = "select value from catga_notes where name =
 pub(crate) const WRITE_NOTE: &str = "insert into catga_notes values ($1, $2) \
                                      on conflict (name) do update set value = excluded.value";
 
+/// Has a row unless `catga_watched` is missing.
+pub(crate) const SELECT_IS_WATCHED: &str =
+    "select true where to_regclass('catga_watched') is not null";
+
+pub(crate) const ADD_TRIGGERS: &str = include_str!("schema/triggers.sql");
+
 /// Finds a table that another program has written or replaced, as a restore of that table alone does. A restore of the
 /// whole schema replaces Catga's own tables too, and its rows fit its position.
 pub(crate) const SELECT_FOREIGN_CHANGE: &str = r"

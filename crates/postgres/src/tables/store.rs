@@ -20,8 +20,8 @@ use crate::session::Session;
 use crate::tables::query;
 use crate::tables::readers::Readers;
 use crate::tables::schema::{
-    SELECT_FINAL_POSITION, SELECT_FOREIGN_CHANGE, SELECT_NOTE, SELECT_POSITION, TOUCH, open,
-    remove_former, schema_name, search_path,
+    ADD_TRIGGERS, SELECT_FINAL_POSITION, SELECT_FOREIGN_CHANGE, SELECT_IS_WATCHED, SELECT_NOTE,
+    SELECT_POSITION, TOUCH, open, remove_former, schema_name, search_path,
 };
 use crate::tables::writer::{self, TransactionError};
 
@@ -326,7 +326,14 @@ impl TableStore for PostgresTableStore {
     }
 
     fn foreign_change(&self) -> TableFuture<'_, Result<Option<String>, TableError>> {
-        Box::pin(self.read_value(SELECT_FOREIGN_CHANGE, &[]))
+        Box::pin(async {
+            if self.read_value::<bool>(SELECT_IS_WATCHED, &[]).await?.is_none() {
+                return Ok(None);
+            }
+            // A table was locked at the start, or an operator has accepted another one. The next call tries again.
+            let _ = self.read_value::<bool>(ADD_TRIGGERS, &[]).await;
+            self.read_value(SELECT_FOREIGN_CHANGE, &[]).await
+        })
     }
 
     fn prepare(&self, sql: &'static str) -> TableFuture<'_, Result<(), TableError>> {

@@ -18,6 +18,7 @@ async fn a_change_by_another_program_is_known_until_an_operator_accepts_it() {
     let cases = [
         ("select from sales; analyze sales; create index on sales (cents)", false),
         ("begin; delete from sales; rollback", false),
+        ("delete from sales where false", false),
         (as_earlier_release, false),
         (&whole_schema, false),
         (&replace("sales"), true),
@@ -36,4 +37,35 @@ async fn a_change_by_another_program_is_known_until_an_operator_accepts_it() {
         execute(&server, "delete from sales_1_7.catga_watched").await;
         assert_eq!(running.foreign_change().await.expect("read"), None);
     }
+}
+
+#[tokio::test]
+async fn a_table_is_still_watched_after_an_operator_has_accepted_it() {
+    let server = server(&[]);
+    let running = open(&server.url()).await.expect("opened");
+    let accept = "set search_path = sales_1_7; delete from catga_watched";
+    execute(&server, &format!("{accept}; {}", replace("sales"))).await;
+    assert!(running.foreign_change().await.expect("read").is_some());
+    execute(&server, accept).await;
+    assert_eq!(running.foreign_change().await.expect("read"), None);
+    execute(&server, "insert into sales_1_7.sales values ('tea', 1), ('milk', 1)").await;
+    assert!(running.foreign_change().await.expect("read").is_some());
+}
+
+#[tokio::test]
+async fn a_table_that_is_locked_at_the_start_is_watched_later() {
+    let server = server(&[]);
+    open(&server.url()).await.expect("opened");
+    let as_earlier_release = "set search_path = sales_1_7; drop table catga_watched; \
+                              drop function if exists catga_note_change, catga_accept cascade";
+    execute(&server, as_earlier_release).await;
+    let other = admin(&server).await;
+    let lock = "begin; lock sales_1_7.sales in share update exclusive mode";
+    other.batch_execute(lock).await.expect("locked");
+    let running = open(&server.url()).await.expect("opened");
+    assert_eq!(running.foreign_change().await.expect("read"), None);
+    other.batch_execute("commit").await.expect("unlocked");
+    assert_eq!(running.foreign_change().await.expect("read"), None);
+    execute(&server, "truncate sales_1_7.sales").await;
+    assert!(running.foreign_change().await.expect("read").is_some());
 }

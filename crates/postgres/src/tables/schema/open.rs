@@ -1,8 +1,8 @@
 use catga_core::{TableError, TablePlace};
 use tokio_postgres::Error;
 
-use super::TOUCH;
 use super::name::{quoted, schema_name};
+use super::{ADD_TRIGGERS, TOUCH};
 use crate::error::{statement_error, store_error};
 use crate::location::Location;
 use crate::session::Session;
@@ -73,11 +73,15 @@ async fn add_notes(session: &Session, schema: &str) -> Result<(), Error> {
 /// Lets the database note the writes of other programs. A table also works without that: its user may not be allowed
 /// to create triggers, or another program may hold a lock.
 async fn watch(session: &Session, schema: &str) -> Result<(), Error> {
-    let sql = concat!("savepoint watch; set local lock_timeout = '5s';", include_str!("watch.sql"));
-    let Err(error) = session.client.batch_execute(sql).await else { return Ok(()) };
-    let reason = session.reason(&error);
-    tracing::warn!(schema, reason, "cannot watch a table for the writes of other programs");
-    session.client.batch_execute("rollback to watch").await
+    for sql in [include_str!("watch.sql"), ADD_TRIGGERS] {
+        let sql = format!("savepoint watch; set local lock_timeout = '5s'; {sql}");
+        if let Err(error) = session.client.batch_execute(&sql).await {
+            let reason = session.reason(&error);
+            tracing::warn!(schema, reason, "cannot watch a table for the writes of other programs");
+            return session.client.batch_execute("rollback to watch").await;
+        }
+    }
+    Ok(())
 }
 
 async fn create(

@@ -1,8 +1,8 @@
--- Notes in `catga_watched` when another program writes to a table of the current schema.
+-- Lists the tables of the current schema in `catga_watched`, where triggers note the writes of other programs. It
+-- locks none of them.
 do $$
 declare
     own oid := (select oid from pg_namespace where nspname = current_schema());
-    watched record;
 begin
     if to_regclass(format('%I.catga_watched', current_schema())) is null then
         create table catga_watched (name text primary key, id oid, change text);
@@ -10,6 +10,9 @@ begin
         begin
             -- The schema may have been renamed.
             if tg_table_schema = current_schema() then
+                if exists (select from catga_watched where name = tg_table_name and change is not null) then
+                    return null;
+                end if;
                 -- Earlier releases do not set `catga.folds`. Each of their transactions moves the position first.
                 insert into catga_watched (name, change)
                 select tg_table_name, format('`%s` has run `%s` on', session_user, lower(tg_op))
@@ -19,21 +22,23 @@ begin
             return null;
         end $body$;
         execute format('alter function catga_note_change() set search_path = %I, pg_temp', current_schema());
-        revoke all on function catga_note_change() from public;
+        -- Deleting a row accepts the table as it is now.
+        create function catga_accept() returns trigger language plpgsql security definer as $body$
+        begin
+            if tg_table_schema = current_schema() then
+                insert into catga_watched
+                select old.name, id from to_regclass(quote_ident(old.name)) id where id is not null
+                on conflict do nothing;
+            end if;
+            return null;
+        end $body$;
+        execute format('alter function catga_accept() set search_path = %I, pg_temp', current_schema());
+        create trigger catga_accept after delete on catga_watched for each row execute procedure catga_accept();
+        revoke all on function catga_note_change(), catga_accept() from public;
     end if;
-    -- The schema is new or was restored as a whole, or an operator has accepted its rows.
+    -- The schema is new or was restored as a whole.
     if (select count(*) from catga_watched where name like 'catga\_%' and id = to_regclass(quote_ident(name))) < 3 then
-        for watched in select oid, relname from pg_class where relnamespace = own and relkind in ('r', 'p') loop
-            insert into catga_watched values (watched.relname, watched.oid)
-            on conflict (name) do update set id = excluded.id;
-            continue when watched.relname like 'catga\_%'
-                or exists (select from pg_trigger where tgrelid = watched.oid and tgname = 'catga_watch');
-            execute format(
-                'create trigger catga_watch before insert or update or delete or truncate on %I for each statement
-                 when (current_setting(''catga.folds'', true) is distinct from ''on'')
-                 execute procedure catga_note_change()',
-                watched.relname
-            );
-        end loop;
+        insert into catga_watched select relname, oid from pg_class where relnamespace = own and relkind in ('r', 'p')
+        on conflict (name) do update set id = excluded.id;
     end if;
 end $$
