@@ -49,8 +49,9 @@ pub(crate) struct Provenance {
     samples: Samples,
     /// The ids of the doubts that the program accepts. Nodes with different samples may need one each.
     accept: &'static str,
-    /// None if the view is complete without forgotten events.
-    forgotten: Option<ForgottenEvents>,
+    forgotten: ForgottenEvents,
+    /// False if the view is complete without forgotten events.
+    needs_forgotten: bool,
     /// What the view lacks. It is stored in the proof, so it lasts until the view is rebuilt.
     lacks: OnceLock<String>,
     /// Why a rebuild might give another state than the stored one. It is stored too, and lasts until the view is
@@ -102,7 +103,8 @@ macro_rules! provenance {
             default_digest: $default_digest,
             samples: Samples::new(types.readers, $trial),
             accept: $view::ACCEPT,
-            forgotten: $view::NEEDS_FORGOTTEN.then(|| ForgottenEvents::of(&types.categories)),
+            forgotten: ForgottenEvents::of(&types.categories),
+            needs_forgotten: $view::NEEDS_FORGOTTEN,
             lacks: OnceLock::new(),
             doubt: Mutex::default(),
         }
@@ -201,7 +203,7 @@ impl Provenance {
 
     /// Takes over what the stored view is known to lack, and its doubt.
     pub(crate) fn adopt(&self, proof: &Proof) {
-        if let (Some(lacks), Some(_)) = (&proof.lacks, &self.forgotten) {
+        if let (Some(lacks), true) = (&proof.lacks, self.needs_forgotten) {
             self.set_lacks(lacks.clone());
         }
         if let Some(why) = &proof.doubt {
@@ -219,12 +221,12 @@ impl Provenance {
         journal: &dyn Journal,
         (stored, needed): (Offset, Offset),
     ) -> Result<Offset, Fault> {
-        let Some(forgotten) = &self.forgotten else {
+        if !self.needs_forgotten {
             return read_upto(journal, (stored, needed), &Filter::Names(self.events), |_| false)
                 .await;
-        };
+        }
         let is_foreign = |event: &RecordedEvent| {
-            !self.events.contains(&&*event.name) && !forgotten.watches(&event.meta.stream)
+            !self.events.contains(&&*event.name) && !self.forgotten.watches(&event.meta.stream)
         };
         read_upto(journal, (stored, needed), &Filter::All, is_foreign).await
     }
@@ -252,10 +254,17 @@ impl Provenance {
         range: (Offset, Offset),
         wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
     ) -> Result<bool, Fault> {
-        match &self.forgotten {
-            Some(forgotten) => forgotten.any(journal, range, wants).await,
-            None => Ok(false),
-        }
+        Ok(self.needs_forgotten && self.forgotten.any(journal, range, wants).await?)
+    }
+
+    /// As [`needs_forgotten`](Self::needs_forgotten), also for a view that is complete without them.
+    pub(crate) async fn has_forgotten(
+        &self,
+        journal: &dyn Journal,
+        range: (Offset, Offset),
+        wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
+    ) -> Result<bool, Fault> {
+        self.forgotten.any(journal, range, wants).await
     }
 
     /// Notes if the page `range`, which was just read, lacks a forgotten event.

@@ -47,8 +47,9 @@ impl Projector {
         };
         let Some(refolded) = refolded else { return };
         let replaced = async {
-            if let Some((mut copy, _lock)) = refolded.unwrap_or(Ok(None))? {
-                self.catch_up(&*copy, &commands).await?;
+            if let Some((mut copy, _lock)) = refolded.unwrap_or(Ok(None))?
+                && self.catch_up(&*copy, &commands).await?
+            {
                 self.cell.swap(&mut *copy);
                 checkpointer.is_view_inherited.store(false, Ordering::Relaxed);
                 tracing::info!(projection, "this executable has folded all events again");
@@ -76,22 +77,25 @@ impl Projector {
             return Ok(None);
         }
         let copy = self.cell.empty();
-        self.catch_up(&*copy, commands).await?;
+        if !self.catch_up(&*copy, commands).await? {
+            return Ok(None);
+        }
         let lock = checkpointer.write_lock.clone().lock_owned().await;
         // Beyond the last checkpoint, whose events may be forgotten.
-        self.catch_up(&*copy, commands).await?;
+        if !self.catch_up(&*copy, commands).await? {
+            return Ok(None);
+        }
         checkpointer.save_refolded(&*copy).await;
         // Commands wait while the rest is folded.
-        self.catch_up(&*copy, commands).await?;
-        Ok(Some((copy, lock)))
+        Ok(self.catch_up(&*copy, commands).await?.then_some((copy, lock)))
     }
 
-    /// Folds `copy` up to the offset that the view has now.
+    /// Folds `copy` up to the offset that the view has now. False if one of those events was forgotten meanwhile.
     async fn catch_up(
         &self,
         copy: &dyn ErasedProjection,
         commands: &Commands,
-    ) -> Result<(), Fault> {
+    ) -> Result<bool, Fault> {
         let (node, end) = (&commands.node, self.cell.offset());
         let work = node.supervisor.work(WorkKind::Task, &format!("refolding {}", self.name()));
         while copy.offset() < end {
@@ -100,7 +104,7 @@ impl Projector {
             page.events.retain(|event| event.meta.position.offset <= end);
             let upto = page.upto.min(end);
             if self.lacks((after, upto), commands).await? {
-                return Err(Fault::internal("some of its events were forgotten meanwhile"));
+                return Ok(false);
             }
             let attempt = work.begin(after.0).map_err(|why| Fault::internal(why.to_string()))?;
             catch_unwind(AssertUnwindSafe(|| copy.fold(&page.events, upto)))
@@ -110,12 +114,12 @@ impl Projector {
             drop(attempt);
             yield_now().await;
         }
-        Ok(())
+        Ok(true)
     }
 
     async fn lacks(&self, range: (Offset, Offset), commands: &Commands) -> Result<bool, Fault> {
         let filter = self.cell.filter();
         let wants = |event: &RecordedEvent| filter.wants(&event.name);
-        self.provenance.needs_forgotten(&*commands.node.journal, range, &wants).await
+        self.provenance.has_forgotten(&*commands.node.journal, range, &wants).await
     }
 }
