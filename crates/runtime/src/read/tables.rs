@@ -9,6 +9,7 @@
 
 mod batch;
 mod dead_letters;
+mod fence;
 mod folder;
 #[cfg(test)]
 mod fuzz;
@@ -197,6 +198,10 @@ impl ReadTable for TableState {
 impl Gaps for TableState {
     fn lacks(&self, tag: &Tag) -> bool {
         self.dead_letters.lock().has_tag(tag)
+    }
+
+    fn has_any_upto(&self, offset: Offset) -> bool {
+        self.dead_letters.lock().complete_upto().is_some_and(|complete| complete < offset)
     }
 
     fn filled_at(&self) -> Offset {

@@ -121,6 +121,7 @@ fn builder(url: &str) -> Builder {
     // A server starts within that time.
     let mut limits = Limits::default();
     (limits.visible_wait, limits.deadline) = (Duration::from_secs(30), Duration::from_secs(60));
+    limits.parked = 2;
     Catga::builder().service(shop).tables(Postgres::new(url)).limits(limits)
 }
 
@@ -235,6 +236,24 @@ async fn a_node_starts_once_its_database_does() {
     let invalid = invalid.to_string();
     assert!(invalid.contains("the URL of PostgreSQL has no host"), "{invalid}");
     assert!(!invalid.contains("secret"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_that_release_effects_in_batches_store_each_once() {
+    let server = catga_servers::Postgres::start(&[]).expect("a server");
+    let (url, log) = (server.url(), SharedLog::new(&NAMES));
+    let (other, leader) = (start(&url, &log, 0).await, start(&url, &log, 1).await);
+    let sell = |cents| leader.send(Sell { sku: "tea".into(), cents: vec![cents] });
+    // The second sum overflows.
+    for cents in [1, i64::MAX].into_iter().chain([1; 40]) {
+        sell(cents).await.expect("sold");
+    }
+    let letter = leader.dead_letters("sales").await.expect("listed").remove(0);
+    leader.discard_dead_letter("sales", letter.position, letter.index).await.expect("requested");
+    // Each node folds while its callers wait.
+    let rows = async |node: &Node| node.ask(GetSales {}).after(leader.position()).await;
+    let all = Ok(vec![("tea".to_owned(), 41, 41)]);
+    assert_eq!(tokio::join!(rows(&leader), rows(&other)), (all.clone(), all));
 }
 
 /// Its fold notes a change, as the trigger does for another program.

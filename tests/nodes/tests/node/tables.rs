@@ -182,8 +182,9 @@ macro_rules! shop {
 
 shop!(Sales);
 
-// After the macro, which it uses.
+// After the macro, which they use.
 mod origin;
+mod releases;
 
 fn builder() -> Builder {
     Catga::builder().service(|n| Shop::<Sales> { sales: n.table(), in_memory: n.projection() })

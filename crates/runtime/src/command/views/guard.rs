@@ -35,6 +35,9 @@ pub(crate) trait Gaps: Debug + Send + Sync {
     /// True if one of them has an event with `tag`.
     fn lacks(&self, tag: &Tag) -> bool;
 
+    /// True if one of them is at or before `offset`.
+    fn has_any_upto(&self, offset: Offset) -> bool;
+
     /// An offset after which none of them was stored or discarded.
     fn filled_at(&self) -> Offset;
 }
@@ -144,7 +147,11 @@ impl GuardedViews {
     pub(crate) fn behind(&self, offset: Offset) -> ViewSet {
         let all = self.all.get().into_iter().flat_map(|all| &all.numbered).enumerate();
         let behind = all.filter(|(_, folded)| folded.get() < offset);
-        ViewSet(behind.fold(ViewSet::STOPPED.0, |set, (number, _)| set | bit(number)))
+        let behind = behind.fold(ViewSet::STOPPED.0, |set, (number, _)| set | bit(number));
+        // Read last, since a table notes a gap before its offset passes it.
+        let tables = self.all.get().into_iter().flat_map(|all| &all.tables);
+        let with_gaps = tables.filter(|(_, gaps)| gaps.has_any_upto(offset));
+        ViewSet(with_gaps.fold(behind, |set, (table, _)| set | table.0))
     }
 
     fn members(&self, set: u64) -> impl Iterator<Item = &Arc<Watermark>> {

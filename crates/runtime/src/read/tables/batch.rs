@@ -3,10 +3,10 @@ use std::collections::BTreeMap;
 use catga_core::{Offset, RecordedEvent};
 
 /// The maximum number of events in one transaction. It is large, to amortize commits while a table is filled.
-const EVENTS_MAX: usize = 8192;
+pub(super) const EVENTS_MAX: usize = 8192;
 
 /// The maximum size of the events in one transaction. The last page may exceed it.
-const BYTES_MAX: usize = 8 << 20;
+pub(super) const BYTES_MAX: usize = 8 << 20;
 
 /// The maximum number of effects in one transaction. It bounds what a restart rereads if few have matching events.
 const OFFSETS_MAX: u64 = 100_000;

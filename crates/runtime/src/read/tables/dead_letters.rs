@@ -26,6 +26,8 @@ pub(super) struct DeadLetters {
     failed: usize,
     pub(super) has_unknown_tags: bool,
     pub(super) has_unlisted: bool,
+    /// True between the transactions of one retry or discard. The position is then just before `changed_at`.
+    pub(super) is_releasing: bool,
 }
 
 /// What a transaction changes in the dead letters.
@@ -66,6 +68,9 @@ pub(super) struct HeldEffect {
     /// True if parked effects after it may not be listed.
     #[prost(bool, tag = "6")]
     pub(super) precedes_unlisted: bool,
+    /// True if a release goes on here. It then has the streams and tags of the unlisted effects after it too.
+    #[prost(bool, tag = "7")]
+    pub(super) resumes_release: bool,
 }
 
 /// The event at which an effect has failed.
@@ -90,7 +95,20 @@ impl HeldEffect {
         let streams: BTreeSet<_> = events.iter().map(|event| event.meta.stream.as_str()).collect();
         let streams = streams.into_iter().map(str::to_owned).collect();
         let tags = events.iter().flat_map(|event| &*event.tags).map(hash_of).collect();
-        Self { offset: at.0, streams, failure, tags, has_tags: true, precedes_unlisted: false }
+        Self { offset: at.0, streams, failure, tags, has_tags: true, ..Self::default() }
+    }
+
+    /// This effect as the first that a release of the `listed` ones leaves for its next transaction.
+    pub(super) fn resuming(self, streams: BTreeSet<String>, listed: &[Self]) -> Self {
+        let tags: BTreeSet<_> = listed.iter().flat_map(|it| &it.tags).copied().collect();
+        Self {
+            streams: streams.into_iter().collect(),
+            tags: tags.into_iter().collect(),
+            has_tags: listed.iter().all(|it| it.has_tags),
+            precedes_unlisted: true,
+            resumes_release: true,
+            ..self
+        }
     }
 
     /// True if it only waits behind the effects of `held`, and holds back no further stream.
@@ -166,6 +184,7 @@ impl DeadLetters {
         self.failed += usize::from(effect.failure.is_some());
         self.has_unknown_tags |= !effect.has_tags;
         self.has_unlisted |= effect.precedes_unlisted;
+        self.is_releasing |= effect.resumes_release;
         self.effects.push(effect);
     }
 

@@ -34,7 +34,8 @@ impl Notes {
     ) -> Result<Self, TableError> {
         let proof: Option<Proof> = read(store, PROOF).await?;
         let dead_letters = match proof.as_ref().map_or(0, |proof| proof.dead_letters_at) {
-            at if at == known.changed_at => None,
+            // All transactions of one release change them at the same offset.
+            at if at == known.changed_at && at <= position.0 && !known.is_releasing => None,
             _ => {
                 // The tail first, so that the base is never older than the one that it continues.
                 let tail = read(store, TAIL).await?.unwrap_or_default();

@@ -7,13 +7,13 @@ use catga_core::{
 use catga_host::{Host, timeout};
 use catga_journal::{Filter, Journal};
 
-use super::TableState;
 use super::batch::Batch;
 use super::folder::Folder;
 use super::notes::{Notes, REBUILD};
 use super::requests::{Request, with_requests};
 use super::stop::Setback;
 use super::transaction::Transaction;
+use super::{TableState, fence};
 use crate::StartFault;
 use crate::base::misses::MissCheck;
 use crate::base::race::yield_now;
@@ -61,6 +61,8 @@ pub(crate) struct TableProjector {
     is_standby: bool,
     /// The newest effect whose statements the rows have.
     last_stored: Offset,
+    /// The newest request that was handled ahead of its offset.
+    looked_ahead: Offset,
 }
 
 impl TableProjector {
@@ -71,8 +73,18 @@ impl TableProjector {
         opened: Notes,
     ) -> Self {
         let filter = Filter::Names(with_requests(table.definition.events));
-        let (folded, last_stored) = (Offset::ZERO, Offset::ZERO);
-        Self { table, store, folder, filter, opened, folded, is_standby: false, last_stored }
+        let [folded, last_stored, looked_ahead] = [Offset::ZERO; 3];
+        Self {
+            table,
+            store,
+            folder,
+            filter,
+            opened,
+            folded,
+            is_standby: false,
+            last_stored,
+            looked_ahead,
+        }
     }
 
     /// Checks where the rows came from, and continues after them. The journal must have applied everything that was
@@ -136,7 +148,7 @@ impl TableProjector {
                     self.folder.work.advanced();
                     self.folder.work.set_waiting(false);
                     let newest = || Request::newest(journal, &self.table.definition);
-                    while !newest().await.is_ok_and(|at| at > self.folded) {
+                    while !newest().await.is_ok_and(|at| at > self.folded.max(self.looked_ahead)) {
                         commands.node.host.sleep(REQUEST_POLL_INTERVAL).await;
                     }
                 }
@@ -211,9 +223,9 @@ impl TableProjector {
         let (known, stored) = (self.table.dead_letters(), self.table.stored());
         loop {
             let dead_letters = (&*known, self.store.keeps_notes());
+            let marks = (self.last_stored, self.looked_ahead);
             let transaction =
-                Transaction::fold(&batch, dead_letters, self.last_stored, &self.folder, commands)
-                    .await?;
+                Transaction::fold(&batch, dead_letters, marks, &self.folder, commands).await?;
             let upto = transaction.upto;
             let has_changes = !transaction.statements.is_empty() || transaction.change.at > 0;
             if has_changes || upto.0 >= stored.0 + POSITION_GAP || self.table.must_store() {
@@ -229,7 +241,7 @@ impl TableProjector {
                 proof.last_stored = Some(transaction.last_stored.0);
                 proof.doubt = transaction.overtaken.map(out_of_order).or(proof.doubt);
                 let notes = Notes::encode(&mut proof, &known, &transaction.change);
-                match self.commit(&transaction, &notes).await {
+                match fence::commit(&*self.store, stored, &transaction, &notes).await {
                     Ok(()) => {
                         self.table.provenance.adopt(&proof);
                         self.table.set_stored(upto);
@@ -250,7 +262,7 @@ impl TableProjector {
                     Err((TableError::Fenced, _)) => {
                         self.is_standby = true;
                         let position = self.store.position().await?;
-                        return if position == stored {
+                        return if position == stored && !known.has_unlisted {
                             Err(TableError::Fenced.into())
                         } else {
                             Ok(Some(position))
@@ -259,7 +271,7 @@ impl TableProjector {
                     Err((error, _)) => return Err(error.into()),
                 }
             }
-            let Transaction { change, stop, last_stored, .. } = transaction;
+            let Transaction { change, stop, last_stored, looked_ahead, .. } = transaction;
             if change.at > 0 {
                 if !change.replaces && change.added.counts().0 > 0 {
                     let table = self.table.definition.name;
@@ -272,28 +284,10 @@ impl TableProjector {
                 drop(known);
                 Arc::make_mut(&mut self.table.dead_letters.lock()).apply(change);
             }
-            (self.folded, self.last_stored) = (upto, last_stored);
+            (self.folded, self.last_stored, self.looked_ahead) = (upto, last_stored, looked_ahead);
             self.table.folded.advance(upto);
             return stop.map_or(Ok(None), |why| Err(Setback::Full(why)));
         }
-    }
-
-    /// Stores `transaction` with its `notes`. The flag in the error is true if the commit itself has failed.
-    async fn commit(
-        &self,
-        transaction: &Transaction<'_>,
-        notes: &[(&'static str, Vec<u8>)],
-    ) -> Result<(), (TableError, bool)> {
-        let begun = self.store.begin(self.table.stored(), transaction.upto).await;
-        begun.map_err(|error| match error {
-            // No event is at fault.
-            TableError::Statement { reason, .. } => {
-                (TableError::Damaged(format!("{reason}; {REBUILD}")), false)
-            }
-            error => (error, false),
-        })?;
-        self.store.run(&transaction.statements).await.map_err(|error| (error, false))?;
-        self.store.commit_with(notes).await.map_err(|error| (error, true))
     }
 
     /// Waits until the position in the database changes, and returns it; none if this node must take over.
@@ -329,8 +323,10 @@ impl TableProjector {
                 )
                 .await;
                 if !matches!(head, Ok(Ok(_))) {
-                    // A node that is cut off goes on serving local reads.
-                    self.table.folded.advance(position.min(journal.applied().get()));
+                    // A node that is cut off goes on serving local reads, but passes no dead letter that it does not know.
+                    let complete = notes.dead_letters.and_then(|it| it.complete_upto());
+                    let upto = position.min(complete.unwrap_or(position));
+                    self.table.folded.advance(upto.min(journal.applied().get()));
                     let why = "its rows are ahead of this node's journal, and no leader confirms the head";
                     return Err(Setback::Outage(why.to_owned()));
                 }
@@ -342,6 +338,9 @@ impl TableProjector {
         let (table, stored) = (self.table.definition.name, self.table.stored());
         if let Some(proof) = &notes.proof {
             self.table.provenance.check_writer(journal, (stored, position), proof).await?;
+        }
+        if position <= stored {
+            self.looked_ahead = Offset::ZERO;
         }
         if position < stored {
             tracing::warn!(

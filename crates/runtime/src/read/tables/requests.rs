@@ -1,5 +1,5 @@
 //! Requests to retry or discard the dead letters of a table. They are events, so each database of the table handles
-//! them at the same position, also in a rebuild.
+//! them, also in a rebuild.
 
 use bytes::Buf;
 use catga_core::{Fault, FaultCode, NewEvent, Offset, Position, RecordedEvent, StreamName};
@@ -44,14 +44,14 @@ impl Request {
         is_own.then(|| Self { effect: Offset(offset), is_discard: *event.name == *DISCARD })
     }
 
-    /// The effects of `table` that any request discards.
-    pub(super) async fn discarded(
+    /// The requests for `table` with their offsets, oldest first.
+    pub(super) async fn all(
         journal: &dyn Journal,
         table: &TableDefinition,
-    ) -> Result<Vec<Offset>, Fault> {
+    ) -> Result<Vec<(Offset, Self)>, Fault> {
         let recorded = journal.stream(&StreamName::new(CATEGORY, table.name)).await?;
-        let requests = recorded.events.iter().filter_map(|event| Self::decode(event, table));
-        Ok(requests.filter(|it| it.is_discard).map(|it| it.effect).collect())
+        let decode = |it: &RecordedEvent| Some((it.meta.position.offset, Self::decode(it, table)?));
+        Ok(recorded.events.iter().filter_map(decode).collect())
     }
 
     /// The offset of the newest request for `table`; zero if there is none.

@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use catga_core::{Fault, Offset, RecordedEvent, Statement};
 use catga_journal::Filter;
 
-use super::batch::{Batch, Step};
+use super::batch::{BYTES_MAX, Batch, EVENTS_MAX, Step};
 use super::dead_letters::{Change, DeadLetters, FailedEvent, HeldEffect};
 use super::folder::Folder;
 use super::projector::PAGE;
@@ -28,10 +28,21 @@ pub(super) struct Transaction<'a> {
     /// An effect that it stores after a newer one.
     pub(super) overtaken: Option<Offset>,
     pub(super) change: Change,
-    known: &'a DeadLetters,
+    /// The newest request that was handled ahead of its offset, to make room.
+    pub(super) looked_ahead: Offset,
+    released: Released,
+    pub(super) known: &'a DeadLetters,
     batch: &'a Batch,
     folder: &'a Folder,
     commands: &'a Commands,
+}
+
+/// How much of the held effects a transaction has folded.
+#[derive(Default)]
+struct Released {
+    effects: usize,
+    events: usize,
+    bytes: usize,
 }
 
 impl<'a> Transaction<'a> {
@@ -39,7 +50,7 @@ impl<'a> Transaction<'a> {
     pub(super) async fn fold(
         batch: &'a Batch,
         (known, can_keep): (&'a DeadLetters, bool),
-        last_stored: Offset,
+        (last_stored, looked_ahead): (Offset, Offset),
         folder: &'a Folder,
         commands: &'a Commands,
     ) -> Result<Self, Fault> {
@@ -51,44 +62,69 @@ impl<'a> Transaction<'a> {
             last_stored,
             overtaken: None,
             change: Change::default(),
+            looked_ahead,
+            released: Released::default(),
             known,
             batch,
             folder,
             commands,
         };
+        if known.is_releasing && batch.upto.0 >= known.changed_at {
+            this.release(None, Offset(known.changed_at)).await?;
+        }
         for events in batch.events.chunk_by(|one, next| offset(one) == offset(next)) {
             let at = offset(&events[0]);
-            if Request::is(&events[0]) {
-                if let Some(request) = Request::decode(&events[0], &folder.definition) {
-                    this.handle(request, at).await?;
-                }
-                continue;
+            if at > this.upto {
+                break;
+            } else if !Request::is(&events[0]) {
+                this.store_or_hold(events, at, can_keep).await?;
+            } else if let Some(request) = Request::decode(&events[0], &folder.definition) {
+                this.handle(request, at).await?;
             }
-            let failure = if events.iter().any(|event| this.is_held(event.meta.stream.as_str())) {
+        }
+        Ok(this)
+    }
+
+    /// Folds or holds the `events` of one effect, or ends the transaction before it.
+    async fn store_or_hold(
+        &mut self,
+        events: &[RecordedEvent],
+        at: Offset,
+        can_keep: bool,
+    ) -> Result<(), Fault> {
+        let (journal, table) = (&*self.commands.node.journal, &self.folder.definition);
+        while at <= self.upto {
+            let failure = if events.iter().any(|event| self.is_held(event.meta.stream.as_str())) {
                 None
             } else {
-                let Err(failure) = this.add_effect(events, at, 1) else { continue };
+                let Err(failure) = self.add_effect(events, at, 1) else { break };
                 // So that a rebuild stores the later effects of its streams in their order.
-                if Request::discarded(&*commands.node.journal, &folder.definition)
-                    .await?
-                    .contains(&at)
-                {
-                    continue;
+                let requests = Request::all(journal, table).await?;
+                if requests.iter().any(|(_, it)| it.is_discard && it.effect == at) {
+                    break;
                 }
                 Some(failure)
             };
             let effect = HeldEffect::new(at, events, failure);
-            // The limits do not hold before a request, or the table would never reach the one that makes room.
-            if let Some(why) = this.no_room_for(&effect, can_keep)
-                && (!can_keep
-                    || Request::newest(&*commands.node.journal, &folder.definition).await? < at)
-            {
-                (this.stop, this.upto) = (Some(why), Offset(at.0 - 1));
+            // After a request the position must move to fence other nodes, so this effect may exceed the limits.
+            let is_after_request = self.change.at == at.0;
+            let Some(why) = self.no_room_for(&effect, can_keep).filter(|_| !is_after_request)
+            else {
+                self.hold(effect, at);
                 break;
+            };
+            // The table would never reach the requests that make room.
+            for (recorded, request) in Request::all(journal, table).await? {
+                if recorded > at.max(self.looked_ahead) && at <= self.upto {
+                    self.looked_ahead = recorded;
+                    self.handle(request, at).await?;
+                }
             }
-            this.hold(effect, at);
+            if self.change.at != at.0 {
+                (self.stop, self.upto) = (Some(why), Offset(at.0 - 1));
+            }
         }
-        Ok(this)
+        Ok(())
     }
 
     /// Adds the statements of the `events` of one effect, or none of them.
@@ -128,15 +164,23 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Retries or discards a dead letter, and folds the effects that no longer wait behind one.
+    /// Retries or discards a dead letter, if the table has it.
     async fn handle(&mut self, request: Request, at: Offset) -> Result<(), Fault> {
-        let listed: Vec<_> =
-            self.held().into_iter().flat_map(DeadLetters::effects).cloned().collect();
-        if !listed.iter().any(|it| request.is_for(it)) {
-            return Ok(());
+        if self.held().into_iter().flat_map(DeadLetters::effects).any(|it| request.is_for(it)) {
+            self.release(Some(request), at).await?;
         }
+        Ok(())
+    }
+
+    /// Folds the effects that no longer wait after `request`, or goes on with that. If they are more than a batch, the
+    /// transaction ends before `at`.
+    async fn release(&mut self, request: Option<Request>, at: Offset) -> Result<(), Fault> {
+        let all: Vec<_> = self.held().into_iter().flat_map(DeadLetters::effects).cloned().collect();
         self.change = Change { at: at.0, replaces: true, ..Change::default() };
-        let (mut listed, mut streams) = (listed.into_iter().peekable(), BTreeSet::new());
+        let (mut listed, mut streams) = (all.iter().cloned().peekable(), BTreeSet::new());
+        while let Some(effect) = listed.next_if(|it| request.is_none() && !it.resumes_release) {
+            self.change.added.push(effect);
+        }
         while let Some(effect) = listed.next_if(|it| !it.precedes_unlisted) {
             streams.extend(effect.streams.iter().cloned());
             self.reconsider(effect, request, at).await?;
@@ -153,9 +197,15 @@ impl<'a> Transaction<'a> {
                 if known.is_some()
                     || events.iter().any(|it| streams.contains(it.meta.stream.as_str()))
                 {
-                    let failure = known.and_then(|it| it.failure);
+                    let HeldEffect { failure, streams: waiting, .. } = known.unwrap_or_default();
                     let effect = HeldEffect::new(offset(&events[0]), events, failure);
-                    streams.extend(effect.streams.iter().cloned());
+                    streams.extend(effect.streams.iter().cloned().chain(waiting));
+                    if self.is_full() && request.is_none_or(|it| it.effect.0 < effect.offset) {
+                        self.change.added.push(effect.resuming(streams, &all));
+                        listed.for_each(|it| self.change.added.push(it));
+                        self.upto = Offset(at.0 - 1);
+                        return Ok(());
+                    }
                     self.reconsider(effect, request, at).await?;
                 }
             }
@@ -170,23 +220,35 @@ impl<'a> Transaction<'a> {
         }
     }
 
+    /// True if it has released a batch. Without stored unlisted effects, the list and `batch` bound a release.
+    fn is_full(&self) -> bool {
+        let Released { effects, events, bytes } = self.released;
+        let effects_max = self.commands.node.limits.parked.max(1);
+        self.known.has_unlisted
+            && (effects >= effects_max || events >= EVENTS_MAX || bytes >= BYTES_MAX)
+    }
+
     /// Discards or folds a held `effect` if `request` allows that, or holds it again.
     async fn reconsider(
         &mut self,
         mut effect: HeldEffect,
-        request: Request,
+        request: Option<Request>,
         at: Offset,
     ) -> Result<(), Fault> {
-        if request.is_for(&effect) && request.is_discard {
+        let request = request.filter(|it| it.is_for(&effect));
+        if request.is_some_and(|it| it.is_discard) {
             return Ok(());
         }
         let is_released =
             effect.failure.is_none() && !effect.streams.iter().any(|it| self.is_held(it));
-        if request.is_for(&effect) || is_released {
+        if request.is_some() || is_released {
             let filter = Filter::Names(self.folder.definition.events);
             let before = Offset(effect.offset.saturating_sub(1));
             let mut events = self.commands.node.journal.page(before, &filter, 1).await?.events;
             events.retain(|event| offset(event).0 == effect.offset);
+            self.released.effects += 1;
+            self.released.events += events.len();
+            self.released.bytes += events.iter().map(|event| event.payload.len()).sum::<usize>();
             let attempts = effect.failure.as_ref().map_or(1, |it| it.attempts.saturating_add(1));
             let Err(failure) = self.add_effect(&events, at, attempts) else { return Ok(()) };
             effect.failure = Some(failure);

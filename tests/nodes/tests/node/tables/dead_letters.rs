@@ -260,3 +260,32 @@ fn a_fold_that_ends_the_process_at_each_start_is_given_up() {
         ["projection-stopped"]
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_table_admits_no_reader_to_the_events_from_its_first_dead_letter_on() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start_v2(dir.path(), 9).await;
+    let (_, read) = catga_core::ViewSet::read_by(node.ask(GetSales {})).await;
+    let mut offsets = Vec::new();
+    for (sku, cents) in [("tea", 1), ("tea", -1), ("milk", 1)] {
+        sell(&node, sku, &[cents]).await;
+        offsets.push(node.position().offset);
+    }
+    letters(&node).await;
+    let is_behind = offsets.into_iter().map(|it| node.views_behind(it).0 & read.0 != 0);
+    assert_eq!(is_behind.collect::<Vec<_>>(), [false, true, true]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_lets_a_stopped_table_hold_only_one_more_effect() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start_v2(dir.path(), 1).await;
+    for sku in ["a", "b", "c", "d", "e"] {
+        sell(&node, sku, &[-1]).await;
+    }
+    let (stopped, letter) =
+        (node.health().degraded, node.dead_letters("sales").await.expect("listed").remove(0));
+    node.retry_dead_letter("sales", letter.position, letter.index).await.expect("requested");
+    wait_until("it has moved", || node.health().degraded[0] != stopped[0]).await;
+    assert_eq!(letters(&node).await, [("till/a".into(), 0, 2, 0), ("till/b".into(), 0, 1, 0)]);
+}
