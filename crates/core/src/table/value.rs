@@ -16,7 +16,7 @@ pub enum SqlValue {
     Bool(bool),
     /// A whole number.
     Integer(i64),
-    /// A floating point number. SQLite stores `NaN` as null.
+    /// A floating point number. In SQLite, a fold with `NaN` makes a dead letter.
     Real(f64),
     /// Text.
     Text(String),

@@ -8,6 +8,7 @@ mod forgotten;
 mod fuzz;
 mod proof;
 mod samples;
+mod statements;
 mod trials;
 
 use std::panic::catch_unwind;
@@ -23,6 +24,7 @@ use parking_lot::Mutex;
 use self::forgotten::ForgottenEvents;
 pub(crate) use self::proof::Proof;
 use self::samples::{Reader, Samples};
+pub(crate) use self::statements::StatementDigest;
 use crate::Finding;
 use crate::base::race::yield_now;
 use crate::base::stamp::stamp;

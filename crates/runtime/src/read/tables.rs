@@ -7,6 +7,7 @@
 //! In a simulation these are ordinary tasks and the rows are in memory, since a database cannot open files on a
 //! simulated disk. A restarted simulated node therefore folds all events again to restore its rows.
 
+mod audit;
 mod batch;
 mod dead_letters;
 mod fence;

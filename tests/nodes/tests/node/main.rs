@@ -7,6 +7,7 @@ mod checkpoints;
 mod command_versions;
 mod commands;
 mod defaults;
+mod downgrades;
 mod durable;
 mod error_texts;
 mod former_names;
@@ -30,6 +31,7 @@ mod stalls;
 mod startup;
 mod subscriber_tx;
 mod subscribers;
+mod table_statements;
 mod tables;
 
 mod agenda;

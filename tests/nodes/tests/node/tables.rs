@@ -3,6 +3,7 @@
 mod dead_letters;
 mod failures;
 mod golden;
+mod other_service;
 
 use std::collections::BTreeMap;
 use std::future::ready;

@@ -3,6 +3,7 @@ use catga_journal::Journal;
 use prost::Message;
 
 use super::samples::Sample;
+use super::statements::StatementDigest;
 use super::trials::Outcomes;
 use crate::base::stamp::has_history;
 
@@ -44,9 +45,11 @@ pub(crate) struct Proof {
     /// What the folds made of the samples.
     #[prost(btree_map = "fixed64, fixed64", tag = "14")]
     pub(super) outcomes: Outcomes,
-    /// The executable that has folded all events of a projection; zero if several have.
+    /// The executable that has folded all events of the view; zero if several have.
     #[prost(fixed64, optional, tag = "15")]
     pub(crate) build: Option<u64>,
+    #[prost(message, optional, tag = "16")]
+    pub(crate) statements: Option<StatementDigest>,
 }
 
 impl Proof {

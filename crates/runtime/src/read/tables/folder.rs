@@ -50,7 +50,7 @@ impl Folder {
     }
 }
 
-fn fold(definition: &TableDefinition, event: &RecordedEvent) -> Result<Rows, String> {
+pub(super) fn fold(definition: &TableDefinition, event: &RecordedEvent) -> Result<Rows, String> {
     // Unwind safe, since a fold has no state.
     match catch_unwind(AssertUnwindSafe(|| (definition.fold)(event))) {
         Ok(folded) => folded.map_err(|error| error.to_string()),

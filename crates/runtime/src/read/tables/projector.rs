@@ -7,12 +7,13 @@ use catga_core::{
 use catga_host::{Host, timeout};
 use catga_journal::{Filter, Journal};
 
+use super::audit::Audit;
 use super::batch::Batch;
 use super::folder::Folder;
 use super::notes::{Notes, REBUILD};
 use super::requests::{Request, with_requests};
 use super::stop::Setback;
-use super::transaction::Transaction;
+use super::transaction::{Transaction, out_of_order};
 use super::{TableState, fence};
 use crate::StartFault;
 use crate::base::misses::MissCheck;
@@ -51,6 +52,7 @@ pub(crate) struct TableProjector {
     table: Arc<TableState>,
     store: Arc<dyn TableStore>,
     folder: Folder,
+    audit: Audit,
     /// Selects the events of the table and the requests of operators.
     filter: Filter,
     /// What the database had when it was opened.
@@ -78,6 +80,7 @@ impl TableProjector {
             table,
             store,
             folder,
+            audit: Audit::default(),
             filter,
             opened,
             folded,
@@ -97,6 +100,7 @@ impl TableProjector {
             Origin::Same => {}
             Origin::OtherCode(why) => {
                 is_proven = false;
+                notes.proof.iter_mut().for_each(|proof| proof.statements = None);
                 // Taken out of the proof, so that it does not replace the new doubt when that is adopted.
                 let former = notes.proof.as_mut().and_then(|proof| proof.doubt.take());
                 former.into_iter().chain([why]).for_each(|why| provenance.set_doubt(why));
@@ -126,6 +130,7 @@ impl TableProjector {
         if self.table.stopped.get().is_some() {
             return;
         }
+        let _audit = self.audit.start(&self.table, &commands);
         let (journal, mut check_at) = (&*commands.node.journal, Duration::ZERO);
         loop {
             if commands.node.host.now() >= check_at && self.folder.work.outage().is_none() {
@@ -237,13 +242,16 @@ impl TableProjector {
                 self.is_standby = false;
                 let synced = commands.node.journal.sync_applied().await;
                 synced.map_err(|fault| Setback::Outage(fault.to_string()))?;
+                let audited = self.audit.with(&transaction, commands.node.host.build_id());
                 let mut proof = self.table.provenance.proof(&*commands.node.journal, upto).await;
+                (proof.statements, proof.build) = audited;
                 proof.last_stored = Some(transaction.last_stored.0);
                 proof.doubt = transaction.overtaken.map(out_of_order).or(proof.doubt);
                 let notes = Notes::encode(&mut proof, &known, &transaction.change);
                 match fence::commit(&*self.store, stored, &transaction, &notes).await {
                     Ok(()) => {
                         self.table.provenance.adopt(&proof);
+                        self.audit.move_to(upto, Some(&proof));
                         self.table.set_stored(upto);
                     }
                     Err((TableError::Statement { index, reason }, is_commit))
@@ -310,7 +318,7 @@ impl TableProjector {
     /// Continues after `position`, which was read from the database, if the journal has the effects of its rows.
     async fn follow(&mut self, position: Offset, commands: &Commands) -> Result<(), Setback> {
         let (host, journal) = (&*commands.node.host, &*commands.node.journal);
-        let notes = Notes::read(&*self.store, position, &self.table.dead_letters()).await?;
+        let mut notes = Notes::read(&*self.store, position, &self.table.dead_letters()).await?;
         let needed = position.max(Offset(notes.proof.as_ref().map_or(0, |proof| proof.offset)));
         match timeout(host, AHEAD_WAIT, journal.applied().reach(needed)).await {
             Ok(true) => {}
@@ -336,7 +344,8 @@ impl TableProjector {
             return Err(Setback::Stop(other_journal(position)));
         }
         let (table, stored) = (self.table.definition.name, self.table.stored());
-        if let Some(proof) = &notes.proof {
+        if let Some(proof) = &mut notes.proof {
+            self.audit.follow(proof, &self.table);
             self.table.provenance.check_writer(journal, (stored, position), proof).await?;
         }
         if position <= stored {
@@ -358,6 +367,7 @@ impl TableProjector {
 
     fn move_to(&mut self, Notes { position, proof, dead_letters }: Notes) {
         proof.iter().for_each(|proof| self.table.provenance.adopt(proof));
+        self.audit.move_to(position, proof.as_ref());
         if let Some(letters) = dead_letters {
             *self.table.dead_letters.lock() = Arc::new(letters);
         }
@@ -376,12 +386,6 @@ impl TableProjector {
         let why = Quarantined { projection: self.table.definition.name, position, reason };
         self.table.stopped.set(why, &self.table.folded);
     }
-}
-
-fn out_of_order(effect: Offset) -> String {
-    format!(
-        "it has stored the effect at offset {effect} after newer ones, since a dead letter held it back"
-    )
 }
 
 /// The rows are not removed automatically, since they may be the last trace of acknowledged commands.

@@ -1,0 +1,181 @@
+//! Checks that a new executable makes the statements that a table has stored.
+//!
+//! The proof has their digest. A task computes it again from the history, without the database.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use catga_core::{Fault, Offset, RecordedEvent};
+use catga_host::AbortOnDrop;
+use catga_journal::Filter;
+use tokio::sync::oneshot;
+
+use super::TableState;
+use super::folder::fold;
+use super::projector::PAGE;
+use super::requests::Request;
+use super::transaction::Transaction;
+use crate::base::race::yield_now;
+use crate::base::supervisor::WorkKind;
+use crate::command::Commands;
+use crate::read::provenance::{Proof, StatementDigest};
+
+/// How often each fold must give the same statements before a difference counts. A value may depend on the order of a
+/// `HashMap`.
+const RUNS_TO_DIFFER: usize = 24;
+
+/// What is known about the statements in the database.
+#[derive(Default)]
+pub(super) struct Audit {
+    digest: StatementDigest,
+    upto: Offset,
+    /// The executable that makes all of them; zero if none is known.
+    build: Option<u64>,
+    /// Gets true if the running check finds a difference.
+    verdict: Option<oneshot::Receiver<bool>>,
+    /// True if another node has written since the check began.
+    is_shared: bool,
+}
+
+impl Audit {
+    /// Goes on from a database at `position`. Without a digest of its statements, a new one begins.
+    pub(super) fn move_to(&mut self, position: Offset, proof: Option<&Proof>) {
+        let proof = proof.filter(|it| it.offset >= position.0);
+        (self.digest, self.upto, self.build) = proof
+            .and_then(|it| Some((it.statements?, Offset(it.offset), it.build)))
+            .unwrap_or((StatementDigest::empty(position), position, None));
+    }
+
+    /// Notes that another node has stored `proof`. A start has already reported other folds, so their digest ends.
+    pub(super) fn follow(&mut self, proof: &mut Proof, table: &TableState) {
+        self.is_shared = true;
+        if !table.provenance.has_folds_of(proof) {
+            proof.statements = None;
+        }
+    }
+
+    /// Starts the check, if another executable has made statements and the rows lack no held effect.
+    pub(super) fn start(
+        &mut self,
+        table: &Arc<TableState>,
+        commands: &Arc<Commands>,
+    ) -> Option<AbortOnDrop> {
+        let host = &commands.node.host;
+        if self.build? == host.build_id()? || table.dead_letters().complete_upto().is_some() {
+            return None;
+        }
+        let (sender, receiver) = oneshot::channel();
+        self.verdict = Some(receiver);
+        let (table, commands) = (table.clone(), commands.clone());
+        let check = Check { table, commands, stored: self.digest, upto: self.upto };
+        Some(AbortOnDrop(host.spawn_behind("refold", Box::pin(check.run(sender)))))
+    }
+
+    /// The digest and the executable for the proof of `transaction`. Call it before the doubt of that proof is read.
+    pub(super) fn with(
+        &mut self,
+        transaction: &Transaction<'_>,
+        own: Option<u64>,
+    ) -> (Option<StatementDigest>, Option<u64>) {
+        match self.verdict.as_mut().and_then(|it| it.try_recv().ok()) {
+            // The doubt is stored in its place, so that one change is reported once.
+            Some(true) => self.move_to(self.upto, None),
+            Some(false) if !self.is_shared => self.build = own,
+            _ => {}
+        }
+        let mut digest = self.digest;
+        for (step, statement) in transaction.steps.iter().zip(&transaction.statements) {
+            digest.add(step.event, statement);
+        }
+        (Some(digest), if self.build.or(own) == own { own } else { Some(0) })
+    }
+}
+
+struct Check {
+    table: Arc<TableState>,
+    commands: Arc<Commands>,
+    stored: StatementDigest,
+    upto: Offset,
+}
+
+impl Check {
+    /// Blocks.
+    async fn run(self, verdict: oneshot::Sender<bool>) {
+        match self.difference().await {
+            Ok(difference) => {
+                if let Some(hash) = difference {
+                    self.table.provenance.set_doubt(format!(
+                        "its folds make other statements of earlier events (difference {hash:016x}), and its \
+                         version has not changed"
+                    ));
+                }
+                let _ = verdict.send(difference.is_some());
+                // So that the proof is written soon.
+                self.table.store_upto(self.table.stored().next());
+            }
+            Err(error) => {
+                let table = self.table.definition.name;
+                tracing::warn!(table, %error, "cannot check the statements of a table; the next start tries again");
+            }
+        }
+    }
+
+    /// None if the statements are the same, or cannot be compared.
+    async fn difference(&self) -> Result<Option<u64>, Fault> {
+        let (journal, definition) = (&*self.commands.node.journal, &self.table.definition);
+        let requests = Request::all(journal, definition).await?.into_iter();
+        let discarded = requests.filter_map(|(_, it)| it.is_discard.then_some(it.effect)).collect();
+        let Some(made) = self.digest(&discarded, 1).await?.filter(|it| *it != self.stored) else {
+            return Ok(None);
+        };
+        // The rows may have events that the check has skipped: a rebuild stores a discarded one that no longer fails.
+        let wants = |event: &RecordedEvent| definition.events.contains(&&*event.name);
+        let range = (Offset(self.stored.after), self.upto);
+        if made.places != self.stored.places
+            && (!discarded.is_empty()
+                || self.table.provenance.has_forgotten(journal, range, &wants).await?)
+        {
+            return Ok(None);
+        }
+        let repeats = self.digest(&discarded, RUNS_TO_DIFFER).await? == Some(made);
+        Ok(repeats.then(|| made.statements.wrapping_sub(self.stored.statements)))
+    }
+
+    /// The digest of the statements of this executable; none if it varies within `runs`.
+    async fn digest(
+        &self,
+        discarded: &BTreeSet<Offset>,
+        runs: usize,
+    ) -> Result<Option<StatementDigest>, Fault> {
+        let (node, definition) = (&self.commands.node, &self.table.definition);
+        let work = node.supervisor.work(WorkKind::Task, &format!("refolding {}", definition.name));
+        let (mut after, filter) = (Offset(self.stored.after), Filter::Names(definition.events));
+        let mut digest = StatementDigest::empty(after);
+        while after < self.upto {
+            let page = self.commands.releases.page(&*node.journal, after, &filter, PAGE).await?;
+            let with_page = |mut digest: StatementDigest| {
+                let _attempt =
+                    work.begin(after.0).map_err(|why| Fault::internal(why.to_string()))?;
+                for event in &page.events {
+                    let place = (event.meta.position.offset, event.meta.index);
+                    if place.0 <= self.upto
+                        && !discarded.contains(&place.0)
+                        && let Ok(rows) = fold(definition, event)
+                    {
+                        rows.statements().iter().for_each(|it| digest.add(place, it));
+                    }
+                }
+                Ok::<_, Fault>(digest)
+            };
+            let next = with_page(digest)?;
+            for _ in 1..runs {
+                if with_page(digest)? != next {
+                    return Ok(None);
+                }
+            }
+            (digest, after) = (next, page.upto);
+            yield_now().await;
+        }
+        Ok(Some(digest))
+    }
+}

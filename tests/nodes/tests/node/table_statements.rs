@@ -1,0 +1,188 @@
+//! The statements of a table: values that it cannot store, and executables that would make other ones.
+
+use std::cell::Cell;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use catga::prelude::*;
+use catga_core::{TableBackend, TableError, TableFuture, TablePlace, TableStore};
+use catga_host::Host;
+use catga_sqlite::Sqlite;
+use catga_testkit::{VirtualHost, run};
+use catga_tests::{copy_dir, wait_until};
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "article.sold", stream = Article, key = article)]
+struct Sold {
+    article: u32,
+}
+
+#[derive(Clone, Default)]
+struct Article;
+
+#[aggregate(name = "article")]
+impl Article {
+    fn sold(&mut self, _event: &Sold) {}
+}
+
+/// Among the articles from 1 to 20, it is no sample.
+const BOOK: u32 = 11;
+const NOT_A_NUMBER: u32 = 100;
+const VARYING: u32 = 101;
+
+thread_local! {
+    /// A virtual host runs all folds on the thread of the test.
+    static BOOK_VAT: Cell<f64> = const { Cell::new(19.0) };
+}
+
+fn vat(article: u32) -> f64 {
+    static RUNS: AtomicU32 = AtomicU32::new(0);
+    match article {
+        BOOK => BOOK_VAT.get(),
+        NOT_A_NUMBER => f64::NAN,
+        VARYING => RUNS.fetch_add(1, Ordering::Relaxed).into(),
+        _ => 19.0,
+    }
+}
+
+macro_rules! taxes {
+    ($($table:ident $module:ident $vat:expr;)*) => {$(
+        mod $module {
+            use super::{Rows, Sold, rows, table};
+
+            const VAT: fn(u32) -> f64 = $vat;
+
+            pub(super) struct $table;
+
+            #[table(name = "taxes", schema = "create table taxes (vat real)")]
+            impl $table {
+                fn sold(event: &Sold) -> Rows {
+                    rows!("insert into taxes values ($1)", VAT(event.article))
+                }
+            }
+        }
+        use $module::$table;
+    )*};
+}
+
+taxes! {
+    Taxes usual super::vat;
+    ReducedTaxes reduced |article| if article == super::BOOK { 7.0 } else { 19.0 };
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "article.sell")]
+struct Sell {
+    article: u32,
+}
+
+struct Shop;
+
+#[service]
+impl Shop {
+    async fn sell(&self, Sell { article }: Sell, tx: &mut Tx) -> Answer<()> {
+        tx.append(Sold { article });
+        Ok(())
+    }
+}
+
+fn shop<T: catga::TableProjection>() -> catga::Builder {
+    Catga::builder().name("golden").service(|n| {
+        let _ = n.table::<T>();
+        Shop
+    })
+}
+
+/// Keeps the tables of a virtual host in real files.
+#[derive(Debug)]
+struct InDir(PathBuf);
+
+impl TableBackend for InDir {
+    fn open(
+        &self,
+        mut place: TablePlace,
+    ) -> TableFuture<'_, Result<Arc<dyn TableStore>, TableError>> {
+        place.dir = Some(self.0.clone());
+        Sqlite.open(place)
+    }
+}
+
+/// Starts a new executable, sells `articles`, and returns its findings. Then it discards the dead letters.
+async fn release(
+    (host, dir): (&Arc<VirtualHost>, &Path),
+    articles: impl IntoIterator<Item = u32>,
+) -> Vec<&'static str> {
+    host.set_build_id(host.build_id().unwrap_or(0) + 1);
+    let builder = shop::<Taxes>().host(host.clone()).data_dir("/data");
+    let node = builder.tables(InDir(dir.to_owned())).start().await.expect("starts");
+    for article in articles {
+        node.send(Sell { article }).await.expect("sold");
+    }
+    host.sleep(Duration::from_secs(11)).await;
+    let findings = node.health().findings.iter().map(|it| it.code).collect();
+    for letter in node.dead_letters("taxes").await.expect("listed") {
+        node.discard_dead_letter("taxes", letter.position, letter.index).await.expect("requested");
+    }
+    node.dead_letters("taxes").await.expect("handled");
+    node.shutdown().await;
+    host.power_cut().await;
+    findings
+}
+
+#[test]
+fn a_change_that_affects_no_sample_is_a_finding() {
+    run(1, async |host| {
+        let dir = tempfile::tempdir().expect("a directory");
+        let machine = (&host, dir.path());
+        release(machine, (1..=20).chain([NOT_A_NUMBER])).await;
+        for _ in 0..2 {
+            assert_eq!(release(machine, [21]).await, [""; 0]);
+        }
+        BOOK_VAT.set(7.0);
+        for _ in 0..2 {
+            assert_eq!(release(machine, []).await, ["view-unproven"]);
+        }
+    });
+}
+
+#[test]
+fn values_that_vary_between_runs_are_no_finding() {
+    run(1, async |host| {
+        let dir = tempfile::tempdir().expect("a directory");
+        release((&host, dir.path()), [1, VARYING]).await;
+        assert_eq!(release((&host, dir.path()), []).await, [""; 0]);
+    });
+}
+
+#[tokio::test]
+async fn nan_makes_a_dead_letter() {
+    let node = shop::<Taxes>().start().await.expect("starts");
+    node.send(Sell { article: NOT_A_NUMBER }).await.expect("sold");
+    let letters = format!("{:?}", node.dead_letters("taxes").await);
+    assert!(letters.contains("SQLite cannot store NaN"), "{letters}");
+}
+
+/// `GOLDEN_STATEMENTS=DIR` writes such a directory.
+#[tokio::test]
+async fn the_stored_digest_of_statements_is_readable() {
+    let data = |dir: &Path| catga::DataDir::new(dir).segment_bytes(4096);
+    if let Some(path) = std::env::var_os("GOLDEN_STATEMENTS") {
+        let node = shop::<Taxes>().data_dir(data(path.as_ref())).start().await.expect("starts");
+        for article in 1..=20 {
+            node.send(Sell { article }).await.expect("sold");
+        }
+        node.shutdown().await;
+        return;
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    copy_dir(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables/statements"),
+        dir.path(),
+    );
+    let node = shop::<ReducedTaxes>().data_dir(data(dir.path())).start().await.expect("starts");
+    wait_until("it has compared them", || node.health().degraded.concat().contains("taxes")).await;
+    let findings = node.health().degraded.concat();
+    assert!(findings.contains("(difference b825b1a919fd6244)"), "{findings}");
+}
