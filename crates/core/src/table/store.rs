@@ -49,6 +49,7 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
     fn position(&self) -> TableFuture<'_, Result<Offset, TableError>>;
 
     /// Begins a transaction that moves the position from `from` to `to`. It replaces one that was not committed.
+    /// The two may be equal.
     ///
     /// # Errors
     /// [`Fenced`](TableError::Fenced) if the position is not `from`.
@@ -85,7 +86,7 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
         self.commit()
     }
 
-    /// Reads the note `name`, as of the last commit.
+    /// Reads the note `name`, as of the last commit. A transaction that has begun stays open.
     ///
     /// # Errors
     /// When it cannot be read.

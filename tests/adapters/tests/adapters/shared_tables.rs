@@ -270,14 +270,13 @@ impl Edited {
 async fn a_change_by_another_program_is_a_finding() {
     let server = catga_servers::Postgres::start(&[]).expect("a server");
     let log = SharedLog::new(&NAMES);
-    for node in 0..2 {
+    for (node, name) in NAMES.into_iter().enumerate().take(2) {
         log.elect(Some(node));
         let builder = Catga::builder().tables(Postgres::new(server.url())).service(|n| {
             let _ = n.table::<Edited>();
             Shop { sales: n.table(), in_memory: n.projection() }
         });
-        let started =
-            builder.name(NAMES[node]).backend(Member { log: log.clone(), node }).start().await;
+        let started = builder.name(name).backend(Member { log: log.clone(), node }).start().await;
         let started = started.expect("starts");
         let is_reported =
             || started.health().degraded.concat().contains("ann has emptied `edited`");

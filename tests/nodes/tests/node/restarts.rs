@@ -97,7 +97,7 @@ impl Court {
             }
             Case::HangsInSend => _ = tx.send(Hang {}),
             Case::HangsInStep => _ = tx.send(Review(case)),
-            _ => _ = tx.append(Filed { shelf: 1, case }),
+            _ => tx.append(Filed { shelf: 1, case }),
         }
         Ok(())
     }
