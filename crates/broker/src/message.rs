@@ -68,8 +68,11 @@ impl BrokerMessage {
     /// # Errors
     /// When JSON cannot represent it, such as an infinity, NaN, or a map whose keys are tuples.
     pub fn set_json(&mut self, value: &impl Serialize) -> serde_json::Result<()> {
-        value.serialize(FiniteCheck)?;
-        self.body = serde_json::to_vec(value)?.into();
+        let json = serde_json::to_string(value)?;
+        if json.contains("null") {
+            value.serialize(FiniteCheck)?;
+        }
+        self.body = json.into();
         self.content_type = Some("application/json".to_owned());
         Ok(())
     }

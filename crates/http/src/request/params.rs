@@ -68,7 +68,7 @@ impl<'a> Params<'a> {
             let json = json.get_or_insert_with(|| {
                 serde_json::from_slice(without_mark(body)).unwrap_or_default()
             });
-            let is_repeated = self.get(name) == Some(&text) || is_same(&json[name], &text);
+            let is_repeated = self.get(name) == Some(&text) || has(&json[name], &text);
             if (self.is_filled(name) || !is_repeated) && !rejected.contains(&name) {
                 rejected.push(name);
             }
@@ -125,5 +125,27 @@ impl<'a> Params<'a> {
     /// True if serde does not report unknown parameters.
     pub(crate) fn has_flattened(&self) -> bool {
         self.fields.has_flattened
+    }
+}
+
+/// True if `value` or one of its items is what `text` says.
+fn has(value: &Value, text: &str) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(|item| has(item, text)),
+        Value::Number(number) if number.is_f64() => number.as_f64() == text.parse().ok(),
+        _ => is_same(value, text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::has;
+
+    #[test]
+    fn a_query_string_may_repeat_an_item_or_a_number_of_the_body() {
+        assert!(has(&json!(["a", "b"]), "b") && has(&json!(1.5), "1.50"));
+        assert!(!has(&json!(["a"]), "b") && !has(&json!(1.5), "1.51"));
     }
 }

@@ -231,7 +231,7 @@ impl PostgresTableStore {
         // The server may have committed before the connection was lost. If this read fails too, the next transaction
         // from this position detects the commit.
         match self.read_position(&mut writer, SELECT_FINAL_POSITION).await {
-            Ok(position) if position == to => Ok(()),
+            Ok(position) if position == to && from != to => Ok(()),
             Ok(position) if position != from => Err(TableError::Fenced),
             _ => Err(failed),
         }

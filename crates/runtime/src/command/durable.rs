@@ -240,6 +240,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         while conflicts <= commands.node.limits.reruns {
             let reader = match &last_conflict {
                 None => StreamReader::new(commands.streams.clone(), call),
+                Some(_) if runs_once => return Execution::Failed(not_repeatable(M::NAME)),
                 Some(conflict) => {
                     call.enter(Stage::CatchUp);
                     self.metrics.reruns.inc();
@@ -256,7 +257,6 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             }
             if message.is_none() {
                 match M::Format::decode(payload) {
-                    Ok(_) if runs_once => return Execution::Failed(not_repeatable(M::NAME)),
                     Ok(again) => *message = Some(again),
                     Err(error) => return Execution::Failed(undecodable::<M>(call, &error)),
                 }

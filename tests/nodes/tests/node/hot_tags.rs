@@ -106,7 +106,9 @@ fn a_command_that_is_not_polled_holds_up_others_for_a_bounded_time() {
             sent.next().await.expect("an answer").expect("seated");
         }
         let began = host.now();
-        node.send(Seat(9)).await.expect("seated");
+        for guest in 7..10 {
+            node.send(Seat(guest)).await.expect("seated");
+        }
         assert!(host.now() < began + Duration::from_secs(3));
         drop(sent);
         node.shutdown().await;

@@ -99,7 +99,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         if let Err(fault) = commands.gate.admit_tx(call, &tx, answer.is_ok()).await {
             return Ok(Execution::Failed(fault));
         }
-        if answer.is_ok() && tx.has_named_sends() {
+        // An undecided effect may have removed the recorded send.
+        if answer.is_ok() && tx.has_named_sends() && !reader.ran_ahead() {
             Box::pin(check_replaced(&commands.node, context, &tx.staged_sends(), Some(M::NAME)))
                 .await;
         }

@@ -51,8 +51,8 @@ pub(super) fn emitted_without_load<M: Request>(at: Offset) -> Fault {
 #[cold]
 pub(super) fn not_repeatable(command: &str) -> Fault {
     let message = format!(
-        "`{command}` conflicted with another command and was not executed; try again. The node cannot repeat it, \
-         since it would read `Some(None)` as `None`: use an enum for such a field"
+        "`{command}` has had a conflict and was not executed. The node cannot run it again, since it would read \
+         `Some(None)` as `None`: use an enum for such a field"
     );
-    Fault::new(FaultCode::Contention, message)
+    Fault::new(FaultCode::Unreadable, message)
 }

@@ -11,6 +11,7 @@ use tokio::sync::Mutex;
 
 use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
+use crate::command::streams::boundaries::ended_key;
 
 /// The number of events in one read.
 pub(super) const PAGE: usize = 256;
@@ -71,7 +72,18 @@ impl OldestEvents {
             }
             yield_now().await;
         }
-        Ok(Some(self.changes.get_or_init(|| self.compare(&events))))
+        let mut changes = self.compare(&events);
+        if changes.rekeyed.is_some() {
+            // The oldest streams are the likeliest to have ended, and no load misses those.
+            let mut open = Vec::new();
+            for event in events {
+                if node.journal.record(&ended_key(&event.meta.stream)).await?.is_none() {
+                    open.push(event);
+                }
+            }
+            changes.rekeyed = self.compare(&open).rekeyed.or(changes.rekeyed);
+        }
+        Ok(Some(self.changes.get_or_init(|| changes)))
     }
 
     fn compare(&self, events: &[RecordedEvent]) -> Changes {

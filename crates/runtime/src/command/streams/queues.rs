@@ -97,8 +97,8 @@ impl StreamQueues {
             if let Ok(permit) = deadlines.by(until, &mut permit).await {
                 return permit.ok();
             }
-            let by_stream = self.by_stream.lock();
-            match by_stream.get(stream) {
+            let mut by_stream = self.by_stream.lock();
+            match by_stream.get_mut(stream) {
                 Some(queue) if queue.passed_on > passed_on => {
                     (passed_on, stalled) = (queue.passed_on, Duration::ZERO);
                 }
@@ -106,9 +106,13 @@ impl StreamQueues {
                 Some(queue) if queue.awaits_decision && stalled <= DECISION_TIMEOUT => {
                     stalled += STALL_TIMEOUT;
                 }
-                // The permit may have arrived after the timeout.
-                _ => {
+                queue => {
+                    if let Some(queue) = queue {
+                        // Later commands do not wait as long for this holder.
+                        queue.awaits_decision = false;
+                    }
                     drop(by_stream);
+                    // The permit may have arrived after the timeout.
                     return permit.try_recv().ok();
                 }
             }

@@ -204,8 +204,8 @@ impl<'a> PartitionIntake<'a> {
     async fn report_removed(&mut self, first: u64) -> Result<(), Interruption> {
         let (from, last) = (self.bookmark.offset, first.saturating_sub(1));
         let error = format!(
-            "the broker has removed the offsets {from} to {last} of `{}` before the inbox read them; recover these \
-             messages elsewhere, and discard this",
+            "the broker has removed the offsets {from} to {last} of `{}` before the inbox read them; recover those \
+             that were meant for it elsewhere, and discard this",
             self.partition
         );
         let next = Bookmark { offset: first, ..self.bookmark };

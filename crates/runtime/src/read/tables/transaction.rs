@@ -246,11 +246,15 @@ impl<'a> Transaction<'a> {
             let before = Offset(effect.offset.saturating_sub(1));
             let mut events = self.commands.node.journal.page(before, &filter, 1).await?.events;
             events.retain(|event| offset(event).0 == effect.offset);
-            self.released.effects += 1;
-            self.released.events += events.len();
-            self.released.bytes += events.iter().map(|event| event.payload.len()).sum::<usize>();
             let attempts = effect.failure.as_ref().map_or(1, |it| it.attempts.saturating_add(1));
-            let Err(failure) = self.add_effect(&events, at, attempts) else { return Ok(()) };
+            let Err(failure) = self.add_effect(&events, at, attempts) else {
+                // A failed retry does not count, or it could fill each further batch too.
+                self.released.effects += 1;
+                self.released.events += events.len();
+                self.released.bytes +=
+                    events.iter().map(|event| event.payload.len()).sum::<usize>();
+                return Ok(());
+            };
             effect.failure = Some(failure);
         }
         self.hold(effect, at);

@@ -48,6 +48,10 @@ impl Loading {
             "diary" => _ = tx.load::<Diary>(&cmd.1).await?,
             "album" => _ = tx.load::<Album>(&cmd.1).await?,
             "by text" => _ = tx.load::<ByText>(&cmd.1).await?,
+            "end" => {
+                let mut book = tx.load::<Book>(&cmd.1).await?.expect("it exists");
+                book.end(Noted { book: cmd.1, text: String::new() });
+            }
             _ => _ = tx.load::<Book>(&cmd.1).await?,
         }
         Ok(())
@@ -108,6 +112,19 @@ fn a_load_that_misses_events_is_reported_unless_their_stream_is_loaded_too() {
 #[test]
 fn a_load_by_another_key_is_reported() {
     after_restart(async |app| assert_eq!(load(app, "by text", "two").await, ["events-moved"]));
+}
+
+#[test]
+fn a_load_by_another_key_is_reported_also_if_the_oldest_stream_has_ended() {
+    run(1, async |host| {
+        let saga = waiting!(Noted, "a");
+        let mut app = TestApp::start_with(&host, saga, |it| it.service(|_| Loading)).await;
+        app.publish("a", "one").await;
+        app.publish("b", "two").await;
+        load(&app, "end", "a").await;
+        app.release(saga).await;
+        assert_eq!(load(&app, "by text", "two").await, ["events-moved"]);
+    });
 }
 
 #[test]

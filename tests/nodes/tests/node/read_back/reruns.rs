@@ -41,7 +41,7 @@ impl Contacts {
 fn a_command_that_its_payload_changes_does_not_run_again() {
     run(1, async |host| {
         let node = Catga::builder().host(host).service(|_| Contacts).start().await.expect("starts");
-        for (phone, second) in [(Some(7), Ok(true)), (None, Err(FaultCode::Contention))] {
+        for (phone, second) in [(Some(7), Ok(true)), (None, Err(FaultCode::Unreadable))] {
             let patch = async |_| {
                 let answer = node.send(Patch { phone: Some(phone) }).await;
                 answer.map_err(|it| Failure::into_fault(it).code())

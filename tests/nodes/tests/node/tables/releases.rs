@@ -28,9 +28,9 @@ impl Copied {
 
 shop!(Copied);
 
-async fn start(dir: &Path) -> Node {
+async fn start(dir: &Path, parked: usize) -> Node {
     let mut limits = catga::Limits::default();
-    limits.parked = 2;
+    limits.parked = parked;
     let builder = Catga::builder().name("golden").limits(limits);
     let builder =
         builder.service(|n| Shop::<Copied> { sales: n.table(), in_memory: n.projection() });
@@ -47,7 +47,7 @@ async fn discard_last(node: &Node) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_release_in_batches_goes_on_after_a_crash() {
     let [dir, crashed, golden] = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
-    let (node, tables) = (start(dir.path()).await, dir.path().join("tables"));
+    let (node, tables) = (start(dir.path(), 2).await, dir.path().join("tables"));
     for cents in [-1].into_iter().chain(1..=9) {
         sell(&node, "milk", &[cents]).await;
         sell(&node, "tea", &[cents]).await;
@@ -70,10 +70,23 @@ async fn a_release_in_batches_goes_on_after_a_crash() {
         golden.path(),
     );
     for dir in [dir, golden] {
-        let node = start(dir.path()).await;
+        let node = start(dir.path(), 2).await;
         let all = |sku| (1..=9).map(move |cents| sale(sku, 1, cents));
         assert_eq!(node.ask(GetSales {}).await, Ok(all("tea").collect()));
         discard_last(&node).await;
         assert_eq!(node.ask(GetSales {}).await, Ok(all("milk").chain(all("tea")).collect()));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_that_fails_again_does_not_fill_a_batch() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start(dir.path(), 1).await;
+    for cents in [-1, 1, 2, 3] {
+        sell(&node, "milk", &[cents]).await;
+    }
+    let letter = node.dead_letters("sales").await.expect("listed").remove(0);
+    node.retry_dead_letter("sales", letter.position, letter.index).await.expect("requested");
+    discard_last(&node).await;
+    assert_eq!(node.ask(GetSales {}).await, Ok((1..=3).map(|it| sale("milk", 1, it)).collect()));
 }
