@@ -33,7 +33,7 @@ pub(crate) use self::payload_hashes::{InspectPayload, PayloadHashes, PayloadShap
 use crate::base::context::NodeContext;
 use crate::command::admission::backlog::BacklogEntry;
 use crate::command::admission::call_context::idempotency_key;
-use crate::command::admission::overload::identity;
+use crate::command::admission::overload::{identity, is_call_rejectable};
 use crate::command::forward::ForwardedCommand;
 use crate::command::ids::MessageIds;
 
@@ -58,8 +58,23 @@ impl Admission {
         Self { node, ids, permits, in_flight: Arc::default(), backlog }
     }
 
-    /// Admits a command: waits a bounded time for a permit and sets its id, key and deadline. The command of a caller
-    /// comes here through [`admit_call`](Self::admit_call), which sheds load first.
+    /// [Admits](Self::admit) the command of a caller of this node, unless the node is overloaded.
+    pub(crate) async fn admit_call(
+        &self,
+        name: &str,
+        payload: &[u8],
+        hashes: PayloadHashes,
+        context: &Context,
+    ) -> Result<AdmittedCommand<'_>, Fault> {
+        if let Some(overload) = self.overload_of_call(name, hashes, context) {
+            return Err(self.reject(name, overload));
+        }
+        let mut call = self.admit(name, payload, hashes, context).await?;
+        call.is_rejectable = is_call_rejectable();
+        Ok(call)
+    }
+
+    /// Admits a command: waits a bounded time for a permit and sets its id, key and deadline.
     pub(crate) async fn admit(
         &self,
         name: &str,

@@ -8,25 +8,9 @@ use catga_engine::{IdempotencyKey, Lookup};
 use super::backlog::Overload;
 use super::call_context::idempotency_key;
 use crate::command::admission::in_flight::CommandIdentity;
-use crate::command::admission::{Admission, AdmittedCommand, PayloadHashes};
+use crate::command::admission::{Admission, PayloadHashes};
 
 impl Admission {
-    /// [Admits](Self::admit) the command of a caller of this node, unless the node is overloaded.
-    pub(crate) async fn admit_call(
-        &self,
-        name: &str,
-        payload: &[u8],
-        hashes: PayloadHashes,
-        context: &Context,
-    ) -> Result<AdmittedCommand<'_>, Fault> {
-        if let Some(overload) = self.overload_of_call(name, hashes, context) {
-            return Err(self.reject(name, overload));
-        }
-        let mut call = self.admit(name, payload, hashes, context).await?;
-        call.is_rejectable = is_call_rejectable();
-        Ok(call)
-    }
-
     /// The [overload](Self::overload) for the command of a caller of this node.
     pub(crate) fn overload_of_call(
         &self,
@@ -89,7 +73,7 @@ impl Admission {
 }
 
 /// False for the commands of deliveries, sends and steps: their number is bounded, and they would starve.
-fn is_call_rejectable() -> bool {
+pub(super) fn is_call_rejectable() -> bool {
     CallSite::current() != CallSite::Attempt
 }
 
