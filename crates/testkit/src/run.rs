@@ -3,7 +3,7 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 
 use crate::VirtualHost;
-use crate::blocking::paused_runtime;
+use crate::blocking::block_on;
 
 /// Runs `test` on its own machine with virtual clocks. `seed` determines its random numbers.
 ///
@@ -46,7 +46,7 @@ pub fn run<T>(seed: u64, test: impl AsyncFnOnce(Arc<VirtualHost>) -> T) -> T {
          `VirtualHost::new` in a `#[tokio::test(start_paused = true)]`"
     );
     let _on_panic = PrintSeed(seed);
-    paused_runtime().block_on(async { test(VirtualHost::new(seed)).await })
+    block_on(async { test(VirtualHost::new(seed)).await })
 }
 
 /// Prints the seed after a panic, so that the run can be repeated.
