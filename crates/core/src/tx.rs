@@ -62,6 +62,7 @@ struct TxState {
 
 impl Tx {
     /// A transaction for one attempt at `message_id`.
+    #[inline]
     pub fn new(
         message_id: MessageId,
         incarnation: u64,
@@ -91,6 +92,7 @@ impl Tx {
         Self::of(TxState { message_id, incarnation, now, views, context, source, staged })
     }
 
+    #[inline]
     fn of(shared: TxState) -> Self {
         Self { shared: Arc::new(shared), ids: AtomicU64::new(0) }
     }
