@@ -61,7 +61,9 @@ pub(crate) fn run(args: &Args) -> Result<()> {
             let names: Vec<_> = beside.iter().map(Step::name).collect();
             let is_nice = has_priority && cfg!(unix);
             let mut other = Command::new(if is_nice { Path::new("nice") } else { &this });
-            other.args(is_nice.then_some(&this));
+            if is_nice {
+                other.args(["-n", "5"]).arg(&this);
+            }
             other.args(["test", "--only", &names.join(",")]).args(args.long.then_some("--long"));
             run_beside(steps, other)?;
         }
@@ -75,7 +77,7 @@ struct Stage {
     steps: Vec<Step>,
     /// They run meanwhile, since they would leave cores idle, and do not wait for the lock of the same build directory.
     beside: Vec<Step>,
-    /// The steps beside get only idle cores, so that they delay no test with a timeout.
+    /// The steps beside get a smaller share of the cores, so that they delay no test with a timeout.
     has_priority: bool,
 }
 

@@ -53,9 +53,16 @@ const MODULES: &[(&str, Tier)] = &[
     // Other moments for the same kills, and other seeds.
     ("killed_in_bursts_loses_nothing", Tier::Long),
     ("killed_again_during_startup", Tier::Long),
+    ("killed_repeatedly_during_catch_up", Tier::Long),
     ("cluster_passes_all_checks_under_faults", Tier::Long),
     ("seeds::runs_of_a_", Tier::Long),
     ("seeds::seeds_that_once_failed", Tier::Long),
+    // The tests of corrupt disks begin with the same kill, and a rolling upgrade is a rolling restart.
+    ("whose_leader_is_killed_under_load_loses_nothing", Tier::Long),
+    ("a_rolling_restart_fails_no_request", Tier::Long),
+    // More nodes, and more changes of the same kind.
+    ("five_nodes_elect_a_leader_that_needs_a_slow_vote", Tier::Long),
+    ("three_changes_in_a_row_fail_no_request", Tier::Long),
 ];
 
 pub(super) fn is_quick(program: &str) -> bool {
