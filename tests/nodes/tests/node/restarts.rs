@@ -21,6 +21,8 @@ enum Case {
     HangsInCluster,
     HangsInSend,
     HangsInStep,
+    SendsHangingTx,
+    HangsWithTx,
     Rejected,
     Busy,
 }
@@ -95,6 +97,8 @@ impl Court {
                 let fault = Fault::new(FaultCode::DependencyUnavailable, "not now");
                 return Err(fault.with_retry_after(Duration::from_secs(600)).into());
             }
+            Case::SendsHangingTx => _ = tx.send(File(Case::HangsWithTx)),
+            Case::HangsWithTx => pending().await,
             Case::HangsInSend => _ = tx.send(Hang {}),
             Case::HangsInStep => _ = tx.send(Review(case)),
             _ => tx.append(Filed { shelf: 1, case }),
@@ -183,7 +187,13 @@ fn the_findings_of_schedules_outlast_a_restart() {
 
 #[test]
 fn work_that_hangs_stays_a_finding_when_its_attempt_begins_again() {
-    let cases = [Case::HangsOnNode, Case::HangsInCluster, Case::HangsInSend, Case::HangsInStep];
+    let cases = [
+        Case::HangsOnNode,
+        Case::HangsInCluster,
+        Case::HangsInSend,
+        Case::HangsInStep,
+        Case::SendsHangingTx,
+    ];
     let healthy_checks = cases.map(|case| {
         run(1, async |host| {
             let ((node, _), mut healthy) = (start(&host, Catga::builder()).await, 0);
@@ -196,7 +206,7 @@ fn work_that_hangs_stays_a_finding_when_its_attempt_begins_again() {
             healthy
         })
     });
-    assert_eq!(healthy_checks, [0; 4]);
+    assert_eq!(healthy_checks, [0; 5]);
 }
 
 #[test]

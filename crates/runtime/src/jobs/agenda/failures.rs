@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use catga_core::FaultCode;
 use prost::Message;
 
 use super::time::{Now, Time};
@@ -56,5 +57,7 @@ impl Failures {
         self.attempts >= WARN_ATTEMPTS
             || waited > BACKOFF.longest(u32::MAX)
             || self.last_error.contains(Interrupted::TIMED_OUT)
+            // A handler with a `Tx` hangs only until its deadline, which an election may use up once.
+            || (self.attempts > 1 && self.last_error.contains(FaultCode::DeadlineBeforeStart.as_str()))
     }
 }

@@ -90,7 +90,8 @@ impl Subscriptions {
                 _ => ("node", "a cursor on this node, which does not run it".to_owned()),
             };
             let message = format!(
-                "subscriber `{name}` has {state}: run it again, or use `subscribers hand-over` or `subscribers remove`"
+                "subscriber `{name}` has {state}: run it again with `each = \"{each}\"`, use `subscribers hand-over` to \
+                 such a subscriber, or drop its undelivered events with `subscribers remove`"
             );
             Finding::new("subscriber-without-owner", message)
                 .with("subscriber", name)
