@@ -1,6 +1,7 @@
 //! Replays the function of a saga: recorded results go in, and the requests that have no step yet come out.
 
 mod renames;
+mod shifts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,11 +9,12 @@ use catga_core::StreamName;
 use catga_core::saga::{Action, Driver, RequestId, SagaInfo, StepRequest, StepResult};
 use catga_journal::failpoints::Failpoint;
 
+use self::shifts::ChangedInputs;
 use super::id_names::IdNames;
 use super::instance::Instance;
 use super::record::Blocker;
 use super::run_history::RunHistory;
-use super::stand_ins::{Batch, Place, StandIns, batch_of, changed_input};
+use super::stand_ins::{Batch, Place, StandIns, batch_of};
 use super::unclaimed::{Likeness, UnclaimedSteps, has_same_kind};
 use super::upcast::current_result;
 use crate::command::catalog::{Catalog, Handler};
@@ -36,6 +38,7 @@ pub(super) struct Function {
     pub(super) ids: IdNames,
     unclaimed: UnclaimedSteps,
     stand_ins: StandIns,
+    changed: ChangedInputs,
     /// The new requests without a result for which a recorded step may stand in, until the end of the replay.
     unsettled: Vec<(RequestId, Place)>,
     /// True if a request may have the result of another step.
@@ -94,6 +97,7 @@ impl Function {
             ids: IdNames::of(history),
             unclaimed: UnclaimedSteps::of(catalog, history),
             stand_ins: StandIns::new(build),
+            changed: ChangedInputs::default(),
             unsettled: Vec::new(),
             is_in_doubt: false,
             reordered: None,
@@ -125,6 +129,9 @@ impl Function {
                 return Err(self.stand_ins.doubt(timer, history));
             }
             self.stand_ins.prove_timers();
+        }
+        if !self.changed.is_empty() {
+            self.check_shifts(catalog, history).inspect_err(|_| self.is_in_doubt = true)?;
         }
         self.check_unclaimed(catalog, history)?;
         self.check_renames(catalog, history).inspect_err(|_| self.is_in_doubt = true)?;
@@ -353,6 +360,9 @@ impl Function {
                 "step `{label}` is recorded as `{recorded}`, and the function asks for `{asked}`; give it another name"
             )));
         }
+        if plan.digest != request.digest {
+            self.changed.note(&request, number, self.unclaimed.digests(number));
+        }
         self.unclaimed.remove(number, plan);
         if let Some(claimed) = &mut self.claimed {
             claimed.push((number, (*request).clone()));
@@ -367,31 +377,6 @@ impl Function {
         }
         self.bind(id, request, number, history);
         self.resumed.extend(self.open.contains_key(&number).then_some(number));
-        Ok(())
-    }
-
-    /// Rejects a function that would repeat a recorded step with another input or name, or that is not deterministic.
-    fn check_unclaimed(&self, catalog: &Catalog, history: &RunHistory) -> Result<(), Blocker> {
-        for request in self.new.values() {
-            self.check_compensation(catalog, request, history)?;
-            if matches!(request.action, Action::Command(_))
-                && let Some(number) = self.unclaimed.all_similar(request).next()
-            {
-                return Err(changed_input(number, &history.step(number).plan, request));
-            }
-        }
-        if self.is_same_build
-            && let Some(number) = self.unclaimed.first()
-        {
-            let asked = self.new.values().next().map(|request| format!("`{}`", request.label()));
-            return Err(Blocker::by_code(format!(
-                "the function is not deterministic: step `{}` is recorded, but a replay by the same build requests \
-                 {}; the function must not read clocks, random numbers, \
-                 views or settings outside of `saga.run(…)`",
-                history.step(number).plan.label(),
-                asked.as_deref().unwrap_or("no such step"),
-            )));
-        }
         Ok(())
     }
 }

@@ -185,6 +185,11 @@ impl UnclaimedSteps {
         })
     }
 
+    /// The possible digests of the step's input in the current schema.
+    pub(super) fn digests(&self, number: u32) -> &[u64] {
+        &self.digests[number as usize]
+    }
+
     pub(super) fn all(&self) -> BTreeSet<u32> {
         self.by_input.iter().map(|found| found.3).collect()
     }

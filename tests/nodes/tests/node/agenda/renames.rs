@@ -183,3 +183,46 @@ fn a_step_that_is_replaced_by_one_with_another_result_type_is_reported() {
         });
     }
 }
+
+async fn book(saga: &Saga, lines: &[(u32, &str)]) -> Reply {
+    for (index, item) in lines {
+        saga.send(tell(item)).named(&("line", *index)).await?;
+    }
+    until_paid(saga).await
+}
+
+#[test]
+fn a_command_that_moves_to_another_name_pauses_until_it_has_its_former_name() {
+    let former = function!(|it, _, _| book(it, &[(0, "hotel"), (1, "car")]).await);
+    let fixed = function!(|it, _, _| book(it, &[(2, "flight"), (0, "hotel"), (1, "car")]).await);
+    for new in [
+        function!(|it, _, _| book(it, &[(0, "flight"), (1, "hotel"), (2, "car")]).await),
+        function!(|it, _, _| book(it, &[(0, "car"), (1, "flight")]).await),
+        function!(|it, _, _| book(it, &[(2, "hotel"), (0, "flight"), (1, "car")]).await),
+    ] {
+        released(former, new, async |app| {
+            app.assert_blocked(SagaState::Paused, "which now has another input").await;
+            app.release(fixed).await;
+            assert_eq!(app.answer().await, ok("paid"));
+            assert_eq!(app.partner.calls(), ["hotel", "car", "flight"]);
+        });
+    }
+}
+
+#[test]
+fn a_command_runs_again_if_its_recorded_step_is_unchanged_or_skipped() {
+    let former = function!(|it, _, _| book(it, &[(0, "a"), (1, "b")]).await);
+    let repeated = function!(|it, _, _| book(it, &[(0, "c"), (1, "b"), (2, "b")]).await);
+    let moved = function!(|it, _, _| book(it, &[(0, "a"), (1, "c"), (2, "b")]).await);
+    for (new, pauses) in [(repeated, false), (moved, true)] {
+        released(former, new, async |app| {
+            if pauses {
+                app.assert_blocked(SagaState::Paused, "which now has another input").await;
+                app.saga().accept().await.expect_err("one step cannot serve two names");
+                app.saga().skip().await.expect("paused");
+            }
+            assert_eq!(app.answer().await, ok("paid"));
+            assert_eq!(app.partner.calls(), ["a", "b", "b"]);
+        });
+    }
+}

@@ -16,6 +16,7 @@ use crate::command::catalog::{Catalog, Handler};
 use crate::jobs::saga::event::{Plan, StepKind};
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::run_history::{RecordedStep, RunHistory};
+use crate::jobs::saga::stand_ins::changed_input;
 use crate::jobs::saga::unclaimed::{has_other_message, has_same_kind, kind_of};
 use crate::jobs::saga::upcast::current_result;
 
@@ -34,6 +35,35 @@ struct Trial {
 }
 
 impl Function {
+    /// Rejects a function that would repeat a recorded step with another input or name, or that is not deterministic.
+    pub(super) fn check_unclaimed(
+        &self,
+        catalog: &Catalog,
+        history: &RunHistory,
+    ) -> Result<(), Blocker> {
+        for request in self.new.values() {
+            self.check_compensation(catalog, request, history)?;
+            if matches!(request.action, Action::Command(_))
+                && let Some(number) = self.unclaimed.all_similar(request).next()
+            {
+                return Err(changed_input(number, &history.step(number).plan, request));
+            }
+        }
+        if self.is_same_build
+            && let Some(number) = self.unclaimed.first()
+        {
+            let asked = self.new.values().next().map(|request| format!("`{}`", request.label()));
+            return Err(Blocker::by_code(format!(
+                "the function is not deterministic: step `{}` is recorded, but a replay by the same build requests \
+                 {}; the function must not read clocks, random numbers, \
+                 views or settings outside of `saga.run(…)`",
+                history.step(number).plan.label(),
+                asked.as_deref().unwrap_or("no such step"),
+            )));
+        }
+        Ok(())
+    }
+
     /// Fails if a new request may be a recorded step, or if an open step may get another id.
     pub(super) fn check_renames(
         &mut self,
@@ -87,6 +117,7 @@ impl Function {
                 let Some(trial) = self.try_result(request, &result, catalog, history) else {
                     continue;
                 };
+                trial.function.check_shift(request, catalog, history)?;
                 let is_asked =
                     |it: &&u32| !trial.function.unclaimed.contains(**it, &history.step(**it).plan);
                 asked_later.extend(unasked.iter().filter(is_asked));
@@ -213,7 +244,7 @@ impl Function {
     }
 
     /// Fails if the compensation of a recorded step could also revert the new step `request`.
-    pub(super) fn check_compensation(
+    fn check_compensation(
         &self,
         catalog: &Catalog,
         request: &StepRequest,
