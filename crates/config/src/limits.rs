@@ -82,6 +82,9 @@ limits! {
     retry_period: Duration = time("24h"), "How long a failing send or step is retried";
     /// Its answer stays. [`Duration::MAX`] keeps everything.
     ended_sagas: Duration = time("720h"), "How long the steps of an ended saga are kept";
+    /// A longer pause lets one round forget more streams, and costs fewer checkpoints of views.
+    forget_interval: Duration = time("60s", above_zero), "The pause between two rounds of forgetting";
+    compaction_interval: Duration = time("1h", above_zero), "The pause between two searches for segments to compact";
 }
 
 fn above_zero<T: Default + PartialOrd>(limit: T) -> bool {

@@ -14,9 +14,6 @@ use crate::command::commit::InternalEffect;
 /// The time before the first pass over the history, and between two checks of the leadership.
 const FIRST_PASS: Duration = Duration::from_secs(60);
 
-/// The pause between two passes.
-const PASS_INTERVAL: Duration = Duration::from_secs(60 * 60);
-
 /// The pause after a segment was sampled, and after its compaction was requested. They bound the load on the disks.
 const SAMPLE_PAUSE: Duration = Duration::from_millis(100);
 const REQUEST_PAUSE: Duration = Duration::from_secs(1);
@@ -33,7 +30,7 @@ impl Compactions {
         // The cursor survives leader changes, so that a leader with short terms reaches all segments.
         let (mut after, mut has_requested) = (Offset::ZERO, false);
         loop {
-            self.0.node.host.sleep(FIRST_PASS).await;
+            self.0.node.host.sleep(self.pause(FIRST_PASS)).await;
             let work = self.0.node.supervisor.work(WorkKind::Task, "compaction");
             while self.0.node.leads() {
                 let planned = self.0.node.journal.plan_compaction(after).await;
@@ -48,7 +45,7 @@ impl Compactions {
                         if std::mem::take(&mut has_requested) {
                             self.allow_checkpoints().await;
                         }
-                        PASS_INTERVAL
+                        self.0.node.limits.compaction_interval
                     }
                     Err(fault) => work.failed(&fault),
                 };
@@ -61,7 +58,7 @@ impl Compactions {
     async fn request_compaction(&self, compaction: Compaction) -> Duration {
         let Compaction { first, last, records, conditions, .. } = compaction;
         if records.is_empty() {
-            return SAMPLE_PAUSE;
+            return self.pause(SAMPLE_PAUSE);
         }
         match self.commit_records(records, conditions).await {
             Ok(Verdict::Counted { .. }) => {
@@ -73,14 +70,19 @@ impl Compactions {
                 tracing::warn!(%first, %fault, "cannot request a compaction; retrying later")
             }
         }
-        REQUEST_PAUSE
+        self.pause(REQUEST_PAUSE)
+    }
+
+    /// No pause within a pass is longer than that between two passes.
+    fn pause(&self, usual: Duration) -> Duration {
+        usual.min(self.0.node.limits.compaction_interval)
     }
 
     /// Commits two empty effects, so that idle nodes can delete the replaced segment files. Deletion needs two
     /// checkpoints, each at a new offset.
     async fn allow_checkpoints(&self) {
         for _ in 0..2 {
-            self.0.node.host.sleep(CHECKPOINT_PAUSE).await;
+            self.0.node.host.sleep(self.pause(CHECKPOINT_PAUSE)).await;
             // A failure is harmless, since any later effect advances the offset too.
             let _ = self.commit_records(Vec::new(), Vec::new()).await;
         }

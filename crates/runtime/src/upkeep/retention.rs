@@ -33,9 +33,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest sleep before the journal time is read again.
 const SLEEP_MAX: Duration = Duration::from_hours(1);
 
-/// The minimum pause after a round, so that a round forgets many streams at once.
-const ROUND_INTERVAL: Duration = Duration::from_secs(60);
-
 /// The pause per blocked entry. It limits rereading them to 1% of a core.
 const PAUSE_PER_ENTRY: Duration = Duration::from_millis(1);
 
@@ -72,7 +69,8 @@ impl Retention {
         let commands = &*self.agenda.commands;
         let (host, journal) = (&commands.node.host, &commands.node.journal);
         let (entries, reports) = (journal.watch_records(QUEUES), journal.watch_records(REPORTS));
-        let mut queues = RetentionQueues::new(&**journal);
+        let (mut queues, interval) =
+            (RetentionQueues::new(&**journal), commands.node.limits.forget_interval);
         loop {
             let wait = queues.next_due(commands).await?;
             self.agenda.waits_to_forget.store(wait.is_some(), Ordering::Relaxed);
@@ -93,7 +91,7 @@ impl Retention {
                 let mut held = self.forget(&queues, &progress).await?;
                 // The other members begin their rounds at the same time.
                 let (mut has_time, until) =
-                    (commands.node.peers.is_some(), host.now() + ROUND_INTERVAL);
+                    (commands.node.peers.is_some(), host.now().saturating_add(interval));
                 while has_time && held > 0 {
                     has_time = commands.node.deadlines.by(until, reports.changed()).await.is_ok();
                     held = self.forget(&queues, &progress).await?;
@@ -104,7 +102,7 @@ impl Retention {
                 progress.report(commands, demand).await?;
                 demand.entries
             };
-            host.sleep(ROUND_INTERVAL.max(PAUSE_PER_ENTRY * held)).await;
+            host.sleep(interval.max(PAUSE_PER_ENTRY * held)).await;
         }
     }
 
