@@ -93,6 +93,22 @@ pub enum Failpoint {
     PointerBelowCursor,
     /// A send takes effect although a newer send with the same name has replaced it.
     ReplacedSendRuns,
+    /// A command of a peer is decoded as the current version, whichever it has.
+    PastVersionAsCurrent,
+    /// The condition on a tag begins at the applied offset, although the handler has read an older view.
+    GuardIgnoresViews,
+    /// A saga that a send begins counts events from its own start, not from its cause.
+    EventsSinceSend,
+    /// Events are forgotten although a subscriber has not read them.
+    ForgetsBeforeSubscribers,
+    /// A view that has missed forgotten events is no finding.
+    IncompleteViewUnreported,
+    /// A paused saga is no finding.
+    PausedSagaUnreported,
+    /// A node with root keys records error texts without encrypting them.
+    ErrorTextInClear,
+    /// Timers do not count the time in which no node runs.
+    DowntimeNotCounted,
     /// A tape record is chained to the preceding record, even if that record is void.
     ChainOverVoidRecords,
     /// A restarted node uses the leadership claim of its previous process.
@@ -142,7 +158,7 @@ impl Failpoint {
 
     /// The failpoints that the simulator can inject. The tests of `catga-cluster` detect the failpoints that are in
     /// neither list.
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 48] = [
         Self::AckBeforeSync,
         Self::VoteAroundAppends,
         Self::TornTailAccepted,
@@ -183,6 +199,14 @@ impl Failpoint {
         Self::WakeUpsMerged,
         Self::PointerBelowCursor,
         Self::ReplacedSendRuns,
+        Self::PastVersionAsCurrent,
+        Self::GuardIgnoresViews,
+        Self::EventsSinceSend,
+        Self::ForgetsBeforeSubscribers,
+        Self::IncompleteViewUnreported,
+        Self::PausedSagaUnreported,
+        Self::ErrorTextInClear,
+        Self::DowntimeNotCounted,
     ];
 
     /// The name on command lines and in tables.
@@ -232,6 +256,14 @@ impl Failpoint {
             Self::WakeUpsMerged => "wake-ups-merged",
             Self::PointerBelowCursor => "pointer-below-cursor",
             Self::ReplacedSendRuns => "replaced-send-runs",
+            Self::PastVersionAsCurrent => "past-version-as-current",
+            Self::GuardIgnoresViews => "guard-ignores-views",
+            Self::EventsSinceSend => "events-since-send",
+            Self::ForgetsBeforeSubscribers => "forgets-before-subscribers",
+            Self::IncompleteViewUnreported => "incomplete-view-unreported",
+            Self::PausedSagaUnreported => "paused-saga-unreported",
+            Self::ErrorTextInClear => "error-text-in-clear",
+            Self::DowntimeNotCounted => "downtime-not-counted",
             Self::ChainOverVoidRecords => "chain-over-void-records",
             Self::ClaimOutlivesProcess => "claim-outlives-process",
             Self::WriteOnAfterMismatch => "write-on-after-mismatch",

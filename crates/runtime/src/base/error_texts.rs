@@ -15,6 +15,7 @@ use bytes::Bytes;
 use catga_core::saga::AttemptError;
 use catga_core::{Fault, FaultCode, Offset, PersonCipher, person_record};
 use catga_journal::Journal;
+use catga_journal::failpoints::Failpoint;
 use catga_telemetry::FaultTexts;
 use futures_util::FutureExt;
 
@@ -67,7 +68,8 @@ impl ErrorTexts {
     /// Returns `error` as it may be stored and logged. The code of a fault and its wait stay readable.
     pub(crate) fn clean(&self, since: ErrorWatch, error: impl fmt::Display) -> String {
         let error = error.to_string();
-        let Some(cipher) = &self.cipher else { return error };
+        let cipher = self.cipher.as_ref().filter(|_| !Failpoint::ErrorTextInClear.is_active());
+        let Some(cipher) = cipher else { return error };
         // An error may quote earlier ones, and must not outlive them.
         let (error, oldest) = self.decrypt_all(&error);
         tracing::trace!(target: "catga_runtime::error_texts", error, "encrypting an error");

@@ -18,6 +18,7 @@ use catga_core::{
     EventVisitor, Fault, Offset, Projection, RecordedEvent, Stream, StreamEvent, StreamPlace,
     TableProjection, payload_hash,
 };
+use catga_journal::failpoints::Failpoint;
 use catga_journal::{Filter, Journal};
 use parking_lot::Mutex;
 
@@ -319,6 +320,7 @@ impl Provenance {
     pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> {
         let Self { kind, name, .. } = *self;
         let lacks = self.lacks.get().map(|what| ("view-incomplete", format!("lacks {what}")));
+        let lacks = lacks.filter(|_| !Failpoint::IncompleteViewUnreported.is_active());
         let doubt = self.doubt.lock().as_ref().map(|why| {
             let id = self.id_of(why);
             let text = format!(

@@ -10,6 +10,7 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use catga_core::{Answer, Failure, Fault, FaultCode, Format, Offset, Outcome, ReadPast, Request};
+use catga_journal::failpoints::Failpoint;
 use catga_journal::{AnswerVersion, RecordedOutcome};
 
 use self::added_fields::has_added_field;
@@ -51,7 +52,8 @@ impl CommandVersions {
         version: u32,
         payload: &Bytes,
     ) -> Result<Bytes, Fault> {
-        if version == M::VERSION || (version == 0 && self.is_only_current::<M>(payload)) {
+        let is_current = version == M::VERSION || Failpoint::PastVersionAsCurrent.is_active();
+        if is_current || (version == 0 && self.is_only_current::<M>(payload)) {
             return Ok(payload.clone());
         }
         if version == 0 {

@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 
 use catga_core::{Condition, Fault, FaultCode, Offset, Staged, Tag, ViewSet};
 use catga_journal::Watermark;
+use catga_journal::failpoints::Failpoint;
 
 use super::Views;
 use super::tags::{self, DeclaredTags};
@@ -67,7 +68,8 @@ impl GuardedViews {
             let offset = folded.get();
             (offset < applied && !folded.is_closed()).then_some(offset)
         });
-        Guard { offset: lagging.min().unwrap_or(applied), covered }
+        let oldest = lagging.min().filter(|_| !Failpoint::GuardIgnoresViews.is_active());
+        Guard { offset: oldest.unwrap_or(applied), covered }
     }
 
     /// Makes the conditions of an attempt cover the views that it has `read`. Returns true if one is on a tag.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use catga_core::Fault;
+use catga_journal::failpoints::Failpoint;
 
 use super::Agenda;
 use super::listing::{RecordScan, ScannedRecord};
@@ -120,7 +121,9 @@ impl Census {
     fn add_saga(&mut self, name: &str, record: &SagaRecord) {
         let command = name.split('/').next().unwrap_or_default();
         *self.sagas.entry((command.to_owned(), record.state().as_str())).or_default() += 1;
-        if let Some(block) = &record.block {
+        if let Some(block) = &record.block
+            && !Failpoint::PausedSagaUnreported.is_active()
+        {
             let is_stuck = record.state() == SagaState::Stuck;
             self.note(
                 if is_stuck {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
 use catga_host::timeout;
 use catga_journal::Journal;
+use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
 use super::pointer::JobKind;
@@ -122,7 +123,9 @@ impl LastReading {
     /// Records the downtime since the reading, if this node has led since its start. Otherwise another node was running.
     pub(super) async fn count(self, commands: &Commands) -> Result<(), Fault> {
         let journal = &*commands.node.journal;
-        let is_first_leader = commands.node.runs_here() && journal.term() == self.term;
+        let is_first_leader = commands.node.runs_here()
+            && journal.term() == self.term
+            && !Failpoint::DowntimeNotCounted.is_active();
         if !is_first_leader || self.downtime_ms(commands).is_none() || !has_jobs(journal).await? {
             return Ok(());
         }

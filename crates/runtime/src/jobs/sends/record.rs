@@ -65,6 +65,7 @@ impl SendRecord {
     /// The cause of the saga that the send begins, or of the sends that its handler makes.
     pub(crate) fn cause_of_handler(&self) -> Cause {
         let recorded = self.cause.as_ref().or(self.series.as_deref());
+        let recorded = recorded.filter(|_| !Failpoint::EventsSinceSend.is_active());
         let mut cause = recorded.cloned().unwrap_or_default();
         cause.offset = recorded.and(cause.offset.or(self.sent_at));
         if !cause.add(&self.command.name) || self.cause.is_none() {

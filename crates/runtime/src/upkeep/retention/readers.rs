@@ -1,6 +1,7 @@
 use std::sync::Arc;
 
 use catga_core::{Fault, Offset};
+use catga_journal::failpoints::Failpoint;
 
 use super::Demand;
 use super::progress::ReaderProgress;
@@ -40,7 +41,9 @@ impl Readers {
         }
         for subscription in &self.subscriptions {
             let upto = subscription.delivered_upto(needed, &**journal).await?;
-            note("subscriber", subscription.name(), upto);
+            if !Failpoint::ForgetsBeforeSubscribers.is_active() {
+                note("subscriber", subscription.name(), upto);
+            }
         }
         let cluster_wide = self.subscriptions.iter().filter(|it| it.is_cluster_wide());
         progress.subscribers = cluster_wide.map(|it| it.name().to_owned()).collect();
