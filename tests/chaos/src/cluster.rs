@@ -80,7 +80,8 @@ impl Cluster {
             Err(why) => Interconnect::Proxies(Proxies::start(&addresses)?, why),
         };
         let (disks, no_disks_reason) = disks(plan);
-        let all = ServerOptions::cluster_of(plan.nodes, &plan.program, &plan.dir);
+        let program = plan.former.as_ref().unwrap_or(&plan.program);
+        let all = ServerOptions::cluster_of(plan.nodes, program, &plan.dir);
         let options = all.into_iter().enumerate().map(|(number, options)| {
             let data = options.dir.join("data");
             let options = options.dir(data).short_log();

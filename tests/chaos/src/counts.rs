@@ -82,6 +82,8 @@ pub struct Counts {
     pub bad_names: u64,
     /// Join requests without the cluster's secret.
     pub strangers: u64,
+    /// Changes of the leader between two builds, during an upgrade.
+    pub leaders_of_other_build: u64,
     /// Completed backups.
     pub backups: u64,
     /// Backups that were requested and not completed.
@@ -149,6 +151,7 @@ impl Counts {
         counts.lost_segments = count(&[Nemesis::LostSegment]);
         counts.bad_names = count(&[Nemesis::BadNames]);
         counts.strangers = count(&[Nemesis::UnauthorizedNode]);
+        counts.leaders_of_other_build = fault_log.leaders_of_other_build;
         counts.backups = fault_log.made();
         counts.backups_failed = fault_log.backups.len() as u64 - counts.backups;
         counts.count_findings(verdicts);

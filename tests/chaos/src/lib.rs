@@ -28,6 +28,7 @@ mod requests;
 mod restores;
 mod run;
 mod schedule;
+mod upgrade;
 
 pub use self::counts::Counts;
 pub use self::plan::Plan;

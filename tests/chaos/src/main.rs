@@ -45,6 +45,10 @@ struct Options {
     /// Program of the nodes [default: `order-cluster` beside this one]
     #[arg(long)]
     program: Option<PathBuf>,
+    /// Begin with this earlier build of the program, and upgrade the nodes during the faults;
+    /// `cargo xtask chaos --upgrade-from COMMIT` builds it
+    #[arg(long, value_name = "PROGRAM")]
+    former: Option<PathBuf>,
     /// Connect the nodes through proxies instead of network namespaces: proxies can delay, trickle
     /// and reset; this is the default where namespaces are not allowed
     #[arg(long)]
@@ -92,6 +96,7 @@ async fn perform(options: &Options) -> Result<ExitCode> {
     let dir = std::path::absolute(&options.dir)?;
     let plan = Plan {
         program: std::path::absolute(program)?,
+        former: options.former.as_ref().map(std::path::absolute).transpose()?,
         dir: dir.join(format!("{now}-{seed}")),
         nodes: options.nodes.parse().context("read the number of nodes")?,
         clients: options.clients,
@@ -129,10 +134,12 @@ fn exit_code(report: &Report, plan: &Plan, options: &Options) -> ExitCode {
     let Options { minutes, nodes, clients, .. } = options;
     let (seed, dir) = (plan.seed, plan.dir.display());
     let proxies = if plan.proxies { " --proxies" } else { "" };
+    let former = plan.former.iter().map(|program| format!(" --former {}", program.display()));
+    let former: String = former.collect();
     println!(
         "FAILED; the run is in {dir}\n  check again: cargo run -p catga-check -- {dir}\n  \
          run again:   cargo xtask chaos --minutes {minutes} --nodes {nodes} --clients {clients} \
-         --seed {seed}{proxies}"
+         --seed {seed}{proxies}{former}"
     );
     ExitCode::FAILURE
 }

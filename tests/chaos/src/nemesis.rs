@@ -25,6 +25,7 @@ use anyhow::Result;
 use fastrand::Rng;
 use tokio::sync::MutexGuard;
 
+pub(crate) use self::stop::stop;
 use crate::cluster::{Cluster, Node};
 
 /// A kind of fault. Details such as the duration are random.

@@ -6,6 +6,8 @@ use std::time::Duration;
 pub struct Plan {
     /// Program of the nodes.
     pub program: PathBuf,
+    /// An earlier build of that program. The nodes begin with it, and are upgraded during the faults.
+    pub former: Option<PathBuf>,
     /// Directory of the run, which must not exist.
     pub dir: PathBuf,
     /// Number of nodes.

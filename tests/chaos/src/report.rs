@@ -34,7 +34,9 @@ impl Report {
 
     /// Returns the possible faults that never happened.
     pub fn missing(&self) -> Vec<&'static str> {
-        self.fault_log.missing()
+        let mut missing = self.fault_log.missing();
+        missing.extend((self.fault_log.made() == 0).then_some("backup"));
+        missing
     }
 
     /// Returns the faults that are impossible here, with the reasons.

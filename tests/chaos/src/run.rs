@@ -1,21 +1,24 @@
 use std::fs;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use catga_check::{HISTORY, History, Recorder, RunData};
 use fastrand::Rng;
 
+use crate::backups;
 use crate::clients::Clients;
 use crate::cluster::{Cluster, backup_dir};
 use crate::counts::Counts;
 use crate::disk;
 use crate::false_acknowledgement;
+use crate::nemesis::LANES;
 use crate::plan::Plan;
 use crate::recovery;
 use crate::report::Report;
 use crate::restores;
 use crate::schedule::{self, FaultLog};
+use crate::upgrade;
 
 /// Runs a plan and checks the result. The histories stay in its directory; networks, mounts and
 /// processes are always removed.
@@ -82,8 +85,17 @@ async fn run_faults(
     rng: &mut Rng,
 ) -> Result<(FaultLog, Result<Duration, String>)> {
     let mut clients = Clients::start(plan, cluster, recorder, rng);
+    let (lanes, until) = (LANES.map(|lane| (lane, rng.fork())), Instant::now() + plan.faults);
+    let faults = async {
+        let (fault_log, backups, leaders_of_other_build) = tokio::try_join!(
+            schedule::run(cluster, plan, lanes.into(), || recorder.now()),
+            backups::request_until(cluster, until, recorder, &plan.dir, rng.fork()),
+            upgrade::run(cluster, plan, rng.fork()),
+        )?;
+        anyhow::Ok(FaultLog { backups, leaders_of_other_build, ..fault_log })
+    };
     let struck = tokio::select! {
-        struck = schedule::run(cluster, plan.faults, recorder, &plan.dir, rng) => struck?,
+        struck = faults => struck?,
         watched = cluster.supervise() => {
             watched?;
             bail!("the supervisor of the nodes ended");

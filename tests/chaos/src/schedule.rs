@@ -1,67 +1,67 @@
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::Write;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use catga_check::{Backup, Recorder};
+use catga_check::Backup;
 use fastrand::Rng;
+use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use serde_json::json;
 
-use crate::backups;
 use crate::cluster::Cluster;
-use crate::nemesis::{FaultOutcome, LANES, Lane, Nemesis};
+use crate::nemesis::{FaultOutcome, Lane, Nemesis};
+use crate::plan::Plan;
 
 /// The injected and impossible faults, and the backups of a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FaultLog {
+    pub(crate) planned: Vec<Nemesis>,
     pub(crate) installed: BTreeMap<Nemesis, u64>,
     pub(crate) skipped: BTreeMap<Nemesis, String>,
     /// End of the last fault, by the clock of the history.
     pub(crate) ended: Option<u64>,
     pub(crate) backups: Vec<Backup>,
+    /// Changes of the leader between two builds.
+    pub(crate) leaders_of_other_build: u64,
 }
 
-/// Injects faults for the duration `lasts`, and records them in the directory `run`. Faults of one
-/// lane are sequential; lanes and backups run in parallel.
+/// Injects faults for the duration of the plan, and records them in its directory, with the times of the clock `now`.
+/// Faults of one lane are sequential; lanes run in parallel, each with its own random numbers.
 ///
 /// # Errors
 /// If the harness cannot inject a fault.
 pub(crate) async fn run(
     cluster: &Cluster,
-    lasts: Duration,
-    recorder: &Recorder,
-    run: &Path,
-    rng: &mut Rng,
+    plan: &Plan,
+    lanes: Vec<(Lane, Rng)>,
+    now: impl Fn() -> u64,
 ) -> Result<FaultLog> {
-    let path = run.join("nemesis.jsonl");
+    let path = plan.dir.join("nemesis.jsonl");
     let file = OpenOptions::new().append(true).create_new(true).open(&path);
     let file = file.with_context(|| format!("make {}", path.display()))?;
+    let planned = lanes.iter().flat_map(|(lane, _)| *lane).copied().collect();
     let schedule = Schedule {
         cluster,
-        recorder,
-        until: Instant::now() + lasts,
+        now,
+        until: Instant::now() + plan.faults,
         file: Mutex::new(file),
-        fault_log: Mutex::default(),
+        fault_log: Mutex::new(FaultLog { planned, ..FaultLog::default() }),
     };
-    let [one, two, three, four] = LANES.map(|lane| schedule.run(lane, rng.fork()));
-    let backups = backups::request_until(cluster, schedule.until, recorder, run, rng.fork());
-    let ((), (), (), (), backups) = tokio::try_join!(one, two, three, four, backups)?;
-    let fault_log = schedule.fault_log.into_inner();
-    Ok(FaultLog { backups, ..fault_log })
+    try_join_all(lanes.into_iter().map(|(lane, rng)| schedule.run(lane, rng))).await?;
+    Ok(schedule.fault_log.into_inner())
 }
 
-struct Schedule<'a> {
+struct Schedule<'a, C> {
     cluster: &'a Cluster,
-    recorder: &'a Recorder,
+    now: C,
     until: Instant,
     file: Mutex<File>,
     fault_log: Mutex<FaultLog>,
 }
 
-impl Schedule<'_> {
+impl<C: Fn() -> u64> Schedule<'_, C> {
     /// Injects all faults of a lane in random order, with pauses, and repeats.
     async fn run(&self, lane: Lane, mut rng: Rng) -> Result<()> {
         let mut deck = lane.to_vec();
@@ -72,7 +72,7 @@ impl Schedule<'_> {
                 if Instant::now() >= self.until {
                     return Ok(());
                 }
-                let begun = self.recorder.now();
+                let begun = (self.now)();
                 let outcome = nemesis.inject(self.cluster, &mut rng).await;
                 let outcome = outcome.with_context(|| format!("do {}", nemesis.name()))?;
                 self.note(nemesis, begun, &outcome)?;
@@ -91,7 +91,7 @@ impl Schedule<'_> {
             FaultOutcome::OtherKind(other, what) => (*other, "installed", what),
             FaultOutcome::Skipped(why) => (nemesis, "skipped", why),
         };
-        let ended = self.recorder.now();
+        let ended = (self.now)();
         let mut fault_log = self.fault_log.lock();
         match outcome {
             FaultOutcome::Skipped(why) => drop(fault_log.skipped.insert(kind, why.clone())),
@@ -111,12 +111,9 @@ impl Schedule<'_> {
 impl FaultLog {
     /// Returns the possible faults that never happened.
     pub(crate) fn missing(&self) -> Vec<&'static str> {
-        let all = LANES.iter().flat_map(|lane| lane.iter());
         let is_missing =
             |it: &&Nemesis| !self.installed.contains_key(it) && !self.skipped.contains_key(it);
-        let mut missing: Vec<_> = all.filter(is_missing).map(|nemesis| nemesis.name()).collect();
-        missing.extend((self.made() == 0).then_some("backup"));
-        missing
+        self.planned.iter().filter(is_missing).map(|nemesis| nemesis.name()).collect()
     }
 
     /// Returns the number of completed backups.

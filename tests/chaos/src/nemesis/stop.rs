@@ -20,7 +20,7 @@ pub(super) async fn inject(cluster: &Cluster, rng: &mut Rng) -> Result<FaultOutc
 }
 
 /// Shuts a node down. If that fails, records a failure and kills it.
-pub(super) async fn stop(cluster: &Cluster, node: &mut Node) -> Result<()> {
+pub(crate) async fn stop(cluster: &Cluster, node: &mut Node) -> Result<()> {
     match node.server.stop().await {
         Ok(()) => Ok(()),
         Err(why) => cluster.report_exit(node, why),
