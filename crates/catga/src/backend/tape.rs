@@ -29,6 +29,7 @@ pub use self::nats::{JournalStore, Nats};
 use crate::DataDir;
 #[cfg(feature = "postgres")]
 use crate::Postgres;
+#[cfg(feature = "postgres")]
 use crate::backend::links::LinkOptions;
 
 /// The servers that store the journal of an application and connect its nodes.
