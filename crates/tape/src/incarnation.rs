@@ -76,11 +76,12 @@ impl Setup<'_> {
 
     /// The genesis record of a new, empty incarnation.
     pub(crate) fn new_genesis(self) -> Genesis {
+        let usual = DiskOptions::new(self.host.files(), "".into()).segment_bytes;
         Genesis {
             application: self.options.application.clone(),
             incarnation: self.host.random(),
             limits: self.options.replica.limits,
-            segment_bytes: DiskOptions::new(self.host.files(), "".into()).segment_bytes,
+            segment_bytes: self.options.history_segment_bytes.unwrap_or(usual),
             origin: None,
         }
     }

@@ -33,6 +33,9 @@ pub struct Options {
     /// True if the leader may remove the records that the checkpoints of all members cover. It does so only if all
     /// members allow it. False by default.
     pub cuts_tape: bool,
+    /// The size of a history segment, for simulations. It applies only to a new or a restored journal.
+    #[doc(hidden)]
+    pub history_segment_bytes: Option<u64>,
 }
 
 /// The timeouts of a node. They affect when it acts, never which records count. Each is at most an hour.
@@ -86,6 +89,7 @@ impl Options {
             entry_bytes_max: LogLimits::default().entry_bytes_max,
             retained_bytes: 64 << 20,
             cuts_tape: false,
+            history_segment_bytes: None,
         }
     }
 

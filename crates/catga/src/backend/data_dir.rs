@@ -120,7 +120,7 @@ impl DataDir {
         self
     }
 
-    /// Sets the size of a history segment (64 MiB) on Raft, for simulations. It must be the same on all nodes.
+    /// Sets the size of a history segment (64 MiB), for simulations. It must be the same on all nodes.
     #[doc(hidden)]
     #[must_use]
     pub fn history_segment_bytes(mut self, bytes: u64) -> Self {

@@ -113,6 +113,7 @@ impl Servers {
             options.data_dir = Some(MachineNeeds::from(&data).data_dir);
             let data = data.options(node);
             options.pace = data.pace;
+            options.history_segment_bytes = data.history_segment_bytes;
             options.replica.engine_version_max = data.replica.engine_version_max;
             options.replica.limits = data.replica.limits;
             options.replica.archive = data.replica.archive;
