@@ -1,8 +1,8 @@
-//! Lets a simulator observe the replicas of its thread: each applied entry and each checkpoint. Has
+//! Lets a simulator observe the replicas of its thread: each applied entry, counted effect and checkpoint. Has
 //! an effect only in builds with the feature `failpoints`.
 
 use bytes::Bytes;
-use catga_core::NodeName;
+use catga_core::{NewEvent, NodeName, Offset};
 
 use crate::{Delivered, LogIndex};
 
@@ -10,6 +10,11 @@ use crate::{Delivered, LogIndex};
 pub trait Observer: Send + Sync {
     /// The replica of `node` has applied an entry. `is_own` is true if this replica proposed the entry.
     fn applied(&self, node: &NodeName, entry: &Delivered, is_own: bool);
+
+    /// A replica has counted the effect at `offset`, which has `events`.
+    fn counted(&self, offset: Offset, events: &[NewEvent]) {
+        let _ = (offset, events);
+    }
 
     /// The replica of `node` writes a checkpoint with `engine`, up to the entry at `index`.
     fn checkpoint(&self, node: &NodeName, index: LogIndex, engine: &Bytes);

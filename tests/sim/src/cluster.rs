@@ -11,7 +11,7 @@ mod final_checks;
 mod machine;
 mod nemesis;
 mod replacement;
-mod sagas;
+mod workload;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,8 +24,10 @@ use fastrand::Rng;
 use tokio::sync::Mutex;
 
 use self::builds::Builds;
+pub(crate) use self::endpoint::Endpoints;
 use self::machine::Machine;
-use self::nemesis::Nemesis;
+use self::nemesis::{Kinds, Nemesis};
+use self::workload::Scope;
 use crate::background::BackgroundClient;
 use crate::busy_stream::BusyStreamClient;
 use crate::client::Client;
@@ -36,7 +38,8 @@ use crate::monitor::Monitor;
 use crate::oracle::{Oracle, VIOLATION};
 use crate::run::{Nodes, Plan, Run};
 use crate::tuning::Tuning;
-use crate::{Coverage, Violation};
+use crate::workload::features::Features;
+use crate::{Coverage, Log, Violation};
 
 const NODES: usize = 3;
 
@@ -45,12 +48,19 @@ pub(crate) fn run(plan: Plan) -> Run {
         if plan.lines {
             host.trace().keep_lines();
         }
-        let mut simulation = ClusterSimulation::new(&host, plan.seed);
+        let mut simulation = ClusterSimulation::new(&host, plan);
         observed::observe(Some(simulation.monitor.clone()));
         let ticks = Duration::from_millis(plan.ticks);
         let verdict = match plan.nodes {
-            Nodes::ThreeWithSagas => Box::pin(simulation.run_sagas(ticks)).await,
-            _ => simulation.run_ticks(ticks).await,
+            Nodes::ThreeWithSagas => {
+                let scope = Scope { logs: &[Log::Raft], features: Some(Features::of_sagas()) };
+                simulation.run_workload(scope, ticks).await
+            }
+            Nodes::Workload(log) => {
+                let logs = if log.is_some() { log.as_slice() } else { &Log::ALL };
+                simulation.run_workload(Scope { logs, features: None }, ticks).await
+            }
+            Nodes::One | Nodes::Three => simulation.run_ticks(ticks).await,
         };
         if verdict.is_err() {
             host.trace().note(VIOLATION);
@@ -77,9 +87,11 @@ struct ClusterSimulation {
 }
 
 impl ClusterSimulation {
-    fn new(host: &Arc<VirtualHost>, seed: u64) -> Self {
-        let mut rng = Rng::with_seed(seed ^ 0x7472_696f);
-        let tuning = Tuning::draw(&mut rng);
+    fn new(host: &Arc<VirtualHost>, plan: Plan) -> Self {
+        let mut rng = Rng::with_seed(plan.seed ^ 0x7472_696f);
+        let mut tuning = Tuning::draw(&mut rng);
+        // The clients of the workload retry for as long as the faults last.
+        tuning.key_retention = tuning.key_retention.filter(|_| plan.nodes == Nodes::Three);
         host.trace().note(format_args!("{tuning:?}"));
         let network = SimNetwork::new(rng.u64(..), host.trace());
         network.set_name_service(tuning.names);
@@ -125,7 +137,8 @@ impl ClusterSimulation {
             self.all_serve().await?;
         }
         let seed = self.rng.u64(..);
-        let mut nemesis = Nemesis::new(&self.machines, &self.network, &self.tuning, builds, seed);
+        let mut nemesis =
+            Nemesis::new(&self.machines, &self.network, &self.tuning, Kinds::all(), builds, seed);
         while self.host.now() < ticks && self.oracle.verdict().is_ok() {
             self.host.advance(nemesis.pause()).await;
             let coverage = nemesis.inject(self.host.now()).await?;
@@ -285,14 +298,19 @@ impl ClusterSimulation {
         served
     }
 
+    /// The machines that have a node: the first alone, while that is a single node.
+    fn machines_in_use(&self) -> &[Machine] {
+        &self.machines[..if self.machines[0].is_single() { 1 } else { NODES }]
+    }
+
     fn describe(&self) -> String {
-        let states: Vec<_> = self.machines.iter().map(Machine::describe).collect();
+        let states: Vec<_> = self.machines_in_use().iter().map(Machine::describe).collect();
         states.join("; ")
     }
 
     async fn all_serve(&self) -> Result<(), Violation> {
         let serve = async {
-            while !self.machines.iter().all(Machine::serves) {
+            while !self.machines_in_use().iter().all(Machine::serves) {
                 self.oracle.verdict()?;
                 for machine in &*self.machines {
                     machine.check_start()?;

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::faulty_service::ObservedState;
 use crate::invariants::Evaluations;
 use crate::nemesis::ProcessEnd;
-use crate::{Invariant, SagaCoverage};
+use crate::workload::features::Feature;
+use crate::{Invariant, Log, WorkloadCoverage};
 
 /// Counts the faults and requests of a run, to find runs that tested nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,8 +81,9 @@ pub struct Coverage {
     pub evaluated: Evaluations,
     /// Counts that apply only to a cluster.
     pub cluster: ClusterCoverage,
-    /// Counts that apply only to the saga scenario.
-    pub sagas: SagaCoverage,
+    /// Counts that apply only to the workload.
+    #[serde(skip_serializing_if = "WorkloadCoverage::is_empty")]
+    pub workload: WorkloadCoverage,
 }
 
 /// Counts that apply only to a cluster.
@@ -220,33 +222,38 @@ impl Coverage {
         let is_cluster = cluster != ClusterCoverage::default();
         let rest = if is_cluster { &several[..] } else { &alone };
         let rows = one.iter().chain(rest).copied();
-        match self.has_sagas() {
-            true => rows
-                .filter(|(name, _)| SagaCoverage::SHARED_ROWS.contains(name))
-                .chain(self.sagas.rows())
-                .collect(),
-            false => rows.collect(),
+        if self.workload.is_empty() {
+            return rows.collect();
         }
+        let has_raft = [Log::Raft, Log::Balanced].iter().any(|log| self.workload.wants_log(*log));
+        let is_shared = |name: &&str| {
+            WorkloadCoverage::SHARED_ROWS.contains(name)
+                && (has_raft || one.iter().any(|(general, _)| general == name))
+        };
+        rows.filter(|(name, _)| is_shared(name)).chain(self.workload.rows()).collect()
     }
 
     /// The invariants of the scenario, with their evaluations.
     pub fn invariants(&self) -> impl Iterator<Item = (Invariant, u64)> {
+        use Invariant::*;
         self.evaluated.rows().filter(|(invariant, _)| match invariant {
-            Invariant::Sagas | Invariant::Timers => self.has_sagas(),
-            Invariant::TotalOrder | Invariant::Members | Invariant::Liveness => true,
-            _ => !self.has_sagas(),
+            TotalOrder | Members | Liveness => true,
+            Sagas | Timers | Completion => !self.workload.is_empty(),
+            Views | Deliveries | Retention => self.workload.wants(Feature::Accounts),
+            ExactlyOnce | Replies | Conflicts | Snapshots => {
+                self.workload.is_empty() || self.workload.wants(Feature::Accounts)
+            }
+            Durability | Reads | Resources | Isolation => self.workload.is_empty(),
         })
     }
 
-    fn has_sagas(&self) -> bool {
-        self.sagas != SagaCoverage::default()
-    }
-
-    /// Names of the counts that are zero, and of invariants that were never evaluated.
-    pub fn missing(&self) -> Vec<&'static str> {
+    /// Names the counts that are zero, the invariants that were never evaluated, and the pairs of features that no run
+    /// has used.
+    pub fn missing(&self) -> Vec<String> {
         let promises = self.invariants().map(|(invariant, count)| (invariant.title(), count));
         let all = self.rows().into_iter().chain(promises);
-        all.filter(|(_, count)| *count == 0).map(|(name, _)| name).collect()
+        let zero = all.filter(|(_, count)| *count == 0).map(|(name, _)| name.to_owned());
+        zero.chain(self.workload.missing_pairs()).collect()
     }
 
     pub(crate) fn read(&mut self, level: ReadLevel, seen: Option<Position>) {
@@ -296,7 +303,7 @@ add_fields! {
     unanswered, refused, linearizable_reads, session_reads, power_cuts, kills, stops, elections,
     full_disks, failed_syncs, slow_disks, from_checkpoint, from_purged_log, torn_writes,
     lost_writes, lost_names, panics, endless, broken_folds, broken_deliveries, dead_letters,
-    keys_used_again, no_room, evaluated, cluster, sagas
+    keys_used_again, no_room, evaluated, cluster, workload
 }
 
 add_fields! {

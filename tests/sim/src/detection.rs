@@ -80,11 +80,11 @@ fn what(bug: Failpoint) -> &'static str {
             "an unrecorded answer does not wait for the effect from whose state it was made"
         }
         Failpoint::UncountedStateCached => "the state of an effect that did not count is cached",
-        _ => of_sagas(bug).unwrap_or_default(),
+        _ => of_sagas(bug).or(of_workload(bug)).unwrap_or_default(),
     }
 }
 
-/// Describes a bug that only the saga scenario exposes.
+/// Describes a bug that only the sagas and sends of the workload expose.
 pub(crate) fn of_sagas(bug: Failpoint) -> Option<&'static str> {
     Some(match bug {
         Failpoint::StepBeforePlan => "a step of a saga begins before its plan is recorded",
@@ -115,6 +115,25 @@ pub(crate) fn of_sagas(bug: Failpoint) -> Option<&'static str> {
         Failpoint::ReplacedSendRuns => {
             "a send takes effect although another of its name has replaced it meanwhile"
         }
+        Failpoint::EventsSinceSend => "a saga that a send begins misses the event of its cause",
+        Failpoint::DowntimeNotCounted => "timers do not count the time in which no node runs",
+        _ => return None,
+    })
+}
+
+/// Describes a bug that only the whole workload exposes.
+pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
+    Some(match bug {
+        Failpoint::PastVersionAsCurrent => {
+            "a command of an older peer is read as the current version"
+        }
+        Failpoint::GuardIgnoresViews => {
+            "a guard does not cover the older view that its handler has read"
+        }
+        Failpoint::ForgetsBeforeSubscribers => "events are forgotten before a subscriber has them",
+        Failpoint::IncompleteViewUnreported => "a view that lacks forgotten events is no finding",
+        Failpoint::PausedSagaUnreported => "a paused saga is no finding",
+        Failpoint::ErrorTextInClear => "an error that quotes personal data is stored in the clear",
         _ => return None,
     })
 }
@@ -128,7 +147,10 @@ pub(crate) fn run(options: &Options, out: &Path) -> Result<()> {
     // Raft never uses the log in a way that shows this bug; the log's own crash states detect it
     // (`crates/cluster/tests/cluster/log_crashes.rs`).
     let bugs = Failpoint::ALL.into_iter().filter(|bug| *bug != Failpoint::VoteAroundAppends);
-    for bug in bugs.filter(|bug| of_sagas(*bug).is_some() == options.sagas) {
+    let scenario = (options.sagas, options.workload);
+    for bug in
+        bugs.filter(|bug| (of_sagas(*bug).is_some(), of_workload(*bug).is_some()) == scenario)
+    {
         let (nodes, ticks) = setting(bug);
         let runs = Options { nodes, ticks, bug: Some(bug), ..options.clone() };
         let found = first_seed(options, 1..=SEEDS_MAX, |seed| match run_seed(seed, &runs) {

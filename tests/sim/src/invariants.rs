@@ -4,7 +4,9 @@
 //! A run counts evaluations ([`Evaluations`]), because an invariant that was never evaluated proves
 //! nothing.
 
+mod completion;
 mod conflicts;
+mod deliveries;
 mod durability;
 mod evaluations;
 mod exactly_once;
@@ -12,19 +14,24 @@ mod isolation;
 mod leaders;
 mod liveness;
 mod members;
+mod model;
 mod reads;
 mod replies;
 mod resources;
+mod retention;
 mod sagas;
 mod snapshots;
 mod timers;
 mod total_order;
+mod views;
 
 pub use self::evaluations::Evaluations;
 
+pub(crate) use self::completion::{Excuses, open_work, unexplained_finding};
 pub(crate) use self::conflicts::{
     BusyStreamReplies, check_busy_stream, check_guard, check_next_version, check_one_cancellation,
 };
+pub(crate) use self::deliveries::{check_delivery_order, missing_delivery};
 pub(crate) use self::durability::{check_durable, check_not_behind};
 pub(crate) use self::exactly_once::{
     DeduplicationModel, check_created_once, check_key_retention, check_no_duplicates,
@@ -34,13 +41,18 @@ pub(crate) use self::isolation::{TriggerOutcome, check_isolated, is_definite};
 pub(crate) use self::leaders::Leaders;
 pub(crate) use self::liveness::{SERVE_WAIT, check_started, eventually};
 pub(crate) use self::members::{check_removal_noticed, check_removed_read, members_agree};
+pub(crate) use self::model::{check_model, check_repeated, missing_effect};
 pub(crate) use self::reads::{check_read, missing_order};
 pub(crate) use self::replies::check_own_reply;
 pub(crate) use self::resources::{MeasuredNode, check_resources};
-pub(crate) use self::sagas::{check_order, check_same_request, check_signals};
+pub(crate) use self::retention::{Forgettable, check_history_of, check_no_secret, check_people};
+pub(crate) use self::sagas::{
+    check_order, check_own_results, check_same_request, check_signals, check_steps, check_tickets,
+};
 pub(crate) use self::snapshots::{Snapshots, check_records};
 pub(crate) use self::timers::check_timers;
 pub(crate) use self::total_order::{AppliedEntries, RollingHashes, check_offsets_rise};
+pub(crate) use self::views::check_views;
 
 use crate::Violation;
 
@@ -74,11 +86,19 @@ pub enum Invariant {
     Resources,
     /// I17: failures of user code are isolated.
     Isolation,
+    /// I18: after the faults, all work completes or the health of a node names it.
+    Completion,
+    /// I19: each view equals a fold of the history, or its node says that it does not.
+    Views,
+    /// I20: subscribers and outboxes get each event, in the order of its stream.
+    Deliveries,
+    /// I21: only what is due is forgotten, and erased data is unreadable.
+    Retention,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 17] = [
         Self::Durability,
         Self::ExactlyOnce,
         Self::TotalOrder,
@@ -92,6 +112,10 @@ impl Invariant {
         Self::Liveness,
         Self::Resources,
         Self::Isolation,
+        Self::Completion,
+        Self::Views,
+        Self::Deliveries,
+        Self::Retention,
     ];
 
     /// Number and name, as in tables and reports.
@@ -110,6 +134,10 @@ impl Invariant {
             Self::Liveness => "I14 goes on",
             Self::Resources => "I15 bounded",
             Self::Isolation => "I17 isolation",
+            Self::Completion => "I18 completes or tells",
+            Self::Views => "I19 views",
+            Self::Deliveries => "I20 deliveries",
+            Self::Retention => "I21 retention",
         }
     }
 

@@ -5,7 +5,9 @@
 //! seed. The nemesis injects power cuts, crashes, pauses, partitions, slow links, clock jumps, and
 //! full, slow, failing or corrupted disks. Meanwhile clients create, cancel and read orders and
 //! retry until they get an answer, and a service whose own code panics runs beside them. Each
-//! module of `invariants` checks one guarantee. With `--sagas` the cluster runs a saga-based shop instead.
+//! module of `invariants` checks one guarantee.
+//!
+//! With `--workload` the nodes run a program that uses every durable feature instead, on any log.
 //!
 //! `cargo xtask sim --seeds N --from S` runs many seeds; the tests run a fixed set.
 
@@ -19,19 +21,21 @@ mod faulty_service;
 mod history;
 mod invariants;
 mod late_retries;
+mod log;
 mod monitor;
 mod nemesis;
 mod oracle;
 mod run;
-mod sagas;
 mod single_node;
 mod tuning;
 mod violation;
+mod workload;
 
 pub use catga_journal::failpoints::Failpoint;
 pub use coverage::{ClusterCoverage, Coverage};
 pub use crash_states::{CrashRecording, record};
 pub use invariants::{Evaluations, Invariant};
+pub use log::Log;
 pub use run::{Nodes, Plan, Run, run, run_once};
-pub use sagas::coverage::SagaCoverage;
 pub use violation::Violation;
+pub use workload::coverage::WorkloadCoverage;

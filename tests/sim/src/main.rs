@@ -9,7 +9,7 @@ mod detection;
 mod process;
 
 use anyhow::Result;
-use catga_sim::{Failpoint, Nodes, Plan, run};
+use catga_sim::{Failpoint, Log, Nodes, Plan, run};
 use clap::Parser;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
@@ -23,7 +23,13 @@ pub(crate) struct Options {
     /// Number of nodes: 1, or 3 that form a cluster
     #[arg(long, default_value_t = 3, value_parser = nodes)]
     nodes: u8,
-    /// Runs sagas, sends and a schedule on three nodes, in place of the order service
+    /// Runs every durable feature in place of the order service; each seed draws some of them, and a log
+    #[arg(long, conflicts_with_all = ["nodes", "sagas"])]
+    workload: bool,
+    /// With --workload: the log of all runs
+    #[arg(long, requires = "workload")]
+    log: Option<Log>,
+    /// Runs only the sagas, sends and schedule of the workload, on Raft
     #[arg(long, conflicts_with = "nodes")]
     sagas: bool,
     /// The first seed
@@ -39,7 +45,7 @@ pub(crate) struct Options {
     #[arg(long, value_parser = bug)]
     bug: Option<Failpoint>,
     /// Activates each failpoint, searches for the first seed that detects it, and writes the results to this file;
-    /// --sagas selects the saga failpoints instead of the others
+    /// --sagas and --workload select their own failpoints
     #[arg(long, alias = "planted", value_name = "FILE")]
     #[arg(conflicts_with_all = ["seed", "seeds", "from", "bug"])]
     failpoints: Option<std::path::PathBuf>,
@@ -60,7 +66,12 @@ pub(crate) struct Options {
 impl Options {
     /// Returns the command line arguments that select this scenario.
     fn scenario(&self) -> String {
-        if self.sagas { "--sagas".to_owned() } else { format!("--nodes {}", self.nodes) }
+        match self.log {
+            Some(log) => format!("--workload --log {}", log.name()),
+            None if self.workload => "--workload".to_owned(),
+            None if self.sagas => "--sagas".to_owned(),
+            None => format!("--nodes {}", self.nodes),
+        }
     }
 }
 
@@ -82,13 +93,12 @@ fn bug(name: &str) -> Result<Failpoint, String> {
 
 fn main() -> Result<()> {
     let options = Options::parse();
-    if let Some(bug) =
-        options.bug.filter(|bug| detection::of_sagas(*bug).is_some() && !options.sagas)
-    {
-        anyhow::bail!(
-            "the failpoint {} has no effect on the order service; add --sagas",
-            bug.name()
-        );
+    if let Some(bug) = options.bug.filter(|_| !options.workload) {
+        let needs_sagas = detection::of_sagas(bug).is_some() && !options.sagas;
+        if needs_sagas || detection::of_workload(bug).is_some() {
+            let option = if needs_sagas { "--sagas" } else { "--workload" };
+            anyhow::bail!("the failpoint {} has no effect without {option}", bug.name());
+        }
     }
     if let Some(out) = &options.failpoints {
         return detection::run(&options, out);
@@ -106,6 +116,7 @@ fn main() -> Result<()> {
     }
     let nodes = match options.nodes {
         1 => Nodes::One,
+        _ if options.workload => Nodes::Workload(options.log),
         _ if options.sagas => Nodes::ThreeWithSagas,
         _ => Nodes::Three,
     };

@@ -1,7 +1,7 @@
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use catga_core::{NodeName, Offset};
+use catga_core::{NewEvent, NodeName, Offset};
 use catga_engine::{Engine, Limits, MemoryState};
 use catga_journal::observed::Observer;
 use catga_journal::{Delivered as Entry, LogIndex};
@@ -11,6 +11,7 @@ use crate::invariants::{
     AppliedEntries, DeduplicationModel, Evaluations, Leaders, RollingHashes, Snapshots,
 };
 use crate::oracle::Oracle;
+use crate::workload::history::History;
 use crate::{Invariant, Violation};
 
 /// Observes all nodes in all their processes and checks them against each other.
@@ -19,6 +20,7 @@ pub(crate) struct Monitor {
     oracle: Arc<Oracle>,
     limits: Limits,
     seen: Mutex<MonitorState>,
+    history: OnceLock<Arc<Mutex<History>>>,
 }
 
 #[derive(Debug, Default)]
@@ -35,7 +37,19 @@ struct MonitorState {
 impl Monitor {
     /// Violations are reported to `oracle`.
     pub(crate) fn new(oracle: &Arc<Oracle>, limits: Limits) -> Arc<Self> {
-        Arc::new(Self { oracle: Arc::clone(oracle), limits, seen: Mutex::default() })
+        let (oracle, seen, history) = (Arc::clone(oracle), Mutex::default(), OnceLock::new());
+        Arc::new(Self { oracle, limits, seen, history })
+    }
+
+    /// Adds each effect that counts to `history`.
+    pub(crate) fn keep_history(&self, history: Arc<Mutex<History>>) {
+        self.history.get_or_init(|| history);
+    }
+
+    /// Forgets the log, since a restored journal begins a new one.
+    pub(crate) fn begin_again(&self) {
+        let seen = &mut *self.seen.lock();
+        *seen = MonitorState { evaluated: seen.evaluated, ..MonitorState::default() };
     }
 
     /// Checks the rolling hash that a node reports at its applied offset.
@@ -85,6 +99,12 @@ impl Observer for Monitor {
         self.check(seen.delivered.applied(name, entry.index, &entry.entry, evaluated));
         if is_own {
             self.check(seen.leaders.committed(name, entry.index.term, evaluated));
+        }
+    }
+
+    fn counted(&self, offset: Offset, events: &[NewEvent]) {
+        if let Some(history) = self.history.get() {
+            history.lock().add(offset, events);
         }
     }
 

@@ -28,7 +28,7 @@ use crate::nemesis::{ProcessEnd, inject_faults};
 use crate::oracle::{Oracle, VIOLATION};
 use crate::single_node::{self, JournalHandle};
 use crate::tuning::Tuning;
-use crate::{Coverage, Invariant, Violation, cluster};
+use crate::{Coverage, Invariant, Log, Violation, cluster};
 
 /// Parameters of a run.
 #[derive(Clone, Copy, Debug)]
@@ -53,8 +53,10 @@ pub enum Nodes {
     /// A cluster of three nodes.
     #[default]
     Three,
-    /// A cluster of three nodes that runs sagas, sends and a schedule in place of the order service.
+    /// A Raft cluster that runs the sagas, the sends and the schedule of the workload in place of the order service.
     ThreeWithSagas,
+    /// The nodes of a log, which run the features of the workload that the seed draws. It also draws a missing log.
+    Workload(Option<Log>),
 }
 
 /// Result of a run.
@@ -112,7 +114,7 @@ pub fn run_once(plan: Plan) -> Run {
     failpoints::activate(plan.bug);
     let run = match plan.nodes {
         Nodes::One => run_one(plan),
-        Nodes::Three | Nodes::ThreeWithSagas => cluster::run(plan),
+        Nodes::Three | Nodes::ThreeWithSagas | Nodes::Workload(_) => cluster::run(plan),
     };
     observed::observe(None);
     failpoints::activate(None);

@@ -112,6 +112,7 @@ impl ReplicaApplier {
         let archives_keys = entry.engine >= KEYS_IN_STATE && state.durable.is_some();
         for (mut effect, verdict) in entry.effects.into_iter().zip(&self.outcome.verdicts) {
             if let Verdict::Counted { offset } = *verdict {
+                observed::show(|observer| observer.counted(offset, &effect.events));
                 if !no_waiters {
                     let waiters = self.shared.effect_waiters.take(&effect);
                     self.due_waiters.extend(waiters.into_iter().map(|waiter| (waiter, offset)));

@@ -5,7 +5,7 @@ use catga_journal::segment::{FileKind, FrameKind, SegmentReader};
 use catga_testkit::disk::SimDisk;
 use fastrand::Rng;
 
-use super::machine::Machine;
+use super::machine::{DATA, Machine};
 use crate::{Coverage, Invariant, Violation};
 
 /// Length of a frame's header.
@@ -111,6 +111,7 @@ fn in_log(disk: &SimDisk, rng: &mut Rng) -> Option<(CorruptedFile, PathBuf, u64)
 /// Returns all files with one of the extensions.
 fn paths(disk: &SimDisk, ends: &[&str]) -> Vec<PathBuf> {
     let mut paths = disk.paths();
+    paths.retain(|path| path.starts_with(DATA));
     paths.retain(|path| path.extension().is_some_and(|end| ends.iter().any(|it| end == *it)));
     paths
 }

@@ -21,14 +21,17 @@ use tokio::sync::oneshot;
 
 use super::NODES;
 use super::endpoint::MachineEndpoint;
+use super::workload::Deployment;
 use crate::faulty_service::{NodeDeliveries, Observations};
 use crate::invariants::MeasuredNode;
 use crate::monitor::Monitor;
-use crate::sagas::bank::Bank;
 use crate::tuning::Tuning;
+use crate::workload::coverage::Case;
+use crate::workload::database::Database;
+use crate::workload::releases::Release;
 use crate::{Coverage, Invariant, Violation};
 
-const DATA: &str = "/data";
+pub(super) const DATA: &str = "/data";
 
 /// A simulated machine and the process of its node. Unlike the machines of the `tests` crate, it starts the process in
 /// the background, so that faults also hit the startup. It also counts coverage.
@@ -37,8 +40,10 @@ pub(super) struct Machine {
     pub(super) host: Arc<VirtualHost>,
     process: Arc<Mutex<Process>>,
     observations: Arc<Observations>,
-    /// Set if the machine runs the shop instead of the order service.
-    bank: OnceLock<Arc<Bank>>,
+    /// Set if the machine runs the workload instead of the order service.
+    workload: OnceLock<(Arc<Deployment>, Database)>,
+    /// The release of the workload that it has started last.
+    release: Mutex<Release>,
     /// The newest engine version that its build supports.
     engine: AtomicU32,
     /// Number of process starts.
@@ -99,7 +104,8 @@ impl Machine {
             host,
             process: Arc::default(),
             observations: Arc::clone(observations),
-            bank: OnceLock::new(),
+            workload: OnceLock::new(),
+            release: Mutex::default(),
             engine: AtomicU32::new(ENGINE_VERSION),
             incarnations: AtomicU64::new(0),
             led_from_restart_ms: Arc::default(),
@@ -115,10 +121,30 @@ impl Machine {
         name(self.number)
     }
 
-    /// Makes the machine run the shop. All processes share one build id, so a diverging replay pauses its saga.
-    pub(super) fn run_shop(&self, bank: Arc<Bank>) {
-        self.host.set_build_id(1);
-        self.bank.get_or_init(|| bank);
+    /// Makes the machine run the workload.
+    pub(super) fn deploy(&self, deployment: &Arc<Deployment>) {
+        let database = Database::new(&deployment.world, &self.host);
+        self.workload.get_or_init(|| (Arc::clone(deployment), database));
+    }
+
+    pub(super) fn is_single(&self) -> bool {
+        self.workload.get().is_some_and(|(deployment, _)| deployment.is_single())
+    }
+
+    pub(super) fn release(&self) -> Release {
+        *self.release.lock()
+    }
+
+    /// Returns how often its disk was replaced.
+    pub(super) fn replacements(&self) -> u64 {
+        self.replaced.load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of voters that the node knows.
+    pub(super) fn voters(&self) -> usize {
+        let status = self.node().map(|node| node.cluster().status());
+        let settled = status.filter(|status| !status.is_changing);
+        settled.map_or(0, |status| status.members.iter().filter(|member| member.has_vote).count())
     }
 
     /// Sets the newest engine version that the next process supports.
@@ -136,6 +162,9 @@ impl Machine {
         match power {
             true => self.host.power_cut().await,
             false => self.host.crash().await,
+        }
+        if let Some((_, database)) = self.workload.get().filter(|_| power) {
+            database.power_cut();
         }
         self.add_process_counts();
         let former = {
@@ -165,6 +194,7 @@ impl Machine {
     pub(super) fn flip_a_bit(&self, rng: &mut Rng) -> bool {
         let disk = self.host.disk();
         let mut paths = disk.paths();
+        paths.retain(|path| path.starts_with(DATA));
         paths.retain(|path| path.extension().is_some_and(|end| end == "history"));
         let Some(path) = rng.choice(&paths) else { return false };
         let length = disk.contents(path).map_or(0, |found| found.len() as u64);
@@ -223,6 +253,7 @@ impl Machine {
     pub(super) async fn wipe(&self) {
         self.end(false).await;
         self.host.disk().wipe();
+        self.workload.get().inspect(|(_, database)| database.wipe());
         self.observations.deliveries(&self.name(), |local| *local = NodeDeliveries::default());
         self.replaced.fetch_add(1, Ordering::Relaxed);
     }
@@ -318,6 +349,9 @@ impl Machine {
         self.from_checkpoint.fetch_add(began, Ordering::Relaxed);
         self.taken_over.fetch_add(checkpoint.taken_over, Ordering::Relaxed);
         self.mended.fetch_add(checkpoint.repaired, Ordering::Relaxed);
+        if let Some((deployment, _)) = self.workload.get() {
+            deployment.world.count(Case::CompactedSegment, checkpoint.compacted as usize);
+        }
     }
 
     pub(super) fn count(&self, coverage: &mut Coverage) {

@@ -3,15 +3,16 @@
 
 mod data_loss;
 mod healing;
+mod kinds;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use catga_testkit::disk::{Call, Fault};
 use catga_testkit::network::{NameService, SimNetwork};
 use fastrand::Rng;
 
-use super::NODES;
+use self::kinds::Kind;
+pub(super) use self::kinds::Kinds;
 use super::builds::Builds;
 use super::corruption::Corruption;
 use super::machine::Machine;
@@ -21,7 +22,8 @@ use crate::{Coverage, Violation};
 
 /// Injects faults into the cluster.
 pub(super) struct Nemesis<'a> {
-    machines: Arc<[Machine]>,
+    machines: &'a [Machine],
+    kinds: Kinds,
     network: &'a SimNetwork,
     tuning: &'a Tuning,
     rng: Rng,
@@ -61,18 +63,20 @@ const LATENCY: std::ops::RangeInclusive<Duration> =
 
 impl<'a> Nemesis<'a> {
     pub(super) fn new(
-        machines: &Arc<[Machine]>,
+        machines: &'a [Machine],
         network: &'a SimNetwork,
         tuning: &'a Tuning,
+        kinds: Kinds,
         builds: Builds,
         seed: u64,
     ) -> Self {
         network.set_latency(LATENCY);
         let mut rng = Rng::with_seed(seed);
         let name_rng = rng.clone().fork();
-        let (max_pause_ms, corrupted) = (rng.u64(100..1_000), rng.usize(..NODES));
+        let (max_pause_ms, corrupted) = (rng.u64(100..1_000), rng.usize(..machines.len()));
         Self {
-            machines: Arc::clone(machines),
+            machines,
+            kinds,
             network,
             tuning,
             rng,
@@ -95,7 +99,7 @@ impl<'a> Nemesis<'a> {
 
     /// Runs the delayed steps that are due and injects the next fault.
     pub(super) async fn inject(&mut self, now: Duration) -> Result<Coverage, Violation> {
-        let mut coverage = Coverage::default();
+        let (mut coverage, nodes) = (Coverage::default(), self.machines.len());
         let due: Vec<_> = self.scheduled.extract_if(.., |(when, _)| *when <= now).collect();
         for (_, step) in due {
             if let Step::Start(number) = step {
@@ -105,7 +109,7 @@ impl<'a> Nemesis<'a> {
             self.run_step(step).await;
         }
         self.replace(now, &mut coverage).await?;
-        for number in 0..NODES {
+        for number in 0..nodes {
             if let Some(why) = self.machines[number].ended()? {
                 // Restart an ended process, as a supervisor would.
                 self.machines[number].host.trace().note(format_args!("ended: {why}"));
@@ -116,60 +120,61 @@ impl<'a> Nemesis<'a> {
         self.corrupt(now, &mut coverage).await;
         self.disturb_names(now, &mut coverage);
         let victim = self.victim();
-        let other = (victim + 1 + self.rng.usize(..NODES - 1)) % NODES;
+        let other = (victim + 1 + self.rng.usize(..(nodes - 1).max(1))) % nodes;
         let machine = &self.machines[victim];
         let led = machine.leads().is_some();
         let cluster = &mut coverage.cluster;
-        match self.rng.u8(0..40) {
-            0..=2 if self.runs(victim) => {
+        let Some(kind) = self.kinds.draw(&mut self.rng) else { return Ok(coverage) };
+        match kind {
+            Kind::Kill if self.runs(victim) => {
                 coverage.kills += 1;
                 cluster.leader_ends += u64::from(led);
                 machine.end(false).await;
                 self.schedule(now, 1..600, Step::Start(victim));
             }
-            3..=5 if self.runs(victim) => {
+            Kind::PowerCut if self.runs(victim) => {
                 coverage.power_cuts += 1;
                 cluster.leader_ends += u64::from(led);
                 machine.end(true).await;
                 self.schedule(now, 1..600, Step::Start(victim));
             }
-            6 if (0..NODES).all(|number| self.runs(number)) => {
+            Kind::PowerCutOfAll if (0..nodes).all(|number| self.runs(number)) => {
                 cluster.all_ended += 1;
-                for number in 0..NODES {
+                for number in 0..nodes {
                     coverage.power_cuts += 1;
                     self.machines[number].end(true).await;
                     self.schedule(now, 1..200, Step::Start(number));
                 }
             }
-            7..=8 if self.runs(victim) => {
+            Kind::Shutdown if self.runs(victim) => {
                 coverage.stops += 1;
                 cluster.leader_ends += u64::from(led);
                 machine.drain().await;
                 self.schedule(now, 1..300, Step::Start(victim));
             }
-            9..=12 if self.runs(victim) => {
+            Kind::Pause if self.runs(victim) => {
                 cluster.pauses += 1;
                 machine.host.pause();
                 self.schedule(now, 1..900, Step::Resume(victim));
             }
-            13..=15 => {
+            Kind::Isolation => {
                 cluster.isolations += 1;
-                for number in (0..NODES).filter(|number| *number != victim) {
+                for number in (0..nodes).filter(|number| *number != victim) {
                     self.cut(victim, number);
                     self.cut(number, victim);
                     self.schedule(now, 1..1_200, Step::Heal(victim, number));
                 }
             }
-            16..=18 => {
+            Kind::OneWayCut => {
                 cluster.one_way_cuts += 1;
                 self.cut(victim, other);
                 self.schedule(now, 1..1_200, Step::Heal(victim, other));
             }
-            19..=20 => {
+            Kind::Reset => {
                 cluster.resets += 1;
                 self.network.reset(&machine.name(), &self.machines[other].name());
             }
-            21..=22 => {
+            Kind::ClockStep => {
                 cluster.clock_steps += 1;
                 let step = Duration::from_secs(self.rng.u64(1..3_600));
                 match self.rng.bool() {
@@ -177,58 +182,56 @@ impl<'a> Nemesis<'a> {
                     false => machine.host.step_wall_back(step),
                 }
             }
-            23..=24 => {
+            Kind::SlowLinks => {
                 cluster.late_links += 1;
                 let late = Duration::from_millis(self.rng.u64(5..80));
                 self.network.set_latency(late / 4..=late);
                 self.schedule(now, 1..500, Step::Latency);
             }
-            25..=26 => {
+            Kind::SlowDisk => {
                 coverage.slow_disks += 1;
                 let slow = Duration::from_millis(self.rng.u64(20..200));
                 machine.host.disk().set_sync_time(slow / 2..=slow);
                 self.schedule(now, 1..400, Step::Disk(victim));
             }
-            27 => {
+            Kind::FullDisk => {
                 coverage.full_disks += 1;
                 machine.set_disk_disturbed(true);
                 let disk = machine.host.disk();
                 disk.set_capacity(disk.used_bytes() + self.rng.u64(0..8192));
                 self.schedule(now, 1..300, Step::Disk(victim));
             }
-            28 if self.rng.bool() => {
+            Kind::FailedSync if self.rng.bool() => {
                 // A failed sync stops the node.
                 machine.set_disk_disturbed(true);
                 machine.host.disk().fail(Fault::of(Call::Sync).nth(self.rng.u64(1..20)));
                 self.schedule(now, 1..300, Step::Disk(victim));
             }
-            29..=30 => {
+            Kind::Election => {
                 coverage.elections += 1;
                 // A short pause of the leader moves the leadership.
-                if let Some(leader) =
-                    (0..NODES).find(|number| self.machines[*number].leads().is_some())
-                {
+                if let Some(leader) = self.leader() {
                     self.network.set_latency(Duration::ZERO..=Duration::from_millis(1));
                     self.machines[leader].host.pause();
                     self.schedule(now, 150..400, Step::Resume(leader));
                     self.schedule(now, 1..50, Step::Latency);
                 }
             }
-            31 if self.replacement.is_none() || self.is_replaced(self.corrupted) => {
+            Kind::FlippedBit if self.replacement.is_none() || self.is_replaced(self.corrupted) => {
                 let has_lost_data = self.machines[self.corrupted].flip_a_bit(&mut self.rng);
                 cluster.flipped_bits += u64::from(has_lost_data);
                 self.has_lost_data |= has_lost_data;
             }
-            33 => {
+            Kind::Swizzle => {
                 cluster.swizzles += 1;
-                for from in 0..NODES {
-                    for to in (0..NODES).filter(|to| *to != from) {
+                for from in 0..nodes {
+                    for to in (0..nodes).filter(|to| *to != from) {
                         self.schedule(now, 1..400, Step::Cut(from, to));
                         self.schedule(now, 400..1_200, Step::Heal(from, to));
                     }
                 }
             }
-            34 => {
+            Kind::Flap => {
                 cluster.flaps += 1;
                 for time in 0..self.rng.u64(2..8) {
                     let at = time * 200;
@@ -237,7 +240,7 @@ impl<'a> Nemesis<'a> {
                     self.schedule(now, at + 100..at + 150, Step::Heal(victim, other));
                 }
             }
-            35..=37 if self.tuning.corrupts_disks && self.runs(victim) => {
+            Kind::FailedCall if self.tuning.corrupts_disks && self.runs(victim) => {
                 // May also fail the next start.
                 machine.set_disk_disturbed(true);
                 let call = if self.rng.bool() { Call::Read } else { Call::Write };
@@ -249,7 +252,7 @@ impl<'a> Nemesis<'a> {
                 }
                 self.schedule(now, 50..400, Step::Disk(victim));
             }
-            32 if self.may_be_replaced(victim) => {
+            Kind::Replacement if self.may_be_replaced(victim) => {
                 // The member is removed while it runs or after a power cut.
                 machine.set_disk_disturbed(true);
                 if self.rng.bool() {
@@ -326,12 +329,22 @@ impl<'a> Nemesis<'a> {
         self.replacement.as_ref().is_some_and(|replacement| replacement.number == number)
     }
 
+    fn leader(&self) -> Option<usize> {
+        self.machines.iter().position(|machine| machine.leads().is_some())
+    }
+
+    /// Returns true if the node serves, and no fault of its machine is under way.
+    pub(super) fn is_undisturbed(&self, number: usize) -> bool {
+        self.machines[number].serves()
+            && !(self.is_paused(number) || self.has_pending_disk_step(number))
+            && !(self.is_replaced(number) || self.corruption.is_some())
+    }
+
     /// Chooses a node, half of the time the leader.
     fn victim(&mut self) -> usize {
-        let leader = (0..NODES).find(|number| self.machines[*number].leads().is_some());
-        match leader {
+        match self.leader() {
             Some(leader) if self.rng.bool() => leader,
-            _ => self.rng.usize(..NODES),
+            _ => self.rng.usize(..self.machines.len()),
         }
     }
 

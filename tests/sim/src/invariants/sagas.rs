@@ -7,9 +7,10 @@
 use catga::FaultCode;
 
 use super::Invariant;
-use crate::sagas::client::{AnsweredOrder, fault_code};
-use crate::sagas::messages::{Fact, Kind, Recorded};
-use crate::sagas::payment::Payment;
+use crate::workload::coverage::Case;
+use crate::workload::shop::client::{AnsweredOrder, fault_code};
+use crate::workload::shop::messages::{Fact, Kind, Recorded};
+use crate::workload::shop::payment::Payment;
 use crate::{Coverage, Violation};
 
 /// Checks that all charges under one key have the same order and amount.
@@ -33,6 +34,35 @@ pub(crate) fn check_signals(order: u64, signals: &[Fact]) -> Result<(), Violatio
     Err(Invariant::Sagas.broken(format!("order {order} has got the events {signals:?}")))
 }
 
+/// Checks that the step `name`, whose result is its name, has not got the result of another step.
+pub(crate) fn check_own_results(order: u64, name: &str, result: &str) -> Result<(), Violation> {
+    match name == result {
+        true => Ok(()),
+        false => Err(Invariant::Sagas.broken(format!("the {name} of order {order} is a {result}"))),
+    }
+}
+
+/// Checks that each ticket has begun one saga, which has got the ticket's event.
+pub(crate) fn check_tickets(events: &[Recorded], coverage: &mut Coverage) -> Result<(), Violation> {
+    let [issued, redeemed] = [Fact::TicketIssued, Fact::TicketRedeemed].map(|fact| {
+        let mut tickets: Vec<_> =
+            events.iter().filter(|it| it.fact == fact).map(|it| it.id).collect();
+        tickets.sort_unstable();
+        tickets
+    });
+    coverage.workload.add(Case::RedeemedTicket, redeemed.len());
+    match issued == redeemed {
+        true => Ok(()),
+        false => Err(Invariant::Sagas.broken(format!("issued {issued:?}, redeemed {redeemed:?}"))),
+    }
+}
+
+/// Checks the steps of all orders without their answers and payments, which a restore does not bring back.
+pub(crate) fn check_steps(events: &[Recorded]) -> Result<(), Violation> {
+    let firsts = events.iter().filter(|event| matches!(event.fact, Fact::Reserved(_)));
+    firsts.into_iter().try_for_each(|first| Traces::of(first.id, events, &[]).check_steps())
+}
+
 /// Checks the order of a client, with its child or its second run.
 pub(crate) fn check_order(
     (order, answer): &AnsweredOrder,
@@ -46,12 +76,12 @@ pub(crate) fn check_order(
     let last = if order.kind == Kind::RunsAgain { &next } else { &own };
     let price = last.standing().map(|(cents, _)| cents);
     last.expect(answer.as_ref().ok() == price.as_ref(), &format!("has answered {answer:?}"))?;
-    coverage.sagas.cancelled_sagas +=
-        u64::from(fault_code(answer) == Some(FaultCode::SagaCancelled));
+    let is_cancelled = fault_code(answer) == Some(FaultCode::SagaCancelled);
+    coverage.workload.add(Case::CancelledSaga, usize::from(is_cancelled));
     if order.kind == Kind::HasChild {
         let is_wanted = own.standing().is_some_and(|(_, has_child)| has_child);
         let returned = own.count(|fact| *fact == Fact::ChildReturned);
-        coverage.sagas.compensated_children += returned as u64;
+        coverage.workload.add(Case::CompensatedChild, returned);
         let adds_up = usize::from(next.standing().is_some()) == usize::from(is_wanted) + returned;
         own.expect(adds_up, &format!("has left its child with {:?}", next.facts))?;
     }
@@ -86,18 +116,22 @@ impl<'a> Traces<'a> {
         })
     }
 
-    fn check(&self, coverage: &mut Coverage) -> Result<(), Violation> {
-        coverage.evaluated.count(Invariant::Sagas);
+    fn check_steps(&self) -> Result<(), Violation> {
         let is_in_order = self.facts.is_sorted_by(|(one, _), (next, _)| place(*one) < place(*next));
         self.expect(is_in_order, "has a step or a compensation twice, or out of order")?;
-        let price = self.standing().map(|(cents, _)| cents);
-        let stands = usize::from(price.is_some());
+        let stands = usize::from(self.standing().is_some());
         let released = self.count(|fact| matches!(fact, Fact::Released(_)));
         let reserved = self.count(|fact| matches!(fact, Fact::Reserved(_)));
         self.expect(reserved == released + stands, "has left the wrong stock")?;
         let confirmed = self.count(|fact| matches!(fact, Fact::Confirmed { .. }));
         let revoked = self.count(|fact| *fact == Fact::Revoked);
-        self.expect(revoked <= confirmed, "has compensated a command that never counted")?;
+        self.expect(revoked <= confirmed, "has compensated a command that never counted")
+    }
+
+    fn check(&self, coverage: &mut Coverage) -> Result<(), Violation> {
+        coverage.evaluated.count(Invariant::Sagas);
+        self.check_steps()?;
+        let price = self.standing().map(|(cents, _)| cents);
         let held = self.payments.iter().filter(|payment| payment.refunded_ms.is_none());
         self.expect(
             held.filter_map(|payment| payment.cents).eq(price),
@@ -111,8 +145,9 @@ impl<'a> Traces<'a> {
             });
             self.expect(is_in_order, "was refunded out of order")?;
         }
-        coverage.sagas.standing_orders += stands as u64;
-        coverage.sagas.compensated_orders += released as u64;
+        coverage.workload.add(Case::StandingOrder, price.iter().len());
+        let released = self.count(|fact| matches!(fact, Fact::Released(_)));
+        coverage.workload.add(Case::CompensatedOrder, released);
         Ok(())
     }
 

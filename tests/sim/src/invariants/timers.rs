@@ -7,38 +7,43 @@
 use std::collections::BTreeMap;
 
 use super::Invariant;
-use crate::sagas::messages::{Fact, Recorded};
+use crate::workload::coverage::Case;
+use crate::workload::shop::messages::{Fact, Recorded};
 use crate::{Coverage, Violation};
 
 /// Checks the whole history. No send may still be pending. `error_ms` is by how much wrong wall clocks may have
-/// overstated the downtimes of a timer that fires at a time.
+/// overstated the downtimes of a timer that fires at a time. After a restore at `restored_ms`, a schedule may have missed
+/// more occurrences than it runs.
 pub(crate) fn check_timers(
     events: &[Recorded],
     error_ms: impl Fn(u64) -> u64,
+    restored_ms: Option<u64>,
     coverage: &mut Coverage,
 ) -> Result<(), Violation> {
     // The token and the earliest time of each armed alarm.
     let (mut armed, mut last_second) = (BTreeMap::new(), None);
     for event in events {
         let broken = |what: String| Err(Invariant::Timers.broken(format!("{event:?} {what}")));
-        let counts = &mut coverage.sagas;
+        let counts = &mut coverage.workload;
         let due_ms = match event.fact {
             Fact::Armed { token, wait_ms, is_date } => {
                 // A dated send fires early if the leader's wall clock is ahead, so its time is not checked.
                 let due_ms = if is_date { 0 } else { event.at_ms + wait_ms };
-                counts.replaced_sends +=
-                    u64::from(armed.insert(event.id, (token, due_ms)).is_some());
+                counts
+                    .add(Case::ReplacedSend, armed.insert(event.id, (token, due_ms)).iter().len());
                 continue;
             }
             Fact::Disarmed => {
-                counts.replaced_sends += u64::from(armed.remove(&event.id).is_some());
+                counts.add(Case::ReplacedSend, armed.remove(&event.id).iter().len());
                 continue;
             }
             Fact::Scheduled(second) => {
-                if let Some(last) = last_second.replace(second).filter(|last| last + 1 != second) {
+                let is_after_restore = restored_ms.is_some_and(|ms| event.at_ms >= ms);
+                let follows = |last| last + 1 == second || is_after_restore && last < second;
+                if let Some(last) = last_second.replace(second).filter(|last| !follows(*last)) {
                     return broken(format!("follows the occurrence of second {last}"));
                 }
-                counts.scheduled_sends += 1;
+                counts.add(Case::ScheduledSend, 1);
                 coverage.evaluated.count(Invariant::Timers);
                 continue;
             }
@@ -49,7 +54,8 @@ pub(crate) fn check_timers(
             Fact::Woke { due_ms } => due_ms,
             _ => continue,
         };
-        counts.fired_timers += 1;
+        let is_alarm = matches!(event.fact, Fact::Fired(_));
+        counts.add(if is_alarm { Case::FiredAlarm } else { Case::WokenSaga }, 1);
         coverage.evaluated.count(Invariant::Timers);
         if event.at_ms + error_ms(event.at_ms) < due_ms {
             return broken(format!("is {} ms early", due_ms - event.at_ms));

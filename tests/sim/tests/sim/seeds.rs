@@ -1,14 +1,16 @@
 //! A fixed set of seeds; `cargo xtask sim` runs any number.
 
 use catga_fuzz::by_tier;
-use catga_sim::{Coverage, Nodes, Plan, run};
+use catga_sim::{Coverage, Log, Nodes, Plan, run};
 
 /// Runs the seeds and returns their total coverage.
 fn exercise(nodes: Nodes, seeds: impl IntoIterator<Item = u64>, ticks: u64) -> Coverage {
     let flag = match nodes {
-        Nodes::One => "--nodes 1",
-        Nodes::Three => "--nodes 3",
-        Nodes::ThreeWithSagas => "--sagas",
+        Nodes::One => "--nodes 1".to_owned(),
+        Nodes::Three => "--nodes 3".to_owned(),
+        Nodes::ThreeWithSagas => "--sagas".to_owned(),
+        Nodes::Workload(None) => "--workload".to_owned(),
+        Nodes::Workload(Some(log)) => format!("--workload --log {}", log.name()),
     };
     let mut total = Coverage::default();
     for seed in seeds {
@@ -29,7 +31,7 @@ fn cover(nodes: Nodes, seeds: impl IntoIterator<Item = u64>, ticks: u64) -> Cove
     if by_tier(true, false) {
         return total;
     }
-    for seed in 101..=140 {
+    for seed in 101..=180 {
         if total.missing().is_empty() {
             break;
         }
@@ -78,8 +80,18 @@ fn sagas_stand_or_are_compensated_and_timers_fire_once() {
 }
 
 #[test]
-fn runs_of_sagas_are_deterministic() {
-    repeat(Nodes::ThreeWithSagas, [7]);
+fn the_workload_agrees_with_its_model_on_each_log() {
+    for (log, seed) in Log::ALL.into_iter().zip(1..) {
+        exercise(Nodes::Workload(Some(log)), [seed], 2_000);
+    }
+    cover(Nodes::Workload(None), 1..by_tier(1, 10), 5_000);
+}
+
+#[test]
+fn runs_of_the_workload_are_deterministic() {
+    for log in Log::ALL.into_iter().rev().take(by_tier(1, 5)) {
+        repeat(Nodes::Workload(Some(log)), [7]);
+    }
 }
 
 /// Regressions: a leader replaced by another one of the same term, a member removed during a change

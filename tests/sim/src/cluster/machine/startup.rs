@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{Backend, Cluster, DataDir, Parts, StartFault};
+use catga::{Backend, Builder, Cluster, DataDir, Limits, Parts, StartFault};
 use catga_core::NodeName;
 use catga_host::Host;
 use catga_journal::Role;
@@ -13,11 +13,13 @@ use order_cluster::service::Orders;
 use parking_lot::Mutex;
 
 use super::{DATA, Machine, Process, name};
+use crate::Log;
 use crate::busy_stream::BusyStream;
 use crate::cluster::NODES;
-use crate::sagas::shop::Shop;
 use crate::single_node::faulty_service;
 use crate::tuning::Tuning;
+use crate::workload::coverage::Case;
+use crate::workload::program;
 
 impl Machine {
     /// Starts the process in the background, unless it is already running.
@@ -31,20 +33,11 @@ impl Machine {
             process.faults = self.host.disk().counts().faults;
         }
         let is_restart = self.incarnations.fetch_add(1, Ordering::Relaxed) > 0;
-        let cluster =
-            cluster(self.number, tuning).engine_version_max(self.engine.load(Ordering::Relaxed));
-        let watched = ObservedCluster { cluster, process: Arc::clone(&process) };
-        let limits = tuning.limits(self.host.now());
-        let builder = Catga::builder().name(self.name()).host(self.host.clone()).limits(limits);
-        let builder = match self.bank.get() {
-            Some(bank) => Shop::add_to(builder, Arc::clone(bank)),
-            None => builder
-                .service(|wiring| Orders { book: wiring.projection() })
-                .service(faulty_service(&self.observations, &self.name()))
-                .service(|wiring| BusyStream { guard: wiring.projection() }),
-        };
-        let started = builder.backend(watched).start();
-        let (bank, led) = (self.bank.get().cloned(), Arc::clone(&self.led_from_restart_ms));
+        let backend =
+            ObservedBackend { backend: self.backend(tuning), process: Arc::clone(&process) };
+        let started = self.program(tuning.limits(self.host.now())).backend(backend).start();
+        let bank = self.workload.get().map(|(deployment, _)| Arc::clone(&deployment.world.bank));
+        let led = Arc::clone(&self.led_from_restart_ms);
         let start = async move {
             let started = started.await;
             let mut process = process.lock();
@@ -63,46 +56,96 @@ impl Machine {
         };
         drop(self.host.spawn("start", Box::pin(start)));
     }
-}
 
-/// Returns the configuration of machine `number`.
-fn cluster(number: usize, tuning: &Tuning) -> Cluster {
-    let mut data = DataDir::new(DATA)
-        .segment_bytes(tuning.segment_bytes)
-        .log_cached_bytes(tuning.cached_bytes)
-        .checkpoint_bytes(tuning.checkpoint_bytes)
-        .checkpoint_interval(tuning.checkpoint_interval)
-        .log_kept_bytes(tuning.log_kept_bytes);
-    if let Some(retention) = tuning.key_retention {
-        data = data.key_retention(retention);
+    /// Returns the builder of the order service, or of the next release of the workload.
+    fn program(&self, mut limits: Limits) -> Builder {
+        let builder = Catga::builder().name(self.name()).host(self.host.clone());
+        let Some((deployment, database)) = self.workload.get() else {
+            return builder
+                .limits(limits)
+                .service(|wiring| Orders { book: wiring.projection() })
+                .service(faulty_service(&self.observations, &self.name()))
+                .service(|wiring| BusyStream { guard: wiring.projection() });
+        };
+        let (world, release) = (&deployment.world, deployment.next_release(self.release()));
+        *self.release.lock() = release;
+        self.host.trace().note(format_args!("{} starts {release:?}", self.name()));
+        // A replay that diverges within one build pauses its saga.
+        self.host.set_build_id(1 + release as u64);
+        let snapshots = format!("{DATA}/views/snapshots");
+        let has_snapshot = self.host.disk().paths().iter().any(|path| path.starts_with(&snapshots));
+        world.count(Case::StartWithSnapshot, usize::from(has_snapshot));
+        program::shorten(&mut limits, world);
+        let builder =
+            program::add_to(builder.limits(limits), world, self.number, release, database);
+        if deployment.log == Log::Balanced { builder.balanced() } else { builder }
     }
-    Cluster::new("sim", (0..NODES).map(|number| format!("http://{}:5001", name(number))))
-        .name(name(number))
-        .data_dir(data)
-        .trust_network()
-        .election_timeout(Duration::from_millis(150))
-        .heartbeat_interval(Duration::from_millis(50))
+
+    fn backend(&self, tuning: &Tuning) -> AnyBackend {
+        let deployment = self.workload.get().map(|(deployment, _)| deployment);
+        let mut data = DataDir::new(deployment.and_then(|it| it.restored_dir()).unwrap_or(DATA))
+            .segment_bytes(tuning.segment_bytes)
+            .log_cached_bytes(tuning.cached_bytes)
+            .checkpoint_bytes(tuning.checkpoint_bytes)
+            .checkpoint_interval(tuning.checkpoint_interval)
+            .log_kept_bytes(tuning.log_kept_bytes);
+        if let Some(retention) = tuning.key_retention {
+            data = data.key_retention(retention);
+        }
+        if let Some(deployment) = deployment {
+            data = data.history_segment_bytes(deployment.history_segment_bytes);
+            if deployment.log == Log::Server {
+                let servers = deployment.servers(&(self.host.clone() as _), &self.name());
+                data = Catga::builder().servers(servers).data_dir(data).current_backend().clone();
+            }
+            if deployment.log == Log::Server || deployment.is_single() {
+                return AnyBackend::DataDir(Box::new(data));
+            }
+        }
+        let members = (0..NODES).map(|number| format!("http://{}:5001", name(number)));
+        let cluster = Cluster::new("sim", members)
+            .name(self.name())
+            .data_dir(data)
+            .trust_network()
+            .election_timeout(Duration::from_millis(150))
+            .heartbeat_interval(Duration::from_millis(50))
+            .engine_version_max(self.engine.load(Ordering::Relaxed));
+        AnyBackend::Cluster(Box::new(cluster))
+    }
 }
 
-/// Opens a cluster node and keeps a handle of its journal.
-struct ObservedCluster {
-    cluster: Cluster,
+#[derive(Debug)]
+enum AnyBackend {
+    /// A single node, or one on a server.
+    DataDir(Box<DataDir>),
+    Cluster(Box<Cluster>),
+}
+
+/// Opens a node and keeps a handle of its journal.
+struct ObservedBackend {
+    backend: AnyBackend,
     process: Arc<Mutex<Process>>,
 }
 
-impl std::fmt::Debug for ObservedCluster {
+impl std::fmt::Debug for ObservedBackend {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.cluster.fmt(f)
+        self.backend.fmt(f)
     }
 }
 
-impl Backend for ObservedCluster {
+impl Backend for ObservedBackend {
     fn check(&self, faults: &mut Vec<StartFault>) {
-        self.cluster.check(faults);
+        match &self.backend {
+            AnyBackend::DataDir(data) => data.check(faults),
+            AnyBackend::Cluster(cluster) => cluster.check(faults),
+        }
     }
 
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
-        let parts = Box::pin(self.cluster.open(host, node)).await?;
+        let parts = match self.backend {
+            AnyBackend::DataDir(data) => Box::pin(data.open(host, node)).await?,
+            AnyBackend::Cluster(cluster) => Box::pin(cluster.open(host, node)).await?,
+        };
         self.process.lock().journal = Some(Arc::clone(&parts.journal));
         Ok(parts)
     }

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Nemesis, Step};
-use crate::cluster::NODES;
+use super::{Kind, Nemesis, Step};
 use crate::cluster::corruption::Corruption;
 use crate::cluster::machine::Machine;
 use crate::cluster::replacement::Replacement;
@@ -20,9 +19,9 @@ impl Nemesis<'_> {
         coverage: &mut Coverage,
     ) -> Result<bool, Violation> {
         self.check_corruption(coverage)?;
-        let by = self.rng.usize(..NODES);
+        let by = self.rng.usize(..self.machines.len());
         let Some(replacement) = &mut self.replacement else { return Ok(self.corruption.is_none()) };
-        if !replacement.is_done(&self.machines, by, now, &mut coverage.evaluated)? {
+        if !replacement.is_done(self.machines, by, now, &mut coverage.evaluated)? {
             return Ok(false);
         }
         let number = replacement.number;
@@ -98,6 +97,7 @@ impl Nemesis<'_> {
     /// Returns true if a required file may be corrupted, because the node can then be replaced.
     fn may_corrupt(&self) -> bool {
         self.tuning.corrupts_disks
+            && self.kinds.has(Kind::Corruption)
             && self.corruption.is_none()
             && self.replaced.is_none_or(|replaced| replaced == self.corrupted)
             && !self.builds.is_anchor(self.corrupted)

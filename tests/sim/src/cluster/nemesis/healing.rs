@@ -59,7 +59,7 @@ impl Nemesis<'_> {
         for (_, step) in scheduled.into_iter().filter(|(_, step)| !matches!(step, Step::Cut(..))) {
             self.run_step(step).await;
         }
-        for number in 0..NODES {
+        for number in 0..self.machines.len() {
             self.restore(number).await;
         }
     }

@@ -47,6 +47,13 @@ pub(crate) struct Pack {
     pub(crate) parcel: u8,
 }
 
+/// A saga that waits for the event of the command that has sent it.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "shop.redeem", error = Rejected)]
+pub(crate) struct Redeem {
+    pub(crate) ticket: u64,
+}
+
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "shop.refund", error = Rejected)]
 pub(crate) struct Refund {
@@ -54,7 +61,7 @@ pub(crate) struct Refund {
     pub(crate) payment: Uuid,
 }
 
-/// Records a fact about an order or an alarm.
+/// Records a fact about an order, a ticket or an alarm.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "shop.record", error = Rejected)]
 pub(crate) struct Record {
@@ -82,6 +89,9 @@ pub(crate) enum Fact {
     Revoked,
     /// The parent has compensated its child.
     ChildReturned,
+    /// Sends [`Redeem`].
+    TicketIssued,
+    TicketRedeemed,
     /// Sends `Fired` under the name of the alarm, after a duration or at a date.
     Armed {
         token: u64,
@@ -95,7 +105,7 @@ pub(crate) enum Fact {
     Scheduled(u64),
 }
 
-#[derive(Debug, Event, Serialize, Deserialize)]
+#[derive(Clone, Debug, Event, Serialize, Deserialize)]
 #[event(name = "shop.recorded", stream = Ledger, key = ledger)]
 pub(crate) struct Recorded {
     pub(crate) ledger: String,

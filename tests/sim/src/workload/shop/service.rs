@@ -6,8 +6,13 @@ use catga::{Builder, Missed, Schedule};
 use futures_util::future::{Either, select, try_join_all};
 
 use super::bank::Bank;
-use super::messages::{Fact, Kind, Ledger, Order, Pack, Record, Recorded, Refund, Rejected, STOCK};
-use crate::invariants::check_signals;
+use super::messages::{
+    Fact, Kind, Ledger, Order, Pack, Record, Recorded, Redeem, Refund, Rejected, STOCK,
+};
+use crate::invariants::{check_own_results, check_signals};
+use crate::workload::features::Feature;
+use crate::workload::releases::Release;
+use crate::workload::world::World;
 
 /// The number of events that an order waits for.
 const SIGNALS: u8 = 3;
@@ -19,19 +24,52 @@ const CHARGE_TIME: Duration = Duration::from_millis(200);
 
 pub(crate) struct Shop {
     bank: Arc<Bank>,
+    /// `None` in a run without releases, whose orders have no paperwork.
+    release: Option<Release>,
 }
 
 impl Shop {
     /// Adds the shop and its schedule to a node.
-    pub(crate) fn add_to(builder: Builder, bank: Arc<Bank>) -> Builder {
+    pub(crate) fn add_to(builder: Builder, world: &World, release: Release) -> Builder {
+        let release = world.has(Feature::Releases).then_some(release);
+        let shop = Self { bank: Arc::clone(&world.bank), release };
+        let builder = builder.service(|_| shop);
+        if !world.has(Feature::Schedules) {
+            return builder;
+        }
         let record = |at: Timestamp| Record { id: 0, fact: Fact::Scheduled(at.as_millis() / 1000) };
-        let schedule = Schedule::new("each-second", "* * * * * *", record).missed(Missed::All);
-        builder.service(|_| Self { bank }).schedule_with(schedule)
+        builder
+            .schedule_with(Schedule::new("each-second", "* * * * * *", record).missed(Missed::All))
+    }
+
+    /// Runs the steps that the second release reorders, removes and adds. Each must get its own result.
+    async fn do_paperwork(&self, id: u64, saga: &Saga) -> Answer<(), Rejected> {
+        let Some(release) = self.release else { return Ok(()) };
+        let mut names = ["label", "stamp"];
+        if release == Release::Second {
+            names.reverse();
+        }
+        for name in names {
+            let print = || async { self.bank.clock(0..30).await.map(|_| name.to_owned()) };
+            if let Err(violation) = check_own_results(id, name, &saga.run(name, print).await?) {
+                self.bank.oracle.report_violation(violation);
+            }
+        }
+        match release {
+            Release::First => {
+                _ = saga.run("fax", || async { Answer::<_, Rejected>::Ok([id]) }).await?
+            }
+            Release::Second => {
+                _ = saga.run("survey", || async { Answer::<_, Rejected>::Ok(true) }).await?
+            }
+        }
+        Ok(())
     }
 
     /// Charges a second card if the first is declined or slow.
     async fn pay(&self, order: u64, saga: &Saga) -> Answer<u64, Rejected> {
-        let cents = saga.run("quote", || self.bank.clock(1..150)).await?;
+        let name = if self.release == Some(Release::Second) { "price" } else { "quote" };
+        let cents = saga.run(name, || self.bank.clock(1..150)).await?;
         let charge = |card: &str| {
             let payment = saga.id(card);
             saga.run(&("charge", card.to_owned()), move || self.bank.charge(payment, order, cents))
@@ -70,6 +108,7 @@ impl Shop {
             .compensate(record(Fact::Released(pieces)))
             .await?;
         let (cents, mut has_child) = (self.pay(id, saga).await?, false);
+        self.do_paperwork(id, saga).await?;
         match kind {
             Kind::Sleeps => {
                 let due_ms = saga.run("clock", || self.bank.clock(0..5)).await? + wait_ms;
@@ -103,6 +142,11 @@ impl Shop {
         saga.run("weigh", || self.bank.clock(0..12)).await
     }
 
+    async fn redeem(&self, cmd: Redeem, saga: &Saga) -> Answer<(), Rejected> {
+        saga.next::<Recorded>(&ticket_ledger(cmd.ticket)).await?;
+        saga.send(Record { id: cmd.ticket, fact: Fact::TicketRedeemed }).await
+    }
+
     async fn refund(&self, cmd: Refund) -> Answer<(), Rejected> {
         self.bank.refund(cmd.payment, cmd.order).await
     }
@@ -126,6 +170,10 @@ impl Shop {
                 }
             }
             Fact::Signalled(_) => event.ledger = signal_ledger(id),
+            Fact::TicketIssued => {
+                event.ledger = ticket_ledger(id);
+                tx.send(Redeem { ticket: id }).after(self.bank.draw_time(0..300));
+            }
             Fact::Armed { token, wait_ms, is_date } => {
                 let date = Timestamp::from_millis(tx.now().as_millis() + wait_ms);
                 let send = tx.send(Record { id, fact: Fact::Fired(token) }).named(&("alarm", id));
@@ -144,4 +192,8 @@ impl Shop {
 
 fn signal_ledger(order: u64) -> String {
     format!("signals-{order}")
+}
+
+fn ticket_ledger(ticket: u64) -> String {
+    format!("ticket-{ticket}")
 }

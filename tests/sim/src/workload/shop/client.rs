@@ -1,4 +1,4 @@
-//! Places and cancels orders, and arms alarms. Each request goes to any node.
+//! Places and cancels orders, issues tickets and arms alarms. Each request goes to any node.
 
 use std::time::Duration;
 
@@ -9,22 +9,18 @@ use fastrand::Rng;
 
 use super::messages::{Fact, Kind, Order, Record, Rejected, STOCK};
 use crate::client::Endpoint;
+use crate::cluster::Endpoints;
 
 const DEADLINE: Duration = Duration::from_secs(1);
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The number of distinct alarm names.
 const ALARMS: u64 = 6;
 
 pub(crate) type AnsweredOrder = (Order, Answer<u64, Rejected>);
 
-pub(crate) struct SagaClient<'a, F> {
-    pub(crate) host: &'a dyn Host,
-    /// Picks a random node. Returns `None` if that node is not serving.
-    pub(crate) any_node: F,
-}
+pub(crate) struct ShopClient<'a>(pub(crate) Endpoints<'a>);
 
-impl<E: Endpoint, F: Fn() -> Option<E>> SagaClient<'_, F> {
+impl ShopClient<'_> {
     /// Retries an order under its key until the saga answers, and sometimes cancels it meanwhile.
     pub(crate) async fn place(&self, number: u64, rng: &mut Rng) -> AnsweredOrder {
         let kinds =
@@ -39,10 +35,10 @@ impl<E: Endpoint, F: Fn() -> Option<E>> SagaClient<'_, F> {
         let key = order.id.to_string();
         let cancel = async {
             if rng.u8(0..4) == 0 {
-                self.host.sleep(Duration::from_millis(rng.u64(0..600))).await;
+                self.0.host.sleep(Duration::from_millis(rng.u64(0..600))).await;
                 let cancel =
                     async move |node: Node| node.saga::<Order>(&key).cancel("on purpose").await;
-                (self.any_node)()?.call(cancel).await;
+                self.0.any()?.call(cancel).await;
             }
             Some(())
         };
@@ -52,20 +48,30 @@ impl<E: Endpoint, F: Fn() -> Option<E>> SagaClient<'_, F> {
 
     /// Begins or joins the saga of `order`.
     pub(crate) async fn answer(&self, order: &Order) -> Answer<u64, Rejected> {
-        loop {
+        let attempt = |node: Node, _| {
             let (key, order) = (order.id.to_string(), order.clone());
-            let send = async move |node: Node| node.send(order).key(key).deadline(DEADLINE).await;
-            if let Some(node) = (self.any_node)()
-                && let Some(answer) = node.call(send).await
-                && matches!(
-                    fault_code(&answer),
-                    None | Some(FaultCode::SagaCancelled | FaultCode::SagaFailed)
-                )
-            {
-                return answer;
+            async move {
+                let answer = node.send(order).key(key).deadline(DEADLINE).await;
+                let code = fault_code(&answer);
+                matches!(code, None | Some(FaultCode::SagaCancelled | FaultCode::SagaFailed))
+                    .then_some(answer)
             }
-            self.host.sleep(RETRY_PAUSE).await;
-        }
+        };
+        self.0.retry(attempt).await
+    }
+
+    /// Issues a ticket, unless the node fails.
+    pub(crate) async fn issue(&self, ticket: u64) {
+        self.record(ticket, Fact::TicketIssued).await;
+    }
+
+    /// Arms an alarm of its own that fires after `wait`.
+    pub(crate) async fn arm_for(&self, wait: Duration) {
+        let fact = Fact::Armed { token: 0, wait_ms: wait.as_millis() as u64, is_date: false };
+        let attempt = |node: Node, _| async move {
+            node.send(Record { id: ALARMS, fact }).key("long alarm").await.ok()
+        };
+        self.0.retry(attempt).await;
     }
 
     /// Arms an alarm, and sometimes replaces or removes it at about its due time. The history shows which requests
@@ -76,13 +82,13 @@ impl<E: Endpoint, F: Fn() -> Option<E>> SagaClient<'_, F> {
             |rng: &mut Rng| Fact::Armed { token: rng.u64(..), wait_ms, is_date: rng.u8(0..4) == 0 };
         self.record(id, armed(rng)).await;
         if rng.bool() {
-            self.host.sleep(Duration::from_millis(wait_ms.saturating_sub(rng.u64(0..30)))).await;
+            self.0.host.sleep(Duration::from_millis(wait_ms.saturating_sub(rng.u64(0..30)))).await;
             self.record(id, if rng.bool() { armed(rng) } else { Fact::Disarmed }).await;
         }
     }
 
     async fn record(&self, id: u64, fact: Fact) {
-        if let Some(node) = (self.any_node)() {
+        if let Some(node) = self.0.any() {
             node.call(async move |node: Node| {
                 node.send(Record { id, fact }).deadline(DEADLINE).await
             })

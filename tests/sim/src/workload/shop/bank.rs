@@ -15,6 +15,7 @@ use super::messages::Rejected;
 use super::payment::Payment;
 use crate::invariants::check_same_request;
 use crate::oracle::Oracle;
+use crate::workload::coverage::Case;
 
 pub(crate) struct Bank {
     host: Arc<VirtualHost>,
@@ -39,11 +40,11 @@ impl Bank {
         self.host.now().as_millis() as u64
     }
 
-    pub(super) fn draw_time(&self, ms: Range<u64>) -> Duration {
+    pub(crate) fn draw_time(&self, ms: Range<u64>) -> Duration {
         Duration::from_millis(ms.start + self.host.random() % (ms.end - ms.start))
     }
 
-    pub(super) fn one_in(&self, count: u64) -> bool {
+    pub(crate) fn one_in(&self, count: u64) -> bool {
         self.host.random().is_multiple_of(count)
     }
 
@@ -63,12 +64,12 @@ impl Bank {
             if let Err(violation) = check_same_request(payment, order, cents) {
                 bank.oracle.report_violation(violation);
             }
-            let coverage = &mut bank.oracle.known.lock().coverage.sagas;
+            let coverage = &mut bank.oracle.known.lock().coverage.workload;
             if payment.refunded_ms.is_some() {
-                coverage.late_charges += 1;
+                coverage.add(Case::LateCharge, 1);
                 return Err(Rejected::Declined.into());
             }
-            coverage.repeated_charges += u64::from(payment.cents.replace(cents).is_some());
+            coverage.add(Case::RepeatedCharge, payment.cents.replace(cents).iter().len());
             if payment.is_declined { Err(Rejected::Declined.into()) } else { Ok(()) }
         })
         .await

@@ -1,0 +1,83 @@
+//! Makes backups during the faults, and restores one of them at the end of the run.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use catga::prelude::*;
+use catga::tools::{Which, restore_on, restore_to_on};
+use catga::{Backup, Offset};
+use catga_host::Host;
+use fastrand::Rng;
+
+use super::WorkloadRun;
+use super::deployment::RESTORED;
+use crate::client::Endpoint;
+use crate::cluster::endpoint::MachineEndpoint;
+use crate::workload::coverage::Case;
+use crate::{Invariant, Log, Violation};
+
+/// The directory of the backups on the disk of each machine.
+const BACKUPS: &str = "/backups";
+
+pub(super) struct MadeBackup {
+    machine: usize,
+    /// How often the disk of the machine had been replaced.
+    disk: u64,
+    backup: Backup,
+}
+
+/// Returns `None` if the node makes no backup.
+pub(super) async fn make(run: WorkloadRun<'_>, node: &MachineEndpoint<'_>) -> Option<MadeBackup> {
+    let (machine, disk) = (node.machine.number, node.machine.replacements());
+    let counted: Offset = run.world().history.lock().last_offset();
+    let backup = node.call(async |node: Node| node.backup(BACKUPS).await).await?.ok()?;
+    if backup.position.offset < counted {
+        let what = format!("{backup:?} lacks effects up to {counted}, from before its request");
+        run.simulation.oracle.report_violation(Invariant::Durability.broken(what));
+    }
+    Some(MadeBackup { machine, disk, backup })
+}
+
+/// Replaces the journal by one of the `made` backups, as the manual says. Returns the simulated time of the restore.
+pub(super) async fn restore_one(
+    run: WorkloadRun<'_>,
+    made: &[MadeBackup],
+    rng: &mut Rng,
+) -> Result<u64, Violation> {
+    let (simulation, deployment, world) = (run.simulation, run.deployment, run.world());
+    let machines = simulation.machines_in_use();
+    let kept = made.iter().filter(|made| made.disk == machines[made.machine].replacements());
+    let chosen = rng.choice(kept.collect::<Vec<_>>());
+    let machine = &machines[chosen.map_or(0, |made| made.machine)];
+    // The last backup in a directory tells the earlier ones who has been erased since.
+    let failed = |what| Invariant::Durability.broken(format!("{} {what}", machine.name()));
+    let node = machine.endpoint(&simulation.host).ok_or_else(|| failed("is down".to_owned()))?;
+    let last = make(run, &node).await.ok_or_else(|| failed("makes no backup".to_owned()))?;
+    drop(node);
+    let backup = &chosen.unwrap_or(&last).backup;
+    run.power_off().await;
+    let (host, name): (Arc<dyn Host>, _) = (machine.host.clone(), machine.name());
+    let which = Which::Number(backup.number);
+    let restored = match deployment.log {
+        Log::Server => {
+            let servers = deployment.servers(&host, &name);
+            let restored = restore_to_on(&host, servers, BACKUPS, which, RESTORED, name);
+            Box::pin(restored).await.map_err(|fault| fault.to_string())
+        }
+        _ => {
+            let restored = restore_on(&host, BACKUPS, which, RESTORED, name);
+            Box::pin(restored).await.map_err(|error| error.to_string())
+        }
+    };
+    restored.map_err(|why| failed(format!("cannot restore {backup:?}: {why}")))?;
+    deployment.is_restored.store(true, Ordering::Relaxed);
+    simulation.monitor.begin_again();
+    world.history.lock().rewind(backup.position.offset);
+    // Steps run again, and may have other results.
+    world.bank.payments().clear();
+    world.caches.lock().clear();
+    world.count(Case::RestoredBackup, 1);
+    let at_ms = world.bank.now_ms();
+    machine.start(&simulation.tuning);
+    run.start_all().await.map(|()| at_ms)
+}

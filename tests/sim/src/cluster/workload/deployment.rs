@@ -1,0 +1,90 @@
+//! What a machine starts in a run of the workload: which release, on which log, in which directory.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use catga::Servers;
+use catga_core::NodeName;
+use catga_host::Host;
+use catga_tape::simulated::Server;
+use parking_lot::Mutex;
+
+use crate::Log;
+use crate::workload::coverage::Case;
+use crate::workload::features::Feature;
+use crate::workload::history::Happened;
+use crate::workload::releases::Release;
+use crate::workload::world::World;
+
+/// The data directory after a restore.
+pub(super) const RESTORED: &str = "/restored";
+
+/// How far the second release is rolled out.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Rollout {
+    NotBegun,
+    /// Each start may upgrade or downgrade its node.
+    Mixed,
+    Complete,
+}
+
+pub(in crate::cluster) struct Deployment {
+    pub(in crate::cluster) log: Log,
+    pub(in crate::cluster) world: Arc<World>,
+    pub(in crate::cluster) history_segment_bytes: u64,
+    /// Only [`Log::Server`] uses it.
+    pub(super) server: Server,
+    pub(super) rollout: Mutex<Rollout>,
+    pub(super) has_grown: AtomicBool,
+    pub(super) is_restored: AtomicBool,
+}
+
+impl Deployment {
+    pub(super) fn new(log: Log, world: World, history_segment_bytes: u64) -> Self {
+        Self {
+            log,
+            history_segment_bytes,
+            server: Server::new(world.host.clone(), world.host.random()),
+            world: Arc::new(world),
+            rollout: Mutex::new(Rollout::NotBegun),
+            has_grown: AtomicBool::new(false),
+            is_restored: AtomicBool::new(false),
+        }
+    }
+
+    pub(in crate::cluster) fn is_single(&self) -> bool {
+        self.log == Log::One || self.log == Log::Growing && !self.has_grown.load(Ordering::Relaxed)
+    }
+
+    /// The data directory, if it is not the usual one.
+    pub(in crate::cluster) fn restored_dir(&self) -> Option<&'static str> {
+        self.is_restored.load(Ordering::Relaxed).then_some(RESTORED)
+    }
+
+    /// Connects a new process of the machine `host` to the simulated server.
+    pub(in crate::cluster) fn servers(&self, host: &Arc<dyn Host>, name: &str) -> Servers {
+        let (store, courier) = self.server.connect(host, NodeName::new(name));
+        Servers::connected(store, courier)
+    }
+
+    /// Chooses the release for a machine that last ran the `former` one.
+    pub(in crate::cluster) fn next_release(&self, former: Release) -> Release {
+        let world = &self.world;
+        // From the first event of the new schema on, the first release cannot serve.
+        let is_new = |what: &Happened| matches!(what, Happened::Paid { is_upcast: false, .. });
+        let next = match *self.rollout.lock() {
+            _ if !world.has(Feature::Releases) => Release::First,
+            Rollout::NotBegun => Release::First,
+            Rollout::Mixed
+                if world.bank.one_in(3) && !world.history.lock().events().any(is_new) =>
+            {
+                Release::First
+            }
+            Rollout::Mixed | Rollout::Complete => Release::Second,
+        };
+        if next != former {
+            world.count(if next == Release::Second { Case::Upgrade } else { Case::Downgrade }, 1);
+        }
+        next
+    }
+}

@@ -1,0 +1,311 @@
+//! Waits until the work of a phase is complete, and then checks the invariants of the workload.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga::prelude::*;
+use catga_host::{Host, timeout};
+
+use super::WorkloadRun;
+use super::disturbance::SKEW_MAX_MS;
+use super::load::Answers;
+use crate::client::Endpoint;
+use crate::cluster::machine::Machine;
+use crate::invariants::{
+    Excuses, Forgettable, SERVE_WAIT, check_delivery_order, check_history_of, check_model,
+    check_no_secret, check_order, check_people, check_repeated, check_steps, check_tickets,
+    check_timers, check_views, missing_delivery, missing_effect, open_work, unexplained_finding,
+};
+use crate::workload::coverage::Case;
+use crate::workload::features::Feature;
+use crate::workload::history::Happened;
+use crate::workload::program::OUTBOX;
+use crate::workload::requests::{Request, Response};
+use crate::workload::shop::client::ShopClient;
+use crate::workload::shop::messages::Fact;
+use crate::{Invariant, Log, Violation};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Time for the compactions that follow the last forgetting.
+const COMPACTION_TIME: Duration = Duration::from_secs(1);
+
+/// No timer of the shop is longer, except the one that waits through the downtime.
+const TIMER_MAX_MS: u64 = 10_000;
+
+/// One of this many requests is sent again in each phase.
+const REPEATED: usize = 4;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// The faults have ended.
+    Healed,
+    /// All nodes have started again after a power cut.
+    Restarted,
+    /// A backup was restored at this simulated time. The external systems still know what happened after it.
+    Restored { at_ms: u64 },
+}
+
+pub(super) struct Inspection<'a> {
+    pub(super) run: WorkloadRun<'a>,
+    pub(super) answers: &'a Answers,
+    pub(super) phase: Phase,
+}
+
+impl Inspection<'_> {
+    pub(super) async fn check(self) -> Result<(), Violation> {
+        let checked = self.check_all().await;
+        checked.map_err(|it| Violation { what: format!("{:?}: {}", self.phase, it.what), ..it })
+    }
+
+    async fn check_all(&self) -> Result<(), Violation> {
+        let (simulation, world) = (self.run.simulation, self.run.world());
+        let second = (simulation.host.wall_ms() - SKEW_MAX_MS) / 1000;
+        self.until_ok(|| self.pending_work(second)).await?;
+        self.check_history()?;
+        self.run.wait_for_answers(Box::pin(self.repeat_requests())).await?;
+        if self.phase != Phase::Healed && world.has(Feature::Forgetting) {
+            self.until_ok(|| self.pending_forgetting()).await??;
+            simulation.host.sleep(COMPACTION_TIME).await;
+        }
+        let erased = self.answers.requests.iter().filter_map(|answered| match answered {
+            (Request::Erase { person }, Response::Done(_)) => Some(*person),
+            _ => None,
+        });
+        let erased: BTreeSet<_> = erased.collect();
+        for machine in simulation.machines_in_use() {
+            let world = || Arc::clone(world);
+            self.until_ok(|| ask(self.run, machine, |node| check_views(node, world()))).await??;
+            let events = || ask(self.run, machine, |node| check_history_of(node, world()));
+            world().count(Case::ForgottenEvent, self.until_ok(events).await??);
+            let people = |node| check_people(node, world(), erased.clone());
+            self.until_ok(|| ask(self.run, machine, people)).await??;
+            check_no_secret(&machine.name(), machine.host.disk())?;
+        }
+        simulation.oracle.verdict()
+    }
+
+    /// Repeats `look` until it no longer describes something that is pending.
+    async fn until_ok<T, F>(&self, look: impl Fn() -> F) -> Result<T, Violation>
+    where
+        F: Future<Output = Result<T, String>>,
+    {
+        let (simulation, pending) = (self.run.simulation, RefCell::default());
+        let done = async {
+            loop {
+                simulation.oracle.verdict()?;
+                simulation.machines_in_use().iter().try_for_each(Machine::check_start)?;
+                match Box::pin(look()).await {
+                    Ok(seen) => return Ok(seen),
+                    Err(what) => *pending.borrow_mut() = what,
+                }
+                simulation.host.sleep(POLL_INTERVAL).await;
+            }
+        };
+        simulation.oracle.known.lock().coverage.evaluated.count(Invariant::Completion);
+        timeout(&*simulation.host, SERVE_WAIT, done).await.unwrap_or_else(|_| {
+            Err(Invariant::Completion.broken(format!("after {SERVE_WAIT:?}: {}", pending.take())))
+        })
+    }
+
+    fn restored_ms(&self) -> Option<u64> {
+        if let Phase::Restored { at_ms } = self.phase { Some(at_ms) } else { None }
+    }
+
+    /// Fails with a description of work that is due. The schedule must have reached `second`.
+    async fn pending_work(&self, second: u64) -> Result<(), String> {
+        open_work_or_finding(self.run, self.phase).await?;
+        let (world, mut requests) = (self.run.world(), self.answers.requests.clone());
+        let history = world.history.lock();
+        // After a restore only a topic still has its commands.
+        let is_listed = |it: &Request| matches!(it, Request::Post { is_queued: false, .. });
+        requests.retain(|(request, _)| self.restored_ms().is_none() || is_listed(request));
+        if let Some(request) = missing_effect(&history, &requests) {
+            return Err(format!("{request:?} has no effect"));
+        }
+        let is_due = |fact| matches!(fact, Fact::Scheduled(at) if at >= second);
+        if world.has(Feature::Schedules) && !history.facts().iter().any(|it| is_due(it.fact)) {
+            return Err("the schedule does not fire".to_owned());
+        }
+        drop(history);
+        for Reader { name, tokens, may_miss, .. } in self.readers() {
+            let history = world.history.lock();
+            let forgettable = Forgettable::of(&history);
+            let is_excused = |token| may_miss && forgettable.has(token);
+            if let Some(token) = missing_delivery(&history, &tokens, is_excused) {
+                return Err(format!("{name} has not got {token}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails with a node that still shows events which are due to be forgotten.
+    async fn pending_forgetting(&self) -> Result<Result<(), Violation>, String> {
+        let world = self.run.world();
+        let due = Forgettable::of(&world.history.lock()).count();
+        for machine in self.run.simulation.machines_in_use() {
+            match ask(self.run, machine, |node| check_history_of(node, Arc::clone(world))).await? {
+                Ok(forgotten) if forgotten < due => {
+                    return Err(format!("{} forgets {forgotten} of {due} events", machine.name()));
+                }
+                Ok(_) => {}
+                Err(violation) => return Ok(Err(violation)),
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// What the subscribers and the outbox have delivered.
+    fn readers(&self) -> Vec<Reader> {
+        let (world, mut readers) = (self.run.world(), Vec::new());
+        let is_first_journal = self.restored_ms().is_none();
+        let reader = |name: &str, tokens| Reader::new(name.to_owned(), tokens);
+        if world.has(Feature::Subscribers) {
+            let history = world.history.lock();
+            let tallied = history.events().filter_map(|what| match what {
+                Happened::Tallied(tallied) => Some(tallied.token),
+                _ => None,
+            });
+            readers.push(Reader { may_repeat: false, ..reader("the tally", tallied.collect()) });
+            for machine in self.run.simulation.machines_in_use() {
+                let cached = world.caches.lock().get(&machine.number).cloned().unwrap_or_default();
+                let may_miss = began_empty(self.run, machine, self.phase);
+                let name = format!("the cache of {}", machine.name());
+                readers.push(Reader { may_miss, ..Reader::new(name, cached) });
+            }
+        }
+        if world.has(Feature::Subscribers) && is_first_journal {
+            // Between its two names, the subscriber delays no forgetting. The hand-over brings earlier events.
+            let is_renamed = world.has(Feature::Releases);
+            let mails = reader("the mailer", world.mails.lock().clone());
+            readers.push(Reader { may_miss: is_renamed, is_ordered: !is_renamed, ..mails });
+        }
+        if world.has(Feature::Bridges) && is_first_journal {
+            #[derive(Deserialize)]
+            struct Published {
+                token: u64,
+            }
+            let messages = world.broker.topic(OUTBOX).messages();
+            let tokens =
+                messages.iter().map(|it| it.json::<Published>().expect("it is JSON").token);
+            world.count(Case::PublishedEvent, usize::from(!messages.is_empty()));
+            readers.push(reader("the outbox", tokens.collect()));
+        }
+        readers
+    }
+
+    /// Checks what follows from the history, the answers and the external systems.
+    fn check_history(&self) -> Result<(), Violation> {
+        let (simulation, world) = (self.run.simulation, self.run.world());
+        let (readers, history) = (self.readers(), world.history.lock());
+        let (facts, mut coverage) = (history.facts(), crate::Coverage::default());
+        check_model(&history, &self.answers.requests, &mut coverage)?;
+        for Reader { name, tokens, may_repeat, .. } in readers.iter().filter(|it| it.is_ordered) {
+            check_delivery_order(&history, (name, tokens), *may_repeat, &mut coverage)?;
+        }
+        let led = simulation.machines.iter().flat_map(|it| it.led_from_restart_ms.lock().clone());
+        let restarts: Vec<_> = led.collect();
+        // Each such start compares the wall clocks of two machines.
+        let error_ms = |at_ms: u64| {
+            let recent = at_ms.saturating_sub(TIMER_MAX_MS)..=at_ms;
+            2 * SKEW_MAX_MS * restarts.iter().filter(|start| recent.contains(start)).count() as u64
+        };
+        check_timers(&facts, error_ms, self.restored_ms(), &mut coverage)?;
+        check_tickets(&facts, &mut coverage)?;
+        if self.restored_ms().is_some() {
+            return check_steps(&facts);
+        }
+        let payments: Vec<_> = world.bank.payments().values().cloned().collect();
+        for order in &self.answers.orders {
+            check_order(order, &facts, &payments, &mut coverage)?;
+        }
+        if self.phase == Phase::Restarted {
+            let mails = world.mails.lock();
+            let distinct = mails.iter().collect::<BTreeSet<_>>().len();
+            coverage.workload.add(Case::Mail, distinct);
+            coverage.workload.add(Case::RepeatedMail, mails.len() - distinct);
+            simulation.oracle.known.lock().coverage += coverage;
+        }
+        Ok(())
+    }
+
+    /// Sends some requests again under their keys, and each order.
+    async fn repeat_requests(&self) -> Result<(), Violation> {
+        let (world, nodes) = (self.run.world(), self.run.nodes());
+        let kept: BTreeSet<_> = world.history.lock().changes().map(|it| it.token).collect();
+        let is_repeatable = |request: &Request| match (request, self.restored_ms()) {
+            (Request::Post { .. } | Request::Erase { .. }, _) => false,
+            (_, None) => true,
+            (_, Some(_)) => request.token().is_some_and(|token| kept.contains(&token)),
+        };
+        let requests = self.answers.requests.iter().filter(|(request, _)| is_repeatable(request));
+        for (request, first) in
+            requests.skip(world.host.random() as usize % REPEATED).step_by(REPEATED)
+        {
+            check_repeated(request, first, &request.send(nodes, world).await)?;
+            world.count(Case::RepeatedKey, 1);
+        }
+        for (order, first) in self.answers.orders.iter().filter(|_| self.phase == Phase::Healed) {
+            let again = ShopClient(nodes).answer(order).await;
+            if again != *first {
+                let what = format!("{order:?} has answered {first:?}, and then {again:?}");
+                return Err(Invariant::Sagas.broken(what));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A subscriber or an outbox, with the tokens of the changes that it has delivered.
+struct Reader {
+    name: String,
+    tokens: Vec<u64>,
+    /// It may lack events that were forgotten.
+    may_miss: bool,
+    may_repeat: bool,
+    is_ordered: bool,
+}
+
+impl Reader {
+    fn new(name: String, tokens: Vec<u64>) -> Self {
+        Self { name, tokens, may_miss: false, may_repeat: true, is_ordered: true }
+    }
+}
+
+/// Fails with an open saga or send, or with a finding that has no cause.
+pub(super) async fn open_work_or_finding(run: WorkloadRun<'_>, phase: Phase) -> Result<(), String> {
+    let mut pending = Vec::new();
+    for machine in run.simulation.machines_in_use() {
+        let began_empty = began_empty(run, machine, phase);
+        let excuses = Excuses { features: run.world().features, began_empty };
+        let finding = async move |node: Node| Ok(unexplained_finding(&node, excuses));
+        pending.extend(ask(run, machine, finding).await?);
+    }
+    let machines = run.simulation.machines_in_use();
+    let machine = &machines[run.world().host.random() as usize % machines.len()];
+    pending.extend(ask(run, machine, open_work).await.unwrap_or_else(Some));
+    if pending.is_empty() { Ok(()) } else { Err(pending.join("; ")) }
+}
+
+/// True if the node of `machine` has begun without data when events may have been forgotten.
+fn began_empty(run: WorkloadRun<'_>, machine: &Machine, phase: Phase) -> bool {
+    let has_joined = run.deployment.log == Log::Growing && machine.number > 0;
+    has_joined || machine.replacements() > 0 || matches!(phase, Phase::Restored { .. })
+}
+
+/// Runs `question` on the node of `machine`, and describes a failure.
+async fn ask<T, F>(
+    run: WorkloadRun<'_>,
+    machine: &Machine,
+    question: impl FnOnce(Node) -> F + Send,
+) -> Result<T, String>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<T, Fault>> + Send + 'static,
+{
+    let endpoint = machine.endpoint(&run.simulation.host).ok_or_else(|| machine.describe())?;
+    let answer = endpoint.call(question).await.ok_or_else(|| machine.describe())?;
+    answer.map_err(|fault| format!("{} fails with {fault}", machine.name()))
+}

@@ -1,0 +1,93 @@
+//! Sends the requests of a run, spread over its time, and collects their answers.
+
+use std::time::Duration;
+
+use catga_host::Host;
+use fastrand::Rng;
+use futures_util::future::{join, join_all, join4};
+
+use super::WorkloadRun;
+use super::backups::{self, MadeBackup};
+use crate::workload::features::{Feature, Features};
+use crate::workload::requests::{Request, Response};
+use crate::workload::shop::client::{AnsweredOrder, ShopClient};
+
+/// The average time between two orders, and between two alarms.
+const ORDER_INTERVAL_MS: u64 = 200;
+
+/// The average time between two bursts of other requests.
+const BURST_INTERVAL_MS: u64 = 120;
+
+/// The requests of a burst begin within this time.
+const BURST_MS: u64 = 15;
+
+const BACKUPS: usize = 3;
+
+pub(super) struct Answers {
+    pub(super) requests: Vec<(Request, Response)>,
+    pub(super) orders: Vec<AnsweredOrder>,
+    pub(super) backups: Vec<MadeBackup>,
+}
+
+pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) -> Answers {
+    let (world, nodes, shop) = (run.world(), run.nodes(), &ShopClient(run.nodes()));
+    let (host, ms) = (&*world.host, ticks.as_millis() as u64);
+    let count = |feature, count: u64| 0..if world.has(feature) { count } else { 0 };
+    let requests =
+        draw_requests(world.features, ms, &mut rng).into_iter().map(|(at_ms, request)| {
+            Box::pin(async move {
+                host.sleep(Duration::from_millis(at_ms)).await;
+                let response = request.send(nodes, world).await;
+                (request, response)
+            })
+        });
+    let orders = count(Feature::Sagas, ms / ORDER_INTERVAL_MS).map(|number| {
+        let mut rng = rng.fork();
+        Box::pin(async move {
+            host.sleep(ticks.mul_f64(rng.f64())).await;
+            let ticket = async {
+                if number % 4 == 0 {
+                    shop.issue(number).await
+                }
+            };
+            join(shop.place(number, &mut rng), ticket).await.0
+        })
+    });
+    let orders = join_all(orders);
+    let alarms = count(Feature::Sends, ms / ORDER_INTERVAL_MS).map(|_| {
+        let mut rng = rng.fork();
+        Box::pin(async move {
+            host.sleep(ticks.mul_f64(rng.f64())).await;
+            shop.arm(&mut rng).await;
+        })
+    });
+    let alarms = join_all(alarms);
+    let backups = count(Feature::Backups, BACKUPS as u64).map(|_| {
+        let at = ticks.mul_f64(rng.f64());
+        Box::pin(async move {
+            host.sleep(at).await;
+            backups::make(run, &nodes.any()?).await
+        })
+    });
+    let (requests, orders, _, backups) =
+        join4(join_all(requests), orders, alarms, join_all(backups)).await;
+    Answers { requests, orders, backups: backups.into_iter().flatten().collect() }
+}
+
+/// Returns the requests to accounts, wallets and names, each with its time in milliseconds.
+fn draw_requests(features: Features, ms: u64, rng: &mut Rng) -> Vec<(u64, Request)> {
+    let mut requests = Vec::new();
+    if !features.has(Feature::Accounts) {
+        return requests;
+    }
+    if features.has(Feature::Snapshots) {
+        requests.push((0, Request::interest(0)));
+    }
+    let mut times: Vec<_> = (0..ms / BURST_INTERVAL_MS).map(|_| rng.u64(..ms)).collect();
+    times.sort_unstable();
+    for at_ms in times {
+        let burst = Request::draw_burst(requests.len() as u64, features, rng);
+        requests.extend(burst.into_iter().map(|request| (at_ms + rng.u64(..BURST_MS), request)));
+    }
+    requests
+}

@@ -1,0 +1,65 @@
+//! I18: after the faults, all work completes, or the health of a node names it. A finding that stays has a cause.
+//!
+//! *Source.* The liveness mode of TigerBeetle's VOPR. *Observed:* the open sagas and sends, and the findings of each
+//! node, while an [operator](crate::workload::operator) acts on findings alone. No node is restarted meanwhile, since
+//! that would hide a lost wake-up. *When:* at the end, after the restart of all nodes, and after a restore.
+
+use catga::Message;
+use catga::prelude::*;
+
+use crate::workload::features::{Feature, Features};
+use crate::workload::shop::messages::Refund;
+
+/// Describes a saga or a send that has not ended.
+pub(crate) async fn open_work(node: Node) -> Result<Option<String>, Fault> {
+    if let Some(open) = node.sagas().list(None, "", 1).await?.items.pop() {
+        let status = node.sagas().get(&open.command, &open.key, None).status().await?;
+        let steps: Vec<_> = status.steps.iter().map(|step| (&step.name, step.state)).collect();
+        return Ok(Some(format!("{open:?} is open: {steps:?}")));
+    }
+    let mut from = Some(String::new());
+    while let Some(name) = from {
+        let page = node.sends().list(&name, 1000).await?;
+        // A refund stays pending if its charge never succeeded: it is sent again after a day.
+        if let Some(send) = page.items.iter().find(|send| send.command != Refund::NAME) {
+            return Ok(Some(format!("{send:?} has not run")));
+        }
+        from = page.next;
+    }
+    Ok(None)
+}
+
+/// What has happened in a run that may leave a finding.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Excuses {
+    pub(crate) features: Features,
+    /// The node has begun without data, by a replacement, a restore or as a new member.
+    pub(crate) began_empty: bool,
+}
+
+impl Excuses {
+    /// True if a reader may have begun after events were forgotten.
+    pub(crate) fn may_miss_events(self) -> bool {
+        self.features.has(Feature::Ending)
+            && (self.began_empty || self.features.has(Feature::Releases))
+    }
+}
+
+/// Describes a finding of `node` that the run does not explain.
+pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<String> {
+    let has = |feature| excuses.features.has(feature);
+    let is_explained = |code| match code {
+        // A disk fault may also have cost the checkpoint of a view.
+        "view-incomplete" => has(Feature::Ending),
+        "subscriber-missed-events" => excuses.may_miss_events(),
+        // A retried dead letter is stored after newer effects.
+        "view-unproven" => has(Feature::Tables),
+        // The node repeats its rehearsal only after a minute.
+        "rehearsal-failed" => has(Feature::Releases),
+        // A removed and an added step look like a renamed one.
+        "step-in-doubt" => has(Feature::Releases),
+        _ => false,
+    };
+    let finding = node.health().findings.into_iter().find(|it| !is_explained(it.code))?;
+    Some(format!("{} has the finding {}: {}", node.name(), finding.code, finding.message))
+}

@@ -1,0 +1,55 @@
+//! I19: each projection and table equals a fold of the whole history, or its node says that it is incomplete.
+//!
+//! *Source.* The rules of views in the manual. *Observed:* linearizable queries and the findings of each node. *When:*
+//! at the end, after the restart of all nodes, and after a restore.
+
+use std::sync::Arc;
+
+use catga::prelude::*;
+
+use super::Invariant;
+use crate::Violation;
+use crate::workload::coverage::Case;
+use crate::workload::features::Feature;
+use crate::workload::history::Happened;
+use crate::workload::releases::{PROJECTION, Sums, SumsOfProjection, SumsOfTable, TABLE};
+use crate::workload::world::World;
+
+/// Compares the views of `node` with the history, which must not change meanwhile.
+pub(crate) async fn check_views(
+    node: Node,
+    world: Arc<World>,
+) -> Result<Result<(), Violation>, Fault> {
+    let mut shown =
+        vec![(PROJECTION, node.ask(SumsOfProjection).await.map_err(Failure::into_fault)?)];
+    if world.has(Feature::Tables) {
+        shown.push((TABLE, node.ask(SumsOfTable).await.map_err(Failure::into_fault)?));
+    }
+    let (mut expected, mut upcasts) = (Sums::default(), 0);
+    for what in world.history.lock().events() {
+        match what {
+            Happened::Changed(changed) => expected.add(changed.account, changed.moved_cents()),
+            Happened::Paid { wallet, cents, is_upcast, .. } => {
+                expected.add(*wallet, *cents);
+                upcasts += usize::from(*is_upcast && world.has(Feature::Releases));
+            }
+            _ => {}
+        }
+    }
+    let findings = node.health().findings;
+    for (view, sums) in shown {
+        world.oracle.known.lock().coverage.evaluated.count(Invariant::Views);
+        let mut own = findings.iter().filter(|it| it.parameters.values().any(|name| name == view));
+        if sums == expected {
+            world.count(Case::EqualTable, usize::from(view == TABLE));
+            world.count(Case::UpcastEvent, upcasts);
+        } else if own.any(|finding| finding.code == "view-incomplete") {
+            world.count(Case::IncompleteView, 1);
+        } else {
+            let what =
+                format!("`{view}` of {} has {sums:?}, and the history {expected:?}", node.name());
+            return Ok(Err(Invariant::Views.broken(what)));
+        }
+    }
+    Ok(Ok(()))
+}

@@ -1,0 +1,18 @@
+//! The program that uses every durable feature at once, with its clients, its operator and the systems that it calls.
+//!
+//! A seed selects the [features](features::Feature). In go the requests of the clients. Out come their answers, the
+//! [history](history::History) of all effects that counted, and what has reached the [world](world::World). The
+//! invariants compare these with each other and with what the nodes show.
+
+pub(crate) mod accounts;
+pub(crate) mod coverage;
+pub(crate) mod database;
+pub(crate) mod features;
+pub(crate) mod history;
+pub(crate) mod names;
+pub(crate) mod operator;
+pub(crate) mod program;
+pub(crate) mod releases;
+pub(crate) mod requests;
+pub(crate) mod shop;
+pub(crate) mod world;

@@ -1,0 +1,116 @@
+//! The model's copy of the history. It is taken from the effects as the engines count them, so it depends on no file and
+//! no reader of a node, and forgets nothing.
+
+use std::collections::BTreeMap;
+
+use catga::{Message, Offset, RecordedEvent};
+use catga_core::NewEvent;
+use serde::de::DeserializeOwned;
+
+use super::accounts::{Changed, Earned, Tallied};
+use super::names::Toggled;
+use super::releases::{first, second};
+use super::shop::messages::Recorded;
+
+/// An event of the workload.
+#[derive(Clone, Debug)]
+pub(crate) enum Happened {
+    Changed(Changed),
+    Earned(Earned),
+    Tallied(Tallied),
+    Toggled(Toggled),
+    /// A payment, in either version.
+    Paid {
+        wallet: u64,
+        token: u64,
+        cents: i64,
+        is_upcast: bool,
+    },
+    Recorded(Recorded),
+}
+
+/// An event at its place.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(crate) offset: Offset,
+    pub(crate) event: NewEvent,
+    pub(crate) what: Happened,
+}
+
+impl Entry {
+    pub(crate) fn is(&self, shown: &RecordedEvent) -> bool {
+        let Self { offset, event, .. } = self;
+        (shown.meta.position.offset, &shown.meta.stream) == (*offset, &event.stream)
+            && (&*shown.name, &shown.payload) == (&*event.name, &event.payload)
+    }
+}
+
+/// The events of the workload, by the offset of their effect.
+#[derive(Debug, Default)]
+pub(crate) struct History(BTreeMap<Offset, Vec<Entry>>);
+
+impl History {
+    /// Adds an effect, unless another node has counted it before.
+    pub(crate) fn add(&mut self, offset: Offset, events: &[NewEvent]) {
+        let entry = |event: &NewEvent| {
+            decode(event).map(|what| Entry { offset, event: event.clone(), what })
+        };
+        self.0.entry(offset).or_insert_with(|| events.iter().filter_map(entry).collect());
+    }
+
+    /// Removes the effects after `offset`, as a restore does.
+    pub(crate) fn rewind(&mut self, offset: Offset) {
+        self.0.retain(|at, _| *at <= offset);
+    }
+
+    pub(crate) fn last_offset(&self) -> Offset {
+        self.0.last_key_value().map_or(Offset::ZERO, |(offset, _)| *offset)
+    }
+
+    pub(crate) fn entries(&self) -> impl DoubleEndedIterator<Item = &Entry> {
+        self.0.values().flatten()
+    }
+
+    pub(crate) fn events(&self) -> impl Iterator<Item = &Happened> {
+        self.entries().map(|entry| &entry.what)
+    }
+
+    pub(crate) fn changes(&self) -> impl Iterator<Item = &Changed> {
+        self.events().filter_map(|what| match what {
+            Happened::Changed(changed) => Some(changed),
+            _ => None,
+        })
+    }
+
+    /// The events of the shop.
+    pub(crate) fn facts(&self) -> Vec<Recorded> {
+        let facts = self.events().filter_map(|what| match what {
+            Happened::Recorded(recorded) => Some(recorded.clone()),
+            _ => None,
+        });
+        facts.collect()
+    }
+}
+
+/// Returns `None` for an event of Catga itself.
+fn decode(event: &NewEvent) -> Option<Happened> {
+    fn payload<E: DeserializeOwned>(event: &NewEvent) -> E {
+        rmp_serde::from_slice(&event.payload).expect("an event has the schema of its name")
+    }
+    Some(match (&*event.name, event.schema) {
+        (Changed::NAME, _) => Happened::Changed(payload(event)),
+        (Earned::NAME, _) => Happened::Earned(payload(event)),
+        (Tallied::NAME, _) => Happened::Tallied(payload(event)),
+        (Toggled::NAME, _) => Happened::Toggled(payload(event)),
+        (Recorded::NAME, _) => Happened::Recorded(payload(event)),
+        (first::Paid::NAME, first::Paid::VERSION) => {
+            let first::Paid { wallet, token, amount } = payload(event);
+            Happened::Paid { wallet, token, cents: amount * 100, is_upcast: true }
+        }
+        (second::Paid::NAME, _) => {
+            let second::Paid { wallet, token, amount } = payload(event);
+            Happened::Paid { wallet, token, cents: amount, is_upcast: false }
+        }
+        _ => return None,
+    })
+}

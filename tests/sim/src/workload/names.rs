@@ -1,0 +1,83 @@
+//! Names that have one holder at a time. Each event has a stream of its own, so only the guard on its tag protects them.
+
+use std::collections::BTreeSet;
+
+use catga::prelude::*;
+
+use super::accounts::Refused;
+
+/// Takes a free name, or frees a taken one.
+#[derive(Clone, Debug, Command, Serialize, Deserialize)]
+#[command(name = "name.toggle", error = Refused)]
+pub(crate) struct Toggle {
+    pub(crate) token: u64,
+    pub(crate) name: u32,
+    pub(crate) takes: bool,
+}
+
+#[derive(Clone, Debug, Event, Serialize, Deserialize)]
+#[event(name = "name.toggled", stream = Claim, key = token, tag = name)]
+pub(crate) struct Toggled {
+    pub(crate) token: u64,
+    pub(crate) name: u32,
+    pub(crate) takes: bool,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Claim;
+
+#[aggregate(name = "claim")]
+impl Claim {
+    fn toggled(&mut self, _event: &Toggled) {}
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct TakenNames(BTreeSet<u32>);
+
+#[projection(name = "taken-names", version = 1)]
+impl TakenNames {
+    fn toggled(&mut self, event: &Toggled) {
+        match event.takes {
+            true => self.0.insert(event.name),
+            false => self.0.remove(&event.name),
+        };
+    }
+}
+
+pub(super) struct NameRows;
+
+#[table(name = "names", version = 1, schema = "create table names (name integer primary key)")]
+impl NameRows {
+    fn toggled(event: &Toggled) -> Rows {
+        match event.takes {
+            true => rows!("insert or replace into names values ($1)", event.name),
+            false => rows!("delete from names where name = $1", event.name),
+        }
+    }
+}
+
+/// The service, by the view that its handler reads.
+pub(super) enum Names {
+    InProjection(View<TakenNames>),
+    InTable(Table<NameRows>),
+}
+
+#[service]
+impl Names {
+    async fn toggle(&self, cmd: Toggle, tx: &mut Tx) -> Answer<(), Refused> {
+        let Toggle { token, name, takes } = cmd;
+        let is_taken = match self {
+            Self::InProjection(view) => view.read(|taken| taken.0.contains(&name))?,
+            Self::InTable(table) => {
+                let sql = "select name from names where name = $1";
+                table.row::<u32>(sql, (name,)).await?.is_some()
+            }
+        };
+        if is_taken == takes {
+            return Err(Refused::Unchanged.into());
+        }
+        tx.require(Tag::new("name", &name));
+        tx.append(Toggled { token, name, takes });
+        Ok(())
+    }
+}

@@ -1,0 +1,62 @@
+//! The operator, who does what the manual says about each finding of a node's health, and nothing else. So work that
+//! stops without a finding never completes.
+
+use std::sync::Arc;
+
+use catga::prelude::*;
+use catga::status::{Finding, SagaState};
+
+use super::coverage::Case;
+use super::world::World;
+
+/// Acts on the findings of `node`. A failed action is repeated at the next visit, since its finding stays.
+pub(crate) async fn visit(node: Node, world: Arc<World>) {
+    for finding in node.health().findings {
+        if let Err(fault) = act(&node, &finding, &world).await {
+            world.host.trace().note(format_args!("operator at {}: {fault}", finding.code));
+        }
+    }
+}
+
+async fn act(node: &Node, finding: &Finding, world: &World) -> Result<(), Fault> {
+    let parameter = |name: &str| finding.parameters.get(name).map_or("", String::as_str);
+    match finding.code {
+        "dead-letters" => {
+            world.count(Case::DeadLetter, retry(node, parameter("subscriber")).await?)
+        }
+        "table-dead-letters" => {
+            world.count(Case::TableLetter, retry(node, parameter("table")).await?);
+        }
+        "subscriber-without-owner" if parameter("subscriber") == "mail" => {
+            node.hand_over_subscriber("mail", "letters").await?;
+            world.count(Case::HandOver, 1);
+        }
+        "sagas-paused" => {
+            for paused in node.sagas().list(Some(SagaState::Paused), "", 100).await?.items {
+                let saga = node.sagas().get(&paused.command, &paused.key, None);
+                match paused.reason.unwrap_or_default() {
+                    // The only step that a release renames.
+                    reason if reason.contains("`quote`") && reason.contains("`price`") => {
+                        saga.accept().await?;
+                        world.count(Case::PausedSaga, 1);
+                    }
+                    // An erasure has hidden the reason, so the saga must pause again.
+                    reason if reason.contains("withheld") => saga.retry().await?,
+                    _ => {}
+                }
+            }
+        }
+        "restored-jobs-held" => node.resume_restored().await?,
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Retries the dead letters of a subscriber or a table, and returns their number.
+async fn retry(node: &Node, name: &str) -> Result<usize, Fault> {
+    let letters = node.dead_letters(name).await?;
+    for letter in &letters {
+        node.retry_dead_letter(name, letter.position, letter.index).await?;
+    }
+    Ok(letters.len())
+}

@@ -1,0 +1,84 @@
+//! Assembles the program of one node from the features of the run.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga::bridges::{Inbox, Outbox};
+use catga::{Builder, Limits, RootKeys};
+
+use super::accounts::{Accounts, ChangeAccount, Changed, Observers};
+use super::database::Database;
+use super::features::Feature;
+use super::names::Names;
+use super::releases::{Release, first, second};
+use super::shop::service::Shop;
+use super::world::World;
+
+/// The name of the queue and of the topic from which the inboxes take commands.
+pub(crate) const QUEUE: &str = "queued-changes";
+pub(crate) const TOPIC: &str = "listed-changes";
+
+/// The topic of the outbox.
+pub(crate) const OUTBOX: &str = "changes";
+
+/// Adds the program to the node of a machine.
+pub(crate) fn add_to(
+    builder: Builder,
+    world: &Arc<World>,
+    machine: usize,
+    release: Release,
+    database: &Database,
+) -> Builder {
+    let has_tables = world.has(Feature::Tables);
+    let mut builder = builder.tables(database.clone()).service(|_| Accounts);
+    builder = Shop::add_to(builder, world, release);
+    builder = match release {
+        Release::First => builder.service(move |wiring| first::Wallets {
+            totals: wiring.projection(),
+            entries: has_tables.then(|| wiring.table()),
+        }),
+        Release::Second => builder.service(move |wiring| second::Wallets {
+            totals: wiring.projection(),
+            entries: has_tables.then(|| wiring.table()),
+        }),
+    };
+    if world.has(Feature::Guards) {
+        builder = builder.service(move |wiring| match has_tables {
+            true => Names::InTable(wiring.table()),
+            false => Names::InProjection(wiring.projection()),
+        });
+    }
+    if world.has(Feature::Subscribers) {
+        let (observers, world) =
+            (Observers { world: Arc::clone(world), machine }, Arc::clone(world));
+        builder = builder.service(|_| observers);
+        builder = match release {
+            Release::First => builder.service(|_| first::Mailer(world)),
+            Release::Second => builder.service(|_| second::Mailer(world)),
+        };
+    }
+    if world.has(Feature::Erasure) {
+        builder = builder.personal_data(RootKeys::parse(&"5e".repeat(32)).expect("it is a key"));
+    }
+    if world.has(Feature::Bridges) {
+        let broker = &world.broker;
+        builder = builder
+            .take(Inbox::new(QUEUE, broker.queue(QUEUE)).command::<ChangeAccount>())
+            .take(Inbox::new(TOPIC, broker.topic(TOPIC)).command::<ChangeAccount>())
+            .publish(Outbox::new(OUTBOX, broker.topic(OUTBOX)).event::<Changed>().from_start());
+    }
+    builder
+}
+
+/// Shortens the periods of the features that are on, so that they act within a run.
+pub(crate) fn shorten(limits: &mut Limits, world: &World) {
+    let period = |feature| match world.has(feature) {
+        true => Duration::from_millis(300),
+        false => Duration::from_hours(24),
+    };
+    limits.forget_interval = period(Feature::Forgetting);
+    limits.compaction_interval = period(Feature::Compaction);
+    if world.has(Feature::Forgetting) {
+        limits.ended_sagas = Duration::from_secs(1);
+    }
+}

@@ -1,0 +1,59 @@
+//! The parts of the program that differ between its two releases.
+//!
+//! | | first | second |
+//! |---|---|---|
+//! | the amount of a payment, in its command and its event | euros | cents, in version 2 |
+//! | the projection and the table | version 1 | version 2 |
+//! | the subscriber that mails | `mail` | `letters` |
+//! | the steps of an [order](super::shop::service) | `quote`, `label`, `stamp`, `fax` | `price`, `stamp`, `label`, `survey` |
+
+pub(crate) mod first;
+pub(crate) mod second;
+
+use std::collections::BTreeMap;
+
+use catga::prelude::*;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Release {
+    #[default]
+    First,
+    Second,
+}
+
+/// The name of the projection that sums up changes and payments.
+pub(crate) const PROJECTION: &str = "sums";
+
+/// The name of the table that has a row for each.
+pub(crate) const TABLE: &str = "entries";
+
+/// The number of events and their cents, by account. Wallets have other numbers than accounts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Sums(BTreeMap<u64, (u64, i64)>);
+
+impl Sums {
+    pub(crate) fn add(&mut self, account: u64, cents: i64) {
+        let sum = self.0.entry(account).or_default();
+        *sum = (sum.0 + 1, sum.1 + cents);
+    }
+}
+
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "sums.of-projection", reply = Sums, level = Linearizable)]
+pub(crate) struct SumsOfProjection;
+
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "sums.of-table", reply = Sums, level = Linearizable)]
+pub(crate) struct SumsOfTable;
+
+/// A double fold breaks the primary key.
+fn insert(token: u64, account: u64, cents: i64) -> Rows {
+    rows!("insert into entries values ($1, $2, $3)", token as i64, account as i64, cents)
+}
+
+async fn sums_of<T: catga::TableProjection>(table: Option<&Table<T>>) -> Answer<Sums> {
+    let table = table.ok_or_else(|| Fault::invalid("this run has no tables"))?;
+    let sql = "select account, count(*), sum(cents) from entries group by account";
+    let rows: Vec<(u64, u64, i64)> = table.rows(sql, ()).await?;
+    Ok(Sums(rows.into_iter().map(|(account, count, cents)| (account, (count, cents))).collect()))
+}

@@ -1,0 +1,7 @@
+//! A shop with sagas for orders and tickets, named sends for alarms, and a schedule.
+
+pub(crate) mod bank;
+pub(crate) mod client;
+pub(crate) mod messages;
+pub(crate) mod payment;
+pub(crate) mod service;

@@ -1,0 +1,79 @@
+//! What exists outside of the nodes, and survives their crashes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use catga::bridges::MemoryBroker;
+use catga_host::Host;
+use catga_testkit::VirtualHost;
+use parking_lot::Mutex;
+
+use super::coverage::Case;
+use super::features::{Feature, Features};
+use super::history::History;
+use super::shop::bank::Bank;
+use crate::oracle::Oracle;
+
+/// Each personal value contains this text, so no disk may.
+pub(crate) const SECRET: &str = "Secretia Confidential";
+
+pub(crate) struct World {
+    pub(crate) features: Features,
+    pub(crate) host: Arc<VirtualHost>,
+    pub(crate) oracle: Arc<Oracle>,
+    pub(crate) history: Arc<Mutex<History>>,
+    pub(crate) bank: Arc<Bank>,
+    pub(crate) broker: MemoryBroker,
+    /// The tokens of the changes that were mailed, in their order.
+    pub(crate) mails: Mutex<Vec<u64>>,
+    /// The same for the subscriber of each node, by the number of its machine.
+    pub(crate) caches: Mutex<BTreeMap<usize, Vec<u64>>>,
+    /// Whether the mail server and the databases reject some changes, which then become dead letters.
+    is_picky: AtomicBool,
+}
+
+impl World {
+    pub(crate) fn new(features: Features, host: &Arc<VirtualHost>, oracle: &Arc<Oracle>) -> Self {
+        Self {
+            features,
+            host: Arc::clone(host),
+            oracle: Arc::clone(oracle),
+            history: Arc::default(),
+            bank: Bank::new(host, oracle),
+            broker: MemoryBroker::new(),
+            mails: Mutex::default(),
+            caches: Mutex::default(),
+            is_picky: AtomicBool::new(host.random().is_multiple_of(2)),
+        }
+    }
+
+    pub(crate) fn has(&self, feature: Feature) -> bool {
+        self.features.has(feature)
+    }
+
+    pub(crate) fn count(&self, case: Case, count: usize) {
+        self.oracle.known.lock().coverage.workload.add(case, count);
+    }
+
+    pub(crate) fn rejects(&self, token: u64) -> bool {
+        token % 16 == 5 && self.is_picky.load(Ordering::Relaxed)
+    }
+
+    /// Ends the faults of the external systems.
+    pub(crate) fn mend(&self) {
+        self.is_picky.store(false, Ordering::Relaxed);
+        self.broker.resume();
+    }
+
+    /// Sends the mail about a change. The answer may get lost, and an error quotes personal data.
+    pub(crate) async fn mail(&self, token: u64) -> Result<(), String> {
+        self.host.sleep(self.bank.draw_time(0..10)).await;
+        if self.rejects(token) {
+            let name = if self.has(Feature::Erasure) { SECRET } else { "the owner" };
+            return Err(format!("{name} has no mailbox"));
+        }
+        self.mails.lock().push(token);
+        if self.bank.one_in(30) { Err("no answer".to_owned()) } else { Ok(()) }
+    }
+}
