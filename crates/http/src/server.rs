@@ -249,6 +249,9 @@ impl Server {
     /// 3. It finishes the current requests, within the `drain_wait` of the node.
     /// 4. It waits for other members that may be draining too, and shuts the node down.
     ///
+    /// If the node [fails](Node::failed), as when it is removed from its cluster, the server closes the listener at once.
+    /// It still finishes the current requests before it shuts the node down and returns the error.
+    ///
     /// # Errors
     /// As [`serve`].
     ///

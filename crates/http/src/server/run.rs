@@ -1,5 +1,6 @@
 //! Starts a server, and drains it.
 
+use std::future::pending;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -113,26 +114,24 @@ impl Server {
 
         tokio::select! {
             () = connections.accept_from(&listener) => {}
-            () = stop.next() => {}
-            fault = node.failed() => {
-                node.shutdown().await;
-                return Err(ServeError::Node(fault));
+            () = stop.next() => {
+                tracing::info!(node = %node.name(), accepts_for = ?grace, "draining; a second signal stops the server at once");
             }
+            // It drains too: the process ends after this, and a request in flight may be the cause of the failure.
+            _ = node.failed() => {}
         }
         settings.drain.begin();
-        tracing::info!(node = %node.name(), accepts_for = ?grace, "draining; a second signal stops the server at once");
+        let mut failure = None;
         let (is_drained, served) = tokio::select! {
+            biased;
+            never = async { failure = Some(node.failed().await); pending().await } => never,
             is_drained = drain(&node, listener, &connections, &settings.drain, grace) => (is_drained, Ok(())),
             () = second_request(&node, &mut stop) => (false, Err(ServeError::Forced)),
-            fault = node.failed() => {
-                node.shutdown().await;
-                (false, Err(ServeError::Node(fault)))
-            }
         };
         if let Some(exit_watch) = exit_watch.filter(|_| !is_drained) {
             exit_watch.keep(&**node.host());
         }
-        served
+        failure.map_or(served, |fault| Err(ServeError::Node(fault)))
     }
 }
 
@@ -184,14 +183,14 @@ async fn drain(
     grace: Duration,
 ) -> bool {
     let host = &**node.host();
-    let _ = timeout(host, grace, connections.accept_from(&listener)).await;
+    wait_unless_failed(node, grace, connections.accept_from(&listener)).await;
     state.reject();
     let grace = grace.min(DRAIN_STEP_MAX);
-    let _ = timeout(host, grace, connections.accept_from(&listener)).await;
+    wait_unless_failed(node, grace, connections.accept_from(&listener)).await;
     // Clients in the backlog have connected already, and have a moment to send a request.
     connections.accept_pending(&listener).await;
     drop(listener);
-    let _ = timeout(host, grace, connections.closed()).await;
+    wait_unless_failed(node, grace, connections.closed()).await;
     node.sagas().release_callers();
     let wait = node.limits().drain_wait;
     let is_drained = timeout(host, wait, connections.drain()).await.is_ok();
@@ -203,9 +202,18 @@ async fn drain(
     }
     if node.cluster().status().members.len() > 1 {
         // Other members may be draining too, and their requests need this node for a quorum.
-        host.sleep(grace).await;
+        wait_unless_failed(node, grace, pending()).await;
     }
     node.shutdown().await && is_drained
+}
+
+/// Runs `work` for at most `limit`. A node that has failed is of no use to new clients or to peers, so it does not wait.
+async fn wait_unless_failed(node: &Node, limit: Duration, work: impl Future<Output = ()>) {
+    tokio::select! {
+        biased;
+        _ = node.failed() => {}
+        _ = timeout(&**node.host(), limit, work) => {}
+    }
 }
 
 #[cfg(test)]

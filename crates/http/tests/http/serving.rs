@@ -4,15 +4,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga::{Limits, Node};
+use catga::{Limits, Node, OnDisk};
 use catga_http::{Routes, ServeError, Server};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use crate::client::WAIT;
-use crate::shop::{Gate, node, routes};
+use crate::shop::{CreateOrder, Gate, Item, builder, node, routes};
 use crate::stream::{answer, rest};
 
 /// A running server, and how to stop it.
@@ -157,6 +157,42 @@ async fn draining_finishes_current_requests() {
     let got = rest(&mut stream).await;
     assert!(got.starts_with("HTTP/1.1 200 OK") && got.ends_with("\"released\""), "{got}");
     serving.ended.await.expect("no panic").expect("it ends well");
+}
+
+/// The process ends when the server returns, and with it each response that is not written yet.
+#[tokio::test]
+async fn a_failed_node_answers_its_current_requests_before_the_server_returns() {
+    for is_draining in [false, true] {
+        let (dir, gate) = (tempfile::tempdir().expect("a directory"), Arc::<Gate>::default());
+        let on_disk = builder(Limits::default(), gate.clone()).data_dir(dir.path());
+        let node = on_disk.start().await.expect("a new directory");
+        let long_grace = |server: Server| server.grace(Duration::from_secs(3600));
+        let serving = serve_routes(node.clone(), gate, routes(), long_grace).await;
+        let head = "POST /probe/wait HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\n\
+                    content-length: 2\r\nexpect: 100-continue\r\n\r\n";
+        let mut stream = serving.say(head).await;
+        let mut begun = [0; "HTTP/1.1 100 Continue\r\n\r\n".len()];
+        stream.read_exact(&mut begun).await.expect("the handler reads the body");
+        if is_draining {
+            serving.stop();
+        }
+
+        dir.close().expect("the data is removed");
+        let items = || vec![Item { product_id: "tea".into(), quantity: 1 }];
+        let order = || CreateOrder { customer_id: "ann".into(), items: items() };
+        WAIT.until_async("the node fails", async || node.send(order()).await.is_err()).await;
+        let is_closed = || std::net::TcpStream::connect(("127.0.0.1", serving.port)).is_err();
+        WAIT.until("the port is closed", is_closed).await;
+        assert!(!serving.ended.is_finished(), "the server has returned before its response");
+
+        serving.gate.released.notify_one();
+        stream.write_all(b"{}").await.expect("it takes bytes");
+        let got = rest(&mut stream).await;
+        assert!(got.starts_with("HTTP/1.1 200 OK") && got.ends_with("\"released\""), "{got}");
+        let ended = serving.ended.await.expect("no panic");
+        assert!(matches!(ended, Err(ServeError::Node(_))), "{ended:?}");
+        assert!(!node.is_running());
+    }
 }
 
 #[tokio::test]
