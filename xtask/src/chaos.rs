@@ -1,8 +1,8 @@
 //! `cargo xtask chaos`: injects faults into processes of the order cluster.
 //!
 //! The `catga-chaos` program parses the options; this command builds it and the program of the
-//! nodes in release mode. With `--over nats` it runs the distributed cluster instead, which has its
-//! own faults.
+//! nodes in release mode. With `--over nats` and without `--workload` it runs the distributed
+//! cluster instead, which has its own faults.
 
 use std::ffi::{OsStr, OsString};
 use std::process::{self, Command};
@@ -27,7 +27,8 @@ const NO_VERDICT: i32 = 3;
 
 /// Builds both programs and runs the harness.
 pub(crate) fn run(args: &Args) -> Result<()> {
-    if args.rest.iter().any(|argument| is_over(argument)) {
+    let is_workload = args.rest.iter().any(|argument| argument == "--workload");
+    if !is_workload && args.rest.iter().any(|argument| is_over(argument)) {
         let mut example = cargo();
         example.args(["run", "--release", "--package", "distributed-cluster", "--", "--chaos"]);
         return step::run(example.args(&args.rest));

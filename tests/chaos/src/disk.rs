@@ -27,10 +27,15 @@ impl Disk {
     /// # Errors
     /// If this process may not create disks.
     pub(crate) fn create(at: &Path) -> Result<Self, String> {
+        Self::of_size(at, BYTES)
+    }
+
+    /// Like [`create`](Self::create), with another size.
+    pub(crate) fn of_size(at: &Path, bytes: u64) -> Result<Self, String> {
         let image = at.with_extension("image");
         let made = || {
             fs::create_dir_all(at)?;
-            OpenOptions::new().write(true).create_new(true).open(&image)?.set_len(BYTES)
+            OpenOptions::new().write(true).create_new(true).open(&image)?.set_len(bytes)
         };
         made().map_err(|error| format!("{}: {error}", image.display()))?;
         // Without space reserved for root, so that the disk is full for all processes.

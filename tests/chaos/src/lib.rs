@@ -5,6 +5,8 @@
 //! time, and an operator requests backups. Then all faults end, every node is read and shut down,
 //! backups are restored into new clusters, and the checkers of `catga-check` examine the histories.
 //!
+//! A [`Workload`] runs a shop with sagas, a table, forgetting and compaction instead, on any [`Backend`].
+//!
 //! A failure of the harness is an error, never a verdict.
 
 mod backups;
@@ -29,8 +31,11 @@ mod restores;
 mod run;
 mod schedule;
 mod upgrade;
+mod workload;
 
 pub use self::counts::Counts;
 pub use self::plan::Plan;
 pub use self::report::Report;
 pub use self::run::run;
+pub use self::workload::node::serve_node;
+pub use self::workload::{Backend, Happened, Violation, Workload};

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
-use catga_chaos::{Plan, Report, run};
+use catga_chaos::{Backend, Plan, Report, Violation, Workload, run, serve_node};
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -19,7 +19,8 @@ const LONG: Duration = Duration::from_secs(150);
 
 /// Injects faults into an order cluster and checks the histories of its clients.
 ///
-/// `cargo xtask chaos --over nats` does the same for nodes over NATS.
+/// `--workload` runs a shop with sagas, a table and compaction instead, on any backend.
+/// Without it, `cargo xtask chaos --over nats` runs the distributed cluster.
 ///
 /// Exit code: 0 if all checks pass, 1 if one fails or is undecided, 3 if the harness fails.
 #[derive(Debug, Parser)]
@@ -45,8 +46,7 @@ struct Options {
     /// Program of the nodes [default: `order-cluster` beside this one]
     #[arg(long)]
     program: Option<PathBuf>,
-    /// Begin with this earlier build of the program, and upgrade the nodes during the faults;
-    /// `cargo xtask chaos --upgrade-from COMMIT` builds it
+    /// Begin with this earlier build of the program, and upgrade the nodes during the faults
     #[arg(long, value_name = "PROGRAM")]
     former: Option<PathBuf>,
     /// Connect the nodes through proxies instead of network namespaces: proxies can delay, trickle
@@ -59,19 +59,45 @@ struct Options {
     /// Add a false acknowledgement to the history: the run must fail
     #[arg(long, hide = true)]
     lie: bool,
+    /// Run the shop with sagas, a table, forgetting and compaction
+    #[arg(long, conflicts_with_all = ["nodes", "counts", "program", "former", "proxies", "all"])]
+    workload: bool,
+    /// Where the journal of the workload is
+    #[arg(long, default_value = "raft", requires = "workload")]
+    over: Backend,
+    /// Size of the workload's history segments
+    #[arg(long, value_name = "KIB", requires = "workload", default_value_t = 128)]
+    segment_kib: u32,
+    /// Be a node of the workload
+    #[arg(long, hide = true, requires = "workload")]
+    node: bool,
+    /// Exit when standard input closes
+    #[arg(long, hide = true, requires = "node")]
+    with_parent: bool,
 }
 
 #[tokio::main]
 async fn main() -> ExitCode {
     let options = Options::parse();
+    if options.node {
+        let served = Box::pin(be_node(&options)).await;
+        return served.inspect_err(|error| eprintln!("error: {error}")).map_or(1, |()| 0).into();
+    }
     let done = tokio::select! {
-        done = perform(&options) => done,
+        done = Box::pin(perform(&options)) => done,
         stopped = stopped() => stopped.and_then(|()| Err(anyhow::anyhow!("interrupted"))),
     };
     done.unwrap_or_else(|error| {
         eprintln!("error: the harness failed: {error:#}");
         ExitCode::from(NO_VERDICT)
     })
+}
+
+async fn be_node(options: &Options) -> catga::Result<()> {
+    if options.with_parent {
+        catga_fleet::end_with_parent()?;
+    }
+    serve_node(options.over, u64::from(options.segment_kib) << 10).await
 }
 
 /// Completes on a signal to stop, so that networks and mounts are removed before the exit.
@@ -94,6 +120,9 @@ async fn perform(options: &Options) -> Result<ExitCode> {
     };
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs();
     let dir = std::path::absolute(&options.dir)?;
+    if options.workload {
+        return run_workload(options, dir.join(format!("{now}-{seed}")), seed).await;
+    }
     let plan = Plan {
         program: std::path::absolute(program)?,
         former: options.former.as_ref().map(std::path::absolute).transpose()?,
@@ -115,6 +144,40 @@ async fn perform(options: &Options) -> Result<ExitCode> {
         counts.iter().flatten().try_for_each(|path| report.counts.add_to(path))?;
     }
     Ok(exit_code(&report, &plan, options))
+}
+
+async fn run_workload(options: &Options, dir: PathBuf, seed: u64) -> Result<ExitCode> {
+    let Options { minutes, clients, over, segment_kib, lie, .. } = *options;
+    let workload = Workload {
+        program: std::env::current_exe()?,
+        dir,
+        backend: over,
+        clients,
+        segment_bytes: u64::from(segment_kib) << 10,
+        lasts: Duration::from_secs_f64(minutes * 60.0),
+        seed,
+        lie,
+    };
+    let dir = workload.dir.display();
+    println!("the workload over {over}, seed {seed}, for {:?}\nwriting to {dir}", workload.lasts);
+    let failure = match workload.run().await {
+        Ok(happened) => {
+            happened.iter().for_each(|(name, count)| println!("{name:>24} {count}"));
+            let missing = happened.iter().filter(|(_, count)| **count == 0).map(|it| it.0);
+            let missing: Vec<_> = missing.collect();
+            if workload.lasts < LONG || missing.is_empty() {
+                println!("all checks passed");
+                return Ok(ExitCode::SUCCESS);
+            }
+            format!("never happened: {missing:?}")
+        }
+        Err(error) => error.downcast::<Violation>()?.to_string(),
+    };
+    println!(
+        "{failure}\nFAILED; the run is in {dir}\n  run again: cargo xtask chaos --workload --over {over} \
+         --minutes {minutes} --clients {clients} --segment-kib {segment_kib} --seed {seed}"
+    );
+    Ok(ExitCode::FAILURE)
 }
 
 fn exit_code(report: &Report, plan: &Plan, options: &Options) -> ExitCode {

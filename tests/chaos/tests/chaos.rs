@@ -119,3 +119,29 @@ fn interrupted_run_removes_networks_and_mounts() {
     assert_eq!(status.code(), Some(3));
     assert_eq!(left(pid, dir.path()), [""; 0]);
 }
+
+/// Runs the workload for a few seconds, and returns its exit code and output.
+fn workload(arguments: &[&str]) -> (Option<i32>, String) {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut command = Command::new(PROGRAM);
+    command.args(["--workload", "--clients", "4", "--segment-kib", "32", "--dir"]).arg(dir.path());
+    let output = command.args(arguments).output().expect("it runs");
+    let said = [output.stdout, output.stderr].concat();
+    (output.status.code(), String::from_utf8_lossy(&said).into_owned())
+}
+
+#[test]
+fn workload_passes_its_audit_under_faults() {
+    let (code, said) = workload(&["--minutes", "0.08", "--seed", "1"]);
+    assert_eq!(code, Some(0), "{said}");
+    assert!(["kills", "stops", "pauses"].iter().any(|row| count(&said, row) > 0), "{said}");
+}
+
+#[test]
+fn doubled_command_fails_the_audit_of_the_workload() {
+    let (code, said) = workload(&["--minutes", "0", "--lie"]);
+    assert_eq!(code, Some(1), "{said}");
+    for wrong in ["the aggregates have", "the view of node1", "the table of node3"] {
+        assert!(said.contains(wrong), "{said}");
+    }
+}

@@ -27,7 +27,7 @@ pub use mock_kafka::MockKafka;
 pub use nats::{Nats, NatsCluster};
 pub use pgbouncer::PgBouncer;
 pub use port::Port;
-pub use postgres::Postgres;
+pub use postgres::{Postgres, PostgresPair};
 pub use program::{PGBOUNCER, POSTGRES, Program, REDIS, VALGRIND};
 pub use rabbitmq::RabbitMq;
 pub use redis::Redis;

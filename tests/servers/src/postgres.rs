@@ -1,3 +1,5 @@
+mod pair;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
 use std::net::{Ipv4Addr, TcpListener};
@@ -9,6 +11,7 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
+pub use self::pair::PostgresPair;
 use crate::POSTGRES;
 use crate::process::Process;
 use crate::user::User;
@@ -57,26 +60,36 @@ impl Postgres {
 
     /// Creates a database without starting its server.
     fn create(settings: &[&str]) -> Result<Self> {
+        let server = Self::without_data(settings)?;
+        server.write("password", PASSWORD)?;
+        let login = ["--username", USER, "--pwfile", "password", "--auth", "scram-sha-256"];
+        let data = ["--no-sync", "--encoding", "UTF8", "--locale", "C", "--pgdata", "data"];
+        server.call("initdb", &[&login[..], &data].concat())?;
+        Ok(server)
+    }
+
+    fn without_data(settings: &[&str]) -> Result<Self> {
         let programs = POSTGRES.directory()?;
         let user = User::instead_of_root()?;
         let dir = tempfile::Builder::new().prefix("catga-postgres-").tempdir()?;
+        if let Some(user) = user {
+            user.own(dir.path())?;
+        }
         let settings = settings.iter().map(|&setting| setting.to_owned()).collect();
-        let server = Self { programs, user, port: 0, settings, process: None, dir };
-        server.write("password", PASSWORD)?;
-        if let Some(user) = user {
-            user.own(server.dir())?;
+        Ok(Self { programs, user, port: 0, settings, process: None, dir })
+    }
+
+    /// Runs a program of PostgreSQL in the server's directory, and returns its output.
+    fn call(&self, program: &str, arguments: &[&str]) -> Result<String> {
+        let mut command = Command::new(self.programs.join(program));
+        command.args(arguments).current_dir(self.dir()).stdin(Stdio::null());
+        if let Some(user) = self.user {
+            user.run(&mut command);
         }
-        let mut create = Command::new(server.programs.join("initdb"));
-        create.args(["--username", USER, "--pwfile", "password", "--auth", "scram-sha-256"]);
-        create.args(["--no-sync", "--encoding", "UTF8", "--locale", "C", "--pgdata", "data"]);
-        create.current_dir(server.dir()).stdin(Stdio::null());
-        if let Some(user) = user {
-            user.run(&mut create);
-        }
-        let output = create.output().with_context(|| format!("cannot start {create:?}"))?;
+        let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
         let errors = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "cannot create a database: {errors}");
-        Ok(server)
+        ensure!(output.status.success(), "{program} failed: {errors}");
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     /// The URL of the database, for the superuser.

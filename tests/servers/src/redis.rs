@@ -1,8 +1,12 @@
 use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Write};
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::thread::sleep;
+use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -91,6 +95,40 @@ impl Redis {
     /// When waiting for the process fails.
     pub fn kill(&mut self) -> Result<()> {
         self.process.take().map_or(Ok(()), |process| process.end(Signal::KILL))
+    }
+
+    /// Starts a replica, kills the server, and promotes the replica after `outage`. It takes over the port, as it would
+    /// take over a name. Redis replicates asynchronously, so the last writes may be lost.
+    ///
+    /// # Errors
+    /// When the server does not run, or the replica does not start.
+    pub fn fail_over(&mut self, outage: Duration) -> Result<()> {
+        let mut replica = Self::start(&[&self.settings])?;
+        replica.command(&format!("replicaof 127.0.0.1 {}", self.port()))?;
+        let log = replica.log();
+        // A replica rewrites its append-only file after the copy, and has none until then.
+        let has_copy = || {
+            let log = fs::read_to_string(&log).ok()?;
+            log.contains("Background AOF rewrite finished successfully").then_some(())
+        };
+        replica.process()?.wait_until("the replica of Redis", &log, has_copy)?;
+        self.kill()?;
+        sleep(outage);
+        replica.command("replicaof no one")?;
+        replica.command(&format!("config set port {}", self.port()))?;
+        std::mem::swap(&mut self.process, &mut replica.process);
+        std::mem::swap(&mut self.dir, &mut replica.dir);
+        Ok(())
+    }
+
+    /// Sends a command that must answer OK.
+    fn command(&self, line: &str) -> Result<()> {
+        let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port()))?;
+        stream.write_all(format!("{line}\r\n").as_bytes())?;
+        let mut answer = String::new();
+        BufReader::new(stream).read_line(&mut answer)?;
+        ensure!(answer.starts_with("+OK"), "Redis answers `{line}` with {answer}");
+        Ok(())
     }
 
     /// Suspends the server (SIGSTOP). Its connections stay open.

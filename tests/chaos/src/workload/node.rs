@@ -1,0 +1,51 @@
+//! One process of the shop.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use catga::prelude::*;
+use catga::{Cluster, DataDir, Environment, Limits, Nats, Postgres, Redis, Servers};
+
+use super::Backend;
+use super::shop::{Shop, routes};
+
+/// The variable with the path of the bank's file.
+pub(super) const BANK: &str = "BANK_FILE";
+
+/// Runs a node of a [`Workload`](crate::Workload) until a signal stops it. The environment has its addresses.
+///
+/// # Errors
+/// When the node does not start, or fails.
+pub async fn serve_node(backend: Backend, segment_bytes: u64) -> catga::Result<()> {
+    let _logging = catga::logging::start()?;
+    let path = |name| -> catga::Result<PathBuf> {
+        Ok(Environment::of_process().path(name)?.ok_or_else(|| Fault::internal(name))?)
+    };
+    let (bank, dir) = (path(BANK)?, path("DATA_DIR")?);
+    // The log is short too, so that a node that was down needs a snapshot with compacted segments.
+    let data = DataDir::new(dir)
+        .history_segment_bytes(segment_bytes)
+        .checkpoint_bytes(segment_bytes as usize)
+        .log_kept_bytes(segment_bytes as usize)
+        .segment_bytes(segment_bytes * 2);
+    let mut limits = Limits::default();
+    limits.ended_sagas = Duration::from_secs(1);
+    limits.forget_interval = Duration::from_millis(500);
+    limits.compaction_interval = Duration::from_secs(1);
+    let builder = Catga::builder().limits(limits);
+    let builder = builder.service(|n| Shop { bank, view: n.projection(), table: n.table() });
+    let nats = || Nats::from_env().map(Nats::open_port);
+    let (builder, servers) = match backend {
+        Backend::Raft => (builder, None),
+        Backend::Nats => (builder, Some(Servers::from(nats()?))),
+        Backend::Redis => (builder, Some(nats()?.journal(Redis::from_env()?).into())),
+        Backend::Postgres => {
+            (builder.tables(Postgres::from_env()?), Some(Postgres::from_env()?.into()))
+        }
+    };
+    let node = match servers {
+        None => builder.cluster(Cluster::from_env()?.data_dir(data)).start().await?,
+        Some(servers) => builder.servers(servers.cut_log()).data_dir(data).start().await?,
+    };
+    Ok(catga::serve(node, routes()).await?)
+}

@@ -1,0 +1,77 @@
+//! The three processes of the shop, and their disks.
+
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::Result;
+use catga_fleet::{ServerOptions, free_port};
+
+use super::servers::Servers;
+use super::{Backend, Workload, node};
+use crate::cluster::OPERATOR_TOKEN;
+use crate::disk::Disk;
+
+pub(super) const NODES: usize = 3;
+
+/// Enough for the orders of an hour with faults.
+const DISK_BYTES: u64 = 1 << 30;
+
+pub(super) struct Nodes {
+    /// Declared first, so that the processes end before their disks are unmounted.
+    pub(super) processes: catga_fleet::Servers,
+    /// Empty where this process may not create disks.
+    pub(super) disks: Vec<Disk>,
+}
+
+impl Nodes {
+    /// Starts the nodes, and waits until they are ready.
+    pub(super) async fn start(plan: &Workload, servers: &Servers) -> Result<Self> {
+        let names = (1..=NODES).map(|number| format!("node{number}"));
+        let disks = names.clone().map(|name| Disk::of_size(&plan.dir.join(name), DISK_BYTES));
+        let disks = disks.collect::<Result<_, _>>().unwrap_or_default();
+        let first = free_port(NODES);
+        let members = (first..).take(NODES).map(|port| format!("http://127.0.0.1:{port}"));
+        let members = members.collect::<Vec<_>>().join(",");
+        let (backend, segment) = (plan.backend.to_string(), (plan.segment_bytes >> 10).to_string());
+        let options = names.map(|name| {
+            let mut options = ServerOptions::new(&plan.program, plan.dir.join(&name).join("data"))
+                .node(&name)
+                .log(plan.dir.join(format!("{name}.log")))
+                .arguments(["--node", "--workload", "--over", &backend, "--segment-kib", &segment])
+                .variable("RUST_LOG", "warn,catga_journal=info")
+                .variable("ADMIN_TOKEN", OPERATOR_TOKEN)
+                .variable(node::BANK, bank(plan).to_string_lossy());
+            options.variables.extend(servers.variables());
+            match plan.backend {
+                Backend::Raft => options.variable("CLUSTER_MEMBERS", &members),
+                _ => options,
+            }
+        });
+        let processes = catga_fleet::Servers::new(options.collect(), first);
+        let mut nodes = Self { processes, disks };
+        nodes.processes.spawn()?;
+        nodes.processes.wait_until_ready().await?;
+        Ok(nodes)
+    }
+
+    /// The number of segments that the node with the fewest has compacted.
+    pub(super) fn compactions(&self) -> u64 {
+        let logs = self.processes.all().iter().map(catga_fleet::Server::full_log);
+        let counts = logs.map(|log| log.matches("compacted a history segment").count());
+        counts.min().unwrap_or_default() as u64
+    }
+
+    /// Removes the data.
+    pub(super) fn discard(self) {
+        for process in self.processes.into_vec() {
+            // What stays only takes space.
+            let _ = fs::remove_dir_all(&process.options().dir);
+        }
+        self.disks.into_iter().for_each(Disk::discard);
+    }
+}
+
+/// The file of [`Shop::bank`](super::shop::Shop::bank).
+pub(super) fn bank(plan: &Workload) -> PathBuf {
+    plan.dir.join("bank.txt")
+}
