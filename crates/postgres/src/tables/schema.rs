@@ -31,17 +31,22 @@ pub(crate) const SELECT_IS_WATCHED: &str =
 
 pub(crate) const ADD_TRIGGERS: &str = include_str!("schema/triggers.sql");
 
-/// Finds a table that another program has written or replaced, as a restore of that table alone does. A restore of the
-/// whole schema replaces Catga's own tables too, and its rows fit its position.
+/// Finds a table that another program has dropped, written or replaced, as a restore of that table alone does. A restore
+/// of the whole schema replaces Catga's own tables too, and its rows fit its position.
 pub(crate) const SELECT_FOREIGN_CHANGE: &str = r"
     with tables as (
-        select *, id <> coalesce(to_regclass(quote_ident(name))::oid, 0) as is_replaced from catga_watched
+        select catga_watched.*, id <> found as is_replaced, id <> 0 and found = 0 as is_dropped
+        from catga_watched, coalesce(to_regclass(quote_ident(name))::oid, 0) found
     )
-    select format(
+    select case when is_dropped then format(
+        'another program has dropped `%s`; if no fold or query needs it, run '
+        '`update %I.catga_watched set id = 0, change = null where name = %L`',
+        name, current_schema(), name
+    ) else format(
         '%s `%s`; if the rows are right, run `delete from %I.catga_watched`',
-        coalesce(change, 'another program has dropped or replaced'), name, current_schema()
-    )
+        coalesce(change, 'another program has replaced'), name, current_schema()
+    ) end
     from tables
-    where change is not null
+    where change is not null or is_dropped
         or is_replaced and not exists (select from tables where is_replaced and name like 'catga\_%')
     order by name limit 1";

@@ -69,3 +69,24 @@ async fn a_table_that_is_locked_at_the_start_is_watched_later() {
     execute(&server, "truncate sales_1_7.sales").await;
     assert!(running.foreign_change().await.expect("read").is_some());
 }
+
+#[tokio::test]
+async fn a_missing_table_is_not_accepted_with_the_other_changes() {
+    let server = server(&[]);
+    open(&server.url()).await.expect("opened");
+    let as_earlier_release = "create or replace function sales_1_7.catga_accept() returns trigger \
+                              language plpgsql as 'begin return null; end'";
+    execute(&server, as_earlier_release).await;
+    let running = open(&server.url()).await.expect("opened");
+    let create_and_accept = format!("{SCHEMA}; delete from catga_watched");
+    for (sql, is_change) in [
+        ("drop table sales; delete from catga_watched", true),
+        (&create_and_accept, false),
+        ("drop table sales", true),
+        ("update catga_watched set id = 0, change = null where name = 'sales'", false),
+    ] {
+        execute(&server, &format!("set search_path = sales_1_7; {sql}")).await;
+        let change = running.foreign_change().await.expect("read");
+        assert_eq!(change.is_some(), is_change, "{sql}: {change:?}");
+    }
+}

@@ -3,6 +3,17 @@
 do $$
 declare
     own oid := (select oid from pg_namespace where nspname = current_schema());
+    -- Deleting a row accepts the table as it is now. A missing one keeps its former identity.
+    accept text := $body$
+        begin
+            if tg_table_schema = current_schema() then
+                insert into catga_watched
+                select old.name, id from coalesce(to_regclass(quote_ident(old.name))::oid, old.id) id
+                where id is not null
+                on conflict do nothing;
+            end if;
+            return null;
+        end $body$;
 begin
     if to_regclass(format('%I.catga_watched', current_schema())) is null then
         create table catga_watched (name text primary key, id oid, change text);
@@ -22,19 +33,18 @@ begin
             return null;
         end $body$;
         execute format('alter function catga_note_change() set search_path = %I, pg_temp', current_schema());
-        -- Deleting a row accepts the table as it is now.
-        create function catga_accept() returns trigger language plpgsql security definer as $body$
-        begin
-            if tg_table_schema = current_schema() then
-                insert into catga_watched
-                select old.name, id from to_regclass(quote_ident(old.name)) id where id is not null
-                on conflict do nothing;
-            end if;
-            return null;
-        end $body$;
-        execute format('alter function catga_accept() set search_path = %I, pg_temp', current_schema());
+        revoke all on function catga_note_change() from public;
+    end if;
+    if not exists (select from pg_proc where pronamespace = own and proname = 'catga_accept' and prosrc = accept) then
+        execute format(
+            'create or replace function catga_accept() returns trigger language plpgsql security definer
+            set search_path = %I, pg_temp as %L',
+            current_schema(), accept
+        );
+        revoke all on function catga_accept() from public;
+    end if;
+    if not exists (select from pg_trigger where tgrelid = to_regclass('catga_watched') and tgname = 'catga_accept') then
         create trigger catga_accept after delete on catga_watched for each row execute procedure catga_accept();
-        revoke all on function catga_note_change(), catga_accept() from public;
     end if;
     -- The schema is new or was restored as a whole.
     if (select count(*) from catga_watched where name like 'catga\_%' and id = to_regclass(quote_ident(name))) < 3 then
