@@ -1,4 +1,4 @@
-use catga_core::{DecodeError, EncodeError, Format};
+use catga_core::{DecodeError, Decryption, EncodeError, Format};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
@@ -20,17 +20,7 @@ impl Format for MessagePack {
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-        if is_json(bytes) {
-            return serde_json::from_slice(bytes).map_err(DecodeError::new);
-        }
-        let mut reader = rmp_serde::Deserializer::from_read_ref(bytes);
-        reader.set_max_depth(DEPTH_MAX);
-        let value = T::deserialize(&mut reader).map_err(DecodeError::new)?;
-        // The decoder has no position, but it fails to read another marker at the end of the payload.
-        match IgnoredAny::deserialize(&mut reader) {
-            Err(rmp_serde::decode::Error::InvalidMarkerRead(_)) => Ok(value),
-            _ => Err(DecodeError::new("unexpected bytes after the value")),
-        }
+        Decryption::allow_stored_in(|| decode_either(bytes))
     }
 
     /// Uses JSON, a human-readable format: serde's buffer for `flatten`, `tag` and `untagged` expects human-readable
@@ -41,6 +31,21 @@ impl Format for MessagePack {
     ) -> Result<bool, EncodeError> {
         serde_json::to_writer(&mut *out, value).map_err(EncodeError::new)?;
         Ok(is_json(out))
+    }
+}
+
+#[inline]
+fn decode_either<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    if is_json(bytes) {
+        return serde_json::from_slice(bytes).map_err(DecodeError::new);
+    }
+    let mut reader = rmp_serde::Deserializer::from_read_ref(bytes);
+    reader.set_max_depth(DEPTH_MAX);
+    let value = T::deserialize(&mut reader).map_err(DecodeError::new)?;
+    // The decoder has no position, but it fails to read another marker at the end of the payload.
+    match IgnoredAny::deserialize(&mut reader) {
+        Err(rmp_serde::decode::Error::InvalidMarkerRead(_)) => Ok(value),
+        _ => Err(DecodeError::new("unexpected bytes after the value")),
     }
 }
 
@@ -64,7 +69,7 @@ impl Format for Json {
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-        serde_json::from_slice(bytes).map_err(DecodeError::new)
+        Decryption::allow_stored_in(|| serde_json::from_slice(bytes)).map_err(DecodeError::new)
     }
 }
 

@@ -127,6 +127,11 @@ impl RecordedEvent {
     /// # Errors
     /// When the payload cannot be decoded, or has a newer schema version.
     pub fn decode<E: Event>(&self) -> Result<E, FoldError> {
+        crate::Decryption::allow_stored_in(|| self.decode_any_schema())
+    }
+
+    #[inline]
+    fn decode_any_schema<E: Event>(&self) -> Result<E, FoldError> {
         if let Some(read) = E::past(&self.name, self.schema) {
             return read(&self.payload).map_err(|error| FoldError::unreadable(self, error));
         }

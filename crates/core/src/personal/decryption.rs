@@ -3,13 +3,36 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Personal;
-use crate::{Fault, Format, Person, Wire};
+use crate::{CurrentCall, Fault, Format, Person, Wire};
 
 thread_local! {
     /// The people whose data is decrypted while this thread serializes.
     static CURRENT: RefCell<Option<Decryption>> = const { RefCell::new(None) };
-    /// True while this thread deserializes the request of a caller.
-    pub(super) static READS_REQUEST: Cell<bool> = const { Cell::new(false) };
+    static ORIGIN: Cell<Origin> = const { Cell::new(Origin::Program) };
+}
+
+/// Where the values come from that a thread deserializes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Program,
+    Outside,
+    /// From outside, unless Catga reads stored data.
+    Mixed,
+}
+
+/// Restores the origin, also after a panic.
+struct FormerOrigin(Origin);
+
+impl Drop for FormerOrigin {
+    #[inline]
+    fn drop(&mut self) {
+        ORIGIN.set(self.0);
+    }
+}
+
+/// True if this thread may not deserialize personal data.
+pub(super) fn is_refused() -> bool {
+    ORIGIN.get() != Origin::Program
 }
 
 /// Decrypts the personal data in a response while it is serialized.
@@ -43,15 +66,24 @@ impl Decryption {
     /// any person, and a response would decrypt it.
     #[inline]
     pub fn refuse_in<R>(read: impl FnOnce() -> R) -> R {
-        /// Ends the refusal, also after a panic.
-        struct Restore(bool);
-        impl Drop for Restore {
-            #[inline]
-            fn drop(&mut self) {
-                READS_REQUEST.set(self.0);
-            }
-        }
-        let _restore = Restore(READS_REQUEST.replace(true));
+        let _former = FormerOrigin(ORIGIN.replace(Origin::Outside));
+        read()
+    }
+
+    /// As [`refuse_in`](Self::refuse_in), for code of the program that also reads [stored data](Self::allow_stored_in).
+    #[doc(hidden)]
+    pub fn refuse_unstored_in<R>(run: impl FnOnce() -> R) -> R {
+        let _former = FormerOrigin(ORIGIN.replace(Origin::Mixed));
+        // The fast path of a call without a context does not allow stored data.
+        CurrentCall::any().enter(run)
+    }
+
+    /// Calls `read`, which deserializes stored data or runs a handler.
+    #[doc(hidden)]
+    #[inline]
+    pub fn allow_stored_in<R>(read: impl FnOnce() -> R) -> R {
+        let is_mixed = ORIGIN.get() == Origin::Mixed;
+        let _former = is_mixed.then(|| FormerOrigin(ORIGIN.replace(Origin::Program)));
         read()
     }
 

@@ -62,10 +62,10 @@ impl<'de, T, F> Deserialize<'de> for Personal<T, F> {
                 Ok(Personal { person: PersonId::new(person), encrypted, of: PhantomData })
             }
         }
-        if decryption::READS_REQUEST.get() {
+        if decryption::is_refused() {
             return Err(de::Error::custom(
-                "a caller cannot send a `Personal`; the service must take the plain value, and encrypt it with \
-                 `tx.person`",
+                "a caller or a producer cannot send a `Personal`; the service must take the plain value, and \
+                 encrypt it with `tx.person`",
             ));
         }
         deserializer.deserialize_any(Read(PhantomData))

@@ -75,12 +75,12 @@ impl RowSet {
     /// When a row cannot be read as an `R`. The error names the first such row and its column.
     pub fn read<R: DeserializeOwned>(&self) -> Result<Vec<R>, ReadRowError> {
         let rows = self.values.chunks(self.columns.len().max(1)).zip(1..);
-        rows.map(|(values, number)| {
+        let rows = rows.map(|(values, number)| {
             R::deserialize(Row { columns: &self.columns, values }).map_err(|error: ReadRowError| {
                 ReadRowError::custom(format_args!("row {number}: {error}"))
             })
-        })
-        .collect()
+        });
+        crate::Decryption::allow_stored_in(|| rows.collect())
     }
 }
 

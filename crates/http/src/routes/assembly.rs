@@ -5,12 +5,12 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use axum::http::Method;
-use axum::middleware::from_fn_with_state;
+use axum::middleware::{from_fn, from_fn_with_state};
 use axum::{Extension, Router};
 use catga_host::BoxFuture;
 use catga_runtime::Node;
 
-use super::merging::merged;
+use super::merging::{merged, refuse_personal};
 use super::policy_faults::policy_faults;
 use super::{ErasedRoute, RouteSettings, Routes, fallback, metrics_page, swagger};
 use crate::admin::{cluster_status, health};
@@ -232,6 +232,7 @@ impl Assembly {
 
     /// Serves the axum routes of the program.
     fn of_program(&self, router: Router, audience: Audience) -> Router {
+        let router = router.layer(from_fn(refuse_personal));
         let mut router = router.layer(Extension(self.settings.drain.clone()));
         if let Some(reader) = self.settings.principal.clone() {
             router = router.layer(from_fn_with_state(reader, private_for_principals));

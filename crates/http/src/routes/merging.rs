@@ -1,6 +1,12 @@
+use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
 
 use axum::Router;
+use axum::extract::Request;
+use axum::middleware::Next;
+use axum::response::Response;
+use catga_core::Decryption;
 
 use crate::RoutesError;
 
@@ -21,4 +27,10 @@ pub(super) fn merged<S: Clone + Send + Sync + 'static>(
             )])
         })
     })
+}
+
+/// Lets no extractor or handler of the program read a `Personal` from the request: it may be that of any person.
+pub(super) async fn refuse_personal(request: Request, next: Next) -> Response {
+    let mut response = pin!(next.run(request));
+    poll_fn(|cx| Decryption::refuse_unstored_in(|| response.as_mut().poll(cx))).await
 }

@@ -46,7 +46,9 @@ struct Clinic;
 
 #[service]
 impl Clinic {
-    async fn refer(&self, _cmd: Refer) -> Answer<()> {
+    async fn refer(&self, cmd: Refer) -> Answer<()> {
+        let stored = serde_json::to_string(&cmd).expect("JSON");
+        serde_json::from_str::<Refer>(&stored).expect("a handler reads its own data");
         Ok(())
     }
 }
@@ -138,4 +140,36 @@ fn a_handler_learns_of_a_revocation_within_five_seconds() {
         assert_eq!(call(&router, "GET", "/wait", "").await.status(), 200);
         assert!(node.host().now().saturating_sub(started).as_secs() <= 5);
     });
+}
+
+#[tokio::test]
+async fn a_merged_route_takes_no_personal_data_from_a_caller_and_still_reads_stored_data() {
+    use axum::extract::{Json, Path, State};
+    use axum::http::StatusCode;
+    use catga::Format;
+    use serde::de::value::{Error, StrDeserializer};
+
+    const STOLEN: &str = r#"{"mail":{"person":"ann","encrypted":"00"}}"#;
+    let stored = async |State(node): State<Node>| {
+        let refer = catga::MessagePack::decode::<Refer>(STOLEN.as_bytes()).expect("stored data");
+        node.send(refer).await.expect("handled");
+    };
+    // As `Form` and `Query` read a value.
+    let form = async || {
+        let read = Personal::<String>::deserialize(StrDeserializer::new("encrypted 00 ann"));
+        read.map(drop).map_err(|error: Error| (StatusCode::BAD_REQUEST, error.to_string()))
+    };
+    let own = Router::new()
+        .route("/body", axum::routing::post(async |_: Json<Refer>| {}))
+        .route("/form", axum::routing::post(form))
+        .route("/path/{mail}", axum::routing::post(async |_: Path<Refer>| {}))
+        .route("/stored", axum::routing::post(stored));
+    let node = Catga::builder().service(|_| Clinic).start().await.expect("it starts");
+    let router = Routes::new("Clinic").merge(own).into_router(node).expect("routes");
+    for path in ["/body", "/form", "/path/encrypted%2000%20ann"] {
+        let got = call(&router, "POST", path, STOLEN).await;
+        assert!(got.status().is_client_error(), "{path}");
+        assert!(text(got).await.contains("tx.person"), "{path}");
+    }
+    assert_eq!(call(&router, "POST", "/stored", "").await.status(), 200);
 }

@@ -2,7 +2,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Context, CurrentCall, Envelope, Failure, ReadLevel, Request, Slot};
+use catga_core::{
+    Answer, Context, CurrentCall, Decryption, Envelope, Failure, ReadLevel, Request, Slot,
+};
 
 use crate::node::NodeInner;
 
@@ -88,9 +90,10 @@ impl<M: Request> Future for CallFuture<'_, M> {
             Some(message) => {
                 let envelope = inherit(this.envelope.take());
                 *this.current = current_call(this.node, &envelope.context);
-                this.current.enter(|| this.node.start(message, Some(envelope), this.slot, cx))
+                let start = || this.node.start(message, Some(envelope), this.slot, cx);
+                this.current.enter(|| Decryption::allow_stored_in(start))
             }
-            None => this.current.enter(|| poll_slot(this.slot, cx)),
+            None => this.current.enter(|| Decryption::allow_stored_in(|| poll_slot(this.slot, cx))),
         };
         catga_core::count_call::<M>(is_first_poll, &polled);
         if let Poll::Ready(Err(Failure::Fault(fault))) = &mut polled {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_broker::{BrokerMessage, Source};
-use catga_core::{Command, Context, EncodedCommand, StreamName, panic_message};
+use catga_core::{Command, Context, Decryption, EncodedCommand, StreamName, panic_message};
 
 use super::MapError;
 use super::cloud_event::{context_of, type_of};
@@ -35,6 +35,7 @@ pub struct Inbox {
     pub(super) source: Source,
     mappings: Vec<CommandMapping>,
     ignores_others: bool,
+    trusts_personal: bool,
     /// True if ids are idempotency keys.
     pub(super) deduplicates: bool,
     pub(super) allows_missing_ids: bool,
@@ -51,7 +52,8 @@ struct CommandMapping {
     map: Box<Map>,
 }
 
-type Map = dyn Fn(&BrokerMessage) -> Result<Option<EncodedCommand>, MapError> + Send + Sync;
+/// The flag is true if the message may have personal data.
+type Map = dyn Fn(&BrokerMessage, bool) -> Result<Option<EncodedCommand>, MapError> + Send + Sync;
 
 impl Inbox {
     /// An inbox without commands. The journal stores its offsets and dead letters under `name`, which no subscriber
@@ -64,6 +66,7 @@ impl Inbox {
             source,
             mappings: Vec::new(),
             ignores_others: false,
+            trusts_personal: false,
             allows_missing_ids: false,
             key_retention: None,
             principal: None,
@@ -108,6 +111,12 @@ impl Inbox {
         Self { allows_missing_ids: true, ..self }
     }
 
+    /// Accepts encrypted [`Personal`](catga_core::Personal) values, as an outbox of this cluster sends them. By default
+    /// such a message is a dead letter: a producer could send the data of any person, and a response would decrypt it.
+    pub fn trust_personal(self) -> Self {
+        Self { trusts_personal: true, ..self }
+    }
+
     /// Sets the principal of its commands. By default they have none, since message headers are not trusted.
     pub fn principal(self, principal: impl Into<Arc<str>>) -> Self {
         Self { principal: Some(principal.into()), ..self }
@@ -118,8 +127,10 @@ impl Inbox {
         is_by_type: bool,
         map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
     ) -> Self {
-        let map = Box::new(move |message: &BrokerMessage| {
-            let encoded = map(message)?.as_ref().map(EncodedCommand::of).transpose();
+        let map = Box::new(move |message: &BrokerMessage, is_trusted: bool| {
+            let command =
+                if is_trusted { map(message) } else { Decryption::refuse_in(|| map(message)) };
+            let encoded = command?.as_ref().map(EncodedCommand::of).transpose();
             encoded.map_err(|fault| fault.message().into())
         });
         let message = MessageType::of::<C>();
@@ -167,9 +178,10 @@ impl Inbox {
                 continue;
             }
             let message = if *is_by_type { typed } else { message };
-            let mapped = catch_unwind(AssertUnwindSafe(|| map(message))).unwrap_or_else(|panic| {
-                Err(format!("panicked: {}", panic_message(&*panic)).into())
-            });
+            let mapped = catch_unwind(AssertUnwindSafe(|| map(message, self.trusts_personal)))
+                .unwrap_or_else(
+                    |panic| Err(format!("panicked: {}", panic_message(&*panic)).into()),
+                );
             match mapped {
                 Ok(None) => {}
                 Ok(command) => return Ok(command),

@@ -1,11 +1,12 @@
-//! What remains of a message that was a dead letter of an inbox.
+//! The personal data of an inbox: what it accepts, and what remains of a dead letter.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use catga::bridges::{Inbox, MemoryBroker};
-use catga::{Node, RootKeys};
+use catga::prelude::*;
+use catga::{Personal, RootKeys};
 use catga_host::Host;
 use serde_json::{Value, json};
 
@@ -50,5 +51,39 @@ fn discarded_message_is_forgotten() {
         discard(&node, IN, &letter).await;
         host.sleep(Duration::from_secs(200)).await;
         assert_eq!(failed(&node).await, [Value::Null; 0]);
+    });
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "clinic.refer")]
+struct Refer {
+    mail: Personal<String>,
+}
+
+struct Clinic;
+
+#[service]
+impl Clinic {
+    async fn refer(&self, _cmd: Refer, _tx: &mut Tx) -> Answer<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn only_a_trusted_producer_can_send_personal_data() {
+    catga_testkit::run(3, async |host| {
+        let broker = MemoryBroker::new();
+        let queues = [IN, "trusted"].map(|name| broker.queue(name));
+        for queue in &queues {
+            queue.push(message("1", &json!({ "mail": { "person": "ann", "encrypted": "00" } })));
+        }
+        let inbox = |name| Inbox::new(name, broker.queue(name)).command::<Refer>();
+        let builder = Catga::builder().host(host).service(|_| Clinic).take(inbox(IN));
+        let node = builder.take(inbox("trusted").trust_personal()).start().await.expect("starts");
+        let letters = wait_until_letters(&node, IN, 1).await;
+        assert!(letters[0].error.contains("tx.person"), "{letters:?}");
+        wait_until(&node, "it is taken", async || queues[1].messages().is_empty()).await;
+        node.host().sleep(Duration::from_secs(2)).await;
+        assert_eq!(node.dead_letters("trusted").await, Ok(Vec::new()));
     });
 }
