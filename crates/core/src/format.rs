@@ -1,6 +1,7 @@
 //! The port to the formats of payloads. Values go in and bytes come out, and the reverse. It also owns the digests of
 //! values, and the check that a value can be read back before it is recorded.
 
+mod alike_variants;
 mod digest;
 pub(crate) mod encoded;
 pub(crate) mod read_back;
@@ -13,6 +14,7 @@ use std::fmt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use self::alike_variants::AlikeVariants;
 use self::digest::Digest;
 pub use self::encoded::encoded;
 pub use self::read_back::{ReadBack, ReadBackError, read_back, read_back_encoded};

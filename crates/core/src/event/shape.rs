@@ -1,8 +1,8 @@
 use std::any::{TypeId, type_name};
 
 use crate::{
-    Aggregate, Event, EventVisitor, RecordedEvent, Reread, Stream, StreamEvent, StreamName,
-    StreamPlace, Tag, next_past,
+    Aggregate, AlikeVariants, Event, EventVisitor, RecordedEvent, Reread, Stream, StreamEvent,
+    StreamName, StreamPlace, Tag, next_past,
 };
 
 /// The stream and the tags of an event.
@@ -25,6 +25,7 @@ pub struct EventShape {
     /// True if it decodes an event without a past schema.
     pub reads_directly: fn(&RecordedEvent) -> bool,
     pub reread: fn(&[u8]) -> Result<Reread, String>,
+    pub alike_variants: fn() -> Option<AlikeVariants>,
 }
 
 impl EventShape {
@@ -50,6 +51,7 @@ impl EventShape {
                 event.is::<E>() && past.is_none_or(|read| read(&event.payload).is_err())
             },
             reread: Reread::of::<E::Format, E>,
+            alike_variants: AlikeVariants::of::<E>,
         }
     }
 

@@ -3,8 +3,6 @@
 //! Serde does not show such a field, but the struct is larger than the fields that it decodes. The compiler orders
 //! fields so that a struct has padding only at its end. A small field that fits into that padding is not found.
 
-mod untagged;
-
 use std::any::type_name;
 use std::cell::RefCell;
 use std::fmt;
@@ -16,19 +14,20 @@ use serde::de::{
 };
 use serde::{Deserialize, Deserializer, Serialize};
 
-use self::untagged::Mismatch;
-use crate::Format;
 use crate::format::value_hash::omitted_fields;
+use crate::{AlikeVariants, Format};
 
 /// Names a struct within the `T` in `bytes` that has a field which the bytes lack, or gives the path of a type
 /// whose variant they lack.
 pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwned>(
     bytes: &[u8],
 ) -> Option<&'static str> {
-    let (probe, ambiguous) = untagged::search(|| F::decode::<Probe<T>>(bytes).ok());
-    let Probe(short, value) = probe?;
-    if short.is_empty() || ambiguous.is_some() {
-        return ambiguous;
+    if let Some(alike) = AlikeVariants::of::<T>() {
+        return Some(alike.within);
+    }
+    let Probe(short, value) = F::decode::<Probe<T>>(bytes).ok()?;
+    if short.is_empty() {
+        return None;
     }
     let omitted = omitted_fields(&value)?;
     let is_omitted = |fields: &[&str]| fields.iter().any(|field| omitted.contains(field));
@@ -120,7 +119,7 @@ macro_rules! forward_deserialize {
     )*};
 }
 
-/// For values that contain no others.
+/// For values that contain no others, or that serde buffers.
 macro_rules! forward_plain {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
@@ -132,13 +131,8 @@ macro_rules! forward_plain {
 impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
     type Error = D::Error;
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        untagged::suspect();
-        self.0.deserialize_any(visitor)
-    }
-
     forward_plain! {
-        deserialize_bool deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
+        deserialize_any deserialize_bool deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
         deserialize_i128 deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
         deserialize_f32 deserialize_f64 deserialize_char deserialize_str deserialize_string deserialize_bytes
         deserialize_byte_buf deserialize_unit deserialize_identifier deserialize_ignored_any
@@ -197,19 +191,11 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for WatchedVisitor<'_, V> {
     }
 
     fn visit_some<D: Deserializer<'de>>(self, inner: D) -> Result<V::Value, D::Error> {
-        match untagged::enter::<V, V::Value>() {
-            Some(empty) => self.visitor.visit_some(empty).and(Err(Mismatch)).map_err(Error::custom),
-            None => self.visitor.visit_some(Watched(inner, self.found)),
-        }
+        self.visitor.visit_some(Watched(inner, self.found))
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<V::Value, D::Error> {
-        match untagged::enter::<V, V::Value>() {
-            Some(empty) => {
-                self.visitor.visit_newtype_struct(empty).and(Err(Mismatch)).map_err(Error::custom)
-            }
-            None => self.visitor.visit_newtype_struct(Watched(inner, self.found)),
-        }
+        self.visitor.visit_newtype_struct(Watched(inner, self.found))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
@@ -231,10 +217,7 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<'_, S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
-        match untagged::enter::<S, S::Value>() {
-            Some(empty) => self.0.deserialize(empty).and(Err(Mismatch)).map_err(Error::custom),
-            None => self.0.deserialize(Watched(deserializer, self.1)),
-        }
+        self.0.deserialize(Watched(deserializer, self.1))
     }
 }
 

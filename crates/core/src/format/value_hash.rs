@@ -119,6 +119,24 @@ mod tests {
     }
 
     #[test]
+    fn untagged_variants_differ_by_the_names_of_their_types() {
+        #[derive(Serialize)]
+        struct UserId(u32);
+        #[derive(Serialize)]
+        struct TeamId(u32);
+        #[derive(Serialize)]
+        struct User {
+            id: u32,
+        }
+        #[derive(Serialize)]
+        struct Team {
+            id: u32,
+        }
+        assert_ne!(value_hash(&UserId(1)), value_hash(&TeamId(1)));
+        assert_ne!(value_hash(&User { id: 1 }), value_hash(&Team { id: 1 }));
+    }
+
+    #[test]
     fn the_innermost_field_that_changed_is_named() {
         #[derive(Serialize)]
         struct Order {

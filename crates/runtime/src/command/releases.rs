@@ -2,6 +2,7 @@
 //!
 //! `docs/internals/releases.md` describes the rules.
 
+pub(crate) mod alike_variants;
 mod assessment;
 mod field_probe;
 mod gate;
@@ -12,6 +13,7 @@ mod registrations;
 pub(crate) mod renamed_fields;
 mod schema;
 mod survey;
+mod variant_probe;
 
 #[cfg(test)]
 mod fuzz;

@@ -5,6 +5,7 @@ mod commands;
 mod events;
 mod past;
 mod reruns;
+mod variants;
 mod views;
 
 use std::fmt::Debug;

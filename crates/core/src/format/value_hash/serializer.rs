@@ -61,7 +61,7 @@ impl ser::Error for Unserializable {
 struct CompoundHasher<'a> {
     inspection: Option<&'a Inspection>,
     kind: Kind,
-    /// One more than the index of the enum variant; zero if there is none.
+    /// The hash of the type and the variant; zero if they have no name.
     variant: u64,
     hash: u64,
     count: u64,
@@ -76,8 +76,9 @@ impl<'a> CompoundHasher<'a> {
         Self { inspection, kind, variant: 0, hash: 0, count: 0, key: 0, name: String::new() }
     }
 
-    fn of_variant(hasher: ValueHasher<'a>, kind: Kind, index: u32) -> Self {
-        Self { variant: u64::from(index) + 1, ..Self::new(hasher, kind) }
+    #[inline]
+    fn named(hasher: ValueHasher<'a>, kind: Kind, name: &str, index: u32) -> Self {
+        Self { variant: identity(name, index), ..Self::new(hasher, kind) }
     }
 
     fn add_ordered(&mut self, element: u64) {
@@ -94,7 +95,7 @@ impl<'a> CompoundHasher<'a> {
     }
 
     fn finish(self) -> u64 {
-        mix(mix(self.hash, self.count), self.variant << 8 | self.kind as u64)
+        mix(mix(self.hash, self.count), self.variant ^ self.kind as u64)
     }
 }
 
@@ -103,6 +104,13 @@ pub(super) fn hash<T: Serialize + ?Sized>(
     inspection: Option<&Inspection>,
 ) -> Result<u64, Unserializable> {
     value.serialize(ValueHasher(inspection))
+}
+
+/// Only the name of its type shows which variant of an `untagged` enum has a value.
+#[inline]
+fn identity(name: &str, variant: u32) -> u64 {
+    let add = |hash: u64, byte: &u8| hash.wrapping_mul(0x0100_0000_01b3) ^ u64::from(*byte);
+    name.as_bytes().iter().fold(u64::from(variant) + 1, add) << 8
 }
 
 /// Implements the methods for primitive types.
@@ -163,35 +171,39 @@ impl<'a> Serializer for ValueHasher<'a> {
         Ok(mix(0, Kind::Unit as u64))
     }
 
-    fn serialize_unit_struct(self, _: &'static str) -> Result<u64, Unserializable> {
-        Ok(mix(0, Kind::UnitStruct as u64))
+    #[inline]
+    fn serialize_unit_struct(self, name: &'static str) -> Result<u64, Unserializable> {
+        Ok(mix(identity(name, 0), Kind::UnitStruct as u64))
     }
 
+    #[inline]
     fn serialize_unit_variant(
         self,
-        _: &'static str,
+        name: &'static str,
         index: u32,
         _: &'static str,
     ) -> Result<u64, Unserializable> {
-        Ok(mix(u64::from(index), Kind::Variant as u64))
+        Ok(mix(identity(name, index), Kind::Variant as u64))
     }
 
+    #[inline]
     fn serialize_newtype_struct<T: Serialize + ?Sized>(
         self,
-        _: &'static str,
+        name: &'static str,
         value: &T,
     ) -> Result<u64, Unserializable> {
-        hash(value, self.0)
+        Ok(mix(hash(value, self.0)?, identity(name, 0)))
     }
 
+    #[inline]
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         self,
-        _: &'static str,
+        name: &'static str,
         index: u32,
         _: &'static str,
         value: &T,
     ) -> Result<u64, Unserializable> {
-        Ok(mix(hash(value, self.0)?, u64::from(index) << 8 | Kind::Variant as u64))
+        Ok(mix(hash(value, self.0)?, identity(name, index) | Kind::Variant as u64))
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<CompoundHasher<'a>, Unserializable> {
@@ -202,44 +214,48 @@ impl<'a> Serializer for ValueHasher<'a> {
         Ok(CompoundHasher::new(self, Kind::Tuple))
     }
 
+    #[inline]
     fn serialize_tuple_struct(
         self,
-        _: &'static str,
+        name: &'static str,
         _: usize,
     ) -> Result<CompoundHasher<'a>, Unserializable> {
-        Ok(CompoundHasher::new(self, Kind::Tuple))
+        Ok(CompoundHasher::named(self, Kind::Tuple, name, 0))
     }
 
+    #[inline]
     fn serialize_tuple_variant(
         self,
-        _: &'static str,
+        name: &'static str,
         index: u32,
         _: &'static str,
         _: usize,
     ) -> Result<CompoundHasher<'a>, Unserializable> {
-        Ok(CompoundHasher::of_variant(self, Kind::Tuple, index))
+        Ok(CompoundHasher::named(self, Kind::Tuple, name, index))
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<CompoundHasher<'a>, Unserializable> {
         Ok(CompoundHasher::new(self, Kind::Map))
     }
 
+    #[inline]
     fn serialize_struct(
         self,
-        _: &'static str,
+        name: &'static str,
         _: usize,
     ) -> Result<CompoundHasher<'a>, Unserializable> {
-        Ok(CompoundHasher::new(self, Kind::Struct))
+        Ok(CompoundHasher::named(self, Kind::Struct, name, 0))
     }
 
+    #[inline]
     fn serialize_struct_variant(
         self,
-        _: &'static str,
+        name: &'static str,
         index: u32,
         _: &'static str,
         _: usize,
     ) -> Result<CompoundHasher<'a>, Unserializable> {
-        Ok(CompoundHasher::of_variant(self, Kind::Struct, index))
+        Ok(CompoundHasher::named(self, Kind::Struct, name, index))
     }
 
     /// Like `MessagePack`.

@@ -9,36 +9,55 @@ use std::panic::catch_unwind;
 use catga_core::Reread;
 use rmpv::Value;
 
+use super::variant_probe::lost_variant;
+
 /// The most copies of one payload that are decoded.
-const PROBES_MAX: usize = 256;
+pub(super) const PROBES_MAX: usize = 256;
 
 /// The most structs in which one name is probed, so that the values of a large map leave probes for other structs.
-const PLACES_MAX: usize = 8;
+pub(super) const PLACES_MAX: usize = 8;
 
 /// [`Reread::of`] for one type.
 pub(crate) type Reader = fn(&[u8]) -> Result<Reread, String>;
 
-/// Describes such a struct in `payload`, as the end of a sentence. None for formats other than MessagePack and JSON.
+/// Describes such a struct in `payload`, or a [lost variant](super::variant_probe), as the end of a sentence. None for
+/// formats other than MessagePack and JSON.
 pub(crate) fn renamed_field(reader: Reader, payload: &[u8]) -> Option<String> {
     // Whoever uses the payload reports an error or a panic.
-    let (ignored, missing) = catch_unwind(|| search(reader, payload)).ok()??;
+    let (problem, name) = catch_unwind(|| problem_of(reader, payload)).ok()??;
     Some(format!(
-        "has the field `{ignored}`, which this release ignores, and lacks `{missing}`; if it was renamed, add \
-         `#[serde(alias = \"{ignored}\")]`; otherwise declare the stored schema as a past version"
+        "{problem}; if it was renamed, add `#[serde(alias = \"{name}\")]`; otherwise declare the stored schema as \
+         a past version"
     ))
 }
 
-fn search(reader: Reader, payload: &[u8]) -> Option<(String, String)> {
+/// Also returns the stored name.
+fn problem_of(reader: Reader, payload: &[u8]) -> Option<(String, String)> {
     let Reread { bytes, omitted } = reader(payload).ok().filter(|it| it.bytes != payload)?;
     let ((stored, is_json), (read, _)) = (parse(payload)?, parse(&bytes)?);
-    let read = structs(&read);
+    if let Some((name, missing)) = search(reader, (&stored, is_json), &read, &omitted) {
+        let problem =
+            format!("has the field `{name}`, which this release ignores, and lacks `{missing}`");
+        return Some((problem, name));
+    }
+    let name = lost_variant(reader, (&stored, is_json), &read)?;
+    Some((format!("has `{name}`, which this release reads like any unknown variant"), name))
+}
+
+fn search(
+    reader: Reader,
+    (stored, is_json): (&Value, bool),
+    read: &Value,
+    omitted: &BTreeSet<&'static str>,
+) -> Option<(String, String)> {
+    let read = structs(read);
     let (mut probes, mut places) = (0..PROBES_MAX, BTreeMap::new());
     // The outer none ends the search.
     let mut error_with = |place: &[usize], added: &[&str]| {
         probes.next()?;
-        Some(reader(&extended(&stored, is_json, place, added)?).err())
+        Some(reader(&extended(stored, is_json, place, added)?).err())
     };
-    for (path, shapes) in structs(&stored) {
+    for (path, shapes) in structs(stored) {
         let Some(written) = read.get(&path) else { continue };
         let written: BTreeSet<_> = written.keys().flatten().map(|(name, _)| *name).collect();
         for (fields, place) in shapes {
@@ -48,7 +67,7 @@ fn search(reader: Reader, payload: &[u8]) -> Option<(String, String)> {
                     continue;
                 }
                 let names: BTreeSet<_> = fields.iter().map(|(name, _)| *name).collect();
-                for &name in written.iter().chain(&omitted).filter(|it| !names.contains(*it)) {
+                for &name in written.iter().chain(omitted).filter(|it| !names.contains(*it)) {
                     if error_with(&place, &[name, name])?.is_some()
                         && !error_with(&place, &[name])?
                             .is_some_and(|it| it.contains("duplicate field"))
@@ -64,7 +83,7 @@ fn search(reader: Reader, payload: &[u8]) -> Option<(String, String)> {
 }
 
 /// Also returns true for JSON.
-fn parse(mut payload: &[u8]) -> Option<(Value, bool)> {
+pub(super) fn parse(mut payload: &[u8]) -> Option<(Value, bool)> {
     let json = serde_json::from_slice(payload).ok().map(|it| (it, true));
     json.or_else(|| Some((rmpv::decode::read_value(&mut payload).ok()?, false)))
 }
@@ -100,17 +119,24 @@ fn structs(root: &Value) -> BTreeMap<Vec<&str>, BTreeMap<Fields<'_>, Vec<usize>>
 /// Encodes `root` with the `added` fields, which are null, at the end of the struct at `place`.
 fn extended(root: &Value, is_json: bool, place: &[usize], added: &[&str]) -> Option<Vec<u8>> {
     let mut root = root.clone();
-    let target = place.iter().try_fold(&mut root, |value, index| {
+    let Value::Map(entries) = part_at(&mut root, place)? else { return None };
+    entries.extend(added.iter().map(|name| ((*name).into(), Value::Nil)));
+    encode(&root, is_json)
+}
+
+pub(super) fn part_at<'a>(root: &'a mut Value, place: &[usize]) -> Option<&'a mut Value> {
+    place.iter().try_fold(root, |value, index| {
         if let Value::Map(entries) = value {
             return entries.get_mut(*index).map(|it| &mut it.1);
         }
         if let Value::Array(items) = value { items.get_mut(*index) } else { None }
-    });
-    let Value::Map(entries) = target? else { return None };
-    entries.extend(added.iter().map(|name| ((*name).into(), Value::Nil)));
+    })
+}
+
+pub(super) fn encode(root: &Value, is_json: bool) -> Option<Vec<u8>> {
     if is_json {
-        return serde_json::to_vec(&root).ok();
+        return serde_json::to_vec(root).ok();
     }
     let mut bytes = Vec::new();
-    rmpv::encode::write_value(&mut bytes, &root).ok().map(|()| bytes)
+    rmpv::encode::write_value(&mut bytes, root).ok().map(|()| bytes)
 }

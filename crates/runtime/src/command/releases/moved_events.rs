@@ -45,7 +45,7 @@ impl Namesakes {
     fn oldest(&self, id: TypeId, shapes: impl FnOnce() -> Vec<EventShape>) -> Arc<OldestEvents> {
         Arc::clone(self.moved.oldest.lock().entry(id).or_insert_with(|| {
             let shapes = shapes();
-            shapes.iter().for_each(|shape| self.renamed_fields.add(*shape));
+            shapes.iter().for_each(|shape| self.add_shape(*shape, false));
             Arc::new(OldestEvents::new(shapes))
         }))
     }
@@ -75,7 +75,7 @@ impl Namesakes {
     ) {
         let name = name_of(tag);
         let has_tag = |shape: &EventShape| shape.tags.contains(&name);
-        selected.into_iter().filter(has_tag).for_each(|shape| self.renamed_fields.add(shape));
+        selected.into_iter().filter(has_tag).for_each(|shape| self.add_shape(shape, false));
         for shape in self.renamed_fields.shapes(has_tag) {
             let oldest = self.oldest(shape.id, || vec![shape]);
             let Ok(Some(changes)) = oldest.search(node, self.renamed_fields.started).await else {

@@ -8,6 +8,7 @@ use catga_core::{
 };
 use parking_lot::Mutex;
 
+use super::alike_variants::AmbiguousTypes;
 use super::moved_events::MovedEvents;
 use super::renamed_fields::RenamedFields;
 use crate::Finding;
@@ -23,6 +24,7 @@ pub(crate) struct Namesakes {
     aggregates: Mutex<Aggregates>,
     pub(super) renamed_fields: RenamedFields,
     pub(super) moved: MovedEvents,
+    pub(crate) ambiguous: AmbiguousTypes,
     /// By the name, the version and the category of the event.
     doubts: Mutex<BTreeMap<(&'static str, u32, String), Finding>>,
 }
@@ -48,12 +50,18 @@ impl Namesakes {
     pub(crate) fn add<E: Event>(&mut self) {
         let (id, rust_name, categories) = (TypeId::of::<E>(), type_name::<E>(), E::CATEGORIES);
         let (has_name, is) = (RecordedEvent::has_name_of::<E>, RecordedEvent::is::<E>);
-        self.renamed_fields.add(EventShape::of::<E>());
+        self.add_shape(EventShape::of::<E>(), E::EPHEMERAL);
         for name in E::NAMES.iter().filter(|_| !E::EPHEMERAL) {
             let types = self.events.entry(name).or_default();
             if types.iter().all(|known| known.id != id) {
                 types.push(EventType { id, rust_name, categories, has_name, is });
             }
+        }
+    }
+
+    pub(super) fn add_shape(&self, shape: EventShape, is_ephemeral: bool) {
+        if self.renamed_fields.add(shape) && !is_ephemeral {
+            self.ambiguous.add(shape.name, "event", (shape.alike_variants)());
         }
     }
 
@@ -79,7 +87,7 @@ impl Namesakes {
         let Aggregates { streams, views } = &mut *self.aggregates.lock();
         views.entry(aggregate).or_insert_with(|| {
             let add = |shape: EventShape| {
-                self.renamed_fields.add(shape);
+                self.add_shape(shape, false);
                 let (category, stream) = shape.stream?;
                 streams.entry(category).or_default().insert(stream);
                 Some(stream)
@@ -144,7 +152,11 @@ impl Namesakes {
                 Finding::new("aggregate-name-shared", message).with("category", category)
             })
         });
-        shared.chain(self.doubts.lock().values().cloned()).chain(missed).collect()
+        shared
+            .chain(self.doubts.lock().values().cloned())
+            .chain(missed)
+            .chain(self.ambiguous.findings())
+            .collect()
     }
 }
 

@@ -32,13 +32,16 @@ pub(super) struct RenamedFields {
 }
 
 impl RenamedFields {
-    pub(super) fn add(&self, shape: EventShape) {
+    /// Returns true if the type is new.
+    pub(super) fn add(&self, shape: EventShape) -> bool {
         let mut shapes = self.shapes.lock();
-        if shapes.iter().all(|(known, _)| known.id != shape.id) {
+        let is_new = shapes.iter().all(|(known, _)| known.id != shape.id);
+        if is_new {
             shapes.push((shape, 0));
             shapes.sort_by_key(|(it, _)| it.version <= 1);
             self.has_versions.fetch_or(shape.version > 1, Ordering::Relaxed);
         }
+        is_new
     }
 
     /// The event types that `wants` accepts.

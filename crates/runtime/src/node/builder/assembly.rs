@@ -331,6 +331,7 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         }
         let (service, edge) = (self.service.clone(), self.edge.clone());
         let (handlers, views) = (self.handlers.clone(), self.views.clone());
+        self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
         self.assembly.catalog.add_durable::<M>();
         self.assembly.durable.push(Box::new(
             move |registry, remote_handlers, joined_handlers, commands, metrics| {
@@ -365,6 +366,7 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
             // Constant, so that no such code is generated for queries.
             if const { matches!(M::Kind::WORD.as_bytes(), b"command") } {
                 let handler = PlainDispatch::new(self.service.clone(), self.handlers.clone());
+                self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
                 self.assembly.catalog.add_plain::<M>(handler, self.views.clone());
             }
         }
@@ -379,6 +381,7 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         if !self.claim::<M>() {
             return;
         }
+        self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
         self.assembly.catalog.add_saga::<M, F, S>(self.service.clone());
         let (layers, views) = (self.layers.clone(), self.views.clone());
         self.assembly.sagas.push(Box::new(move |registry, agenda, metrics| {

@@ -1,0 +1,125 @@
+//! A variant that is read as another one is a finding.
+
+use std::time::Duration;
+
+use catga::bridges::{MemoryBroker, Outbox};
+use catga::prelude::*;
+use catga_testkit::run;
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Amount {
+    Cents(u32),
+    Points(u32),
+}
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "till.paid", stream = Till, key = till)]
+struct Paid {
+    till: u32,
+    tip: Option<Amount>,
+}
+
+#[derive(Clone, Default)]
+struct Till;
+
+#[aggregate(name = "till")]
+impl Till {
+    fn paid(&mut self, _event: &Paid) {}
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "till.pay", reply = Vec<Amount>)]
+struct Pay {}
+
+struct Cashier;
+
+#[service]
+impl Cashier {
+    async fn pay(&self, _cmd: Pay, tx: &mut Tx) -> Answer<Vec<Amount>> {
+        tx.open::<Till>(&1).await?.emit(Paid { till: 1, tip: None })?;
+        Ok(Vec::new())
+    }
+}
+
+#[test]
+fn an_event_and_a_reply_with_alike_variants_are_reported_before_such_a_value_is_recorded() {
+    run(1, async |host| {
+        let node =
+            Catga::builder().host(host).aggregate::<Till>().service(|_| Cashier).start().await;
+        let node = node.expect("it starts");
+        let findings = node.health().findings;
+        let [event, reply] = &findings[..] else { panic!("{findings:?}") };
+        assert_eq!([event.code, reply.code], ["variants-alike"; 2]);
+        assert!(event.message.contains("event of `till.paid`") && event.message.contains("`tip`"));
+        assert!(reply.message.contains("reply of `till.pay`"), "{reply}");
+    });
+}
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "till.rated", stream = Ratings, key = till)]
+struct FormerRated {
+    till: u32,
+    tiers: serde_json::Value,
+    note: String,
+}
+
+#[derive(Clone, Default)]
+struct Ratings;
+
+#[aggregate(name = "ratings")]
+impl Ratings {
+    fn rated(&mut self, _event: &FormerRated) {}
+}
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "till.rated", version = 2, stream = Ratings, key = till)]
+struct Rated {
+    till: u32,
+    tiers: Vec<(Tier, Plan)>,
+    #[serde(skip_deserializing)]
+    note: String,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Tier {
+    #[serde(alias = "Silver")]
+    Plus,
+    #[serde(other)]
+    Unknown,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "kind")]
+enum Plan {
+    Free,
+    #[serde(other)]
+    Unknown,
+}
+
+#[test]
+fn a_stored_variant_that_is_read_as_the_catch_all_is_reported() {
+    for (tier, plan, is_reported) in [
+        ("Plus", "Free", false),
+        ("Silver", "Free", false),
+        ("Unknown", "Unknown", false),
+        ("Gold", "Free", true),
+        ("Plus", "Gold", true),
+    ] {
+        run(1, async |host| {
+            let outbox = Outbox::new("out", MemoryBroker::new().topic("out")).from_start();
+            let builder = Catga::builder().host(host).publish(outbox.event::<Rated>());
+            let node = builder.start().await.expect("it starts");
+            let rows = [("Plus", "Free"), ("Unknown", "Unknown"), (tier, plan)];
+            let tiers = rows.map(|(tier, kind)| serde_json::json!([tier, { "kind": kind }]));
+            let rated = FormerRated { till: 1, tiers: tiers.to_vec().into(), note: "a".into() };
+            node.publish(rated).await.expect("recorded");
+            node.host().sleep(Duration::from_secs(2)).await;
+            let findings = node.health().findings;
+            assert_eq!(findings.len(), usize::from(is_reported), "{tier} {plan}: {findings:?}");
+            for finding in findings {
+                assert!(finding.message.contains("`Gold`, which this release reads like"));
+            }
+        });
+    }
+}
