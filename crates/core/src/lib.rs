@@ -78,7 +78,7 @@ pub use table::conformance;
 pub use table::{
     Cancelled, ReadRowError, ReadTable, RowSet, Rows, SqlParams, SqlValue, Statement, Table,
     TableBackend, TableError, TableFuture, TablePlace, TableProjection, TableQuery, TableStore,
-    ToSqlValue, checked_statement,
+    ToSqlValue, checked_statement, varying_sql,
 };
 pub use tx::{
     AggregateSlice, AggregateState, AggregateType, Due, Loaded, Opened, SendOptions, Source,

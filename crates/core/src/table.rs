@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 pub use self::params::SqlParams;
 pub use self::read::{ReadRowError, RowSet};
 pub use self::rows::{Rows, Statement};
-pub use self::sql::checked_statement;
+pub use self::sql::{checked_statement, varying_sql};
 pub use self::store::{
     Cancelled, TableBackend, TableError, TableFuture, TablePlace, TableQuery, TableStore,
 };

@@ -3,7 +3,9 @@
 
 #[cfg(test)]
 mod fuzz;
+mod varying;
 
+pub use self::varying::varying_sql;
 use crate::payload_hash;
 
 /// Returns `sql` if it is one statement that writes rows and has placeholders for `values` values.

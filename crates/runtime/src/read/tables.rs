@@ -21,6 +21,7 @@ mod queries;
 mod requests;
 mod stop;
 mod transaction;
+mod varying;
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -41,6 +42,7 @@ pub(crate) use self::projector::TableProjector;
 use self::queries::Queries;
 pub(crate) use self::requests::TableRequests;
 use self::stop::Stop;
+use self::varying::VaryingSql;
 use crate::command::views::Gaps;
 use crate::read::provenance::Provenance;
 use crate::{Finding, ProjectionStatus};
@@ -83,6 +85,7 @@ pub(crate) struct TableState {
     dead_letters: Mutex<Arc<DeadLetters>>,
     /// How another program has changed the rows.
     foreign_change: Mutex<Option<String>>,
+    varying: Arc<VaryingSql>,
     /// Set once the database is open.
     queries: OnceLock<Queries>,
 }
@@ -106,6 +109,7 @@ impl TableState {
             provenance: Arc::new(Provenance::of_table::<T>()),
             dead_letters: Mutex::default(),
             foreign_change: Mutex::default(),
+            varying: Arc::new(VaryingSql::new(T::SCHEMA, T::STATEMENTS, T::ACCEPT)),
             queries: OnceLock::new(),
         }
     }
@@ -167,7 +171,8 @@ impl TableState {
                 format!("table `{name}` may be wrong: {how}; otherwise {}", notes::REBUILD);
             Finding::new("view-unproven", message).with("table", name)
         });
-        stopped.into_iter().chain(dead_letters).chain(changed).chain(self.provenance.findings())
+        let own = [stopped, dead_letters, changed, self.varying.finding(name)];
+        own.into_iter().flatten().chain(self.provenance.findings())
     }
 }
 
@@ -250,6 +255,11 @@ impl Tables {
                 quarantined: table.stopped.get().cloned(),
             }
         })
+    }
+
+    /// The name of each table, and the number of its dead letters.
+    pub(crate) fn dead_letters(&self) -> impl Iterator<Item = (&'static str, usize)> {
+        self.0.iter().map(|table| (table.definition.name, table.dead_letters().counts().0))
     }
 
     pub(crate) fn warnings(&self) -> impl Iterator<Item = Finding> {

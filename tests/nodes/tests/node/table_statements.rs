@@ -186,3 +186,34 @@ async fn the_stored_digest_of_statements_is_readable() {
     let findings = node.health().degraded.concat();
     assert!(findings.contains("(difference b825b1a919fd6244)"), "{findings}");
 }
+
+#[test]
+fn sql_that_uses_the_clock_or_chance_is_reported_until_it_is_accepted() {
+    const RANDOM: &str = "insert into log values ($1, random())";
+    macro_rules! findings {
+        ($schema:literal, $sql:expr, $accept:literal) => {{
+            struct Log;
+
+            #[table(name = "log", schema = $schema, accept = $accept)]
+            impl Log {
+                fn sold(event: &Sold) -> Rows {
+                    rows!($sql, event.article)
+                }
+            }
+            run(1, async |host| {
+                let node = shop::<Log>().host(host).start().await.expect("it starts");
+                node.send(Sell { article: 1 }).await.expect("sold");
+                node.health().degraded.concat()
+            })
+        }};
+    }
+    let by_default = findings!(
+        "create table log (a, b default current_timestamp)",
+        "insert into log (a) values ($1)",
+        "00000000"
+    );
+    assert!(by_default.contains("`current_timestamp` in its schema"), "{by_default}");
+    let by_constant = findings!("create table log (a, b)", RANDOM, "00000000");
+    assert!(by_constant.contains("accept = \"da922f45\""), "{by_constant}");
+    assert_eq!(findings!("create table log (a, b)", RANDOM, "da922f45"), "");
+}

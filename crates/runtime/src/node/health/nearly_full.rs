@@ -16,7 +16,22 @@ pub(crate) fn findings(node: &Node) -> Vec<Finding> {
     let finding = |(what, warning): (_, Option<String>)| {
         Some(Finding::new("nearly-full", warning?).with("what", what))
     };
-    [("keys", keys)].into_iter().chain(held).filter_map(finding).collect()
+    let others = [("keys", keys), ("dead letters", dead_letters_warning(node))];
+    others.into_iter().chain(held).filter_map(finding).collect()
+}
+
+/// The dead letters of one caller can fill the queue that all callers share.
+fn dead_letters_warning(node: &Node) -> Option<String> {
+    let most = node.0.context.limits.dead_letters;
+    let owned = node.subscribers().into_iter().filter(|it| it.is_owner);
+    let counts = owned.map(|it| (it.name, it.dead_letters + it.deferred));
+    let (name, count) = counts.chain(node.0.tables.dead_letters()).max_by_key(|it| it.1)?;
+    is_nearly_full(count, most).then(|| {
+        format!(
+            "`{name}` holds {count} of {most} failed events (`limits.dead_letters`); at the limit it stops for all \
+             callers: retry or discard them with `letters {name}`"
+        )
+    })
 }
 
 fn is_nearly_full(count: usize, most: usize) -> bool {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use catga_core::{RecordedEvent, Rows, panic_message};
 use parking_lot::Mutex;
 
+use super::varying::VaryingSql;
 use super::{TableDefinition, TableState};
 use crate::base::supervisor::Work;
 use crate::read::provenance::Provenance;
@@ -14,6 +15,7 @@ pub(super) struct Folder {
     pub(super) definition: TableDefinition,
     pub(super) work: Work,
     provenance: Arc<Provenance>,
+    varying: Arc<VaryingSql>,
     /// The events whose folds end the process, by offset and index. The supervisor says that once, and an event may be
     /// folded several times.
     crashing: Mutex<BTreeMap<(u64, u32), String>>,
@@ -22,7 +24,13 @@ pub(super) struct Folder {
 impl Folder {
     pub(super) fn new(table: &TableState, work: Work) -> Self {
         let (definition, provenance) = (table.definition, table.provenance.clone());
-        Self { definition, work, provenance, crashing: Mutex::default() }
+        Self {
+            definition,
+            work,
+            provenance,
+            varying: table.varying.clone(),
+            crashing: Mutex::default(),
+        }
     }
 
     /// The rows of `event`, or why it has none.
@@ -32,9 +40,10 @@ impl Folder {
             return Err(why.clone());
         }
         match self.work.begin(item) {
-            Ok(_attempt) => {
-                fold(&self.definition, event).inspect(|_| self.provenance.folded(event))
-            }
+            Ok(_attempt) => fold(&self.definition, event).inspect(|rows| {
+                self.provenance.folded(event);
+                self.varying.check(rows.statements().iter().map(|it| it.sql));
+            }),
             Err(crashed) => {
                 let why = format!("in its fold, {crashed}");
                 self.crashing.lock().insert(item, why.clone());

@@ -96,6 +96,7 @@ fn an_inbox_pauses_while_its_dead_letters_are_at_their_limit() {
         queue.push(message("garbage", &1));
         let is_paused = || matches!(status(&node, IN).state, SubscriberState::Paused { .. });
         wait_until(&node, "it pauses", async || is_paused()).await;
+        assert!(is_degraded_by(&node, "`in` holds 1 of 1 failed events"));
         queue.push(booking(1));
         host.sleep(Duration::from_secs(60)).await;
         assert_eq!((numbers(&node).await.len(), queue.messages().len()), (0, 1));

@@ -12,7 +12,7 @@ async fn start_v2(dir: &Path, held_max: usize) -> Node {
 }
 
 fn findings(node: &Node) -> Vec<&'static str> {
-    node.health().findings.iter().map(|finding| finding.code).collect()
+    node.health().findings.iter().map(|it| it.code).filter(|it| *it != "nearly-full").collect()
 }
 
 /// The stream, the index, the attempts and the parked effects of each dead letter.
@@ -92,7 +92,8 @@ async fn too_many_dead_letters_stop_a_table_until_the_limit_is_raised() {
     }
     let fault = node.ask(GetSales {}).await.expect_err("it has stopped").to_string();
     assert!(fault.contains("stopped") && !fault.contains("insert"), "callers get no SQL: {fault}");
-    assert!(node.health().degraded.iter().any(|it| it.contains("`limits.dead_letters`")));
+    assert!(node.health().degraded.iter().any(|it| it.contains("reached `limits.dead_letters`")));
+    assert!(node.health().findings.iter().any(|it| it.code == "nearly-full"));
     assert_eq!(node.ask(GetOldSales {}).await, Ok(vec![sale("tea", 1, 1)]));
     node.send(SellAlone { sku: "salt".into() }).await.expect("no view is behind");
     node.shutdown().await;
