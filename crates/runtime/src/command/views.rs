@@ -2,6 +2,7 @@
 
 mod guard;
 mod tags;
+mod void_guards;
 
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use catga_journal::Watermark;
 use self::guard::GuardedViews;
 pub(crate) use self::guard::{Gaps, Guard, ViewReach};
 pub(crate) use self::tags::DeclaredTags;
+pub(crate) use self::void_guards::Decider;
 use crate::base::race::yield_now;
 
 /// The watermarks of the projections and tables that one service reads. Waits skip quarantined views.

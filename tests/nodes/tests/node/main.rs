@@ -33,6 +33,7 @@ mod subscriber_tx;
 mod subscribers;
 mod table_statements;
 mod tables;
+mod void_guards;
 
 mod agenda;
 mod bridges;

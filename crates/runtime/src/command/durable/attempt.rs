@@ -27,7 +27,7 @@ use crate::command::sends::{CurrentJob, SendOrigin};
 use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::queues::EffectDecision;
 use crate::command::streams::{boundary_writes, not_ended};
-use crate::command::views::Guard;
+use crate::command::views::{Decider, Guard};
 
 /// Why an attempt proposes no effect.
 enum Unproposed {
@@ -179,8 +179,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         };
         let mut staged = tx.finish()?;
         let requires_tag = self.views.guarded.finish(views, &mut staged.conditions)?;
+        let decider = Decider::command(M::NAME, call.id, context.causation);
         if requires_tag {
-            self.views.guarded.check_tags(&commands.node, M::NAME, &mut staged);
+            self.views.guarded.check_tags(&commands.node, (decider, views.1), &mut staged);
         }
         if answer.is_err() {
             // A rejection records no events and sends, but its conditions must hold.
@@ -188,6 +189,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             staged.sends.clear();
             staged.boundaries.clear();
         }
+        self.views.guarded.check_caused(&commands.node, decider, &staged);
         let limit = commands.node.limits.answer_bytes;
         let events = staged.events.iter().map(|event| event.payload.len());
         let largest = events.fold(recorded.bytes().len(), usize::max);

@@ -10,12 +10,14 @@ use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{Condition, Fault, FaultCode, Offset, Staged, Tag, ViewSet};
+use catga_core::{Condition, Fault, FaultCode, NewEvent, Offset, Staged, Tag, ViewSet};
 use catga_journal::Watermark;
 use catga_journal::failpoints::Failpoint;
+use parking_lot::Mutex;
 
 use super::Views;
 use super::tags::{self, DeclaredTags};
+use super::void_guards::{Decider, VoidGuards};
 use crate::Finding;
 use crate::base::context::NodeContext;
 
@@ -29,6 +31,15 @@ struct AllViews {
     tables: Vec<(ViewSet, Arc<dyn Gaps>)>,
     /// The tags of each view, and those of the declared aggregates, which count for all services.
     tags: Vec<(Option<ViewSet>, DeclaredTags)>,
+    void_guards: Arc<Mutex<VoidGuards>>,
+}
+
+impl AllViews {
+    /// True if one of the `read` views folds `event`, or if no view was read.
+    fn folds(&self, read: ViewSet, event: &NewEvent) -> bool {
+        let is_read = |view: &Option<ViewSet>| view.is_some_and(|it| it.0 & read.0 != 0);
+        read.0 == 0 || self.tags.iter().any(|it| is_read(&it.0) && it.1.may_fold(&event.name))
+    }
 }
 
 /// The effects that a table has passed without storing them. No condition counts their events.
@@ -116,8 +127,14 @@ impl GuardedViews {
         Ok(true)
     }
 
-    /// Reports a `handler` that records something under a tag which matches no event.
-    pub(crate) fn check_tags(&self, node: &NodeContext, handler: &str, staged: &mut Staged) {
+    /// Reports a handler that records something under a tag which matches no event, and notes its
+    /// [void guards](super::void_guards).
+    pub(crate) fn check_tags(
+        &self,
+        node: &NodeContext,
+        (decider, read): (Decider, ViewSet),
+        staged: &mut Staged,
+    ) {
         if staged.events.is_empty() && staged.sends.is_empty() {
             return;
         }
@@ -127,13 +144,38 @@ impl GuardedViews {
             let mut declared = self.all.get().into_iter().flat_map(|all| &all.tags);
             declared.any(|(view, tags)| view.is_none_or(is_covered) && tags.may_have(tag))
         };
-        let Some(problem) = tags::check(staged, is_declared) else { return };
-        let message = format!(
-            "`{handler}` {problem}; give `Tag::new` the name and the value of the field in `#[event(tag = …)]`"
-        );
-        let finding = Finding::new("tag-unmatched", &message).with("handler", handler);
-        if node.incidents.report(finding, node.host.now()) {
-            tracing::error!("{message}");
+        if let Some(problem) = tags::check(staged, is_declared) {
+            let handler = decider.name;
+            let message = format!(
+                "`{handler}` {problem}; give `Tag::new` the name and the value of the field in `#[event(tag = …)]`"
+            );
+            report(node, Finding::new("tag-unmatched", message).with("handler", handler));
+        }
+        if let Some(all) = self.all.get() {
+            let mut guards = all.void_guards.lock();
+            guards.note((decider, read), staged, &|read, event| all.folds(read, event));
+            guards.add_synonyms(staged);
+        }
+    }
+
+    /// Reports a `job` that records, without a guard, a tag which its cause has required and left to it.
+    #[inline]
+    pub(crate) fn check_caused(&self, node: &NodeContext, job: Decider, staged: &Staged) {
+        if job.cause.is_some() && staged.events.iter().any(|event| !event.tags.is_empty()) {
+            self.check_tagged(node, job, staged);
+        }
+    }
+
+    fn check_tagged(&self, node: &NodeContext, job: Decider, staged: &Staged) {
+        let (Some(all), handler) = (self.all.get(), job.name) else { return };
+        let left = all.void_guards.lock().left_to(job, staged, &|read, it| all.folds(read, it));
+        if let Some((guard, tag)) = left {
+            let message = format!(
+                "`{guard}` requires the tag `{tag}`, and `{handler}` records it later without a guard, so two \
+                 commands can both pass; record the event in `{guard}`, or decide again and call `tx.require` in \
+                 `{handler}`"
+            );
+            report(node, Finding::new("tag-unguarded", message).with("handler", handler));
         }
     }
 
@@ -160,6 +202,12 @@ impl GuardedViews {
         let all = self.all.get().filter(|_| set != 0).map_or(&[][..], |all| &all.numbered);
         let numbered = all.iter().enumerate();
         numbered.filter(move |(number, _)| set & bit(*number) != 0).map(|(_, folded)| folded)
+    }
+}
+
+fn report(node: &NodeContext, finding: Finding) {
+    if node.incidents.report(finding.clone(), node.host.now()) {
+        tracing::error!("{finding}");
     }
 }
 

@@ -4,18 +4,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Condition, EventVisitor, KeyKind, Staged, StreamEvent, StreamPlace, Tag};
+use catga_core::{Condition, EventVisitor, KeyKind, Offset, Staged, StreamEvent, StreamPlace, Tag};
 
 /// The tags that the events of a view or an aggregate declare.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DeclaredTags {
     fields: BTreeMap<&'static str, Vec<KeyKind>>,
+    /// The names of the events.
+    events: BTreeSet<&'static str>,
     /// False if an event was implemented by hand. None if the view names no events.
     are_derived: Option<bool>,
 }
 
 impl EventVisitor for DeclaredTags {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
+        self.events.extend(E::NAMES);
         self.add(E::tag_fields(), !E::key_fields().is_empty());
     }
 }
@@ -34,6 +37,10 @@ impl DeclaredTags {
         }
     }
 
+    pub(super) fn may_fold(&self, event: &str) -> bool {
+        self.are_derived.is_none() || self.events.contains(event)
+    }
+
     pub(super) fn may_have(&self, tag: &Tag) -> bool {
         let (name, value) = split(tag);
         let fits = |kind: &KeyKind| match kind {
@@ -50,11 +57,7 @@ impl DeclaredTags {
 /// Says what is wrong with a required tag, if anything. The transaction then also requires the similar tag of its own
 /// events, which costs at most another run.
 pub(super) fn check(staged: &mut Staged, is_declared: impl Fn(&Tag) -> bool) -> Option<String> {
-    let required = staged.conditions.iter().filter_map(|condition| match condition {
-        Condition::TagQuiet { tag, after } => Some((tag.clone(), *after)),
-        _ => None,
-    });
-    let mut required: BTreeMap<_, _> = required.collect();
+    let mut required = required(staged);
     let mut own: BTreeSet<_> = staged.events.iter().flat_map(|event| &event.tags).collect();
     own.retain(|tag| required.remove(*tag).is_none());
     if required.is_empty() {
@@ -77,7 +80,16 @@ pub(super) fn check(staged: &mut Staged, is_declared: impl Fn(&Tag) -> bool) -> 
     problem
 }
 
-fn split(tag: &Tag) -> (&str, &str) {
+/// The tags of the conditions, each with the offset after which it must be quiet.
+pub(super) fn required(staged: &Staged) -> BTreeMap<Tag, Offset> {
+    let required = staged.conditions.iter().filter_map(|condition| match condition {
+        Condition::TagQuiet { tag, after } => Some((tag.clone(), *after)),
+        _ => None,
+    });
+    required.collect()
+}
+
+pub(super) fn split(tag: &Tag) -> (&str, &str) {
     tag.as_str().split_once('/').unwrap_or((tag.as_str(), ""))
 }
 

@@ -18,6 +18,7 @@ use crate::command::sends::names::check_replaced;
 use crate::command::sends::{Cause, SendOrigin};
 use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::{boundary_writes, not_ended};
+use crate::command::views::Decider;
 
 /// What a run of the subscriber has staged; none if there is nothing to commit.
 pub(super) type Handled = Result<Option<Staged>, DeliveryError>;
@@ -177,9 +178,11 @@ async fn handle_with_tx(
         Ok(has_tags) => has_tags,
         Err(fault) => return Ok(Err(failed(fault))),
     };
+    let decider = Decider::delivery(subscription.name, event.meta.message_id);
     if has_tags {
-        subscription.views.guarded.check_tags(&commands.node, subscription.name, &mut staged);
+        subscription.views.guarded.check_tags(&commands.node, (decider, read), &mut staged);
     }
+    subscription.views.guarded.check_caused(&commands.node, decider, &staged);
     let (added, mut records) = people_added(&staged.people);
     let context = &event.meta.context();
     let (has_events, mut cause) = (!staged.events.is_empty(), None);
