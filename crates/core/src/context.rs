@@ -4,6 +4,7 @@
 mod call_site;
 mod current_call;
 mod grants;
+mod job;
 mod view_set;
 
 use std::sync::{Arc, OnceLock};
@@ -12,6 +13,7 @@ use std::time::Duration;
 pub use self::call_site::{CallSite, CallSiteScope};
 pub use self::current_call::{CurrentCall, CurrentCallScope};
 pub use self::grants::Grants;
+pub use self::job::JobHandle;
 pub use self::view_set::{ViewSet, ViewsReadBy};
 use crate::{MessageId, Position, Report};
 
@@ -45,6 +47,10 @@ pub struct Context {
     pub deadline: Option<Duration>,
     /// The position that the caller has seen. The call never reads an older state.
     pub after: Option<Position>,
+    /// The delivery, send or step in which the context was [current](Self::current). It is the cause of the sagas that
+    /// the call begins.
+    #[doc(hidden)]
+    pub job: JobHandle,
 }
 
 impl Context {

@@ -22,8 +22,8 @@ pub use self::side_effects::{count_call, count_side_effects};
 pub use self::slot::{IN_PLACE_BYTES, Slot};
 use crate::{
     Answer, Call, Context, CurrentCall, Delivery, Envelope, Failure, Fault, FaultCode, FieldFaults,
-    Grants, Handle, Layer, Message, Outcome, Plain, Report, Request, Scope, Service, Subscriber,
-    SubscriberError,
+    Grants, Handle, JobHandle, Layer, Message, Outcome, Plain, Report, Request, Scope, Service,
+    Subscriber, SubscriberError,
 };
 
 /// An answer with the report on a durable command.
@@ -74,6 +74,7 @@ pub static NO_CONTEXT: Context = Context {
     trace: None,
     deadline: None,
     after: None,
+    job: JobHandle::NONE,
 };
 
 /// Runs handlers without a [`Tx`](crate::Tx) on this node, in the caller's task.

@@ -35,7 +35,7 @@ pub use context::{
     CallSite, CallSiteScope, Context, CurrentCall, CurrentCallScope, Envelope, Grants, TraceContext,
 };
 #[doc(hidden)]
-pub use context::{ViewSet, ViewsReadBy};
+pub use context::{JobHandle, ViewSet, ViewsReadBy};
 pub use dispatch::{
     CatchPanic, Dispatch, IN_PLACE_BYTES, NO_CONTEXT, PlainDispatch, Registry, Replied, Slot,
     TypeMap, check, deliver_recorded, handler_panicked, panic_message,

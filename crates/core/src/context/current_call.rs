@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{self, Poll};
 use std::time::Duration;
 
-use crate::Context;
+use crate::{Context, JobHandle};
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Inherited>>> = const { RefCell::new(None) };
@@ -36,7 +36,7 @@ impl CurrentCall {
     /// The call with `context`, without its deadline. It allocates only if there is something to inherit or to hide.
     pub fn of(context: &Context) -> Self {
         let context = inheritable(context);
-        if context == Context::default() && !Self::is_set() {
+        if context == Context::default() && context.job.is_none() && !Self::is_set() {
             return Self::NONE;
         }
         Self(Some(Arc::new(Inherited { context, remaining: None })))
@@ -126,6 +126,7 @@ fn inheritable(context: &Context) -> Context {
         key_owner: context.principal.as_ref().map(|_| Arc::default()),
         correlation: context.correlation.clone(),
         trace: context.trace,
+        job: context.job.clone(),
         ..Context::default()
     }
 }
@@ -133,7 +134,7 @@ fn inheritable(context: &Context) -> Context {
 impl Context {
     /// The context of the call whose handler, layer, subscriber or saga is running: the caller with its tenant and
     /// grants, the correlation id, the trace, and what is left of a deadline that the caller has set. It is empty
-    /// outside of a call.
+    /// outside of a call. In a subscriber, a send or a step, it also has the cause from which sagas count events.
     ///
     /// A message that the handler sends inherits these. A task that it spawns does not, so pass the context on:
     ///
@@ -147,6 +148,11 @@ impl Context {
     /// # }
     /// ```
     pub fn current() -> Self {
+        let current = Self::inherited();
+        Self { job: JobHandle::running().or(&current.job), ..current }
+    }
+
+    fn inherited() -> Self {
         if !CurrentCall::is_set() {
             return Self::default();
         }
@@ -163,7 +169,7 @@ impl Context {
         if !CurrentCall::is_set() {
             return;
         }
-        let current = Self::current();
+        let current = Self::inherited();
         if self.principal.is_none() {
             self.principal = current.principal;
             self.key_owner = self.key_owner.take().or(current.key_owner);
@@ -175,6 +181,9 @@ impl Context {
         self.correlation = self.correlation.take().or(current.correlation);
         self.trace = self.trace.or(current.trace);
         self.deadline = self.deadline.or(current.deadline);
+        if self.job.is_none() {
+            self.job = current.job;
+        }
     }
 }
 

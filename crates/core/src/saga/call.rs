@@ -29,12 +29,18 @@ impl<'s> ExternalCall<'s> {
     pub(super) fn poll(&mut self, link: &Arc<Link>, id: RequestId, number: Option<u32>) {
         self.attempt.take_if(|attempt| Some(attempt.number) != number);
         let Some(number) = number else { return };
-        link.lock().is_in_call = true;
-        let attempt = self.attempt.get_or_insert_with(|| {
-            let waker = Arc::new(CallWaker { link: Arc::downgrade(link), id }).into();
-            Attempt { number, future: (self.start)(), waker }
+        let mut job = {
+            let mut state = link.lock();
+            state.is_in_call = true;
+            state.job.clone()
+        };
+        let polled = job.enter(|| {
+            let attempt = self.attempt.get_or_insert_with(|| {
+                let waker = Arc::new(CallWaker { link: Arc::downgrade(link), id }).into();
+                Attempt { number, future: (self.start)(), waker }
+            });
+            attempt.future.as_mut().poll(&mut Context::from_waker(&attempt.waker))
         });
-        let polled = attempt.future.as_mut().poll(&mut Context::from_waker(&attempt.waker));
         self.attempt.take_if(|_| polled.is_ready());
         let mut state = link.lock();
         state.is_in_call = false;

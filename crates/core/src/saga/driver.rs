@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Waker};
 
 use super::link::{Link, LinkState, OpenStep};
 use super::{AttemptError, RequestId, Saga, SagaInfo, StepRequest, StepResult};
-use crate::{CatchPanic, CurrentCall, StreamName, Timestamp};
+use crate::{CatchPanic, CurrentCall, JobHandle, StreamName, Timestamp};
 
 /// How often a function may wake itself between two results. Combinators do so a few times.
 const POLLS_MAX: usize = 100_000;
@@ -127,6 +127,12 @@ impl Driver {
         self.link
             .lock()
             .change(id, |step| (step.attempts, step.is_calling) = (step.attempts + 1, true));
+    }
+
+    /// Sets the job within which the calls run; called by the runtime.
+    #[doc(hidden)]
+    pub fn set_job(&mut self, job: JobHandle) {
+        self.link.lock().job = job;
     }
 
     /// Drops the running attempt at a call, if there is one.

@@ -3,7 +3,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
 
 use super::{Action, AttemptError, RequestId, StepRequest, StepResult};
-use crate::{Context, StreamName, Timestamp};
+use crate::{Context, JobHandle, StreamName, Timestamp};
 
 /// The most ids that are noted between two results.
 const IDS_MAX: usize = 256;
@@ -51,6 +51,8 @@ pub(super) struct LinkState {
     /// True while the driver polls the function or wakes its steps.
     pub(super) is_driving: bool,
     pub(super) is_in_call: bool,
+    /// The job of all calls.
+    pub(super) job: JobHandle,
     pub(super) is_function_woken: bool,
     /// The label of the last step that has completed.
     pub(super) last_step: Option<String>,

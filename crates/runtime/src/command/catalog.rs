@@ -21,7 +21,7 @@ use crate::command::Commands;
 use crate::command::admission::PayloadHashes;
 use crate::command::commit::JoinedJob;
 use crate::command::releases::renamed_fields::{Reader, field_in_doubt};
-use crate::command::sends::{Cause, CurrentJob};
+use crate::command::sends::CurrentJob;
 use crate::command::views::Views;
 
 /// The result of one attempt at a send or a step.
@@ -46,7 +46,7 @@ pub(crate) type JoinedHandlers = BTreeMap<&'static str, Box<dyn JoinedHandler>>;
 
 /// Runs a handler once the views of its service have reached the offset.
 type RunPlain =
-    dyn Fn(Bytes, Context, Offset, Cause) -> BoxFuture<'static, AttemptResult> + Send + Sync;
+    dyn Fn(Bytes, Context, Offset, CurrentJob) -> BoxFuture<'static, AttemptResult> + Send + Sync;
 type StartSaga = dyn Fn(Bytes, SagaInfo) -> Driver + Send + Sync;
 
 pub(crate) enum Handler {
@@ -80,7 +80,7 @@ impl Catalog {
 
     pub(crate) fn add_plain<M: Request>(&mut self, dispatch: impl Dispatch<M>, views: Views) {
         let dispatch = Arc::new(dispatch);
-        self.add::<M>(Handler::Plain(Box::new(move |payload, context, offset, cause| {
+        self.add::<M>(Handler::Plain(Box::new(move |payload, context, offset, job| {
             let (dispatch, views) = (Arc::clone(&dispatch), views.clone());
             Box::pin(async move {
                 views.reach(offset).await;
@@ -95,7 +95,7 @@ impl Catalog {
                     }
                     None => slot.as_mut().poll(cx).expect("a pending call is in its slot"),
                 });
-                let answer = CurrentJob::Caused(cause).scope(answer);
+                let answer = job.handle().scope(answer);
                 StepResult::attempt::<M::Format, _, _>(current.scope(answer)).await
             })
         })));

@@ -9,7 +9,7 @@ use catga_core::{Context, Fault, MessageId, StagedSend};
 
 pub(crate) use self::cause::{Cause, Chain};
 pub(crate) use self::count::SendCount;
-pub(crate) use self::current_job::CurrentJob;
+pub(crate) use self::current_job::{CurrentJob, cause_of_call};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 

@@ -21,6 +21,7 @@ mod matching;
 mod misses;
 mod moved_events;
 mod namesakes;
+mod passed_causes;
 mod past_schemas;
 mod pauses;
 mod provenance;

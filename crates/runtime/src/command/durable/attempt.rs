@@ -23,7 +23,7 @@ use crate::command::faults::{invalid_effect, too_late};
 use crate::command::payload_order::list_order;
 use crate::command::people::keys::people_added;
 use crate::command::sends::names::check_replaced;
-use crate::command::sends::{CurrentJob, SendOrigin};
+use crate::command::sends::{Cause, CurrentJob, SendOrigin, cause_of_call};
 use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::queues::EffectDecision;
 use crate::command::streams::{boundary_writes, not_ended};
@@ -104,22 +104,34 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             Box::pin(check_replaced(&commands.node, context, &tx.staged_sends(), Some(M::NAME)))
                 .await;
         }
+        let journal = &*commands.node.journal;
+        let job = CurrentJob::of_call(journal, context).filter(|_| tx.has_sends());
+        let cause = match cause_of_call(job, journal, (M::NAME, call.id)).await {
+            Ok(cause) => cause,
+            Err(fault) => return Ok(Execution::Failed(fault)),
+        };
         // Not async, so that the large effect is not stored in this future.
-        let proposed =
-            match self.propose::<M>(&answer, (tx, (guard, read)), context, call, &reader, order) {
-                Ok(proposed) => proposed,
-                Err(Unproposed::Queued(conflict)) => return Err(*conflict),
-                Err(unrecorded) => {
-                    // No condition guards an unrecorded answer, so check that the effects it started from were recorded.
-                    if !reader.start_counted().await {
-                        return Err(Conflict::RAN_AHEAD);
-                    }
-                    return Ok(match unrecorded {
-                        Unproposed::Failed(fault) => Execution::Failed(fault),
-                        _ => Execution::Completed(answer, None),
-                    });
+        let proposed = match self.propose::<M>(
+            &answer,
+            (tx, (guard, read)),
+            context,
+            call,
+            &reader,
+            (order, cause),
+        ) {
+            Ok(proposed) => proposed,
+            Err(Unproposed::Queued(conflict)) => return Err(*conflict),
+            Err(unrecorded) => {
+                // No condition guards an unrecorded answer, so check that the effects it started from were recorded.
+                if !reader.start_counted().await {
+                    return Err(Conflict::RAN_AHEAD);
                 }
-            };
+                return Ok(match unrecorded {
+                    Unproposed::Failed(fault) => Execution::Failed(fault),
+                    _ => Execution::Completed(answer, None),
+                });
+            }
+        };
         let ProposedEffect { pending, conditions, decision } = proposed;
         let verdict = commands
             .committer
@@ -171,7 +183,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         context: &Context,
         call: &mut AdmittedCommand<'_>,
         reader: &StreamReader,
-        order: u64,
+        (order, of_caller): (u64, Option<Box<Cause>>),
     ) -> Result<ProposedEffect, Unproposed> {
         let commands = &self.commands;
         let Some(recorded) = recorded::<M>(answer, call.joined.is_some())? else {
@@ -235,9 +247,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 Some(job) => job.origin.to_owned(),
                 None => format!("{}/{}", commands.node.journal.incarnation(), call.id),
             };
-            let of_caller = CurrentJob::get().map(CurrentJob::known_cause);
             let is_job = call.joined.is_some();
-            let cause = call.joined.map_or(of_caller.as_ref(), |job| job.cause);
+            let cause = call.joined.map_or(of_caller.as_deref(), |job| job.cause);
             let sender = SendOrigin { context, origin, id: call.id, is_job, cause };
             commands.send_writes(&staged.sends, &sender)?.join(&mut effect);
         }

@@ -19,6 +19,7 @@ use crate::command::forward::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, RemoteHandler,
     journal_fault_response,
 };
+use crate::command::sends::CurrentJob;
 
 /// Runs the handler of `M` for encoded commands from peers, sends and sagas.
 pub(crate) struct UntypedDispatch<M, S, E, H> {
@@ -40,6 +41,10 @@ where
     H: Layer,
 {
     fn run(&self, mut command: Box<ForwardedCommand>) -> BoxFuture<'_, ForwardResponse> {
+        if let Some(cause) = command.cause.take() {
+            let journal = &*self.dispatch.commands.node.journal;
+            command.context.job = CurrentJob::of_cause(journal, *cause).handle();
+        }
         let stopwatch =
             self.dispatch.metrics.stopwatch(CommandOrigin::Peer, || &mut command.context);
         Box::pin(CurrentCall::of(&command.context).scope(async move {

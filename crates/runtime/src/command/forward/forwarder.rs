@@ -14,6 +14,7 @@ use crate::command::forward::{
     EncodedAnswer, ForwardContext, LeaderCall, Placement, RequestBatcher, Resolution, SentVersion,
     Target, command_request,
 };
+use crate::command::sends::{CurrentJob, cause_of_call};
 use crate::command::views::Views;
 
 /// The name, the version, the payload and the context of a command.
@@ -87,6 +88,11 @@ impl Forwarder {
         to: &NodeName,
         placement: Placement,
     ) -> Result<Option<EncodedAnswer>, Resolution> {
+        let job = CurrentJob::of_call(&*self.node.journal, context);
+        let context = match cause_of_call(job, &*self.node.journal, (name, call.id)).await {
+            Ok(cause) => (context, cause),
+            Err(fault) => return Err(Box::pin(leader_call.conclude(fault)).await),
+        };
         let remaining = call.until.saturating_sub(self.node.host.now());
         let (payload, command) = ((payload, Some(call.hashes)), (call.id, call.at));
         // A command in doubt must not be rejected early, since its outcome would stay unknown.

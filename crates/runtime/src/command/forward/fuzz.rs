@@ -62,6 +62,7 @@ fn context(choices: &mut Choices<'_>, id: MessageId, remaining: Duration) -> Con
 fn command(choices: &mut Choices<'_>) -> PeerRequest {
     let (id, remaining) = (id(choices), Duration::from_micros(choices.number()));
     let command = ForwardedCommand {
+        cause: None,
         name: choices.text(30),
         payload: Bytes::copy_from_slice(choices.bytes(PAYLOAD_MAX)),
         hashes: choices
@@ -127,6 +128,7 @@ fn encoded(request: &PeerRequest) -> Bytes {
                 at,
                 acks,
                 context,
+                cause,
                 placement,
                 is_rejectable,
                 version,
@@ -137,7 +139,7 @@ fn encoded(request: &PeerRequest) -> Bytes {
                 payload,
                 command,
                 acks.clone(),
-                context,
+                (context, cause.clone()),
                 (*placement, *is_rejectable),
                 request.remaining,
             )

@@ -16,6 +16,7 @@ use crate::command::balance::Announcement;
 use crate::command::ids::session::{KEPT_MAX, SessionAcks};
 use crate::command::people::keys::is_of_person;
 use crate::command::releases::is_registration;
+use crate::command::sends::Cause;
 
 /// The most requests of a batch. The leader handles a batch in one task, so a larger one would leave its
 /// other threads idle.
@@ -74,6 +75,8 @@ pub(crate) struct ForwardedCommand {
     pub(crate) acks: SessionAcks,
     /// The context of the call, with the id and the remaining time.
     pub(crate) context: Context,
+    /// The cause of its sends, if a job has called it.
+    pub(crate) cause: Option<Box<Cause>>,
     pub(crate) placement: Placement,
     /// True if this node may reject the command early when it is overloaded.
     pub(crate) is_rejectable: bool,
@@ -106,7 +109,7 @@ pub(crate) fn command_request(
     (payload, hashes): (&Bytes, Option<PayloadHashes>),
     (id, at): (MessageId, Timestamp),
     acks: SessionAcks,
-    context: &Context,
+    (context, cause): (&Context, Option<Box<Cause>>),
     (placement, is_rejectable): (Placement, bool),
     remaining: Duration,
 ) -> Bytes {
@@ -137,6 +140,7 @@ pub(crate) fn command_request(
         placement: placement.into(),
         is_rejectable,
         version: sent.version,
+        cause,
     };
     let protocol = if sent.is_ambiguous { CHECKS_COMMAND_VERSIONS } else { VERSION };
     encode_for(protocol, Body::Command(command), remaining)
@@ -314,6 +318,7 @@ impl ForwardedCommand {
             at: Timestamp::from_millis(command.at_ms),
             acks: SessionAcks { low_water: command.low_water, kept: command.kept },
             context,
+            cause: command.cause,
             placement,
             is_rejectable: command.is_rejectable,
         })

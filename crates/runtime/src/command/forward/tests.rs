@@ -45,6 +45,7 @@ fn command() -> (ForwardedCommand, Bytes) {
         is_rejectable: true,
         name: "order.create".to_owned(),
         version: 3,
+        cause: Some(Box::default()),
         payload: Bytes::from_static(b"payload"),
         hashes: Some(PayloadHashes { exact: 3, digest: u64::MAX }),
         id: ID,
@@ -60,6 +61,7 @@ fn command() -> (ForwardedCommand, Bytes) {
         at,
         acks,
         context,
+        cause,
         placement,
         is_rejectable,
         version,
@@ -69,7 +71,7 @@ fn command() -> (ForwardedCommand, Bytes) {
         (&payload, hashes),
         (id, at),
         acks,
-        &context,
+        (&context, cause),
         (placement, is_rejectable),
         REMAINING,
     );
@@ -104,7 +106,8 @@ fn only_an_ambiguous_command_needs_a_peer_that_checks_versions() {
         let name = ("n", SentVersion { version: 2, is_ambiguous });
         let (payload, id) = ((&Bytes::new(), None), (ID, Timestamp::default()));
         let (acks, handling) = (SessionAcks::default(), (Placement::Leader, false));
-        let bytes = command_request(name, payload, id, acks, &context(), handling, REMAINING);
+        let bytes =
+            command_request(name, payload, id, acks, (&context(), None), handling, REMAINING);
         // Field 1 is the version of the protocol.
         assert_eq!(bytes[..2], [8, protocol]);
     }
@@ -197,7 +200,7 @@ fn a_single_request_cannot_use_the_limit_of_a_batch() {
         (&payload, None),
         id,
         SessionAcks::default(),
-        &context,
+        (&context, None),
         (Placement::Leader, false),
         REMAINING,
     );

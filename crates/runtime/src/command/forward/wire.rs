@@ -8,6 +8,7 @@ use prost::{Enumeration, Message, Oneof};
 
 use crate::command::balance::Announcement;
 use crate::command::releases::Release;
+use crate::command::sends::Cause;
 
 /// The minimum protocol version that a reader must support.
 pub(super) const VERSION: u32 = 1;
@@ -202,6 +203,9 @@ pub(super) struct Command {
     /// The version of the command's schema; zero from an earlier build.
     #[prost(uint32, tag = "24")]
     pub(super) version: u32,
+    /// The cause of the command's sends, if a job has called it.
+    #[prost(message, optional, boxed, tag = "25")]
+    pub(super) cause: Option<Box<Cause>>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -1,7 +1,8 @@
 use std::collections::BTreeMap;
 use std::mem::{replace, take};
+use std::sync::Arc;
 
-use catga_core::{EventMeta, Fault, FaultCode, RecordedEvent, payload_hash};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName, payload_hash};
 use catga_engine::RecordedAnswer;
 use catga_journal::Journal;
 use prost::Message;
@@ -39,6 +40,28 @@ pub(crate) struct Cause {
     first_version: u64,
 }
 
+/// What the cause of a delivery takes from its event.
+#[derive(Clone)]
+pub(crate) struct DeliveredEvent {
+    name: Arc<str>,
+    stream: StreamName,
+    version: u64,
+    offset: Offset,
+    has_causation: bool,
+}
+
+impl From<&RecordedEvent> for DeliveredEvent {
+    fn from(RecordedEvent { name, meta, .. }: &RecordedEvent) -> Self {
+        Self {
+            name: name.clone(),
+            stream: meta.stream.clone(),
+            version: meta.version,
+            offset: meta.position.offset,
+            has_causation: meta.causation.is_some(),
+        }
+    }
+}
+
 /// The first cause of a chain, which all its rounds have in common.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Chain {
@@ -66,11 +89,10 @@ impl Cause {
     pub(crate) async fn of_delivery(
         journal: &dyn Journal,
         subscriber: &str,
-        event: &RecordedEvent,
+        event: &DeliveredEvent,
     ) -> Result<Self, Fault> {
-        let meta = &event.meta;
-        if meta.causation.is_some()
-            && let Some(outcome) = match journal.outcome(meta.position.offset).await {
+        if event.has_causation
+            && let Some(outcome) = match journal.outcome(event.offset).await {
                 // A compaction has removed the answer.
                 Err(fault) if fault.code() == FaultCode::Expired => None,
                 outcome => Some(outcome?),
@@ -81,22 +103,17 @@ impl Cause {
             && (is_new || cause.links.len() < LINKS_MAX)
         {
             if !is_new {
-                cause.begin_again(Some(meta.position.offset.0));
+                cause.begin_again(Some(event.offset.0));
                 // Without its version: earlier events of other types in this stream count.
-                cause.stream = meta.stream.to_string();
+                cause.stream = event.stream.to_string();
             }
-            cause.links.insert(format!("{} {}", event.name, meta.stream), meta.version);
+            cause.links.insert(format!("{} {}", event.name, event.stream), event.version);
             return Ok(cause);
         }
-        Ok(Self::of_event(subscriber, meta))
-    }
-
-    /// The cause of a chain that begins with a delivery to `subscriber`.
-    pub(super) fn of_event(subscriber: &str, meta: &EventMeta) -> Self {
-        let (offset, stream) = (Some(meta.position.offset.0), meta.stream.to_string());
-        let mut cause = Self { offset, stream, version: meta.version, ..Self::default() };
+        let (offset, stream) = (Some(event.offset.0), event.stream.to_string());
+        let mut cause = Self { offset, stream, version: event.version, ..Self::default() };
         cause.add(&format!("subscriber {subscriber}"));
-        cause
+        Ok(cause)
     }
 
     /// Leaves out the events that a saga has got: for each `EVENT STREAM`, those up to a version.

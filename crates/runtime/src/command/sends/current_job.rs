@@ -1,63 +1,125 @@
-//! Passes the cause of a delivery, a send or a step on to the sagas and commands that its handler calls.
+//! Passes the cause of a delivery, a send or a step on to the sagas and commands that its code calls.
+//!
+//! A call finds the job that its thread is polling, or else the one in its context: that of the code which has spawned
+//! its task, or of its caller on another node.
 
-use std::cell::RefCell;
+use std::sync::Arc;
 
-use catga_core::{Fault, RecordedEvent};
+use catga_core::{Context, Fault, JobHandle, MessageId, RecordedEvent, payload_hash};
 use catga_journal::Journal;
+use parking_lot::Mutex;
 
-use super::Cause;
+use super::cause::{Cause, DeliveredEvent};
 
-tokio::task_local! {
-    static CURRENT: RefCell<CurrentJob>;
+/// An attempt at a delivery, a send or a step, or the calls of one run of a saga.
+pub(crate) struct CurrentJob {
+    job: Arc<Job>,
+    /// True if the call has the job from its context.
+    is_passed: bool,
 }
 
-/// The attempt that this task is polling.
+struct Job {
+    /// Its offsets mean nothing to a node of this process that has another journal.
+    incarnation: u64,
+    is_handler: bool,
+    origin: Mutex<Origin>,
+    /// The first call of each command that was passed the job, by the hash of its name.
+    first_calls: Mutex<Vec<(u64, MessageId)>>,
+}
+
 #[derive(Clone)]
-#[allow(clippy::large_enum_variant, reason = "a box would cost each delivery an allocation")]
-pub(crate) enum CurrentJob {
+enum Origin {
     /// A subscriber and its event. Few need their cause, which may take a read of the journal.
-    Delivery(&'static str, RecordedEvent),
+    Delivery(&'static str, DeliveredEvent),
     Caused(Cause),
 }
 
 impl CurrentJob {
-    pub(crate) fn scope<F: Future>(self, attempt: F) -> impl Future<Output = F::Output> {
-        CURRENT.scope(RefCell::new(self), attempt)
+    pub(crate) fn of_delivery(subscriber: &'static str, event: &RecordedEvent) -> Self {
+        let origin = Origin::Delivery(subscriber, event.into());
+        Self::new(event.meta.position.incarnation, false, origin)
     }
 
-    pub(crate) fn get() -> Option<Self> {
-        CURRENT.try_with(|job| job.borrow().clone()).ok()
+    /// The job of a send's or a step's handler that has no `Tx`.
+    pub(crate) fn of_handler(journal: &dyn Journal, cause: Cause) -> Self {
+        Self::new(journal.incarnation(), true, Origin::Caused(cause))
     }
 
-    /// Finds the cause, and keeps it for the rest of the attempt.
-    pub(crate) async fn cause(self, journal: &dyn Journal) -> Result<Cause, Fault> {
-        let cause = match self {
-            Self::Caused(cause) => return Ok(cause),
-            Self::Delivery(name, event) => Cause::of_delivery(journal, name, &event).await?,
-        };
-        CURRENT.with(|job| {
-            // Another call of the attempt may have been faster.
-            if let job @ Self::Delivery(..) = &mut *job.borrow_mut() {
-                *job = Self::Caused(cause.clone());
+    /// The job of the closures of `saga.run`, or of a caller on another node.
+    pub(crate) fn of_cause(journal: &dyn Journal, cause: Cause) -> Self {
+        Self::new(journal.incarnation(), false, Origin::Caused(cause))
+    }
+
+    fn new(incarnation: u64, is_handler: bool, origin: Origin) -> Self {
+        let (origin, first_calls) = (Mutex::new(origin), Mutex::default());
+        let job = Arc::new(Job { incarnation, is_handler, origin, first_calls });
+        Self { job, is_passed: false }
+    }
+
+    /// The job that makes the call with `context`, if one does.
+    pub(crate) fn of_call(journal: &dyn Journal, context: &Context) -> Option<Self> {
+        let running = JobHandle::running();
+        let is_passed = running.is_none();
+        let job = running.or(&context.job).downcast::<Job>()?;
+        (job.incarnation == journal.incarnation()).then_some(Self { job, is_passed })
+    }
+
+    pub(crate) fn handle(&self) -> JobHandle {
+        JobHandle::new(self.job.clone())
+    }
+
+    /// True for the handler of a send or a step.
+    pub(crate) fn is_handler(&self) -> bool {
+        self.job.is_handler
+    }
+
+    /// The cause of the call `id` of `command`. A spawned task may outlive the attempt by months, so each command that
+    /// it calls again begins a round.
+    pub(crate) async fn cause(
+        &self,
+        journal: &dyn Journal,
+        command: &str,
+        id: MessageId,
+    ) -> Result<Cause, Fault> {
+        let origin = self.job.origin.lock().clone();
+        let mut cause = match origin {
+            Origin::Caused(cause) => cause,
+            Origin::Delivery(name, event) => {
+                let cause = Cause::of_delivery(journal, name, &event).await?;
+                // Another call of the attempt may have been faster.
+                if let origin @ Origin::Delivery(..) = &mut *self.job.origin.lock() {
+                    *origin = Origin::Caused(cause.clone());
+                }
+                cause
             }
-        });
+        };
+        if self.is_passed && self.first_call(command, id) != id {
+            cause.begin_again(None);
+        }
         Ok(cause)
     }
 
-    /// The cause as far as it is known without a read.
-    pub(crate) fn known_cause(self) -> Cause {
-        match self {
-            Self::Delivery(name, event) => Cause::of_event(name, &event.meta),
-            Self::Caused(cause) => cause,
+    /// Changes the [`cause`](Self::cause) that was found, for the later calls.
+    pub(crate) fn change_cause(&self, change: impl FnOnce(&mut Cause)) {
+        if let Origin::Caused(cause) = &mut *self.job.origin.lock() {
+            change(cause);
         }
     }
 
-    /// Changes the [`cause`](Self::cause) that was found, for the later calls of the attempt.
-    pub(crate) fn change_cause(change: impl FnOnce(&mut Cause)) {
-        CURRENT.with(|job| {
-            if let Self::Caused(cause) = &mut *job.borrow_mut() {
-                change(cause);
-            }
-        });
+    fn first_call(&self, command: &str, id: MessageId) -> MessageId {
+        let (hash, mut calls) = (payload_hash(command.as_bytes()), self.job.first_calls.lock());
+        let first = calls.iter().find(|(it, _)| *it == hash).map(|(_, first)| *first);
+        calls.extend(first.is_none().then_some((hash, id)));
+        first.unwrap_or(id)
     }
+}
+
+/// The cause of the call `id` of `command`; none unless a job makes it.
+pub(crate) async fn cause_of_call(
+    job: Option<CurrentJob>,
+    journal: &dyn Journal,
+    (command, id): (&str, MessageId),
+) -> Result<Option<Box<Cause>>, Fault> {
+    let Some(job) = job else { return Ok(None) };
+    Ok(Some(Box::new(Box::pin(job.cause(journal, command, id)).await?)))
 }

@@ -51,11 +51,9 @@ pub(crate) async fn check_replaced(
     running: Option<&str>,
 ) {
     // A job without a `Tx` calls a command to send the next one, and its own command is not known here.
-    let is_running = |command: &str| {
-        running.is_some_and(|it| {
-            it == command || matches!(CurrentJob::get(), Some(CurrentJob::Caused(_)))
-        })
-    };
+    let is_of_handler =
+        CurrentJob::of_call(&*node.journal, context).is_some_and(|it| it.is_handler());
+    let is_running = |command: &str| running.is_some_and(|it| it == command || is_of_handler);
     // By name, the last command; none if the transaction removes the recorded send.
     let mut named = BTreeMap::new();
     for send in sends {

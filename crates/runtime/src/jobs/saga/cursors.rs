@@ -8,8 +8,10 @@ use catga_core::{Fault, StreamName, payload_hash};
 use catga_journal::Journal;
 
 use super::event::{EventCursor, Plan, RunStart, SagaChange, StepKind};
+use super::function::Function;
 use super::instance::Instance;
-use crate::command::sends::{Cause, Chain};
+use super::run_history::RunHistory;
+use crate::command::sends::{Cause, Chain, CurrentJob};
 use crate::command::stored::{derived_key, encode};
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::agenda::pointer::PREFIX;
@@ -60,9 +62,7 @@ impl Instance {
     /// after the last event that this saga has got, or at their own send if this saga repeats the command.
     pub(super) fn cause_of_step(&self, step: u32) -> Cause {
         let (history, step) = (&self.history, self.history.step(step));
-        let mut cause = history.began.cause.clone().unwrap_or_default();
-        cause.offset = history.began.cause.as_ref().and(self.events_from());
-        cause.add(&history.began.input.name);
+        let mut cause = self.cause_of_own_work();
         cause.add(&step.plan.operation);
         let is_repeated = history.began.run > 0 || step.repetition > 0 || step.is_next_round;
         if history.began.cause.is_none() || is_repeated {
@@ -70,6 +70,28 @@ impl Instance {
         } else if let Some(offset) = history.last_event {
             cause.begin_again(Some(offset + 1));
         }
+        cause
+    }
+
+    /// Gives the calls of `function` their cause, before an attempt at one of them. Any earlier step may have taken an
+    /// event or begun a saga, so later calls begin rounds. They share one job, which saves each an allocation.
+    pub(super) fn pass_cause(&self, journal: &dyn Journal, function: &mut Function) {
+        let job = function.job.get_or_insert_with(|| {
+            let job = CurrentJob::of_cause(journal, self.cause_of_own_work());
+            function.driver.set_job(job.handle());
+            job
+        });
+        let RunHistory { began, has_result_besides_timers, .. } = &self.history;
+        if began.cause.is_none() || began.run > 0 || *has_result_besides_timers {
+            job.change_cause(|cause| cause.begin_again(None));
+        }
+    }
+
+    fn cause_of_own_work(&self) -> Cause {
+        let began = &self.history.began;
+        let mut cause = began.cause.clone().unwrap_or_default();
+        cause.offset = began.cause.as_ref().and(self.events_from());
+        cause.add(&began.input.name);
         cause
     }
 

@@ -29,7 +29,7 @@ use crate::command::commit::Writes;
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::payload_order::{list_order, tuples_differ};
 use crate::command::schemas::CommandSchemas;
-use crate::command::sends::Cause;
+use crate::command::sends::{Cause, CurrentJob};
 use crate::command::stored::{StoredContext, read};
 use crate::command::views::Views;
 use crate::jobs::agenda::Agenda;
@@ -163,8 +163,9 @@ impl<'a> Caller<'a> {
             let (mut report, until) = (Report::new(call.id), call.until);
             *self.report = Some(report);
             let id = self.saga_id(&input.name, call.id).await?;
-            let cause = called_by_job::cause(&*commands.node.journal, &input.name).await?;
-            let (is_of_job, mut offer) = (cause.is_some(), None);
+            let journal = &*commands.node.journal;
+            let (job, mut offer) = (CurrentJob::of_call(journal, context), None);
+            let cause = called_by_job::cause(job.as_ref(), journal, (&input.name, call.id)).await?;
             let is_new = context.key.is_none() && context.message_id.is_none();
             if is_new || matches!(self.progress(&id, asked).await?, Progress::Absent) {
                 offer = self.begin(&id, (&input, asked), cause, &mut call).await?;
@@ -180,8 +181,8 @@ impl<'a> Caller<'a> {
                 // This node may not have applied the saga at the first check.
                 Box::pin(self.check_tenant(&id)).await?;
             }
-            if is_of_job {
-                Box::pin(called_by_job::note_answer(&*commands.node.journal, &id)).await;
+            if let Some(job) = &job {
+                Box::pin(called_by_job::note_answer(job, journal, &id)).await;
             }
             commands.balancer.wait_for_leader(offset).await;
             let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);

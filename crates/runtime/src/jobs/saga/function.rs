@@ -18,6 +18,7 @@ use super::stand_ins::{Batch, Place, StandIns, batch_of};
 use super::unclaimed::{Likeness, UnclaimedSteps, has_same_kind};
 use super::upcast::current_result;
 use crate::command::catalog::{Catalog, Handler};
+use crate::command::sends::CurrentJob;
 
 /// The running function of a saga, with the recorded step of each of its requests.
 pub(super) struct Function {
@@ -36,6 +37,8 @@ pub(super) struct Function {
     /// The request of each recorded step, if a rehearsal wants them.
     pub(super) claimed: Option<Vec<(u32, StepRequest)>>,
     pub(super) ids: IdNames,
+    /// The job of its calls, from the first attempt on.
+    pub(super) job: Option<CurrentJob>,
     unclaimed: UnclaimedSteps,
     stand_ins: StandIns,
     changed: ChangedInputs,
@@ -95,6 +98,7 @@ impl Function {
             undelivered: BTreeMap::new(),
             claimed: None,
             ids: IdNames::of(history),
+            job: None,
             unclaimed: UnclaimedSteps::of(catalog, history),
             stand_ins: StandIns::new(build),
             changed: ChangedInputs::default(),

@@ -36,6 +36,8 @@ pub(crate) struct RunHistory {
     pub(super) unshared_cursors: BTreeSet<String>,
     /// The highest offset of the events that the run has got.
     pub(super) last_event: Option<u64>,
+    /// True if a step that is no timer has a result.
+    pub(super) has_result_besides_timers: bool,
     /// The number of steps with each identity.
     identities: BTreeMap<u64, u32>,
     /// The last step of each command, by the hash of its name, with the [`last_event`](Self::last_event) at its plan.
@@ -111,6 +113,7 @@ impl RunHistory {
                     self.began.cursors.insert(name, cursor);
                     self.last_event = self.last_event.max(Some(cursor.offset));
                 }
+                self.has_result_besides_timers |= step.plan.kind() != StepKind::Timer;
                 step.completion = Some(Completion { result, at, order: self.results });
                 (self.results, self.last_result) = (self.results + 1, Some(number));
             }

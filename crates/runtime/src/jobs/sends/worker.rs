@@ -11,6 +11,7 @@ use crate::base::supervisor::{Interrupted, Work};
 use crate::command::balance::Workload;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
+use crate::command::sends::CurrentJob;
 use crate::jobs::agenda::workers::Mailbox;
 use crate::jobs::agenda::{Agenda, NO_TIME_LIMIT};
 use crate::jobs::saga;
@@ -205,8 +206,9 @@ impl DueSend<'_> {
             }
             Handler::Plain(run) => {
                 let applied = commands.node.journal.applied().get();
-                let answer =
-                    run(payload, context.clone(), applied, record.cause_of_handler()).await;
+                let job =
+                    CurrentJob::of_handler(&*commands.node.journal, record.cause_of_handler());
+                let answer = run(payload, context.clone(), applied, job).await;
                 (answer, Some(removal.clone()))
             }
             Handler::Saga(_) => {

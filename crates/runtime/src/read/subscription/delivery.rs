@@ -187,7 +187,7 @@ async fn handle_with_tx(
     let context = &event.meta.context();
     let (has_events, mut cause) = (!staged.events.is_empty(), None);
     if has_events || !staged.sends.is_empty() {
-        match Cause::of_delivery(&*commands.node.journal, subscription.name, event).await {
+        match Cause::of_delivery(&*commands.node.journal, subscription.name, &event.into()).await {
             Ok(found) => cause = Some(found),
             Err(fault) => return Ok(Err(failed(fault))),
         }

@@ -108,7 +108,7 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
             let (subscriber, layers) = (&self.subscriber, &*self.layers);
             let delivered =
                 deliver_recorded(subscriber, layers, &event, &delivery, &context, scope);
-            let delivered = CurrentJob::Delivery(H::NAME, recorded.clone()).scope(delivered);
+            let delivered = CurrentJob::of_delivery(H::NAME, recorded).handle().scope(delivered);
             let delivered = delivered.map_err(|error| (error, CallSite::has_called()));
             let (delivered, postponed) = CallSite::Attempt.scope(delivered).await;
             delivered.map_err(|(error, has_called)| match postponed {

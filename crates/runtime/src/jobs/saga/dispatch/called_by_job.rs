@@ -1,6 +1,6 @@
-//! The cause of a saga that a subscriber calls, or the handler of a send or a step.
+//! The cause of a saga that the code of a subscriber, a send or a step calls.
 
-use catga_core::Fault;
+use catga_core::{Fault, MessageId};
 use catga_journal::Journal;
 
 use crate::command::sends::{Cause, CurrentJob};
@@ -9,12 +9,14 @@ use crate::jobs::saga::event::StepKind;
 use crate::jobs::saga::instance::Instance;
 use crate::jobs::saga::run_history::RunHistory;
 
-/// The cause of a saga of `command` that is called now; none unless a job calls it.
-pub(super) async fn cause(journal: &dyn Journal, command: &str) -> Result<Option<Cause>, Fault> {
-    let Some(found) = CurrentJob::get().map(|job| Box::pin(job.cause(journal))) else {
-        return Ok(None);
-    };
-    let mut cause = found.await?;
+/// The cause of the saga of `command` that the call `id` begins; none unless a job calls it.
+pub(super) async fn cause(
+    job: Option<&CurrentJob>,
+    journal: &dyn Journal,
+    (command, id): (&str, MessageId),
+) -> Result<Option<Cause>, Fault> {
+    let Some(job) = job else { return Ok(None) };
+    let mut cause = Box::pin(job.cause(journal, command, id)).await?;
     if !cause.add(command) {
         cause.begin_again(None);
     }
@@ -23,9 +25,9 @@ pub(super) async fn cause(journal: &dyn Journal, command: &str) -> Result<Option
 
 /// Keeps the events that the saga `id` has got from the next sagas of the job, or one payment would count for all. If
 /// they are not known, those count from their own start.
-pub(super) async fn note_answer(journal: &dyn Journal, id: &SagaId) {
+pub(super) async fn note_answer(job: &CurrentJob, journal: &dyn Journal, id: &SagaId) {
     let saga = Instance::load(journal, id).await.ok().flatten();
-    CurrentJob::change_cause(|cause| match saga.map(|it| it.history).filter(has_all_cursors) {
+    job.change_cause(|cause| match saga.map(|it| it.history).filter(has_all_cursors) {
         Some(run) => cause.skip(run.began.cursors.into_iter().map(|(name, it)| (name, it.version))),
         None => cause.begin_again(None),
     });

@@ -13,6 +13,7 @@ use super::injection::injected;
 use crate::base::error_texts::shortened;
 use crate::base::supervisor::{Interrupted, Work};
 use crate::command::catalog::{AttemptResult, Handler};
+use crate::command::sends::CurrentJob;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::time::Time;
 use crate::jobs::saga::StepState;
@@ -37,6 +38,7 @@ impl Machine {
             let (agenda, command) = (&*self.agenda, self.command_of(step));
             let inject = |hook| injected((agenda, hook), (&self.saga, step), command.as_ref());
             let injected = agenda.hook.as_deref().and_then(inject);
+            let journal = &*agenda.commands.node.journal;
             let handler = match command {
                 _ if injected.is_some() => injected,
                 Some(command) => {
@@ -44,8 +46,8 @@ impl Machine {
                         Ok(Handler::Plain(run)) => Some(run(
                             command.payload,
                             self.context.clone(),
-                            agenda.commands.node.journal.applied().get(),
-                            self.saga.cause_of_step(step),
+                            journal.applied().get(),
+                            CurrentJob::of_handler(journal, self.saga.cause_of_step(step)),
                         )),
                         _ => {
                             durable.get_or_insert((step, command));
@@ -55,6 +57,7 @@ impl Machine {
                 }
                 None => {
                     let function = self.function.as_mut().expect("a call has a function");
+                    self.saga.pass_cause(journal, function);
                     function.driver.start_call(function.open[&step].0);
                     None
                 }

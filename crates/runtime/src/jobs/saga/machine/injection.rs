@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::task::Poll;
 
 use crate::command::catalog::Handler;
+use crate::command::sends::CurrentJob;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::saga::function::Function;
@@ -33,9 +34,10 @@ pub(super) fn injected(
     hook.attempt(&attempt, &|| match (command, handler) {
         (None, _) => detached_call(agenda, saga, step),
         (Some(command), Some(Handler::Plain(run))) => {
-            let applied = agenda.commands.node.journal.applied().get();
+            let journal = &*agenda.commands.node.journal;
+            let job = CurrentJob::of_handler(journal, saga.cause_of_step(step));
             let context = history.began.context.to_context();
-            Some(run(command.payload.clone(), context, applied, saga.cause_of_step(step)))
+            Some(run(command.payload.clone(), context, journal.applied().get(), job))
         }
         _ => None,
     })
@@ -46,6 +48,7 @@ fn detached_call(agenda: &Agenda, saga: &Instance, step: u32) -> Option<AttemptF
     let build = agenda.commands.node.host.build_id();
     let mut function = Function::start(&agenda.catalog, saga, build).ok()?;
     function.replay(&agenda.catalog, &saga.history).ok()?;
+    saga.pass_cause(&*agenda.commands.node.journal, &mut function);
     let mut driver = function.driver;
     driver.start_call(function.open.get(&step)?.0);
     Some(Box::pin(poll_fn(move |cx| {
