@@ -69,6 +69,36 @@ fn an_added_step_runs_and_a_renamed_one_behind_it_runs_after_a_skip() {
 }
 
 #[test]
+fn a_downgrade_does_not_repeat_a_step_that_has_run_under_its_new_name() {
+    async fn priced(saga: &Saga, partner: &Partner, name: &str) -> Reply {
+        let price = saga.run(name, || partner.call(name)).await?;
+        until_paid(saga).await.map(|_| price)
+    }
+    let quote = function!(|it, partner, _| priced(it, partner, "quote").await);
+    let price = function!(|it, partner, _| priced(it, partner, "price").await);
+    // The step succeeds in the last of these releases. Then the one before it comes back.
+    for (releases, name) in [(vec![quote, price], "price"), (vec![quote, price, quote], "quote")] {
+        run(1, async |host| {
+            let mut app = TestApp::start(&host, quote).await;
+            app.partner.fail_only(&["quote", "price"]);
+            app.begin().await;
+            for release in &releases[1..] {
+                app.pass(SECOND).await;
+                app.release(*release).await;
+            }
+            app.partner.fail_only(&[]);
+            app.pass(MINUTE).await;
+            app.release(releases[releases.len() - 2]).await;
+            app.publish("paid", "paid").await;
+            let why = format!("has not asked for the recorded step `{name}`");
+            app.assert_blocked(SagaState::Paused, &why).await;
+            app.saga().accept().await.expect("paused");
+            assert_eq!(app.answer().await, ok(name));
+        });
+    }
+}
+
+#[test]
 fn a_step_after_the_recorded_ones_is_not_taken_for_a_removed_one() {
     let former = function!(|it, partner, _| call(it, partner, &["a", "b"]).await);
     let new = function!(|it, partner, _| {

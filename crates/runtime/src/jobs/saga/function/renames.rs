@@ -16,7 +16,7 @@ use crate::command::catalog::{Catalog, Handler};
 use crate::jobs::saga::event::{Plan, StepKind};
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::run_history::{RecordedStep, RunHistory};
-use crate::jobs::saga::stand_ins::changed_input;
+use crate::jobs::saga::stand_ins::{batch_of, changed_input};
 use crate::jobs::saga::unclaimed::{has_other_message, has_same_kind, kind_of};
 use crate::jobs::saga::upcast::current_result;
 
@@ -72,6 +72,7 @@ impl Function {
     ) -> Result<(), Blocker> {
         if !self.resumed.is_empty() {
             self.check_ids(history)?;
+            self.check_passed_over(catalog, history)?;
         }
         if self.new.is_empty() || self.unclaimed.first().is_none() {
             return Ok(());
@@ -136,6 +137,32 @@ impl Function {
         Ok(())
     }
 
+    /// Fails if another release has run a step in the place of an open one that this function asks for again, as after
+    /// the downgrade of a release that renamed it. Later steps were made from the other step's result.
+    fn check_passed_over(&self, catalog: &Catalog, history: &RunHistory) -> Result<(), Blocker> {
+        let unasked = self.unclaimed.all();
+        for open in &self.resumed {
+            let Some((_, request)) = self.open.get(open) else { continue };
+            let (after, planned_at) = batch_of(*open, history);
+            // One function plans all steps that follow a result at once.
+            let is_in_place = |number: &&u32| {
+                let step = history.step(**number);
+                (step.after == after && step.planned_at != planned_at)
+                    && (has_effect(&step.plan) && has_same_kind(request, &step.plan))
+                    && (step.has_succeeded() && !step.is_skipped)
+            };
+            for number in unasked.iter().filter(is_in_place).take(CANDIDATES_MAX) {
+                let step = history.step(*number);
+                let trial = result_of(catalog, step)
+                    .and_then(|result| self.try_result(request, &result, catalog, history));
+                if trial.is_some_and(|it| it.function.unclaimed.contains(*number, &step.plan)) {
+                    return Err(renamed(*number, &step.plan, request));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// True if `request` may be the step `number`, which the function has not asked for. `is_midway` is true if it has
     /// not asked for an open step either.
     fn may_be(
@@ -182,11 +209,13 @@ impl Function {
     ) -> Option<Trial> {
         let mut trial = Self::new(catalog, &self.stream, history, self.stand_ins.build()).ok()?;
         trial.deliver_results(catalog, history).ok()?;
-        let last = *trial.new.last_key_value()?.0;
         let is_request = |it: &StepRequest| {
             (it.operation, it.digest, &it.name)
                 == (request.operation, request.digest, &request.name)
         };
+        let open = trial.open.extract_if(.., |_, (_, it)| request.name.is_some() && is_request(it));
+        trial.new.extend(open.map(|(_, request)| request));
+        let last = *trial.new.last_key_value()?.0;
         let id = *trial.new.iter().find(|(_, it)| is_request(it))?.0;
         trial.new.remove(&id);
         trial.driver.deliver(id, result.clone(), history.began_at);
