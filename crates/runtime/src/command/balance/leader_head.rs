@@ -1,3 +1,4 @@
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use catga_core::Offset;
@@ -8,9 +9,17 @@ use crate::command::forward::{ForwardResponse, LeaderHead, head_request};
 
 const RETRY_AFTER: Duration = Duration::from_millis(5);
 
-/// The latest head that a leader has reported to this node, and when.
+/// The latest head that a leader has reported to this node.
 #[derive(Debug, Default)]
-pub(crate) struct LastHead(Mutex<(LeaderHead, Duration)>);
+pub(crate) struct LastHead(Mutex<ReportedHead>);
+
+/// A head that the leader had at some time between the request and the response.
+#[derive(Clone, Copy, Debug, Default)]
+struct ReportedHead {
+    head: LeaderHead,
+    asked: Duration,
+    received: Duration,
+}
 
 impl Balancer {
     /// The head of this node; none unless it leads.
@@ -25,27 +34,40 @@ impl Balancer {
         })
     }
 
-    pub(crate) fn note_head(&self, head: &LeaderHead) {
+    /// Notes the response to a request from the time `asked`.
+    pub(crate) fn note_head(&self, head: &LeaderHead, asked: Duration) {
         let Some(balance) = self.balance.as_ref().filter(|_| !self.node.leads()) else { return };
         let mut last = balance.last_head.0.lock();
-        if (head.term, head.applied, head.time_ms) >= (last.0.term, last.0.applied, last.0.time_ms)
-        {
-            *last = (*head, self.node.host.now());
+        let order = |head: &LeaderHead| (head.term, head.applied, head.time_ms);
+        if order(head) >= order(&last.head) {
+            *last = ReportedHead { head: *head, asked, received: self.node.host.now() };
             self.sends.correct(self.sends.get(), head.sends.min(u32::MAX.into()) as usize);
         }
     }
 
-    /// The journal time. A follower's journal time lags by the replication delay, which is unbounded, so a balanced
-    /// follower uses its leader's.
+    /// The journal time that has certainly been reached.
     pub(crate) fn journal_time_ms(&self) -> u64 {
+        *self.journal_times_ms().start()
+    }
+
+    /// The earliest and the latest value that the journal time may have. What is due follows from the first, and new
+    /// durations count from the second.
+    ///
+    /// A follower's journal time lags by the replication delay, which is unbounded, so a balanced follower uses its
+    /// leader's.
+    pub(crate) fn journal_times_ms(&self) -> RangeInclusive<u64> {
         let own = self.node.journal.time_ms().unwrap_or_default();
-        let Some(balance) = &self.balance else { return own };
-        let (head, at) = *balance.last_head.0.lock();
+        let Some(balance) = &self.balance else { return own..=own };
+        let ReportedHead { head, asked, received } = *balance.last_head.0.lock();
         if head.term != self.node.journal.term() || head.term == 0 || self.node.leads() {
-            return own;
+            return own..=own;
         }
-        let since = self.node.host.now().saturating_sub(at);
-        own.max(head.time_ms.saturating_add(since.as_millis() as u64))
+        let now = self.node.host.now();
+        let counted_since = |time| {
+            own.max(head.time_ms.saturating_add(now.saturating_sub(time).as_millis() as u64))
+        };
+        // The leader's reading is rounded down too.
+        counted_since(received)..=counted_since(asked).saturating_add(1)
     }
 
     /// Waits a bounded time until the leader has applied `offset`, before a balanced node answers locally.
@@ -54,7 +76,8 @@ impl Balancer {
     /// caller's next command starts from the leader's head, and must see this effect.
     pub(crate) async fn wait_for_leader(&self, offset: Offset) {
         let Some(balance) = &self.balance else { return };
-        let has_applied = || self.node.leads() || balance.last_head.0.lock().0.applied >= offset.0;
+        let has_applied =
+            || self.node.leads() || balance.last_head.0.lock().head.applied >= offset.0;
         let until = self.node.host.now().saturating_add(self.node.limits.visible_wait);
         let ask = async {
             let mut is_first = true;
@@ -66,10 +89,11 @@ impl Balancer {
                 else {
                     continue;
                 };
+                let asked = self.node.host.now();
                 let request = head_request("", self.node.limits.visible_wait);
                 match balance.heads.send(&leader, request, until).await.map(ForwardResponse::decode)
                 {
-                    Ok(Ok(ForwardResponse::Head(head))) => self.note_head(&head),
+                    Ok(Ok(ForwardResponse::Head(head))) => self.note_head(&head, asked),
                     // The leader's release has no balanced execution, so it uses a Raft log and the wait is
                     // unnecessary.
                     Ok(Ok(ForwardResponse::Failed { retry: false, .. })) => break,

@@ -29,6 +29,7 @@ impl Balancer {
         // Needed even without members, since the availability of the journal may have changed.
         directory.update_ownership(&self.node.name, &*self.node.journal);
         let request = announce_request(directory.own(), TIMEOUT);
+        let asked = self.node.host.now();
         let exchange = |member| {
             let call = peers.call(member, request.clone(), TIMEOUT);
             async move {
@@ -39,7 +40,7 @@ impl Balancer {
                     _ => (None, None),
                 };
                 if let Some(head) = head {
-                    self.note_head(&head);
+                    self.note_head(&head, asked);
                 }
                 self.note_announcement(member, announcement);
             }

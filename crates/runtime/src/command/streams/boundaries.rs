@@ -67,7 +67,7 @@ pub(crate) fn boundary_writes(
         }
         if let Some(time) = forget_after.filter(|_| *version > 1) {
             let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-            let due_ms = commands.balancer.journal_time_ms().saturating_add(ms);
+            let due_ms = commands.balancer.journal_times_ms().end().saturating_add(ms);
             RetentionQueue::Streams.push(due_ms, stream, *version, &mut writes);
         }
     }

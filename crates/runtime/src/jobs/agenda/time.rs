@@ -69,6 +69,8 @@ impl Time {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Now {
     pub(crate) journal_ms: u64,
+    /// The leader may have reached this journal time already.
+    latest_journal_ms: u64,
     pub(crate) wall: Timestamp,
     /// True if the members have confirmed the wall clock. Otherwise no wall time is due.
     pub(crate) is_wall_confirmed: bool,
@@ -77,10 +79,11 @@ pub(crate) struct Now {
 
 impl Now {
     pub(crate) fn of(commands: &Commands) -> Self {
-        let journal_ms = commands.balancer.journal_time_ms();
+        let (journal_ms, latest_journal_ms) = commands.balancer.journal_times_ms().into_inner();
         let wall_ms = commands.node.host.wall_ms();
         Self {
             journal_ms,
+            latest_journal_ms,
             wall: Timestamp::from_millis(wall_ms),
             is_wall_confirmed: commands.clock.is_wall_confirmed(wall_ms),
             applied: commands.node.journal.applied().get().0,
@@ -94,7 +97,7 @@ impl Now {
     pub(crate) fn after(self, wait: Duration) -> Time {
         // The reading is rounded down, so add a millisecond: the timer must not fire early.
         let wait_ms = u64::try_from(wait.as_nanos().div_ceil(1_000_000) + 1).unwrap_or(u64::MAX);
-        Time::new(Clock::Journal, self.journal_ms.saturating_add(wait_ms))
+        Time::new(Clock::Journal, self.latest_journal_ms.saturating_add(wait_ms))
     }
 
     pub(crate) fn time_of(self, due: Due) -> Time {

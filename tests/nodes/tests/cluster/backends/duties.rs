@@ -1,10 +1,13 @@
 //! Subscribers, sends, schedules and sagas run on a node that has them, also if the leader does not.
 
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
 use catga::prelude::*;
 use catga_host::Host;
-use catga_testkit::run;
+use catga_testkit::{VirtualHost, run};
 use catga_tests::shop::{AddLater, AddTwice, Look, Runs, add, sum, worker};
-use catga_tests::{NAMES, TestCluster};
+use catga_tests::{NAMES, TestCluster, leader};
 use futures_util::future::join;
 
 use crate::backends::shared::Kind::{Api, Worker};
@@ -12,7 +15,7 @@ use crate::backends::shared::{SECOND, start, start_node};
 
 /// Starts the cluster with the engine version that has the agenda.
 async fn start_with_agenda(
-    host: &std::sync::Arc<catga_testkit::VirtualHost>,
+    host: &Arc<VirtualHost>,
     kinds: [crate::backends::shared::Kind; 3],
 ) -> (TestCluster, [Node; 3], Runs) {
     let started = start(host, kinds).await;
@@ -78,6 +81,44 @@ fn a_delay_counts_from_the_time_of_the_leader() {
         assert_eq!(sum(&nodes[0]).await, 0);
         host.sleep(2 * SECOND).await;
         assert_eq!(sum(&nodes[0]).await, 1);
+    });
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "alarm.ring")]
+struct Ring {
+    is_later: bool,
+}
+
+/// Notes the times of the test at which its handler runs.
+struct Alarm(Arc<VirtualHost>, Arc<Mutex<Vec<Duration>>>);
+
+#[service]
+impl Alarm {
+    async fn ring(&self, cmd: Ring, tx: &mut Tx) -> Answer<()> {
+        self.1.lock().expect("not poisoned").push(self.0.now());
+        if cmd.is_later {
+            tx.send(Ring { is_later: false }).after(SECOND);
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn a_delay_at_a_follower_is_not_shortened_by_a_slow_link() {
+    run(1, async |host| {
+        let (cluster, times) = (TestCluster::on_raft(&host, 1, 3), Arc::default());
+        let builder = |_| {
+            let alarm = Alarm(Arc::clone(&host), Arc::clone(&times));
+            Catga::builder().service(|_| alarm).balanced()
+        };
+        let nodes = cluster.start_all(builder).await;
+        cluster.network().set_latency(SECOND / 50..=SECOND / 50);
+        host.sleep(5 * SECOND).await;
+        nodes[(leader(&nodes) + 1) % 3].send(Ring { is_later: true }).await.expect("sent");
+        host.sleep(2 * SECOND).await;
+        let [set, rung] = times.lock().expect("not poisoned")[..] else { panic!("{times:?}") };
+        assert!(rung >= set + SECOND, "it has rung after {:?}", rung - set);
     });
 }
 

@@ -87,12 +87,13 @@ impl<'a> LeaderCall<'a> {
         command: &str,
     ) -> Result<NextStep, Resolution> {
         let balance = balancer.balance.as_ref().expect("only a balanced node asks for the head");
-        let request = head_request(command, self.until.saturating_sub(self.context.host.now()));
+        let asked = self.context.host.now();
+        let request = head_request(command, self.until.saturating_sub(asked));
         let response =
             self.exchange(leader, balance.heads.send(leader, request, self.until)).await?;
         let why = match response.map(ForwardResponse::decode) {
             Ok(Ok(ForwardResponse::Head(head))) => {
-                balancer.note_head(&head);
+                balancer.note_head(&head, asked);
                 return Ok(NextStep::RunHere(head));
             }
             Ok(Ok(ForwardResponse::Failed { retry: false, .. })) => {
