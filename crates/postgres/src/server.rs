@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use catga_core::TableError;
 use catga_host::IoThread;
 use tokio_postgres::Config;
+use tokio_postgres::config::TargetSessionAttrs;
 
 use self::hosts::Hosts;
 use crate::error::not_connected;
@@ -58,7 +59,12 @@ impl Server {
     /// When the server is unreachable, refuses the connection, or does not answer in time.
     pub(crate) async fn connect(&self, settings: &str) -> Result<Session, TableError> {
         let location = &self.location;
-        let opened = self.open(location.config.clone(), Some(format!("{SETTINGS}; {settings}")));
+        let mut config = location.config.clone();
+        if config.get_hosts().len() > 1 {
+            // After a failover, the first host may be a standby.
+            config.target_session_attrs(TargetSessionAttrs::ReadWrite);
+        }
+        let opened = self.open(config, Some(format!("{SETTINGS}; {settings}")));
         opened.await.map_err(|error| match error {
             ConnectError::Driver(error) => not_connected(&error, location),
             ConnectError::NoAnswer(why) | ConnectError::Ambiguous(why) => {

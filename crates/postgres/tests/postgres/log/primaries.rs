@@ -1,9 +1,9 @@
-//! A URL with several hosts, of which more than one accepts writes.
+//! A URL with several hosts, of which only one may accept writes.
 
 use catga_servers::Postgres as Server;
 
 use super::{server, store};
-use crate::table::admin;
+use crate::table::{admin, open, sold, write};
 
 fn url_of_both(first: &Server, second: &Server) -> String {
     first.url().replace("/postgres", &format!(",127.0.0.1:{}/postgres", second.port()))
@@ -41,4 +41,13 @@ async fn a_node_does_not_return_to_a_former_primary() {
     let _ = store.pointer().await;
     let error = store.pointer().await.expect_err("it lacks the records").to_string();
     assert!(error.contains("is a former primary"), "{error}");
+}
+
+#[tokio::test]
+async fn a_table_passes_over_a_standby() {
+    let (mut standby, primary) = (server(&[]), server(&[]));
+    standby.write("data/standby.signal", "").expect("written");
+    standby.stop().and_then(|()| standby.resume()).expect("restarted");
+    let table = open(&url_of_both(&standby, &primary)).await.expect("opened");
+    write(&*table, 0, 1, &sold("tea")).await.expect("written");
 }
