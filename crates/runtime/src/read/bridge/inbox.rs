@@ -66,7 +66,7 @@ impl Inbox {
             source,
             mappings: Vec::new(),
             ignores_others: false,
-            trusts_personal: false,
+            trusts_personal: true,
             allows_missing_ids: false,
             key_retention: None,
             principal: None,
@@ -111,10 +111,11 @@ impl Inbox {
         Self { allows_missing_ids: true, ..self }
     }
 
-    /// Accepts encrypted [`Personal`](catga_core::Personal) values, as an outbox of this cluster sends them. By default
-    /// such a message is a dead letter: a producer could send the data of any person, and a response would decrypt it.
-    pub fn trust_personal(self) -> Self {
-        Self { trusts_personal: true, ..self }
+    /// Makes a dead letter of each message with an encrypted [`Personal`](catga_core::Personal). Use it unless only an
+    /// outbox of this cluster writes to the source: a producer could send the data of any person, and a response would
+    /// decrypt it.
+    pub fn refuse_personal(self) -> Self {
+        Self { trusts_personal: false, ..self }
     }
 
     /// Sets the principal of its commands. By default they have none, since message headers are not trusted.

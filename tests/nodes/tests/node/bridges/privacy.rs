@@ -78,8 +78,9 @@ fn only_a_trusted_producer_can_send_personal_data() {
             queue.push(message("1", &json!({ "mail": { "person": "ann", "encrypted": "00" } })));
         }
         let inbox = |name| Inbox::new(name, broker.queue(name)).command::<Refer>();
-        let builder = Catga::builder().host(host).service(|_| Clinic).take(inbox(IN));
-        let node = builder.take(inbox("trusted").trust_personal()).start().await.expect("starts");
+        let builder =
+            Catga::builder().host(host).service(|_| Clinic).take(inbox(IN).refuse_personal());
+        let node = builder.take(inbox("trusted")).start().await.expect("starts");
         let letters = wait_until_letters(&node, IN, 1).await;
         assert!(letters[0].error.contains("tx.person"), "{letters:?}");
         wait_until(&node, "it is taken", async || queues[1].messages().is_empty()).await;
