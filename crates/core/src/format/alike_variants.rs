@@ -90,12 +90,12 @@ impl Search {
         let collections = names.iter().rev().take_while(|it| **it == ANY_KEY).count();
         let mut parts = Vec::new();
         match reading.error() {
-            Some(Complaint::Offers(type_name, kind, fields)) => {
-                if self.seen.insert((vec![*type_name], name)) {
-                    parts.extend(fields.iter().map(|it| (Sample::with_hole(*kind, it), depth + 1)));
-                    // An enum with `tag` and `content` reads the second field only after the first.
-                    parts.extend((fields.len() == 2).then_some((Sample::EMPTY_MAP, depth)));
-                }
+            Some(Complaint::Offers(type_name, kind, fields))
+                if self.seen.insert((vec![*type_name], name)) =>
+            {
+                parts.extend(fields.iter().map(|it| (Sample::with_hole(*kind, it), depth + 1)));
+                // An enum with `tag` and `content` reads the second field only after the first.
+                parts.extend((fields.len() == 2).then_some((Sample::EMPTY_MAP, depth)));
             }
             Some(Complaint::Wants(_)) if collections < COLLECTIONS_MAX => parts.extend([
                 (Sample::with_hole(Kind::Map, ANY_KEY), depth + 1),
