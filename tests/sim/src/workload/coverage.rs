@@ -156,6 +156,7 @@ impl Default for WorkloadCoverage {
 }
 
 impl AddAssign for WorkloadCoverage {
+    #[allow(clippy::suspicious_op_assign_impl, reason = "the sum of two sets is their union")]
     fn add_assign(&mut self, other: Self) {
         self.cases.iter_mut().zip(other.cases).for_each(|(mine, others)| *mine += others);
         self.used_with.iter_mut().zip(other.used_with).for_each(|(mine, others)| *mine |= others);

@@ -48,15 +48,17 @@ impl Collector {
             Collect::InOneStep => {
                 return saga.run("both", || async { call().await.and(call().await) }).await;
             }
-            Collect::InTwoSteps | Collect::ByCommands => saga.run("first", || call()).await?,
+            Collect::InTwoSteps | Collect::ByCommands => {
+                saga.run("first", || async { call().await }).await?
+            }
             Collect::AfterAChild => _ = saga.send(Flow { number: 1 }).await,
             Collect::AndWait => {
-                saga.run("first", || call()).await?;
+                saga.run("first", || async { call().await }).await?;
                 _ = saga.send(note(&saga.next::<Noted>("in").await?.text)).await;
                 return Ok(());
             }
         }
-        saga.run("second", || call()).await
+        saga.run("second", || async { call().await }).await
     }
 
     async fn bill(&self, _cmd: Bill, tx: &mut Tx) -> Answer<()> {
