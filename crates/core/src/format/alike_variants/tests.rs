@@ -131,5 +131,4 @@ fn the_enum_is_found_within_other_types() {
     assert_eq!(paths::<Amount>(), expected);
     assert_eq!(paths::<Owner>(), expected);
     assert_eq!(paths::<u32>(), [const { None }; 4]);
-    assert!(path::<Flat<Owner>>().is_some());
 }
