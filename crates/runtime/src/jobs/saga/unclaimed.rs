@@ -50,7 +50,14 @@ impl UnclaimedSteps {
             all.digests.push(digests);
             all.orders.push(OnceLock::new());
             match &plan.name {
-                Some(name) => _ = all.by_name.insert(name.clone(), number),
+                Some(name) => {
+                    // An accepted rename gives an earlier step the name of a later one that has no result.
+                    let earlier = all.by_name.get(name).map(|it| history.step(*it));
+                    let is_kept = earlier.is_some_and(|it| it.has_succeeded() && !it.is_skipped);
+                    if !is_kept || step.completion.is_some() {
+                        all.by_name.insert(name.clone(), number);
+                    }
+                }
                 None => all.unnamed.extend((!step.is_skipped).then_some((operation, number))),
             }
         }

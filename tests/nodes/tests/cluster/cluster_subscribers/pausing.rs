@@ -28,7 +28,7 @@ fn subscriber_pauses_at_its_limits() {
         host.sleep(Duration::from_secs(5)).await;
         assert_eq!(shop.probe.numbers("ship"), [1], "nothing passes");
         let degraded = shop.nodes[0].health().degraded;
-        assert!(degraded[0].contains("it has 1 dead letters"), "{degraded:?}");
+        assert!(degraded.iter().any(|it| it.contains("it has 1 dead letters")), "{degraded:?}");
         // The next owner pauses too, and resuming has no effect.
         shop.cluster.log().elect(Some(1));
         shop.cluster.wait_until("it pauses", || is_paused(&shop, 1)).await;
