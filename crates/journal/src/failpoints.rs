@@ -109,6 +109,8 @@ pub enum Failpoint {
     ErrorTextInClear,
     /// Timers do not count the time in which no node runs.
     DowntimeNotCounted,
+    /// Each failed attempt of a send records its payload again.
+    PayloadWithEachFailure,
     /// A tape record is chained to the preceding record, even if that record is void.
     ChainOverVoidRecords,
     /// A restarted node uses the leadership claim of its previous process.
@@ -158,7 +160,7 @@ impl Failpoint {
 
     /// The failpoints that the simulator can inject. The tests of `catga-cluster` detect the failpoints that are in
     /// neither list.
-    pub const ALL: [Self; 48] = [
+    pub const ALL: [Self; 49] = [
         Self::AckBeforeSync,
         Self::VoteAroundAppends,
         Self::TornTailAccepted,
@@ -207,6 +209,7 @@ impl Failpoint {
         Self::PausedSagaUnreported,
         Self::ErrorTextInClear,
         Self::DowntimeNotCounted,
+        Self::PayloadWithEachFailure,
     ];
 
     /// The name on command lines and in tables.
@@ -264,6 +267,7 @@ impl Failpoint {
             Self::PausedSagaUnreported => "paused-saga-unreported",
             Self::ErrorTextInClear => "error-text-in-clear",
             Self::DowntimeNotCounted => "downtime-not-counted",
+            Self::PayloadWithEachFailure => "payload-with-each-failure",
             Self::ChainOverVoidRecords => "chain-over-void-records",
             Self::ClaimOutlivesProcess => "claim-outlives-process",
             Self::WriteOnAfterMismatch => "write-on-after-mismatch",

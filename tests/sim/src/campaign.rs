@@ -37,6 +37,13 @@ impl From<Run> for SeedResult {
     }
 }
 
+impl From<anyhow::Error> for SeedResult {
+    fn from(error: anyhow::Error) -> Self {
+        let violation = Some(format!("{error:#}"));
+        Self { coverage: Coverage::default(), violation, trace_tail: Vec::new() }
+    }
+}
+
 /// # Errors
 /// If an invariant was violated, or if a coverage count stayed zero.
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -54,18 +61,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                     if seed >= end {
                         return;
                     }
-                    match run_seed(seed, options) {
-                        Ok(result) => {
-                            *total.lock().expect("no holder panics") += result.coverage;
-                            if let Some(violation) = result.violation {
-                                let mut failed = failed.lock().expect("no holder panics");
-                                failed.push((seed, violation, result.trace_tail));
-                            }
-                        }
-                        Err(error) => {
-                            let mut failed = failed.lock().expect("no holder panics");
-                            failed.push((seed, format!("{error:#}"), Vec::new()));
-                        }
+                    let result = run_seed(seed, options).unwrap_or_else(SeedResult::from);
+                    *total.lock().expect("no holder panics") += result.coverage;
+                    if let Some(violation) = result.violation {
+                        // At once, since a campaign may take hours or be interrupted.
+                        bar.suspend(|| eprintln!("seed {seed} has failed: {violation}"));
+                        let mut failed = failed.lock().expect("no holder panics");
+                        failed.push((seed, violation, result.trace_tail));
                     }
                     bar.inc(1);
                 }

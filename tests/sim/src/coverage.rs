@@ -237,13 +237,13 @@ impl Coverage {
     pub fn invariants(&self) -> impl Iterator<Item = (Invariant, u64)> {
         use Invariant::*;
         self.evaluated.rows().filter(|(invariant, _)| match invariant {
-            TotalOrder | Members | Liveness => true,
+            TotalOrder | Members | Liveness | Resources => true,
             Sagas | Timers | Completion => !self.workload.is_empty(),
             Views | Deliveries | Retention => self.workload.wants(Feature::Accounts),
             ExactlyOnce | Replies | Conflicts | Snapshots => {
                 self.workload.is_empty() || self.workload.wants(Feature::Accounts)
             }
-            Durability | Reads | Resources | Isolation => self.workload.is_empty(),
+            Durability | Reads | Isolation => self.workload.is_empty(),
         })
     }
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 use catga_sim::Failpoint;
 use serde::{Deserialize, Serialize};
 
@@ -117,6 +117,7 @@ pub(crate) fn of_sagas(bug: Failpoint) -> Option<&'static str> {
         }
         Failpoint::EventsSinceSend => "a saga that a send begins misses the event of its cause",
         Failpoint::DowntimeNotCounted => "timers do not count the time in which no node runs",
+        Failpoint::PayloadWithEachFailure => "each failed attempt of a send records its payload",
         _ => return None,
     })
 }
@@ -143,7 +144,7 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
 /// # Errors
 /// If a failpoint is not detected.
 pub(crate) fn run(options: &Options, out: &Path) -> Result<()> {
-    let mut all = Vec::new();
+    let (mut all, mut undetected) = (Vec::new(), Vec::new());
     // Raft never uses the log in a way that shows this bug; the log's own crash states detect it
     // (`crates/cluster/tests/cluster/log_crashes.rs`).
     let bugs = Failpoint::ALL.into_iter().filter(|bug| *bug != Failpoint::VoteAroundAppends);
@@ -159,14 +160,17 @@ pub(crate) fn run(options: &Options, out: &Path) -> Result<()> {
             Err(error) => Some(last_line(&format!("{error:#}"))),
         })?;
         let Some((seed, said)) = found else {
-            bail!("none of {SEEDS_MAX} seeds detected {}", bug.name())
+            undetected.push(bug.name());
+            continue;
         };
         println!("{:>24} {seed:>4}  {said}", bug.name());
         let (bug, what) = (bug.name().to_owned(), what(bug).to_owned());
         all.push(DetectedFailpoint { bug, what, nodes, ticks, seed, said });
     }
     let text = serde_json::to_string_pretty(&all)? + "\n";
-    fs::write(out, text).with_context(|| format!("write {}", out.display()))
+    fs::write(out, text).with_context(|| format!("write {}", out.display()))?;
+    ensure!(undetected.is_empty(), "none of {SEEDS_MAX} seeds detected {}", undetected.join(", "));
+    Ok(())
 }
 
 /// Returns the message of a panic's report, or the whole text if there was no panic.

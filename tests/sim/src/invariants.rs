@@ -6,6 +6,7 @@
 
 mod completion;
 mod conflicts;
+mod cost;
 mod deliveries;
 mod durability;
 mod evaluations;
@@ -31,6 +32,7 @@ pub(crate) use self::completion::{Excuses, open_work, unexplained_finding};
 pub(crate) use self::conflicts::{
     BusyStreamReplies, check_busy_stream, check_guard, check_next_version, check_one_cancellation,
 };
+pub(crate) use self::cost::check_labels_recorded_once;
 pub(crate) use self::deliveries::{check_delivery_order, missing_delivery};
 pub(crate) use self::durability::{check_durable, check_not_behind};
 pub(crate) use self::exactly_once::{

@@ -2,7 +2,7 @@
 //!
 //! `cargo xtask sim --seeds N --from S`
 
-#![allow(clippy::print_stdout, reason = "prints the results of the runs")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "prints the results of the runs")]
 
 mod campaign;
 mod detection;

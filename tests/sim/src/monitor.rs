@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use crate::invariants::{
     AppliedEntries, DeduplicationModel, Evaluations, Leaders, RollingHashes, Snapshots,
+    check_labels_recorded_once,
 };
 use crate::oracle::Oracle;
 use crate::workload::history::History;
@@ -70,6 +71,12 @@ impl Monitor {
         seen.counted = DeduplicationModel::default();
         let MonitorState { delivered, snapshots, counted, evaluated, .. } = seen;
         snapshots.replay(delivered, self.limits, counted, evaluated)
+    }
+
+    /// Checks what the sends of the workload have added to the log.
+    pub(crate) fn check_cost(&self) -> Result<(), Violation> {
+        let seen = &mut *self.seen.lock();
+        check_labels_recorded_once(&seen.delivered, &mut seen.evaluated)
     }
 
     pub(crate) fn leaders(&self) -> u64 {

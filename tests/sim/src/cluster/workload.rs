@@ -163,6 +163,7 @@ impl<'a> WorkloadRun<'a> {
         self.start_all().await?;
         inspect(Phase::Restarted).await?;
         self.simulation.monitor.replay()?;
+        self.simulation.monitor.check_cost()?;
         if self.world().has(Feature::Backups) {
             let at_ms = backups::restore_one(self, &answers.backups, rng).await?;
             inspect(Phase::Restored { at_ms }).await?;

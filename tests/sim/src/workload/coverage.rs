@@ -43,6 +43,7 @@ cases! {
     LateCharge: "late charges", Some(Sagas);
     WokenSaga: "woken sagas", Some(Sagas);
     RedeemedTicket: "sagas begun by sends", Some(Sagas);
+    FailedLargeSend: "failures of large sends", Some(Sagas);
     EndedStream: "ended streams", Some(Ending);
     BegunAgain: "streams begun again", Some(Ending);
     ForgottenEvent: "forgotten events", Some(Forgetting);

@@ -6,6 +6,7 @@
 
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::Journal;
+use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
 use super::{SendRecord, key};
@@ -127,7 +128,7 @@ impl StoredSend {
     /// The writes that record the failures, and the next attempt at their time.
     pub(super) fn retry_later(self, commands: &Commands) -> Writes {
         let due = self.record.failures.next_attempt;
-        if !self.record.is_large() {
+        if !self.record.is_large() || Failpoint::PayloadWithEachFailure.is_active() {
             return self.rewrite(commands, Some(due));
         }
         let (mut writes, failures_key) = (Writes::default(), failures_key(&self.name));

@@ -5,6 +5,9 @@ use catga::prelude::*;
 /// The pieces in stock at the start.
 pub(crate) const STOCK: i64 = 1_000;
 
+/// Repeated, it is the text of a label.
+pub(crate) const LABEL: &str = "this side up, ";
+
 #[derive(Clone, Debug, PartialEq, DomainError, Serialize, Deserialize, thiserror::Error)]
 pub(crate) enum Rejected {
     #[error("out of stock")]
@@ -61,6 +64,13 @@ pub(crate) struct Refund {
     pub(crate) payment: Uuid,
 }
 
+/// A send so large that its failures are recorded apart from it.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "shop.print", error = Rejected)]
+pub(crate) struct Print {
+    pub(crate) label: String,
+}
+
 /// Records a fact about an order, a ticket or an alarm.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "shop.record", error = Rejected)]
@@ -89,7 +99,7 @@ pub(crate) enum Fact {
     Revoked,
     /// The parent has compensated its child.
     ChildReturned,
-    /// Sends [`Redeem`].
+    /// Sends [`Redeem`] and [`Print`].
     TicketIssued,
     TicketRedeemed,
     /// Sends `Fired` under the name of the alarm, after a duration or at a date.

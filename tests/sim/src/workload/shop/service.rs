@@ -7,9 +7,11 @@ use futures_util::future::{Either, select, try_join_all};
 
 use super::bank::Bank;
 use super::messages::{
-    Fact, Kind, Ledger, Order, Pack, Record, Recorded, Redeem, Refund, Rejected, STOCK,
+    Fact, Kind, LABEL, Ledger, Order, Pack, Print, Record, Recorded, Redeem, Refund, Rejected,
+    STOCK,
 };
 use crate::invariants::{check_own_results, check_signals};
+use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
 use crate::workload::releases::Release;
 use crate::workload::world::World;
@@ -151,6 +153,14 @@ impl Shop {
         self.bank.refund(cmd.payment, cmd.order).await
     }
 
+    async fn print(&self, _cmd: Print) -> Answer<(), Rejected> {
+        if self.bank.one_in(3) {
+            self.bank.oracle.known.lock().coverage.workload.add(Case::FailedLargeSend, 1);
+            return Err(Fault::internal("the printer has jammed").into());
+        }
+        Ok(())
+    }
+
     async fn record(&self, cmd: Record, tx: &mut Tx) -> Answer<(), Rejected> {
         let (Record { id, fact }, at_ms) = (cmd, self.bank.now_ms());
         let mut event = Recorded { ledger: "facts".to_owned(), id, fact, at_ms };
@@ -173,6 +183,7 @@ impl Shop {
             Fact::TicketIssued => {
                 event.ledger = ticket_ledger(id);
                 tx.send(Redeem { ticket: id }).after(self.bank.draw_time(0..300));
+                tx.send(Print { label: LABEL.repeat(50) });
             }
             Fact::Armed { token, wait_ms, is_date } => {
                 let date = Timestamp::from_millis(tx.now().as_millis() + wait_ms);
