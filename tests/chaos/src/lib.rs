@@ -5,7 +5,8 @@
 //! time, and an operator requests backups. Then all faults end, every node is read and shut down,
 //! backups are restored into new clusters, and the checkers of `catga-check` examine the histories.
 //!
-//! A [`Workload`] runs a shop with sagas, a table, forgetting and compaction instead, on any [`Backend`].
+//! A [`Workload`] runs a shop with sagas, a table, forgetting and compaction instead, on any [`Backend`]:
+//! under faults, or as a soak that measures the [`Growth`] of each node.
 //!
 //! A failure of the harness is an error, never a verdict.
 
@@ -37,5 +38,7 @@ pub use self::counts::Counts;
 pub use self::plan::Plan;
 pub use self::report::Report;
 pub use self::run::run;
+pub use self::workload::counts_file::WorkloadCounts;
 pub use self::workload::node::serve_node;
-pub use self::workload::{Backend, Happened, Violation, Workload};
+pub use self::workload::soak::growth::Growth;
+pub use self::workload::{Backend, Happened, Outcome, Trial, Violation, Workload};

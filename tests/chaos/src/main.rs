@@ -8,8 +8,11 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
-use catga_chaos::{Backend, Plan, Report, Violation, Workload, run, serve_node};
-use clap::Parser;
+use catga_chaos::{
+    Backend, Growth, Outcome, Plan, Report, Trial, Violation, Workload, WorkloadCounts, run,
+    serve_node,
+};
+use clap::{ArgGroup, Parser, value_parser};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Exit code for a failure of the harness.
@@ -20,13 +23,23 @@ const LONG: Duration = Duration::from_secs(150);
 /// Injects faults into an order cluster and checks the histories of its clients.
 ///
 /// `--workload` runs a shop with sagas, a table and compaction instead, on any backend.
-/// Without it, `cargo xtask chaos --over nats` runs the distributed cluster.
+/// `--soak` runs that shop without faults, and checks that the nodes' resources level off.
+/// Without either, `cargo xtask chaos --over nats` runs the distributed cluster.
 ///
-/// Exit code: 0 if all checks pass, 1 if one fails or is undecided, 3 if the harness fails.
+/// `cargo xtask chaos --upgrade-from COMMIT` builds the program of that commit for `--former`.
+///
+/// Exit code: 0 if all checks pass, 1 if one fails or is undecided, 2 for wrong options, 3 if the harness fails.
 #[derive(Debug, Parser)]
+#[command(allow_negative_numbers = true)]
+#[command(group(
+    ArgGroup::new("shop")
+        .args(["workload", "soak"])
+        .conflicts_with_all(["nodes", "program", "former", "proxies", "all"])
+))]
 struct Options {
-    /// Duration of the faults
-    #[arg(long, default_value_t = 2.0)]
+    /// Duration of the faults; a soak takes 60
+    #[arg(long, default_value_t = 2.0, default_value_if("soak", "true", "60"))]
+    #[arg(value_parser = minutes)]
     minutes: f64,
     /// Number of nodes
     #[arg(long, default_value = "3", value_parser = ["3", "5"])]
@@ -34,9 +47,10 @@ struct Options {
     /// Seed of all random choices [default: random]
     #[arg(long)]
     seed: Option<u64>,
-    /// Number of clients
-    #[arg(long, default_value_t = 16)]
-    clients: usize,
+    /// Number of clients; a soak has 160
+    #[arg(long, default_value_t = 16, default_value_if("soak", "true", "160"))]
+    #[arg(value_parser = value_parser!(u16).range(1..=1000))]
+    clients: u16,
     /// Directory for runs, each in a directory of its own, and their total counts
     #[arg(long, default_value = "target/chaos")]
     dir: PathBuf,
@@ -60,20 +74,39 @@ struct Options {
     #[arg(long, hide = true)]
     lie: bool,
     /// Run the shop with sagas, a table, forgetting and compaction
-    #[arg(long, conflicts_with_all = ["nodes", "counts", "program", "former", "proxies", "all"])]
+    #[arg(long)]
     workload: bool,
+    /// Run that shop without faults, and measure memory, threads, descriptors and files
+    #[arg(long)]
+    soak: bool,
+    /// Let the nodes leak with each order: the soak must fail
+    #[arg(long, hide = true, requires = "soak")]
+    leak: bool,
     /// Where the journal of the workload is
-    #[arg(long, default_value = "raft", requires = "workload")]
+    #[arg(long, default_value = "raft", requires = "shop")]
     over: Backend,
-    /// Size of the workload's history segments
-    #[arg(long, value_name = "KIB", requires = "workload", default_value_t = 128)]
+    /// Size of the workload's history segments; a soak has 1280
+    #[arg(long, value_name = "KIB", requires = "shop")]
+    #[arg(default_value_t = 128, default_value_if("soak", "true", "1280"))]
+    #[arg(value_parser = value_parser!(u32).range(1..=65_536))]
     segment_kib: u32,
     /// Be a node of the workload
-    #[arg(long, hide = true, requires = "workload")]
+    #[arg(long, hide = true, requires = "shop")]
     node: bool,
     /// Exit when standard input closes
     #[arg(long, hide = true, requires = "node")]
     with_parent: bool,
+}
+
+impl Options {
+    fn trial(&self) -> Trial {
+        if self.soak { Trial::Soak { leak: self.leak } } else { Trial::Faults }
+    }
+}
+
+fn minutes(text: &str) -> Result<f64, &'static str> {
+    let minutes = text.parse().ok().filter(|minutes| (0.0..=10_080.0).contains(minutes));
+    minutes.ok_or("expected a number from 0 to 10080, which is a week")
 }
 
 #[tokio::main]
@@ -97,7 +130,7 @@ async fn be_node(options: &Options) -> catga::Result<()> {
     if options.with_parent {
         catga_fleet::end_with_parent()?;
     }
-    serve_node(options.over, u64::from(options.segment_kib) << 10).await
+    serve_node(options.over, options.trial(), u64::from(options.segment_kib) << 10).await
 }
 
 /// Completes on a signal to stop, so that networks and mounts are removed before the exit.
@@ -120,7 +153,7 @@ async fn perform(options: &Options) -> Result<ExitCode> {
     };
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs();
     let dir = std::path::absolute(&options.dir)?;
-    if options.workload {
+    if options.workload || options.soak {
         return run_workload(options, dir.join(format!("{now}-{seed}")), seed).await;
     }
     let plan = Plan {
@@ -128,7 +161,7 @@ async fn perform(options: &Options) -> Result<ExitCode> {
         former: options.former.as_ref().map(std::path::absolute).transpose()?,
         dir: dir.join(format!("{now}-{seed}")),
         nodes: options.nodes.parse().context("read the number of nodes")?,
-        clients: options.clients,
+        clients: options.clients.into(),
         faults: Duration::from_secs_f64(options.minutes * 60.0),
         seed,
         proxies: options.proxies,
@@ -152,32 +185,51 @@ async fn run_workload(options: &Options, dir: PathBuf, seed: u64) -> Result<Exit
         program: std::env::current_exe()?,
         dir,
         backend: over,
-        clients,
+        trial: options.trial(),
+        clients: clients.into(),
         segment_bytes: u64::from(segment_kib) << 10,
         lasts: Duration::from_secs_f64(minutes * 60.0),
         seed,
         lie,
     };
-    let dir = workload.dir.display();
-    println!("the workload over {over}, seed {seed}, for {:?}\nwriting to {dir}", workload.lasts);
-    let failure = match workload.run().await {
-        Ok(happened) => {
-            happened.iter().for_each(|(name, count)| println!("{name:>24} {count}"));
-            let missing = happened.iter().filter(|(_, count)| **count == 0).map(|it| it.0);
-            let missing: Vec<_> = missing.collect();
-            if workload.lasts < LONG || missing.is_empty() {
-                println!("all checks passed");
-                return Ok(ExitCode::SUCCESS);
-            }
-            format!("never happened: {missing:?}")
+    let counts = options.counts.as_deref().map(WorkloadCounts::open).transpose()?;
+    let (dir, name) = (workload.dir.display(), if options.soak { "soak" } else { "workload" });
+    println!("the {name} over {over}, seed {seed}, for {:?}\nwriting to {dir}", workload.lasts);
+    let (outcome, failure) = match workload.run().await {
+        Ok(outcome) => {
+            print_outcome(&outcome);
+            let failure = failure_in(&outcome, workload.lasts);
+            (outcome, failure)
         }
-        Err(error) => error.downcast::<Violation>()?.to_string(),
+        Err(error) => (Outcome::default(), Some(error.downcast::<Violation>()?.to_string())),
     };
-    println!(
-        "{failure}\nFAILED; the run is in {dir}\n  run again: cargo xtask chaos --workload --over {over} \
-         --minutes {minutes} --clients {clients} --segment-kib {segment_kib} --seed {seed}"
-    );
-    Ok(ExitCode::FAILURE)
+    match &failure {
+        None => println!("all checks passed"),
+        Some(failure) => println!(
+            "{failure}\nFAILED; the run is in {dir}\n  run again: cargo xtask chaos --{name} --over {over} \
+             --minutes {minutes} --clients {clients} --segment-kib {segment_kib} --seed {seed}"
+        ),
+    }
+    if let Some(counts) = counts.filter(|_| !lie && !options.leak) {
+        counts.add(&workload, &outcome, failure.is_some())?;
+    }
+    Ok(if failure.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+fn print_outcome(Outcome { happened, growth }: &Outcome) {
+    if !growth.is_empty() {
+        println!("{}", Growth::HEADING);
+    }
+    growth.iter().for_each(|row| println!("{row}"));
+    happened.iter().for_each(|(name, count)| println!("{name:>24} {count}"));
+}
+
+fn failure_in(Outcome { happened, growth }: &Outcome, lasts: Duration) -> Option<String> {
+    if !growth.iter().all(Growth::is_allowed) {
+        return Some("a resource does not level off; samples.csv has its course".to_owned());
+    }
+    let missing: Vec<_> = happened.iter().filter(|it| *it.1 == 0).map(|it| it.0).collect();
+    (lasts >= LONG && !missing.is_empty()).then(|| format!("never happened: {missing:?}"))
 }
 
 fn exit_code(report: &Report, plan: &Plan, options: &Options) -> ExitCode {

@@ -1,11 +1,12 @@
 //! Owns the runs of a shop that uses sagas, a table, forgetting and compaction, on any backend. A [`Workload`] goes in;
-//! counts or a [`Violation`] come out.
+//! an [`Outcome`] or a [`Violation`] comes out.
 //!
 //! Three processes run the [`shop`], with history segments so small that they are sealed and compacted within seconds.
-//! [`customers`] place orders, while [`faults`] strike the nodes and their [`servers`].
+//! [`customers`] place orders, while [`faults`] strike the nodes and their [`servers`], or a [`soak`] measures them.
 //! The number of an order decides its outcome, so the [`audit`] knows each total.
 
 mod audit;
+pub(crate) mod counts_file;
 mod customers;
 mod faults;
 pub(crate) mod node;
@@ -13,6 +14,7 @@ mod nodes;
 mod servers;
 mod shop;
 mod slow_disks;
+pub(crate) mod soak;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,6 +28,7 @@ use catga_fleet::ServerError;
 use self::customers::Customers;
 use self::nodes::Nodes;
 use self::servers::Servers;
+use self::soak::growth::Growth;
 use crate::disk;
 
 /// Where the nodes keep their journal.
@@ -47,6 +50,18 @@ impl fmt::Display for Backend {
     }
 }
 
+/// What a run does to the nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trial {
+    /// Injects faults. Each customer places up to two orders a second.
+    Faults,
+    /// Measures what grows, without faults. All customers together place up to 32 orders a second.
+    Soak {
+        /// The nodes leak with each order, which the soak must report.
+        leak: bool,
+    },
+}
+
 /// Parameters of a run of the shop.
 #[derive(Clone, Debug)]
 pub struct Workload {
@@ -56,11 +71,13 @@ pub struct Workload {
     pub dir: PathBuf,
     /// Where the journal is.
     pub backend: Backend,
-    /// The number of customers. Each places up to two orders a second.
+    /// Faults, or a soak.
+    pub trial: Trial,
+    /// The number of customers.
     pub clients: usize,
     /// The size of a history segment.
     pub segment_bytes: u64,
-    /// The duration of the faults.
+    /// The duration of the trial.
     pub lasts: Duration,
     /// The seed of the faults.
     pub seed: u64,
@@ -70,6 +87,15 @@ pub struct Workload {
 
 /// How often each thing has happened in a run. A fault that is possible and did not happen has the count 0.
 pub type Happened = BTreeMap<String, u64>;
+
+/// The result of a run whose audit has passed.
+#[derive(Clone, Debug, Default)]
+pub struct Outcome {
+    /// The counts of orders, compactions and faults.
+    pub happened: Happened,
+    /// How each resource of each node has grown. Only a soak measures that.
+    pub growth: Vec<Growth>,
+}
 
 /// The error of a run in which the nodes did wrong. Any other error is a failure of the harness.
 #[derive(Debug, thiserror::Error)]
@@ -84,7 +110,7 @@ impl Workload {
     ///
     /// # Cancel safety
     /// Dropping the future stops the run without a verdict.
-    pub async fn run(&self) -> Result<Happened> {
+    pub async fn run(&self) -> Result<Outcome> {
         fs::create_dir_all(&self.dir).with_context(|| format!("make {}", self.dir.display()))?;
         disk::claim(&self.dir).context("claim the directory")?;
         let mut servers = Servers::start(self.backend)?;
@@ -92,16 +118,37 @@ impl Workload {
         let checked = self.run_on(&mut nodes, &mut servers).await;
         // The exit of a node is the cause of any other error.
         let checked = nodes.processes.check_running().map_err(Into::into).and(checked);
-        let happened = checked.map_err(|error| match error.downcast_ref() {
+        let outcome = checked.map_err(|error| match error.downcast_ref() {
             None | Some(ServerError::Io { .. }) => error,
             Some(_) => Violation(format!("{error:#}")).into(),
         })?;
-        nodes.discard();
-        Ok(happened)
+        if outcome.growth.iter().all(Growth::is_allowed) {
+            nodes.discard();
+        }
+        Ok(outcome)
     }
 
-    async fn run_on(&self, nodes: &mut Nodes, servers: &mut Servers) -> Result<Happened> {
+    async fn run_on(&self, nodes: &mut Nodes, servers: &mut Servers) -> Result<Outcome> {
         let mut customers = Customers::start(self, &nodes.processes.addresses());
+        let mut outcome = Outcome::default();
+        if self.trial == Trial::Faults {
+            outcome.happened = self.inject_faults(nodes, servers, &mut customers).await?;
+        } else {
+            outcome.growth = soak::measure(self, nodes, &mut customers).await?;
+            outcome.happened.insert("compactions".into(), nodes.compactions());
+        }
+        let orders = customers.finish().await?;
+        outcome.happened.insert("orders".into(), orders.into());
+        audit::run(self, nodes, orders).await?;
+        Ok(outcome)
+    }
+
+    async fn inject_faults(
+        &self,
+        nodes: &mut Nodes,
+        servers: &mut Servers,
+        customers: &mut Customers,
+    ) -> Result<Happened> {
         // So even the shortest run has forgotten events and compacted segments.
         wait_until(async || {
             customers.check()?;
@@ -110,11 +157,8 @@ impl Workload {
         })
         .await?;
         let before = nodes.compactions();
-        let mut happened = faults::inject(self, nodes, servers, &mut customers).await?;
+        let mut happened = faults::inject(self, nodes, servers, customers).await?;
         happened.insert("compactions".into(), nodes.compactions() - before);
-        let orders = customers.finish().await?;
-        happened.insert("orders".into(), orders.into());
-        audit::run(self, nodes, orders).await?;
         Ok(happened)
     }
 }

@@ -5,6 +5,7 @@ use std::process::{Command, Stdio};
 use std::sync::Once;
 
 use catga_testkit::Wait;
+use serde_json::{Value, json};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_catga-chaos");
 
@@ -120,26 +121,76 @@ fn interrupted_run_removes_networks_and_mounts() {
     assert_eq!(left(pid, dir.path()), [""; 0]);
 }
 
-/// Runs the workload for a few seconds, and returns its exit code and output.
-fn workload(arguments: &[&str]) -> (Option<i32>, String) {
+/// Runs the program with the words of `line` and the file of counts `counts`. Returns its exit code and output.
+fn run(line: &str, counts: &Path) -> (Option<i32>, String) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut command = Command::new(PROGRAM);
-    command.args(["--workload", "--clients", "4", "--segment-kib", "32", "--dir"]).arg(dir.path());
-    let output = command.args(arguments).output().expect("it runs");
+    command.args(line.split(' ')).arg("--dir").arg(dir.path()).arg("--counts").arg(counts);
+    let output = command.output().expect("it runs");
     let said = [output.stdout, output.stderr].concat();
     (output.status.code(), String::from_utf8_lossy(&said).into_owned())
 }
 
+/// Runs a small shop for a few seconds. Returns the exit code, the output, and what became of `counts`.
+fn shop(line: &str, counts: &Value) -> (Option<i32>, String, Value) {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, counts.to_string()).expect("written");
+    let (code, said) = run(&format!("{line} --clients 4"), file.path());
+    let counts = serde_json::from_slice(&std::fs::read(&file).expect("counts"));
+    (code, said, counts.expect("JSON"))
+}
+
 #[test]
 fn workload_passes_its_audit_under_faults() {
-    let (code, said) = workload(&["--minutes", "0.08", "--seed", "1"]);
+    let before = json!({"faults": {"raft": {"runs": 2, "orders": 5}, "nats": {"runs": 7}}});
+    let (code, said, counts) = shop("--workload --segment-kib 32 --minutes 0.08 --seed 1", &before);
     assert_eq!(code, Some(0), "{said}");
     assert!(["kills", "stops", "pauses"].iter().any(|row| count(&said, row) > 0), "{said}");
+    let (raft, nats) = (&counts["faults"]["raft"], &counts["faults"]["nats"]);
+    assert_eq!([&raft["runs"], &raft["failed"], &nats["runs"]], [3, 0, 7]);
+    assert_eq!(raft["orders"], count(&said, "orders") + 5);
+}
+
+#[test]
+fn soak_measures_each_resource_of_each_node() {
+    let (code, said, counts) = shop("--soak --minutes 0", &json!({}));
+    assert_eq!(code, Some(0), "{said}");
+    let rows = counts["soaks"]["raft"][0]["growth"].as_array().expect("rows");
+    assert_eq!(rows.len(), 3 * 8, "{counts}");
+}
+
+#[test]
+fn planted_leaks_fail_the_soak() {
+    let (code, said, _) = shop("--soak --minutes 0 --leak", &json!({}));
+    assert_eq!(code, Some(1), "{said}");
+    for resource in ["memory bytes", "threads", "descriptors", "other files", "other bytes"] {
+        assert!(said.lines().any(|it| it.contains(resource) && it.ends_with("LEAKS")), "{said}");
+    }
+}
+
+#[test]
+fn wrong_options_are_explained_before_anything_runs() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let counts = dir.path().join("missing/counts.json");
+    let minutes = ["-1", "NaN", "inf", "1e300", "soon"].map(|it| format!("--minutes {it}"));
+    let minutes = minutes.iter().map(|line| (line.as_str(), "a number from 0 to 10080"));
+    let others = [("--clients 0", "0 is not in 1..="), ("--segment-kib 0", "0 is not in 1..=")];
+    for (wrong, why) in minutes.chain(others) {
+        for mode in ["--seed 1", "--workload", "--soak"] {
+            let (code, said) = run(&format!("{mode} {wrong}"), &counts);
+            assert!(code == Some(2) && said.contains(why), "{mode} {wrong}: {said}");
+        }
+    }
+    for line in ["--soak --workload", "--soak --nodes 5", "--workload --former x", "--over nats"] {
+        assert_eq!(run(line, &counts).0, Some(2), "{line}");
+    }
+    let (code, said) = run("--soak", &counts);
+    assert!(code == Some(3) && said.contains("missing/counts.json"), "{said}");
 }
 
 #[test]
 fn doubled_command_fails_the_audit_of_the_workload() {
-    let (code, said) = workload(&["--minutes", "0", "--lie"]);
+    let (code, said, _) = shop("--workload --segment-kib 32 --minutes 0 --lie", &json!({}));
     assert_eq!(code, Some(1), "{said}");
     for wrong in ["the aggregates have", "the view of node1", "the table of node3"] {
         assert!(said.contains(wrong), "{said}");

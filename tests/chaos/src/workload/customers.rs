@@ -13,16 +13,18 @@ use fastrand::Rng;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::shop::records::Stage;
 use super::shop::{Ledgers, Place, Rate, is_cancelled};
-use super::{PATIENCE, Violation, Workload};
+use super::{PATIENCE, Trial, Violation, Workload};
 
 /// The size of the note of an order.
 const NOTE_BYTES: usize = 4096;
 /// So the load is even, and a fast machine fills no disk.
 const ORDER_INTERVAL: Duration = Duration::from_millis(500);
+/// The same for all customers of a soak together.
+const SOAK_INTERVAL: Duration = Duration::from_micros(1_000_000 / 32);
 /// After this time a customer leaves a node that is paused.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -47,7 +49,8 @@ impl Customers {
             let first = number % nodes.len();
             nodes.rotate_left(first);
             let client = Client::new(nodes).timeout(REQUEST_TIMEOUT);
-            tasks.spawn(shop(client, Arc::clone(&progress), plan.lie));
+            let turns = turns(plan, number);
+            tasks.spawn(shop(client, turns, Arc::clone(&progress), plan.trial, plan.lie));
         }
         Self { tasks, progress }
     }
@@ -71,12 +74,29 @@ impl Customers {
     }
 }
 
-async fn shop(mut client: Client, progress: Arc<Progress>, lie: bool) -> Result<(), Violation> {
-    let mut turns = interval(ORDER_INTERVAL);
+/// The times at which the customer `number` may order.
+fn turns(plan: &Workload, number: usize) -> Interval {
+    let (first, period) = match plan.trial {
+        Trial::Faults => (Duration::ZERO, ORDER_INTERVAL),
+        Trial::Soak { .. } => (SOAK_INTERVAL * number as u32, SOAK_INTERVAL * plan.clients as u32),
+    };
+    let mut turns = interval_at(Instant::now() + first, period);
     turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    turns
+}
+
+async fn shop(
+    mut client: Client,
+    mut turns: Interval,
+    progress: Arc<Progress>,
+    trial: Trial,
+    lie: bool,
+) -> Result<(), Violation> {
+    turns.tick().await;
     while !progress.is_closed.load(SeqCst) {
         let order = progress.begun.fetch_add(1, SeqCst);
-        place_and_rate(&mut client, order).await?;
+        place(&mut client, order).await?;
+        rate(&mut client, order).await?;
         progress.completed.fetch_add(1, SeqCst);
         if lie && order == 0 {
             let again = Call::post("/ratings", &Rate { order }).keyed("again");
@@ -84,7 +104,14 @@ async fn shop(mut client: Client, progress: Arc<Progress>, lie: bool) -> Result<
         }
         match order % 8 {
             // Its steps may be forgotten, and its segment compacted.
-            0 => place_and_rate(&mut client, fastrand::u32(..=order / 2)).await?,
+            0 => {
+                let earlier = fastrand::u32(..=order / 2);
+                place(&mut client, earlier).await?;
+                // In a soak the keys of ratings expire. That of a saga never does.
+                if trial == Trial::Faults {
+                    rate(&mut client, earlier).await?;
+                }
+            }
             1 => {
                 client.next_server();
                 check_ratings(&mut client, &progress).await?;
@@ -96,7 +123,7 @@ async fn shop(mut client: Client, progress: Arc<Progress>, lie: bool) -> Result<
     Ok(())
 }
 
-async fn place_and_rate(client: &mut Client, order: u32) -> Result<(), Violation> {
+async fn place(client: &mut Client, order: u32) -> Result<(), Violation> {
     let mut rng = Rng::with_seed(order.into());
     let note = std::iter::repeat_with(|| rng.alphanumeric()).take(NOTE_BYTES).collect();
     let place = Call::post("/orders", &Place { order, note }).keyed(format!("order-{order}"));
@@ -108,6 +135,10 @@ async fn place_and_rate(client: &mut Client, order: u32) -> Result<(), Violation
     if !is_right {
         return Err(Violation(format!("order {order} has the answer {answer:?}")));
     }
+    Ok(())
+}
+
+async fn rate(client: &mut Client, order: u32) -> Result<(), Violation> {
     let rate = Call::post("/ratings", &Rate { order }).keyed(format!("rating-{order}"));
     match send(client, &rate, &format!("the rating of order {order}")).await? {
         answer if answer.status.is_success() => Ok(()),

@@ -6,8 +6,9 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{Cluster, DataDir, Environment, Limits, Nats, Postgres, Redis, Servers};
 
-use super::Backend;
 use super::shop::{Shop, routes};
+use super::soak::leak::Leak;
+use super::{Backend, Trial};
 
 /// The variable with the path of the bank's file.
 pub(super) const BANK: &str = "BANK_FILE";
@@ -16,12 +17,13 @@ pub(super) const BANK: &str = "BANK_FILE";
 ///
 /// # Errors
 /// When the node does not start, or fails.
-pub async fn serve_node(backend: Backend, segment_bytes: u64) -> catga::Result<()> {
+pub async fn serve_node(backend: Backend, trial: Trial, segment_bytes: u64) -> catga::Result<()> {
     let _logging = catga::logging::start()?;
     let path = |name| -> catga::Result<PathBuf> {
         Ok(Environment::of_process().path(name)?.ok_or_else(|| Fault::internal(name))?)
     };
     let (bank, dir) = (path(BANK)?, path("DATA_DIR")?);
+    let leak = (trial == Trial::Soak { leak: true }).then(|| Leak::new(&dir));
     // The log is short too, so that a node that was down needs a snapshot with compacted segments.
     let data = DataDir::new(dir)
         .history_segment_bytes(segment_bytes)
@@ -33,7 +35,7 @@ pub async fn serve_node(backend: Backend, segment_bytes: u64) -> catga::Result<(
     limits.forget_interval = Duration::from_millis(500);
     limits.compaction_interval = Duration::from_secs(1);
     let builder = Catga::builder().limits(limits);
-    let builder = builder.service(|n| Shop { bank, view: n.projection(), table: n.table() });
+    let builder = builder.service(|n| Shop { bank, view: n.projection(), table: n.table(), leak });
     let nats = || Nats::from_env().map(Nats::open_port);
     let (builder, servers) = match backend {
         Backend::Raft => (builder, None),
@@ -47,5 +49,5 @@ pub async fn serve_node(backend: Backend, segment_bytes: u64) -> catga::Result<(
         None => builder.cluster(Cluster::from_env()?.data_dir(data)).start().await?,
         Some(servers) => builder.servers(servers.cut_log()).data_dir(data).start().await?,
     };
-    Ok(catga::serve(node, routes()).await?)
+    Ok(catga::serve(node, routes(trial)).await?)
 }

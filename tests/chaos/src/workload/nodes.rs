@@ -7,7 +7,7 @@ use anyhow::Result;
 use catga_fleet::{ServerOptions, free_port};
 
 use super::servers::Servers;
-use super::{Backend, Workload, node};
+use super::{Backend, Trial, Workload, node};
 use crate::cluster::OPERATOR_TOKEN;
 use crate::disk::Disk;
 
@@ -19,7 +19,7 @@ const DISK_BYTES: u64 = 1 << 30;
 pub(super) struct Nodes {
     /// Declared first, so that the processes end before their disks are unmounted.
     pub(super) processes: catga_fleet::Servers,
-    /// Empty where this process may not create disks.
+    /// Empty where this process may not create disks, and in a soak.
     pub(super) disks: Vec<Disk>,
 }
 
@@ -28,19 +28,34 @@ impl Nodes {
     pub(super) async fn start(plan: &Workload, servers: &Servers) -> Result<Self> {
         let names = (1..=NODES).map(|number| format!("node{number}"));
         let disks = names.clone().map(|name| Disk::of_size(&plan.dir.join(name), DISK_BYTES));
-        let disks = disks.collect::<Result<_, _>>().unwrap_or_default();
+        let disks = match plan.trial {
+            Trial::Faults => disks.collect::<Result<_, _>>().unwrap_or_default(),
+            Trial::Soak { .. } => Vec::new(),
+        };
         let first = free_port(NODES);
         let members = (first..).take(NODES).map(|port| format!("http://127.0.0.1:{port}"));
         let members = members.collect::<Vec<_>>().join(",");
         let (backend, segment) = (plan.backend.to_string(), (plan.segment_bytes >> 10).to_string());
+        let trial: &[&str] = match plan.trial {
+            Trial::Faults => &["--workload"],
+            Trial::Soak { leak: false } => &["--soak"],
+            Trial::Soak { leak: true } => &["--soak", "--leak"],
+        };
+        let arguments =
+            [trial, &["--node", "--over", &backend, "--segment-kib", &segment]].concat();
         let options = names.map(|name| {
             let mut options = ServerOptions::new(&plan.program, plan.dir.join(&name).join("data"))
                 .node(&name)
                 .log(plan.dir.join(format!("{name}.log")))
-                .arguments(["--node", "--workload", "--over", &backend, "--segment-kib", &segment])
+                .arguments(&arguments)
                 .variable("RUST_LOG", "warn,catga_journal=info")
                 .variable("ADMIN_TOKEN", OPERATOR_TOKEN)
                 .variable(node::BANK, bank(plan).to_string_lossy());
+            if plan.trial != Trial::Faults {
+                // Otherwise glibc keeps freed buffers in many arenas, which would hide a small leak.
+                options = options.variable("MALLOC_ARENA_MAX", "2");
+                options = options.variable("MALLOC_MMAP_THRESHOLD_", "131072");
+            }
             options.variables.extend(servers.variables());
             match plan.backend {
                 Backend::Raft => options.variable("CLUSTER_MEMBERS", &members),

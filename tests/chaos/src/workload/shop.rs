@@ -17,6 +17,8 @@ use catga::utoipa::{self, ToSchema};
 use self::records::{
     Carried, Closed, Counted, Ledger, LedgerTable, Opened, Order, Paid, Stage, Till, Totals,
 };
+use super::soak::leak::Leak;
+use super::{PATIENCE, Trial};
 
 /// The number of long streams, for which the commands compete.
 const TILLS: u32 = 8;
@@ -101,6 +103,7 @@ pub(super) struct Shop {
     pub(super) bank: PathBuf,
     pub(super) view: View<Ledger>,
     pub(super) table: Table<LedgerTable>,
+    pub(super) leak: Option<Leak>,
 }
 
 #[service]
@@ -145,6 +148,9 @@ impl Shop {
     }
 
     async fn rate(&self, cmd: Rate, tx: &mut Tx) -> Answer<()> {
+        if let Some(leak) = &self.leak {
+            leak.grow(cmd.order).map_err(|error| Fault::internal(error.to_string()))?;
+        }
         Ok(count(tx, Stage::Rated, cmd.order).await?)
     }
 
@@ -182,10 +188,15 @@ async fn count(tx: &mut Tx, stage: Stage, order: u32) -> Result<(), Fault> {
     Ok(())
 }
 
-pub(super) fn routes() -> Routes {
+pub(super) fn routes(trial: Trial) -> Routes {
+    let rate = match trial {
+        Trial::Faults => post::<Rate>(),
+        // No customer of a soak repeats a rating for longer.
+        Trial::Soak { .. } => post::<Rate>().remembered(PATIENCE * 2),
+    };
     Routes::new("Workload")
         .route("/orders", post::<Place>())
-        .route("/ratings", post::<Rate>())
+        .route("/ratings", rate)
         .route("/sums", post::<SumTills>())
         .route("/ledgers", get::<GetLedgers>())
 }

@@ -1,0 +1,106 @@
+//! Reads what a node uses, from `/proc` and from its data directory.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use anyhow::{Context, Result};
+
+/// Something that a node uses. Each file counts as a part of the history, of the index, or as another one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Resource {
+    /// Resident or swapped, without mapped files.
+    MemoryBytes,
+    Threads,
+    Descriptors,
+    /// Segments, and their summaries.
+    HistoryFiles,
+    OtherFiles,
+    HistoryBytes,
+    IndexBytes,
+    /// The log, checkpoints, views and tables.
+    OtherBytes,
+}
+
+impl Resource {
+    pub(super) const ALL: [Self; 8] = [
+        Self::MemoryBytes,
+        Self::Threads,
+        Self::Descriptors,
+        Self::HistoryFiles,
+        Self::OtherFiles,
+        Self::HistoryBytes,
+        Self::IndexBytes,
+        Self::OtherBytes,
+    ];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::MemoryBytes => "memory bytes",
+            Self::Threads => "threads",
+            Self::Descriptors => "descriptors",
+            Self::HistoryFiles => "history files",
+            Self::OtherFiles => "other files",
+            Self::HistoryBytes => "history bytes",
+            Self::IndexBytes => "index bytes",
+            Self::OtherBytes => "other bytes",
+        }
+    }
+}
+
+/// What a node uses after a number of orders.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Sample {
+    pub(super) orders: u32,
+    /// By [`Resource`].
+    pub(super) used: [u64; Resource::ALL.len()],
+}
+
+impl Sample {
+    /// Measures the process `pid`, whose data directory is `dir`.
+    pub(super) fn take(pid: u32, dir: &Path, orders: u32) -> Result<Self> {
+        let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
+        let field = |name: &str| {
+            let rest = status.lines().find_map(|line| line.strip_prefix(name));
+            let number = rest.and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());
+            number.with_context(|| format!("/proc/{pid}/status has no {name}"))
+        };
+        let mut sample = Self { orders, ..Self::default() };
+        sample.add(Resource::MemoryBytes, (field("RssAnon:")? + field("VmSwap:")?) << 10);
+        sample.add(Resource::Threads, field("Threads:")?);
+        sample.add(Resource::Descriptors, fs::read_dir(format!("/proc/{pid}/fd"))?.count() as u64);
+        sample.add_files(dir, Resource::OtherFiles, Resource::OtherBytes)?;
+        Ok(sample)
+    }
+
+    fn add(&mut self, resource: Resource, amount: u64) {
+        self.used[resource as usize] += amount;
+    }
+
+    fn add_files(&mut self, dir: &Path, files: Resource, bytes: Resource) -> io::Result<()> {
+        for entry in fs::read_dir(dir)? {
+            let entry = entry?;
+            let added = entry.metadata().and_then(|found| {
+                if !found.is_dir() {
+                    self.add(files, 1);
+                    self.add(bytes, found.len());
+                    return Ok(());
+                }
+                let (files, bytes) = match entry.file_name().to_str() {
+                    Some("history" | "summaries") => {
+                        (Resource::HistoryFiles, Resource::HistoryBytes)
+                    }
+                    Some("index") => (files, Resource::IndexBytes),
+                    _ => (files, bytes),
+                };
+                self.add_files(&entry.path(), files, bytes)
+            });
+            match added {
+                // The node has removed it meanwhile.
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                added => added?,
+            }
+        }
+        Ok(())
+    }
+}
