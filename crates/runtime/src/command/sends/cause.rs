@@ -47,7 +47,6 @@ pub(crate) struct DeliveredEvent {
     stream: StreamName,
     version: u64,
     offset: Offset,
-    has_causation: bool,
 }
 
 impl From<&RecordedEvent> for DeliveredEvent {
@@ -57,7 +56,6 @@ impl From<&RecordedEvent> for DeliveredEvent {
             stream: meta.stream.clone(),
             version: meta.version,
             offset: meta.position.offset,
-            has_causation: meta.causation.is_some(),
         }
     }
 }
@@ -91,12 +89,13 @@ impl Cause {
         subscriber: &str,
         event: &DeliveredEvent,
     ) -> Result<Self, Fault> {
-        if event.has_causation
-            && let Some(outcome) = match journal.outcome(event.offset).await {
-                // A compaction has removed the answer.
-                Err(fault) if fault.code() == FaultCode::Expired => None,
-                outcome => Some(outcome?),
-            }
+        // Also without a causation, which a new cluster keeps only once it has activated its engine version.
+        let outcome = match journal.outcome(event.offset).await {
+            // A compaction has removed the answer.
+            Err(fault) if fault.code() == FaultCode::Expired => None,
+            outcome => Some(outcome?),
+        };
+        if let Some(outcome) = outcome
             && let Some(recorded) = outcome.payload.strip_prefix(MARK)
             && let Ok(mut cause) = Self::decode(recorded)
             && let is_new = cause.add(&format!("subscriber {subscriber}"))

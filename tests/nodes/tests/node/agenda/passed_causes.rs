@@ -123,6 +123,14 @@ struct Biller(NodeHandle);
 
 #[service]
 impl Biller {
+    #[subscriber(name = "acceptor", each = "cluster", from = "start")]
+    async fn accept(&self, event: &Noted, tx: &mut Tx) -> Result<(), Fault> {
+        if event.text == "ordered" {
+            tx.append(noted("orders", "placed"));
+        }
+        Ok(())
+    }
+
     #[subscriber(name = "biller", each = "node", from = "start")]
     async fn bill(&self, event: &Noted) -> Result<(), Fault> {
         if event.text == "placed" {
@@ -134,24 +142,26 @@ impl Biller {
 
 #[test]
 fn a_command_has_the_cause_of_its_caller_on_every_node() {
-    let notes = run(1, async |host| {
-        let (cluster, partner) = (TestCluster::on_raft(&host, 1, 3), Partner::new(&host));
-        let builder = |_| {
-            let office = Office { partner: partner.clone(), function: NOTE_NEXT };
-            let builder = with_collector(Catga::builder().service(|_| office));
-            builder.service(|n| Biller(n.node_handle()))
-        };
-        let nodes = cluster.start_all(builder).await;
-        partner.set_transaction(move |tx| {
-            tx.append(noted("orders", "placed"));
-            tx.append(noted("in", "a"));
-            ok("")
-        });
-        nodes[0].send(Transact {}).await.expect("recorded");
-        cluster.host(0).sleep(2 * SECOND).await;
-        notes(&nodes[0]).await.concat()
+    let notes = ["placed", "ordered"].map(|text| {
+        run(1, async |host| {
+            let (cluster, partner) = (TestCluster::on_raft(&host, 1, 3), Partner::new(&host));
+            let builder = |_| {
+                let office = Office { partner: partner.clone(), function: NOTE_NEXT };
+                let builder = with_collector(Catga::builder().service(|_| office));
+                builder.service(|n| Biller(n.node_handle()))
+            };
+            let nodes = cluster.start_all(builder).await;
+            partner.set_transaction(move |tx| {
+                tx.append(noted("orders", text));
+                tx.append(noted("in", "a"));
+                ok("")
+            });
+            nodes[0].send(Transact {}).await.expect("recorded");
+            cluster.host(0).sleep(2 * SECOND).await;
+            notes(&nodes[0]).await.concat()
+        })
     });
-    assert_eq!(notes, "aaa");
+    assert_eq!(notes, ["aaa", "aaa"]);
 }
 
 #[test]
