@@ -38,7 +38,7 @@ pub enum SagasCommand {
         /// The saga.
         #[command(flatten)]
         saga: SagaName,
-        /// The reason, which the journal keeps and the caller sees.
+        /// The reason, which `sagas status` shows and the saga's caller does not see.
         #[arg(long)]
         reason: String,
     },

@@ -10,6 +10,7 @@ use catga_core::{
 };
 use prost::{Enumeration, Message, Oneof};
 
+use super::cancel_reason;
 use crate::command::payload_order::PayloadOrder;
 use crate::command::sends::Cause;
 use crate::command::stored::{StoredCommand, StoredContext, encode};
@@ -298,15 +299,26 @@ impl StoredResult {
         self.kind() == ResultKind::Fault && self.name == FaultCode::StepTimedOut.as_str()
     }
 
-    /// The result as the function receives it. `stream` is used only for an event.
+    /// A result that is a fault, as operators read it.
+    pub(super) fn whole_fault(&self) -> Fault {
+        let code = FaultCode::parse(&self.name).unwrap_or(FaultCode::SagaFailed);
+        Fault::new(code, String::from_utf8_lossy(&self.payload))
+    }
+
+    /// The result as the function or the caller receives it. `stream` is used only for an event.
     pub(super) fn to_result(&self, stream: &str) -> StepResult {
         let payload = self.payload.clone();
         match self.kind() {
             ResultKind::Reply => StepResult::Reply(payload),
             ResultKind::Rejection => StepResult::Rejection(payload),
             ResultKind::Fault => {
-                let code = FaultCode::parse(&self.name).unwrap_or(FaultCode::SagaFailed);
-                StepResult::Fault(Fault::new(code, String::from_utf8_lossy(&payload)))
+                let fault = self.whole_fault();
+                StepResult::Fault(match fault.code() {
+                    code @ FaultCode::SagaCancelled => {
+                        Fault::new(code, cancel_reason::public_part(fault.message()))
+                    }
+                    _ => fault,
+                })
             }
             ResultKind::Event => {
                 let EventCursor { offset, version } = self.event.unwrap_or_default();

@@ -1,7 +1,7 @@
 use catga_core::{Context, Fault, FaultCode, MessageId};
 
 use super::instance::Instance;
-use super::{PREFIX, SagaId, SagaRecord, SagaState, SagaStatus, SagaSummary};
+use super::{PREFIX, SagaId, SagaRecord, SagaState, SagaStatus, SagaSummary, cancel_reason};
 use crate::Listing;
 use crate::base::error_texts::shortened;
 use crate::command::commit::Writes;
@@ -124,17 +124,30 @@ impl SagaHandle<'_> {
     /// Requests that the saga stops and compensates its steps. The request is durable when this returns.
     ///
     /// The saga first waits for its running attempts. If its function then needs no other step, its answer stands.
+    /// Otherwise its caller gets the fault `saga-cancelled`. Only its [`status`](Self::status) has the `reason`.
     ///
     /// # Errors
     /// `wrong-state` if the saga has answered.
     pub async fn cancel(&self, reason: &str) -> Result<(), Fault> {
+        self.request_cancel(&cancel_reason::private(reason)).await
+    }
+
+    /// As [`cancel`](Self::cancel), and the caller of the saga reads `reason` in its fault.
+    ///
+    /// # Errors
+    /// `wrong-state` if the saga has answered.
+    pub async fn cancel_and_tell(&self, reason: &str) -> Result<(), Fault> {
+        self.request_cancel(&shortened(reason)).await
+    }
+
+    async fn request_cancel(&self, reason: &str) -> Result<(), Fault> {
         let (commands, saga) = (&self.agenda.commands, self.load().await?);
         if saga.history.answer().is_some() {
             // Any caller may read the text of this fault, so it does not quote the answer.
             return Err(self.wrong_state("cancel", "it has answered; see its status"));
         }
         let mut writes = Writes::default();
-        saga.id.cancel(&shortened(reason), commands, &mut writes);
+        saga.id.cancel(reason, commands, &mut writes);
         commands.request_writes(writes).await
     }
 

@@ -64,7 +64,7 @@ pub struct SagaStatus {
     pub input: Value,
     /// The steps, in the order in which they began.
     pub steps: Vec<StepStatus>,
-    /// Its answer, once it has one.
+    /// Its answer, once it has one, for operators. [`answer_of`](Self::answer_of) is what its caller may read.
     pub answer: Option<SagaAnswer>,
     /// When it ended.
     pub ended: Option<Timestamp>,
@@ -240,7 +240,7 @@ impl SagaAnswer {
                 Self::Reply(payload_json(&result.payload))
             }
             StepResult::Rejection(error) => Self::Rejection(payload_json(&error)),
-            StepResult::Fault(fault) => Self::Fault(fault.to_string()),
+            StepResult::Fault(_) => Self::Fault(result.whole_fault().to_string()),
         }
     }
 }

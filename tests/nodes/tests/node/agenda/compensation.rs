@@ -172,3 +172,32 @@ fn a_cancel_gives_the_function_the_result_of_a_step_that_it_has_held() {
         assert_eq!(app.notes().await, ["charge"]);
     });
 }
+
+#[test]
+fn only_operators_read_the_reason_of_a_cancel() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| Ok(saga.next::<Noted>("in").await?.text));
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        let cancel = async { app.saga().cancel("fraud").await.expect("open") };
+        let (waited, ()) = join(app.answer(), cancel).await;
+        let status = app.reach(SagaState::Ended).await;
+        for answer in [waited, app.answer().await, status.answer_of::<Flow>().expect("answered")] {
+            let failure = answer.expect_err("cancelled");
+            assert_eq!(failure.to_string(), "saga-cancelled: saga flow/k was cancelled");
+        }
+        assert!(format!("{:?}", status.answer).contains("cancelled: fraud"));
+    });
+}
+
+#[test]
+fn the_caller_reads_a_reason_that_is_told() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| Ok(saga.next::<Noted>("in").await?.text));
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.saga().cancel_and_tell("sold out").await.expect("open");
+        let failure = app.answer().await.expect_err("cancelled");
+        assert_eq!(failure.to_string(), "saga-cancelled: saga flow/k was cancelled: sold out");
+    });
+}

@@ -12,11 +12,11 @@ use super::signals::Signals;
 use crate::base::error_texts::shortened;
 use crate::command::catalog::Handler;
 use crate::command::streams::retention_queue::RetentionQueue;
-use crate::jobs::saga::SagaId;
 use crate::jobs::saga::cursors::CursorRecords;
 use crate::jobs::saga::event::{RunStart, SagaChange, StepKind};
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::run_history::RunOutcome;
+use crate::jobs::saga::{SagaId, cancel_reason};
 use crate::jobs::sends::SendRecord;
 
 /// The delay before the compensation of an external step that did not succeed is sent once more.
@@ -45,11 +45,8 @@ impl Machine {
         if self.is_calling() || self.next_deferred().is_some() {
             return false;
         }
-        let message = format!(
-            "saga {} was cancelled: {}",
-            self.saga.id,
-            self.cancel.as_deref().unwrap_or_default()
-        );
+        let message =
+            cancel_reason::message(&self.saga.id, self.cancel.as_deref().unwrap_or_default());
         let fault = Fault::new(FaultCode::SagaCancelled, message);
         self.close(SagaChange::Answered(StepResult::Fault(fault).into()));
         true

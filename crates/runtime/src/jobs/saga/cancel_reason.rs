@@ -1,0 +1,26 @@
+//! Keeps the reason of a cancel from the caller of the saga.
+//!
+//! A private reason is a text with a mark at its end. So a leader of an earlier build copies the mark into the answer.
+
+use crate::base::error_texts::shortened;
+
+const CANCELLED: &str = " was cancelled";
+const PRIVATE: &str = " [not shown to its caller]";
+
+/// `reason` as a request records it if only operators may read it.
+pub(super) fn private(reason: &str) -> String {
+    shortened(reason) + PRIVATE
+}
+
+/// The message of the fault with which `saga` answers a request that has `reason`.
+pub(super) fn message(saga: &impl std::fmt::Display, reason: &str) -> String {
+    format!("saga {saga}{CANCELLED}: {reason}")
+}
+
+/// The part of such a message that a caller or a parent gets.
+pub(super) fn public_part(message: &str) -> &str {
+    match message.ends_with(PRIVATE) {
+        true => &message[..message.find(CANCELLED).map_or(0, |at| at + CANCELLED.len())],
+        false => message,
+    }
+}
