@@ -230,6 +230,11 @@ impl Plan {
             .then_some(&self.operation)
     }
 
+    /// True for a call or a command.
+    pub(super) fn has_effect(&self) -> bool {
+        self.kind() == StepKind::Call || self.command().is_some()
+    }
+
     /// The version and the payload of the command by which the step is matched, if the plan has them.
     pub(super) fn kept_input(&self) -> Option<(u32, &Bytes)> {
         match &self.compensation {

@@ -1,5 +1,6 @@
 //! Replays the function of a saga: recorded results go in, and the requests that have no step yet come out.
 
+mod drops;
 mod renames;
 mod shifts;
 
@@ -54,6 +55,10 @@ pub(super) struct Function {
     latest_result: Option<u32>,
     /// The same, before the function asked for the first of the new requests.
     result_before_new: Option<u32>,
+    /// The step whose result a trial does not get.
+    withheld: Option<u32>,
+    /// The number of such trials of this function.
+    drop_trials: u8,
     stream: StreamName,
     names: BTreeSet<String>,
     /// True if this build planned all steps, so a replay must request all of them again.
@@ -108,6 +113,8 @@ impl Function {
             asked_later: BTreeSet::new(),
             latest_result: None,
             result_before_new: None,
+            withheld: None,
+            drop_trials: 0,
             stream: stream.clone(),
             names: BTreeSet::new(),
             is_same_build: false,
@@ -219,6 +226,7 @@ impl Function {
     /// Queues the result of an open step for the next replay, if the history has one.
     pub(super) fn queue_result(&mut self, number: u32, history: &RunHistory) {
         if let Some(completion) = &history.step(number).completion
+            && self.withheld != Some(number)
             && let Some((id, _)) = self.open.remove(&number)
         {
             self.undelivered.insert(completion.order, (id, number));

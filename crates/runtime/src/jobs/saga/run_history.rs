@@ -7,6 +7,7 @@ use catga_journal::failpoints::Failpoint;
 use prost::Message;
 use serde::Serialize;
 
+use super::dropped_events::DroppedEvents;
 use super::event::{Plan, ResultKind, RunStart, SagaChange, SagaEvent, StepKind, StoredResult};
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::downtime::Downtimes;
@@ -38,6 +39,7 @@ pub(crate) struct RunHistory {
     pub(super) last_event: Option<u64>,
     /// True if a step that is no timer has a result.
     pub(super) has_result_besides_timers: bool,
+    pub(super) dropped_events: DroppedEvents,
     /// The number of steps with each identity.
     identities: BTreeMap<u64, u32>,
     /// The last step of each command, by the hash of its name, with the [`last_event`](Self::last_event) at its plan.
@@ -112,13 +114,20 @@ impl RunHistory {
                     self.unshared_cursors.insert(name.clone());
                     self.began.cursors.insert(name, cursor);
                     self.last_event = self.last_event.max(Some(cursor.offset));
+                    self.dropped_events.got(number, &step.plan, self.results);
                 }
                 self.has_result_besides_timers |= step.plan.kind() != StepKind::Timer;
                 step.completion = Some(Completion { result, at, order: self.results });
+                if self.last_event.is_some() {
+                    self.dropped_events.ended(self.order_before(number), Some(self.results));
+                }
                 (self.results, self.last_result) = (self.results + 1, Some(number));
             }
             SagaChange::Deferred(result) => step?.deferred = Some(result),
-            SagaChange::Abandoned(()) => step?.is_abandoned = true,
+            SagaChange::Abandoned(()) => {
+                step?.is_abandoned = true;
+                self.dropped_events.dropped(self.order_before(number), self.results.checked_sub(1));
+            }
             SagaChange::ChildEnded(has_replied) => {
                 step?.has_child_replied = has_replied;
                 self.children.remove(&number);
@@ -182,6 +191,7 @@ impl RunHistory {
                 self.children.insert(number);
                 self.unshared_cursors.clear();
             }
+            StepKind::Event if step.completion.is_none() => self.dropped_events.began(&plan),
             StepKind::Deadline => {
                 self.deadline = self.deadline.into_iter().chain(plan.due).min_by_key(|due| due.ms)
             }
@@ -203,6 +213,11 @@ impl RunHistory {
             parallel if parallel.after == self.last_result => parallel.is_next_round,
             _ => last_event == self.last_event,
         }
+    }
+
+    /// The order of the result upon which the step `number` was planned.
+    fn order_before(&self, number: u32) -> Option<u32> {
+        Some(self.step(self.step(number).after?).completion.as_ref()?.order)
     }
 
     pub(super) fn step(&self, number: u32) -> &RecordedStep {

@@ -290,6 +290,10 @@ impl TestApp {
         assert!(warnings.iter().any(|warning| warning.contains(of)), "{warnings:?}");
     }
 
+    pub(crate) fn finds(&self, code: &str) -> bool {
+        self.node().health().findings.iter().any(|finding| finding.code == code)
+    }
+
     pub(crate) async fn transact(&self, stage: impl Fn(&mut Tx) + Send + 'static) -> Reply {
         self.partner.set_transaction(move |tx| {
             stage(tx);

@@ -148,7 +148,7 @@ impl Function {
             let is_in_place = |number: &&u32| {
                 let step = history.step(**number);
                 (step.after == after && step.planned_at != planned_at)
-                    && (has_effect(&step.plan) && has_same_kind(request, &step.plan))
+                    && (step.plan.has_effect() && has_same_kind(request, &step.plan))
                     && (step.has_succeeded() && !step.is_skipped)
             };
             for number in unasked.iter().filter(is_in_place).take(CANDIDATES_MAX) {
@@ -182,7 +182,7 @@ impl Function {
                 // It has another input and another place.
                 Action::Command(_) if precedes(self.result_before_new) => false,
                 Action::Call | Action::Command(_) => {
-                    has_effect(plan) && !is_passed && (is_same_kind || step.has_succeeded())
+                    plan.has_effect() && !is_passed && (is_same_kind || step.has_succeeded())
                 }
                 Action::Timer(_) | Action::Event(_) => {
                     let are_named = request.name.is_some() && plan.name.is_some();
@@ -301,7 +301,7 @@ impl Function {
     /// that later step may be an added one.
     pub(in crate::jobs::saga) fn report_repeated(&self, node: &NodeContext, history: &RunHistory) {
         let has_run = |step: &RecordedStep| {
-            has_effect(&step.plan) && step.has_succeeded() && !step.is_skipped
+            step.plan.has_effect() && step.has_succeeded() && !step.is_skipped
         };
         for number in self.unclaimed.all().into_iter().filter(|it| has_run(history.step(*it))) {
             let (former, mut lowest) = (&history.step(number).plan, u32::MAX);
@@ -363,10 +363,6 @@ pub(super) fn check_message(
         step.plan.operation, request.operation
     ));
     Err(Blocker { reason, ..renamed(number, &step.plan, request) })
-}
-
-fn has_effect(plan: &Plan) -> bool {
-    plan.kind() == StepKind::Call || plan.command().is_some()
 }
 
 fn has_same_input(request: &StepRequest, plan: &Plan) -> bool {

@@ -47,6 +47,9 @@ impl Machine {
         }
         while let Some((id, request)) = function.new.pop_first() {
             if let Action::Again(input) = &request.action {
+                for wait in self.saga.history.dropped_events.in_doubt() {
+                    self.report_dropped(function, wait);
+                }
                 return self.next_input(input.into()).map(Some).map_err(Blocker::by_code);
             }
             self.plan_request(function, id, request).map_err(Blocker::by_code)?;
@@ -79,12 +82,23 @@ impl Machine {
     ) -> Result<(), String> {
         let mut plan = self.new_plan(&request, function)?;
         plan.ids = function.ids.take_new();
+        if plan.kind() == StepKind::Event
+            && let Some(wait) = self.saga.history.dropped_events.repeated_by(&plan)
+        {
+            self.report_dropped(function, wait);
+        }
         let step = self.saga.history.steps.len() as u32;
         let build = self.agenda.commands.node.host.build_id();
         self.saga.record.build = build.filter(|_| step == 0 || self.is_same_build());
         self.record_plan(step, plan, &request);
         function.bind(id, request, step, &self.saga.history);
         Ok(())
+    }
+
+    #[cold]
+    fn report_dropped(&self, function: &mut Function, wait: u32) {
+        let (node, catalog) = (&self.agenda.commands.node, &self.agenda.catalog);
+        function.report_dropped((node, catalog), &self.saga.history, wait);
     }
 
     /// Drops the attempt and the wait of an open step, and cancels its child.
