@@ -70,6 +70,11 @@ pub(crate) struct Chain {
 }
 
 impl Chain {
+    /// Stands for the sagas of a series in claims and receipts.
+    pub(crate) const fn of_series(series: u64) -> Self {
+        Self { offset: 0, event: (0, series), command: 0 }
+    }
+
     /// Its name in the keys of records.
     pub(crate) fn key(self) -> String {
         format!("{:x}.{:x}.{:x}.{:x}", self.offset, self.event.0, self.event.1, self.command)

@@ -104,14 +104,14 @@ impl Instance {
         };
         cause.offset = self.events_from();
         cause.add(&began.input.name);
-        let family = Some(self.family().to_owned());
+        let (family, series) = (Some(self.family().to_owned()), began.series);
         if began.family.is_none() {
             self.cursor_records = CursorRecords::Possible;
             for name in std::mem::take(&mut self.history.unshared_cursors) {
                 self.store_cursor(&name);
             }
         }
-        RunStart { cause: Some(cause), family, ..RunStart::default() }
+        RunStart { cause: Some(cause), family, series, ..RunStart::default() }
     }
 
     /// Lets later children of the family skip the event that the wait `step` of a child has just got.

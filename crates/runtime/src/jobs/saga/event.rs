@@ -137,6 +137,9 @@ pub(crate) struct RunStart {
     /// For a child that shares its [cursors](super::cursors), the job of the first saga of its family.
     #[prost(string, optional, tag = "10")]
     pub(super) family: Option<String>,
+    /// Equal for the sagas that one transaction has sent for several times, and for their children; else zero.
+    #[prost(fixed64, tag = "11")]
+    pub(super) series: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]

@@ -3,7 +3,7 @@
 use prost::Message;
 
 use super::cancel_reason::public_part;
-use super::event::Plan;
+use super::event::{Plan, RunStart};
 use super::receipts::Receipt;
 use super::record::Blocker;
 use crate::command::sends::Cause;
@@ -25,6 +25,7 @@ fn fields_of_earlier_releases_keep_their_meaning() {
     assert_eq!((chain.offset, chain.version_in("order/1")), (5, 2));
     let receipt = read::<Receipt>(b"\x0a\x04\x08\x05\x10\x02\x11\x07\0\0\0\0\0\0\0");
     assert_eq!((receipt.event.offset, receipt.event.version, receipt.family), (5, 2, 7));
+    assert_eq!(RunStart::decode(&b"\x59\x07\0\0\0\0\0\0\0"[..]).map(|it| it.series), Ok(7));
     let linked = read::<Cause>(b"\x2a\x10\x0a\x0cpaid order/1\x10\x07");
     assert_eq!(linked.version_in("order/1", &["paid order/1".to_owned()]), 7);
 }

@@ -54,8 +54,9 @@ pub(crate) async fn begin_by_send(
         return Ok(Writes::default());
     }
     let cause = Some(send.cause_of_handler());
+    let (events_from, series) = (sent_at, send.series_id().unwrap_or_default());
     let began =
-        RunStart { input, context, digest, events_from: sent_at, cause, ..RunStart::default() };
+        RunStart { input, context, digest, events_from, cause, series, ..RunStart::default() };
     Ok(Instance::begin(commands, id, began).take_writes())
 }
 

@@ -1,10 +1,12 @@
-//! Records which events the later rounds of a chain have got. A saga without rounds writes nothing.
+//! Records which events the later rounds of a chain and the sagas of a series have got. Other sagas write nothing.
 //!
 //! A **receipt** is written in the effect that records the result of the wait. No saga knows when its chain ends, so the
 //! receipt is removed when its event is forgotten. Below `catga.agenda/receipt/STREAM/CHAIN/` there are:
 //!
 //! - `VERSION`: a round has got this event, which came before that round. No other family gets it.
 //! - `last/NAME`: the last event of that name that a round has got. That round has checked all earlier ones.
+//!
+//! A series has a `CHAIN` of its own, with a `VERSION` for each event that one of its sagas has got.
 
 use catga_core::{Fault, StreamName, payload_hash};
 use catga_journal::{Journal, KeptFrom};
@@ -29,17 +31,25 @@ pub(super) struct Receipt {
 impl Instance {
     /// Adds the receipts for the event that the wait `step` has just got.
     pub(super) fn write_receipts(&mut self, step: u32, event: EventCursor) {
-        let Some((chain, round)) = self.chain().filter(|(chain, round)| chain.offset < *round)
-        else {
+        let round = self.chain().filter(|(chain, round)| chain.offset < *round);
+        if round.is_none() && self.series().is_none() {
             return;
-        };
+        }
         let plan = &self.history.step(step).plan;
         let receipt = encode(&Receipt { event, family: payload_hash(self.family().as_bytes()) });
-        let early = (event.offset < round).then(|| early_key(chain, plan, event.version));
-        for key in early.into_iter().chain([last_key(chain, plan)]) {
+        let early = round.filter(|(_, round)| event.offset < *round).map(|(chain, _)| chain);
+        let own =
+            early.into_iter().chain(self.series()).map(|it| early_key(it, plan, event.version));
+        for key in own.chain(round.map(|(chain, _)| last_key(chain, plan))) {
             self.pending_bytes += key.as_str().len() + receipt.len();
             self.pending.put(key, receipt.clone());
         }
+    }
+
+    /// The series to which this saga or its first ancestor belongs.
+    pub(super) fn series(&self) -> Option<Chain> {
+        let series = self.history.began.series;
+        (series != 0).then_some(Chain::of_series(series))
     }
 
     /// The event of the receipt `key`, if another family has written that.

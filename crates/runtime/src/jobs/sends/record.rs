@@ -1,4 +1,4 @@
-use catga_core::{Offset, StreamName};
+use catga_core::{Offset, StreamName, payload_hash};
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
@@ -39,7 +39,7 @@ pub(crate) struct SendRecord {
     /// None unless a transaction has made the send, in a build that records causes. Also none for a round of a series.
     #[prost(message, optional, tag = "15")]
     pub(super) cause: Option<Cause>,
-    /// The cause of the series of which this send is a round.
+    /// The cause of the series to which this send belongs. It is a round unless it has a `cause` too.
     #[prost(message, optional, boxed, tag = "16")]
     pub(super) series: Option<Box<Cause>>,
 }
@@ -72,6 +72,14 @@ impl SendRecord {
             cause.begin_again(None);
         }
         cause
+    }
+
+    /// Equal for the sends of a command that one transaction has made for several times.
+    pub(crate) fn series_id(&self) -> Option<u64> {
+        self.series
+            .as_ref()
+            .and(self.sent_at)
+            .map(|at| at ^ payload_hash(self.command.name.as_bytes()))
     }
 
     pub(crate) fn is_dead_letter(&self) -> bool {

@@ -40,16 +40,14 @@ pub(crate) fn stage(
                 // The origin includes the payload's hash: after a restore, a handler may send another command.
                 let origin =
                     format!("{}/{index}/{:x}", sender.origin, payload_hash(&command.payload));
-                let is_round = *due != Due::NOW && series.contains(&*command.name);
+                let is_of_series = series.contains(&*command.name);
                 let command = command.into();
                 check_size(commands, &command)
                     .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
                 let mut record = SendRecord::new(commands, &origin, command, context.clone());
                 let cause = sender.cause.cloned().unwrap_or_default();
-                match is_round {
-                    true => record.series = Some(Box::new(cause)),
-                    false => record.cause = Some(cause),
-                }
+                record.series = is_of_series.then(|| Box::new(cause.clone()));
+                record.cause = (!is_of_series || *due == Due::NOW).then_some(cause);
                 let name = name.as_ref().unwrap_or(&record.id).clone();
                 record.write(commands, &name, Some(now.time_of(*due)), &mut writes);
             }

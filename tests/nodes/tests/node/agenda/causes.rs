@@ -347,3 +347,56 @@ fn after_a_release_only_the_first_event_of_another_type_wakes_a_saga() {
         });
     }
 }
+
+#[test]
+fn an_event_that_two_sagas_of_a_series_get_is_a_finding() {
+    let shared = function!(|saga, _, _| note_next(saga, "0").await);
+    let own = function!(|saga, _, number| note_next(saga, &number.to_string()).await);
+    let by_child = function!(|saga, _, number| match number {
+        2 => note_next(saga, "0").await,
+        _ => saga.send(Flow { number: 2 }).await,
+    });
+    let slow_first = function!(|saga, _, number| {
+        saga.sleep(if number == 0 { 2 * MINUTE } else { SECOND }).await;
+        note_next(saga, "0").await
+    });
+    for (function, gap, restarts, expected) in [
+        (shared, MINUTE, true, ("aa", true)),
+        (by_child, MINUTE, true, ("aa", true)),
+        (slow_first, MINUTE, false, ("aa", true)),
+        (own, MINUTE, true, ("ab", false)),
+        (shared, Duration::ZERO, false, ("aa", false)),
+    ] {
+        run(1, async |host| {
+            let mut app = TestApp::start(&host, function).await;
+            let sent = app.transact(move |tx| {
+                tx.send(Flow { number: 0 }).after(Duration::ZERO);
+                tx.send(Flow { number: 1 }).after(gap);
+                tx.append(noted("0", "a"));
+                tx.append(noted("1", "b"));
+            });
+            sent.await.expect("sent");
+            app.pass(SECOND).await;
+            if restarts {
+                app.restart().await;
+            }
+            app.pass(3 * MINUTE).await;
+            assert_eq!((&*app.notes().await.concat(), app.finds("saga-event-shared")), expected);
+        });
+    }
+}
+
+#[test]
+fn an_event_that_two_waiting_sagas_of_a_series_get_at_once_is_a_finding() {
+    run(1, async |host| {
+        let app = TestApp::start(&host, function!(|saga, _, _| note_next(saga, "in").await)).await;
+        let sent = app.transact(|tx| {
+            (0..2).for_each(|it| _ = tx.send(Flow { number: 1 }).after(MINUTE * it));
+        });
+        sent.await.expect("sent");
+        app.pass(2 * MINUTE).await;
+        app.publish("in", "a").await;
+        app.pass(SECOND).await;
+        assert!(app.finds("saga-event-shared"));
+    });
+}

@@ -2,6 +2,9 @@
 //!
 //! [Receipts](crate::jobs::saga::receipts) say what later rounds have got. The first round cannot know that others
 //! follow, so its recorded results are searched. Claims in memory decide between sagas that ask at once.
+//!
+//! The sagas of a series are one round. Reminders must all see a payment, and instalments must not, so an event that
+//! two of them get is a finding.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +15,7 @@ use parking_lot::Mutex;
 use super::event_wait::EventWait;
 use crate::Finding;
 use crate::base::context::NodeContext;
+use crate::base::incidents;
 use crate::base::race::yield_now;
 use crate::command::sends::Chain;
 use crate::command::stored::decode;
@@ -107,6 +111,9 @@ impl EventWait {
             };
             match is_taken {
                 Some(false) if claims.claim(chain, saga, &event, is_early) => {
+                    if let Some(series) = saga.series() {
+                        Box::pin(self.check_series((node, claims), (series, saga), &event)).await?;
+                    }
                     return Ok(Some(event));
                 }
                 Some(true) if is_early => {
@@ -122,6 +129,28 @@ impl EventWait {
             }
         }
         Ok(None)
+    }
+
+    /// Reports `event` if another saga of `series` gets it too.
+    async fn check_series(
+        &self,
+        (node, claims): (&NodeContext, &Claims),
+        (series, saga): (Chain, &Instance),
+        event: &RecordedEvent,
+    ) -> Result<(), Fault> {
+        let key = early_key(series, &saga.history.step(self.step).plan, event.meta.version);
+        if !claims.claim(series, saga, event, true)
+            || saga.foreign_receipt(&*node.journal, key).await?.is_some()
+        {
+            let message = format!(
+                "saga {} gets the same event `{}` of {} as another saga of its series; if each needs an event of its \
+                 own, send a command that begins the saga; if they share it, send them at once and let them sleep",
+                saga.id, event.name, self.stream
+            );
+            let finding = Finding::new("saga-event-shared", message);
+            incidents::warn(node, finding.with("command", &saga.history.began.input.name));
+        }
+        Ok(())
     }
 
     /// Whether another family of `chain` has got the event `name` at the cursor; none if the journal cannot tell. It
