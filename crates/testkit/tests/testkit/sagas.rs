@@ -83,7 +83,7 @@ fn each_bug_of_a_saga_is_found_with_its_fault() {
         (
             Bug::NotDeterministic,
             "step `label/0`",
-            "is paused: the function is not deterministic: step `label/0` is recorded",
+            "is paused: the function is not deterministic, since step `label/0` is recorded",
         ),
     ] {
         let test = || place(move || Shop::with(bug));

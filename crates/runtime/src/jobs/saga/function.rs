@@ -256,7 +256,7 @@ impl Function {
                 request.name.as_ref().filter(|name| !self.names.insert((*name).clone()))
             {
                 matched = matched.and(Err(Blocker::by_code(format!(
-                    "two steps are called `{name}`; give each its own name: `saga.run(&(\"{name}\", number), …)`"
+                    "two steps are called `{name}`; give each its own name, as in `saga.run(&(\"{name}\", id_of_item), …)`"
                 ))));
                 continue;
             }

@@ -258,7 +258,10 @@ impl Machine {
     }
 
     fn block(&mut self, mut block: Blocker) {
-        block.reason = self.agenda.commands.node.error_texts.clean(self.error_watch, &block.reason);
+        if let Some((explanation, quote)) = block.reason.split_once(": ") {
+            let quote = self.agenda.commands.node.error_texts.clean(self.error_watch, quote);
+            block.reason = format!("{explanation}: {quote}");
+        }
         (self.function, self.saga.record.block) = (None, Some(block));
         self.attempts.clear();
         self.results.clear();

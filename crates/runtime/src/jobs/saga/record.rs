@@ -50,6 +50,8 @@ pub(crate) struct SagaRecord {
 /// Why a saga is paused or stuck.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Blocker {
+    /// Up to its first `: `, it has only Catga's own words and names. What follows may quote the program, so it is
+    /// encrypted, and withheld after an erasure.
     #[prost(string, tag = "1")]
     pub(crate) reason: String,
     /// True if another release may be able to continue. Each new owner retries such a saga.

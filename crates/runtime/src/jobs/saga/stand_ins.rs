@@ -20,6 +20,9 @@ use crate::payload_json;
 /// The maximum length of an input in an error message.
 const INPUT_CHARS_MAX: usize = 130;
 
+const ADVICE: &str =
+    "run `sagas accept` to keep the recorded step, or `sagas skip` to run it as a separate step";
+
 /// The most steps between a timer and the wait for an event that it limits.
 const RACE_STEPS_MAX: u32 = 8;
 
@@ -258,7 +261,13 @@ pub(super) fn changed_input(number: u32, plan: &Plan, request: &StepRequest) -> 
         return changed_time(number, plan, request.digest);
     };
     let recorded = plan.kept_input().map_or(&[][..], |(_, input)| input);
-    changed(number, plan, (input_text(recorded), input_text(&asked.payload)), request.digest)
+    let inputs = contrast(plan, (input_text(recorded), input_text(&asked.payload)));
+    // The inputs are the program's data, so they come last.
+    changed(
+        number,
+        format!("`{}` has another input; {ADVICE}: {inputs}", plan.operation),
+        request.digest,
+    )
 }
 
 /// The digest of a timer or a deadline is its time in milliseconds.
@@ -267,15 +276,21 @@ fn changed_time(number: u32, plan: &Plan, digest: u64) -> Blocker {
         "sleep-until" => Timestamp::from_millis(ms).to_string(),
         _ => format!("{:?}", Duration::from_millis(ms)),
     };
-    changed(number, plan, (text(plan.digest), text(digest)), digest)
+    changed(
+        number,
+        format!("{}; {ADVICE}", contrast(plan, (text(plan.digest), text(digest)))),
+        digest,
+    )
 }
 
-fn changed(number: u32, plan: &Plan, (recorded, asked): (String, String), digest: u64) -> Blocker {
-    let reason = format!(
-        "`{}` is recorded with {recorded}, but the function now requests it with {asked}; run \
-         `sagas accept` to keep the recorded step, or `sagas skip` to run it as a separate step",
+fn contrast(plan: &Plan, (recorded, asked): (String, String)) -> String {
+    format!(
+        "`{}` is recorded with {recorded}, but the function now requests it with {asked}",
         plan.operation
-    );
+    )
+}
+
+fn changed(number: u32, reason: String, digest: u64) -> Blocker {
     Blocker { step: Some(number), digest: Some(digest), ..Blocker::by_code(reason) }
 }
 

@@ -115,3 +115,58 @@ fn a_deadline_stands_before_a_panic() {
         assert_eq!(code(&app.answer().await), Some(FaultCode::SagaCancelled));
     });
 }
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "enrol", reply = catga::Personal<String>)]
+struct Enrol;
+
+struct Registry;
+
+#[service]
+impl Registry {
+    async fn enrol(&self, _cmd: Enrol, tx: &mut Tx) -> Answer<catga::Personal<String>> {
+        Ok(tx.person(&1_u32).await?.encrypt(&"Ann".to_owned())?)
+    }
+}
+
+#[test]
+fn an_erasure_withholds_only_what_the_reason_of_a_pause_quotes() {
+    async fn after(saga: &Saga, text: &str) -> Reply {
+        saga.send(note(text)).await?;
+        Ok(saga.next::<Noted>("in").await?.text)
+    }
+    let former = function!(|saga, _, _| after(saga, "a").await);
+    let changed = function!(|saga, _, _| after(saga, "secret").await);
+    let panics = function!(|_, _, _| panic!("a secret: with a colon"));
+    let fails = function!(|saga, _, _| {
+        saga.send(note("a")).await?;
+        saga.run("call", || async { Err(Fault::internal("secret").into()) }).await
+    });
+    let repeats = function!(|saga, partner, _| loop {
+        saga.send(note("a")).named("twice").await.and(partner.call("a").await)?;
+    });
+    for (new, explanation, quotes) in [
+        (changed, "`sagas accept` to keep the recorded step, or `sagas skip`", true),
+        (panics, "the function panicked", true),
+        (fails, "step `call` has failed", true),
+        (repeats, "two steps are called `twice`; give each its own name", false),
+    ] {
+        run(1, async |host| {
+            let with_keys = |it: catga::Builder| {
+                it.personal_data(catga::RootKeys::parse(&"01".repeat(32)).expect("a key"))
+                    .service(|_| Registry)
+            };
+            let mut app = TestApp::start_with(&host, former, with_keys).await;
+            app.begin().await;
+            app.release(new).await;
+            app.node().send(Enrol).await.expect("enrolled");
+            app.publish("in", "paid").await;
+            let reason = app.reach(SagaState::Paused).await.summary.reason.unwrap_or_default();
+            assert_eq!(reason.contains("secret"), quotes, "{reason}");
+            app.node().people().erase(&1_u32, "asked").await.expect("erased");
+            let reason = app.reach(SagaState::Paused).await.summary.reason.unwrap_or_default();
+            assert!(reason.contains(explanation) && !reason.contains("secret"), "{reason}");
+            assert_eq!(reason.contains("withheld"), quotes, "{reason}");
+        });
+    }
+}

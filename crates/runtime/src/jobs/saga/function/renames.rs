@@ -54,7 +54,7 @@ impl Function {
         {
             let asked = self.new.values().next().map(|request| format!("`{}`", request.label()));
             return Err(Blocker::by_code(format!(
-                "the function is not deterministic: step `{}` is recorded, but a replay by the same build requests \
+                "the function is not deterministic, since step `{}` is recorded, but a replay by the same build requests \
                  {}; the function must not read clocks, random numbers, \
                  views or settings outside of `saga.run(…)`",
                 history.step(number).plan.label(),
@@ -266,7 +266,7 @@ impl Function {
             let (name, label) = (self.ids.in_place_of(&step.plan.ids)?, step.plan.label());
             let warning = format!(
                 "the function calls `saga.id` with the new name `{name}` and omits a name recorded at step `{label}`; \
-                 if the name was changed, external systems get another key: restore the former name"
+                 if the name was changed, external systems get another key; restore the former name"
             );
             (!self.unclaimed.contains(number, &step.plan)).then_some((number, warning))
         })
