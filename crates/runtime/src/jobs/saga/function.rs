@@ -372,7 +372,9 @@ impl Function {
                 "step `{label}` is recorded as `{recorded}`, and the function asks for `{asked}`; give it another name"
             )));
         }
-        if plan.digest != request.digest {
+        if matches!(request.action, Action::Call) {
+            self.changed.note_call(&request, number, plan);
+        } else if plan.digest != request.digest {
             self.changed.note(&request, number, self.unclaimed.digests(number));
         }
         self.unclaimed.remove(number, plan);

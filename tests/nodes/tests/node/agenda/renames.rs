@@ -256,3 +256,50 @@ fn a_command_runs_again_if_its_recorded_step_is_unchanged_or_skipped() {
         });
     }
 }
+
+/// Books `items` in calls that are named by their index, and waits after the second.
+async fn book_by_index(saga: &Saga, partner: &Partner, items: &[&str]) -> Reply {
+    for (item, index) in items.iter().zip(0_u32..) {
+        saga.run(&("line", index), || partner.call(item)).compensate(note(item)).await?;
+        if index == 1 {
+            until_paid(saga).await?;
+        }
+    }
+    ok("booked")
+}
+
+#[test]
+fn a_call_whose_compensation_moves_to_another_name_pauses() {
+    let former = function!(|it, partner, _| book_by_index(it, partner, &["b", "c", "d"]).await);
+    for new in [
+        function!(|it, partner, _| book_by_index(it, partner, &["a", "b", "c", "d"]).await),
+        function!(|it, partner, _| book_by_index(it, partner, &["d", "c", "b"]).await),
+        function!(|it, partner, _| book_by_index(it, partner, &["c", "d"]).await),
+    ] {
+        released(former, new, async |app| {
+            app.assert_blocked(SagaState::Paused, "has the compensation of the recorded step")
+                .await;
+            app.saga().accept().await.expect_err("one step cannot serve two names");
+            app.release(former).await;
+            assert_eq!(app.answer().await, ok("booked"));
+            assert_eq!(app.partner.calls(), ["b", "c", "d"]);
+        });
+    }
+}
+
+#[test]
+fn calls_go_on_if_their_compensations_only_change_or_their_move_is_skipped() {
+    let former = function!(|it, partner, _| book_by_index(it, partner, &["b", "c"]).await);
+    let changed = function!(|it, partner, _| book_by_index(it, partner, &["B", "C", "D"]).await);
+    released(former, changed, async |app| {
+        assert_eq!(app.answer().await, ok("booked"));
+        assert_eq!(app.partner.calls(), ["b", "c", "D"]);
+    });
+    let moved = function!(|it, partner, _| book_by_index(it, partner, &["b", "a", "c"]).await);
+    released(former, moved, async |app| {
+        app.reach(SagaState::Paused).await;
+        app.saga().skip().await.expect("paused");
+        assert_eq!(app.answer().await, ok("booked"));
+        assert_eq!(app.partner.calls(), ["b", "c", "c"]);
+    });
+}

@@ -1,16 +1,22 @@
-//! Finds a command that has moved to another name, as when steps are named by their index in a list that has changed.
+//! Finds a step that has moved to another name, as when steps are named by their index in a list that has changed.
+//!
+//! A command is known by its input, and a call by its compensation. A closure alone has nothing to compare.
 
 use std::collections::BTreeSet;
 
+use catga_core::payload_hash;
 use catga_core::saga::{Action, StepRequest};
 
 use super::Function;
 use crate::command::catalog::Catalog;
+use crate::jobs::saga::event::Plan;
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::run_history::RunHistory;
 use crate::jobs::saga::unclaimed::Likeness;
+use crate::jobs::saga::upcast::may_be_same;
 
-/// The named commands that the function has asked for with another input than the recorded one.
+/// The named commands that the function has asked for with another input than the recorded one, and the calls that
+/// have another compensation.
 #[derive(Default)]
 pub(super) struct ChangedInputs {
     /// Their recorded digests and their steps.
@@ -30,10 +36,34 @@ impl ChangedInputs {
             self.asked.push(request.clone());
         }
     }
+
+    /// Notes that the call `request` gets the step `number`.
+    pub(super) fn note_call(&mut self, request: &StepRequest, number: u32, plan: &Plan) {
+        let recorded = plan.compensation.as_ref().map(|it| (&*it.name, &*it.payload));
+        let asked = request.compensation.as_ref().map(|it| (&*it.name, &*it.payload));
+        if recorded != asked {
+            self.recorded.extend(recorded.map(|it| (digest_of(it), number)));
+            self.asked.push(request.clone());
+        }
+    }
+
+    /// True if the compensation of a noted call has only another encoding, such as a set in another order.
+    fn has_kept_compensation(&self, catalog: &Catalog, plan: &Plan) -> bool {
+        let is_call = |it: &&StepRequest| matches!(it.action, Action::Call) && it.name == plan.name;
+        let asked = self.asked.iter().find(is_call).and_then(|it| it.compensation.as_ref());
+        plan.compensation
+            .as_ref()
+            .zip(asked)
+            .is_some_and(|(it, asked)| may_be_same(catalog, it, asked))
+    }
+}
+
+fn digest_of((command, payload): (&str, &[u8])) -> u64 {
+    payload_hash(command.as_bytes()) ^ payload_hash(payload)
 }
 
 impl Function {
-    /// Fails if a new or changed command is recorded under a name that now has another input.
+    /// Fails if a new or changed step is recorded under a name that now has another input.
     pub(super) fn check_shifts(
         &self,
         catalog: &Catalog,
@@ -50,19 +80,24 @@ impl Function {
         catalog: &Catalog,
         history: &RunHistory,
     ) -> Result<(), Blocker> {
-        let same = self.changed.recorded.range((request.digest, 0)..=(request.digest, u32::MAX));
+        let (digest, what) = match (&request.action, &request.compensation) {
+            (Action::Command(_), _) => (request.digest, "the command and the input"),
+            (Action::Call, Some(it)) => (digest_of((&it.name, &it.payload)), "the compensation"),
+            _ => return Ok(()),
+        };
+        let same = self.changed.recorded.range((digest, 0)..=(digest, u32::MAX));
         let found = same.map(|it| it.1).find(|number| {
             let step = history.step(*number);
             !step.is_skipped
-                && matches!(request.action, Action::Command(_))
                 && step.plan.operation == request.operation
                 && self.unclaimed.likeness(catalog, history, *number, request) != Likeness::Other
+                && !self.changed.has_kept_compensation(catalog, &step.plan)
         });
         let Some(number) = found else { return Ok(()) };
         let plan = &history.step(number).plan;
         let reason = format!(
-            "step `{}` has the command and the input of the recorded step `{}`, which now has another input; give \
-             each command its former name, or run `sagas skip` if they are separate steps",
+            "step `{}` has {what} of the recorded step `{}`, which now has another input; give \
+             each step its former name, or run `sagas skip` if they are separate steps",
             request.label(),
             plan.label()
         );
