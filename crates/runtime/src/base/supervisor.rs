@@ -10,6 +10,7 @@ mod ages;
 mod attempt;
 mod hold;
 mod metrics;
+mod outage;
 mod suspects;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ use parking_lot::Mutex;
 pub(crate) use self::attempt::{Attempt, Interrupted};
 pub(crate) use self::hold::is_hold_requested;
 pub(crate) use self::metrics::WorkMetrics;
+pub(crate) use self::outage::Outage;
 use self::suspects::Suspects;
 use self::work::WorkState;
 pub(crate) use self::work::{Work, WorkKind};

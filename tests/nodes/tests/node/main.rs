@@ -22,6 +22,7 @@ mod metadata;
 mod misspelt_tags;
 mod node_subscribers;
 mod one_stream;
+mod outages;
 mod personal_data;
 mod projections;
 mod queries;

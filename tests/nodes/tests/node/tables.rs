@@ -4,6 +4,7 @@ mod dead_letters;
 mod failures;
 mod golden;
 mod other_service;
+mod outage;
 
 use std::collections::BTreeMap;
 use std::future::ready;

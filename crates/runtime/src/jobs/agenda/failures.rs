@@ -6,7 +6,7 @@ use prost::Message;
 use super::time::{Now, Time};
 use crate::base::error_texts::shortened;
 use crate::base::retry_after;
-use crate::base::supervisor::{BACKOFF, Interrupted};
+use crate::base::supervisor::{BACKOFF, Interrupted, Outage};
 use crate::command::Commands;
 
 /// The number of failed attempts at which the leader's health warns about a send or a step.
@@ -30,10 +30,11 @@ pub(crate) struct Failures {
 }
 
 impl Failures {
-    /// Adds a failed attempt. Returns false once the attempts have failed for `limits.retry_period`.
+    /// Adds a failed attempt. Returns false once the attempts have failed for `limits.retry_period`,
+    /// which begins anew after an outage of the node.
     pub(crate) fn add(&mut self, error: &str, commands: &Commands) -> bool {
         let now = Now::of(commands);
-        if self.attempts == 0 {
+        if self.attempts == 0 || Outage::is_awaited(error) || Outage::is_awaited(&self.last_error) {
             self.since_ms = now.journal_ms;
         }
         let wait = BACKOFF.delay(self.attempts, commands.node.host.random());

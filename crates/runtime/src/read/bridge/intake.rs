@@ -16,7 +16,7 @@ use super::partition::moved;
 use super::{BridgeMonitor, FailedMessage, Inbox, MessageEffect, Retried};
 use crate::base::race::unless;
 use crate::base::retry_after;
-use crate::base::supervisor::{BACKOFF, Interrupted, Work, WorkKind};
+use crate::base::supervisor::{BACKOFF, Interrupted, Outage, Work, WorkKind};
 use crate::command::catalog::{Handlers, JoinedError};
 use crate::command::commit::Writes;
 
@@ -175,9 +175,11 @@ impl Intake<'_> {
                     (attempts, command) = (attempts + 1, Err(error));
                 }
                 Err(AttemptError::Outage(error)) => {
-                    // The handler may have a retryable fault for this message alone.
-                    let lasted = now.saturating_sub(*outage_since.get_or_insert(now));
-                    if lasted >= limits.retry_period && command.is_ok() {
+                    // The handler may have another retryable fault for this message alone.
+                    let since = outage_since.unwrap_or(now);
+                    outage_since = (!Outage::is_awaited(&error)).then_some(since);
+                    let is_over = |since| now.saturating_sub(since) >= limits.retry_period;
+                    if outage_since.is_some_and(is_over) && command.is_ok() {
                         command = Err(error);
                     } else {
                         self.wait_after(work, &error).await?;

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultKind, Offset, RecordedEvent, Source, SubscriberError, Tx, ViewSet};
+use catga_core::{
+    Fault, FaultCode, FaultKind, Offset, RecordedEvent, Source, SubscriberError, Tx, ViewSet,
+};
 
 use super::delivery_target::{DeliveryError, DeliveryTarget, SubscriptionTarget};
 use super::inbox::retry_failed_message;
@@ -155,8 +157,16 @@ async fn handle_with_tx(
 ) -> Result<Handled, StopReason> {
     let Owner { subscription, commands, work, .. } = owner;
     let wanted = event.meta.position.offset.max(rerun.last_conflict.unwrap_or_default());
-    if let Err(error) = catch_up(owner, wanted, rerun.had_tags).await {
-        return Ok(Err(failed(error)));
+    if let Err(fault) = catch_up(owner, wanted, rerun.had_tags).await {
+        // Every other event would wait for the views of the service too, but not for those of a guard.
+        return Ok(Err(match rerun.had_tags {
+            true => failed(fault),
+            false => DeliveryError::Postponed {
+                wait: work.failed(&fault),
+                error: SubscriberError::new(fault),
+                has_called: false,
+            },
+        }));
     }
     let guard = subscription.views.guarded.begin(commands.node.journal.applied().get());
     let source: Arc<dyn Source> = commands.streams.clone();
@@ -241,7 +251,7 @@ async fn handle_with_tx(
 
 /// Waits a bounded time until the views of the subscriber's service have folded `wanted`. After a conflict of a
 /// delivery that `has_tags`, it waits for all views that their conditions cover.
-async fn catch_up(owner: &Owner, wanted: Offset, has_tags: bool) -> Result<(), String> {
+async fn catch_up(owner: &Owner, wanted: Offset, has_tags: bool) -> Result<(), Fault> {
     let commands = &owner.commands;
     let reached = async {
         commands.node.journal.applied().reach(wanted).await;
@@ -251,12 +261,10 @@ async fn catch_up(owner: &Owner, wanted: Offset, has_tags: bool) -> Result<(), S
         }
     };
     let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
-    commands
-        .node
-        .deadlines
-        .by(until, reached)
-        .await
-        .map_err(|_| format!("the views of its service did not reach offset {wanted} in time"))
+    commands.node.deadlines.by(until, reached).await.map_err(|_| {
+        let message = format!("the views of its service did not reach offset {wanted} in time");
+        Fault::new(FaultCode::PositionNotReached, message)
+    })
 }
 
 /// The error of a transaction that cannot be recorded.
@@ -268,6 +276,6 @@ pub(super) fn permanent(why: impl std::fmt::Display) -> DeliveryError {
     DeliveryError::Permanent(SubscriberError::new(why))
 }
 
-fn failed(why: impl std::fmt::Display) -> DeliveryError {
+pub(super) fn failed(why: impl std::fmt::Display) -> DeliveryError {
     DeliveryError::Failed(SubscriberError::new(why))
 }

@@ -48,7 +48,8 @@ pub(super) enum DeliveryError {
     Failed(SubscriberError),
     /// The subscriber failed, and another attempt would fail in the same way.
     Permanent(SubscriberError),
-    /// A dependency is unavailable. The attempt does not count, and is repeated after `wait`.
+    /// A dependency is unavailable, or the views of the service lag. The attempt does not count, and is repeated
+    /// after `wait`.
     Postponed { error: SubscriberError, wait: Duration, has_called: bool },
     /// The event cannot be decoded; another attempt is useless.
     Unreadable(String),

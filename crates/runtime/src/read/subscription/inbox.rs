@@ -7,7 +7,7 @@ use catga_journal::{Journal, Watermark};
 use futures_util::future::join;
 
 use super::cursor::EventPosition;
-use super::delivery::permanent;
+use super::delivery::{failed, permanent};
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::owner::Owner;
 use super::progress::{SubscriberProgress, read_progress};
@@ -15,6 +15,7 @@ use super::recording::Recorder;
 use super::{SIGNALLED, Subscription};
 use crate::base::context::Feature;
 use crate::base::race::unless;
+use crate::base::supervisor::Outage;
 use crate::command::commit::Writes;
 use crate::command::streams::retention_queue::RetentionQueue;
 use crate::read::bridge::{FAILED, FailedMessage, InboxTarget, Intake, MessageEffect};
@@ -107,9 +108,9 @@ pub(super) async fn retry_failed_message(
     match owner.unless_stopped(attempt).await?.unwrap_or_else(|why| Err(why.to_string())) {
         Ok(offset) => recorder.adopt(offset, next),
         Err(error) => {
-            return Ok(DeliveryOutcome::Failed(permanent(
-                commands.node.error_texts.clean(watch, error),
-            )));
+            let error = commands.node.error_texts.clean(watch, error);
+            let error = if Outage::is_awaited(&error) { failed(error) } else { permanent(error) };
+            return Ok(DeliveryOutcome::Failed(error));
         }
     }
     forget_settled(recorder, &meta.stream).await.map(|()| DeliveryOutcome::Delivered)

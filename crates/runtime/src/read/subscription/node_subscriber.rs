@@ -11,7 +11,7 @@ use super::pause::{HELD, resting};
 use super::{PAGE, SIGNALLED, Subscription};
 use crate::base::race::unless;
 use crate::base::retry_after;
-use crate::base::supervisor::{BACKOFF, Work};
+use crate::base::supervisor::{BACKOFF, Outage, Work};
 use crate::command::Commands;
 use crate::read::projector::is_retried_read;
 
@@ -131,6 +131,13 @@ impl<'a> NodeSubscriber<'a> {
                 true => Err(DeliveryError::Permanent(SubscriberError::new(HELD))),
                 false => subscription.attempt((commands, work), (event, attempt), delivery).await,
             };
+            let delivered = delivered.map_err(|error| match error {
+                DeliveryError::Failed(error) if Outage::of(error.reason()).is_some() => {
+                    let wait = work.failed(&error).max(retry_after::of(error.reason()));
+                    DeliveryError::Postponed { error, wait, has_called: false }
+                }
+                error => error,
+            });
             let why = match delivered {
                 Ok(()) => {
                     subscription.running();

@@ -17,6 +17,7 @@ use super::owner::Owner;
 use super::progress::SubscriberProgress;
 use super::recording::Recorder;
 use crate::base::error_texts::ErrorWatch;
+use crate::base::supervisor::Outage;
 use crate::read::bridge::{OutboxTarget, Retried, Unpublishable};
 
 /// The state of an event in the window.
@@ -212,8 +213,8 @@ impl Publishing {
     ) -> Result<PublishState, StopReason> {
         let (work, host) =
             (outbox.work(&owner.commands.node.supervisor), &owner.commands.node.host);
-        let give_up_at = host.now().saturating_add(owner.commands.node.limits.retry_period);
-        let mut retried = None;
+        let period = owner.commands.node.limits.retry_period;
+        let (mut give_up_at, mut retried) = (host.now().saturating_add(period), None);
         loop {
             match owner.unless_stopped(outbox.message(&work, event)).await? {
                 Ok(Some(message)) => return Ok(PublishState::Unconfirmed(Box::new(message))),
@@ -224,13 +225,16 @@ impl Publishing {
                 }
                 // The mapping may have a retryable fault for this event alone.
                 Err(Unpublishable::NotNow(error))
-                    if host.now() >= give_up_at
+                    if (host.now() >= give_up_at && !Outage::is_awaited(&error))
                         || retried.as_ref().is_some_and(Retried::is_skipped) =>
                 {
                     return Ok(PublishState::Failed(error));
                 }
                 Err(Unpublishable::NotNow(error)) => {
                     retried.get_or_insert_with(|| outbox.monitor.retried());
+                    if Outage::is_awaited(&error) {
+                        give_up_at = host.now().saturating_add(period);
+                    }
                     Self::wait_after(owner, outbox, error).await?;
                 }
             }

@@ -17,8 +17,11 @@ use super::pause::HELD;
 use super::progress::SubscriberProgress;
 use super::retries::IN_LINE;
 use crate::base::retry_after;
-use crate::base::supervisor::BACKOFF;
+use crate::base::supervisor::{BACKOFF, Outage};
 use crate::command::commit::Writes;
+
+/// The delay between the attempts at a deferred event during an outage of the node.
+const OUTAGE_INTERVAL: Duration = Duration::from_secs(5);
 
 impl OwnershipEpoch<'_> {
     /// Processes the event after the cursor.
@@ -87,7 +90,7 @@ impl OwnershipEpoch<'_> {
         event: &RecordedEvent,
         next: SubscriberProgress,
     ) -> Result<Option<String>, StopReason> {
-        let owner @ Owner { subscription, commands, .. } = self.owner;
+        let owner @ Owner { subscription, commands, work, .. } = self.owner;
         let (host, attempts_max) = (&commands.node.host, commands.node.limits.delivery_attempts);
         let (mut attempts, mut was_postponed, started) = (0, false, host.now());
         let (error, is_transient) = loop {
@@ -122,10 +125,14 @@ impl OwnershipEpoch<'_> {
                     break (error.reason().to_owned(), false);
                 }
                 DeliveryOutcome::Failed(DeliveryError::Failed(error)) => {
-                    let wait =
-                        BACKOFF.delay(attempts, host.random()).max(retry_after::of(error.reason()));
-                    attempts += 1;
-                    subscription.retrying(event, attempts, error.reason());
+                    subscription.retrying(event, attempts + 1, error.reason());
+                    let is_outage = Outage::of(error.reason()).is_some();
+                    let wait = match is_outage {
+                        true => work.failed(&error),
+                        false => BACKOFF.delay(attempts, host.random()),
+                    };
+                    let wait = wait.max(retry_after::of(error.reason()));
+                    attempts += u32::from(!is_outage);
                     // Once an event is deferred, waiting no longer keeps the order of the streams.
                     if attempts >= attempts_max
                         || host.now().saturating_sub(started) + wait > IN_LINE
@@ -166,6 +173,11 @@ impl OwnershipEpoch<'_> {
             return self.recorder.record().await;
         };
         let attempt = before.attempts.saturating_add(1);
+        let waited = || {
+            Duration::from_millis(
+                owner.wall_time().as_millis().saturating_sub(before.at.as_millis()),
+            )
+        };
         let (error, is_transient) = match self.attempt(&event, attempt, &without).await? {
             DeliveryOutcome::Delivered => {
                 self.retries.forget(position);
@@ -180,17 +192,26 @@ impl OwnershipEpoch<'_> {
                 self.retries.postpone(position, commands.node.host.now().saturating_add(wait));
                 return Ok(());
             }
+            DeliveryOutcome::Failed(DeliveryError::Failed(error))
+                if Outage::of(error.reason()).is_some_and(|outage| {
+                    outage == Outage::Unavailable || waited() < commands.node.limits.retry_period
+                }) =>
+            {
+                self.retries.last_probe = Some(position);
+                tracing::debug!(subscriber = owner.subscription.name, %error, "delivery postponed");
+                let wait = OUTAGE_INTERVAL.max(retry_after::of(error.reason()));
+                self.retries.postpone(position, commands.node.host.now().saturating_add(wait));
+                return Ok(());
+            }
             DeliveryOutcome::Failed(error) => {
                 (error.reason().to_owned(), matches!(error, DeliveryError::Failed(_)))
             }
         };
         let mut failed = FailedEvent::new(&event, attempt, &error, owner.wall_time());
         if is_transient {
-            let waited =
-                Duration::from_millis(failed.at.as_millis().saturating_sub(before.at.as_millis()));
             let is_withheld = before.is_doubtful
                 && without.queue().withholds_dead_letters()
-                && waited < commands.node.limits.retry_period;
+                && waited() < commands.node.limits.retry_period;
             failed.attempts_left = before.attempts_left.saturating_sub(1);
             failed.is_deferred = before.is_deferred && (failed.attempts_left > 0 || is_withheld);
             failed.is_doubtful = before.is_doubtful;

@@ -1,0 +1,92 @@
+//! The database of a table is down for a while.
+
+use std::sync::atomic::AtomicBool;
+
+use catga::host::Host;
+use catga_core::{Cancelled, Offset, RowSet, Statement, TableQuery};
+
+use super::*;
+
+/// A backend, or one of its stores, that begins no transaction while the flag is set.
+#[derive(Debug)]
+struct Unreliable<T>(T, Arc<AtomicBool>);
+
+impl TableBackend for Unreliable<Sqlite> {
+    fn open(&self, place: TablePlace) -> TableFuture<'_, Result<Arc<dyn TableStore>, TableError>> {
+        Box::pin(async {
+            Ok(Arc::new(Unreliable(self.0.open(place).await?, self.1.clone())) as Arc<_>)
+        })
+    }
+}
+
+impl TableStore for Unreliable<Arc<dyn TableStore>> {
+    fn position(&self) -> TableFuture<'_, Result<Offset, TableError>> {
+        self.0.position()
+    }
+
+    fn begin(&self, from: Offset, to: Offset) -> TableFuture<'_, Result<(), TableError>> {
+        match self.1.load(Ordering::Relaxed) {
+            true => Box::pin(ready(Err(TableError::Unavailable("it is down".to_owned())))),
+            false => self.0.begin(from, to),
+        }
+    }
+
+    fn run<'a>(&'a self, statements: &'a [Statement]) -> TableFuture<'a, Result<(), TableError>> {
+        self.0.run(statements)
+    }
+
+    fn commit(&self) -> TableFuture<'_, Result<(), TableError>> {
+        self.0.commit()
+    }
+
+    fn query<'a>(
+        &'a self,
+        query: &'a TableQuery,
+        cancelled: &'a Cancelled,
+    ) -> TableFuture<'a, Result<RowSet, TableError>> {
+        self.0.query(query, cancelled)
+    }
+}
+
+struct Seller;
+
+#[service]
+impl Seller {
+    async fn sell(&self, cmd: Sell, tx: &mut Tx) -> Answer<()> {
+        tx.append(Sold { sku: cmd.sku, cents: 1 });
+        Ok(())
+    }
+}
+
+struct Auditor(Table<Sales>, Arc<AtomicU32>);
+
+#[service]
+impl Auditor {
+    #[subscriber(name = "audit", each = "cluster", from = "start")]
+    async fn audit(&self, _event: &Sold, _tx: &mut Tx) -> Result<(), Fault> {
+        self.0.rows::<Sale>(ALL, ()).await?;
+        self.1.fetch_add(1, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+#[test]
+fn a_subscriber_waits_for_its_table() {
+    catga_testkit::run(1, async |host| {
+        let (is_down, audited) = (Arc::<AtomicBool>::default(), Arc::<AtomicU32>::default());
+        let builder = Catga::builder().host(host.clone()).service(|_| Seller);
+        let counter = audited.clone();
+        let builder = builder.service(|n| Auditor(n.table(), counter));
+        let node = builder.tables(Unreliable(Sqlite, is_down.clone())).start().await;
+        let node = node.expect("it starts");
+        is_down.store(true, Ordering::Relaxed);
+        sell(&node, "tea", &[1]).await;
+        host.sleep(Duration::from_secs(300)).await;
+        assert_eq!(node.dead_letters("audit").await, Ok(Vec::new()));
+        let reasons = node.health().degraded;
+        assert!(reasons.iter().any(|it| it.contains("`audit` cannot continue")), "{reasons:?}");
+        is_down.store(false, Ordering::Relaxed);
+        host.sleep(Duration::from_secs(30)).await;
+        assert_eq!((audited.load(Ordering::Relaxed), node.health().degraded), (1, Vec::new()));
+    });
+}
