@@ -30,6 +30,7 @@ pub(crate) mod run_history;
 mod searched;
 mod stand_ins;
 mod status;
+mod stored_result;
 mod unclaimed;
 mod unread_events;
 mod upcast;

@@ -3,14 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use catga_core::saga::StepResult;
-use catga_core::{
-    EventMeta, Fault, FaultCode, NewEvent, Offset, Position, RecordedEvent, StreamName, Timestamp,
-    payload_hash,
-};
+use catga_core::{NewEvent, StreamName, Timestamp, payload_hash};
 use prost::{Enumeration, Message, Oneof};
 
-use super::cancel_reason;
+pub(super) use super::stored_result::ResultKind;
+pub(crate) use super::stored_result::StoredResult;
 use crate::command::payload_order::PayloadOrder;
 use crate::command::sends::Cause;
 use crate::command::stored::{StoredCommand, StoredContext, encode};
@@ -256,120 +253,6 @@ impl Plan {
     /// The key of the cursor for events named `event` in the awaited stream.
     pub(super) fn cursor_name(&self, event: &str) -> String {
         format!("{event} {}", self.target)
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
-pub(super) enum ResultKind {
-    Reply = 0,
-    Rejection = 1,
-    Fault = 2,
-    Event = 3,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct StoredResult {
-    #[prost(enumeration = "ResultKind", tag = "1")]
-    pub(super) kind: i32,
-    /// The encoded result, or the message of a fault.
-    #[prost(bytes = "bytes", tag = "2")]
-    pub(super) payload: Bytes,
-    /// The code of a fault, or the name of an event.
-    #[prost(string, tag = "3")]
-    name: String,
-    /// The version of the event, or of the command that replied; zero if it is not recorded.
-    #[prost(uint32, tag = "4")]
-    schema: u32,
-    #[prost(message, optional, tag = "5")]
-    pub(super) event: Option<EventCursor>,
-    /// The lowest command version with this reply schema; zero if the schema has never changed.
-    #[prost(uint32, tag = "6")]
-    pub(super) schema_since: u32,
-}
-
-impl StoredResult {
-    /// For a reply, sets the command's version and the version `since` which its reply schema is unchanged.
-    pub(super) fn set_version(&mut self, version: u32, since: u32) {
-        if self.kind() == ResultKind::Reply {
-            (self.schema, self.schema_since) = (version, since);
-        }
-    }
-
-    pub(super) fn version(&self) -> Option<u32> {
-        (self.schema > 0).then_some(self.schema)
-    }
-
-    pub(super) fn is_success(&self) -> bool {
-        matches!(self.kind(), ResultKind::Reply | ResultKind::Event)
-    }
-
-    pub(super) fn is_timeout(&self) -> bool {
-        self.kind() == ResultKind::Fault && self.name == FaultCode::StepTimedOut.as_str()
-    }
-
-    /// A result that is a fault, as operators read it.
-    pub(super) fn whole_fault(&self) -> Fault {
-        let code = FaultCode::parse(&self.name).unwrap_or(FaultCode::SagaFailed);
-        Fault::new(code, String::from_utf8_lossy(&self.payload))
-    }
-
-    /// The result as the function or the caller receives it. `stream` is used only for an event.
-    pub(super) fn to_result(&self, stream: &str) -> StepResult {
-        let payload = self.payload.clone();
-        match self.kind() {
-            ResultKind::Reply => StepResult::Reply(payload),
-            ResultKind::Rejection => StepResult::Rejection(payload),
-            ResultKind::Fault => {
-                let fault = self.whole_fault();
-                StepResult::Fault(match fault.code() {
-                    code @ FaultCode::SagaCancelled => {
-                        Fault::new(code, cancel_reason::public_part(fault.message()))
-                    }
-                    _ => fault,
-                })
-            }
-            ResultKind::Event => {
-                let EventCursor { offset, version } = self.event.unwrap_or_default();
-                let position = Position { offset: Offset(offset), ..Position::default() };
-                let meta = EventMeta::new(
-                    position,
-                    StreamName::from_stored(stream),
-                    version,
-                    Timestamp::default(),
-                );
-                let (name, schema) = (self.name.as_str().into(), self.schema);
-                StepResult::Event(Box::new(RecordedEvent {
-                    name,
-                    schema,
-                    payload,
-                    tags: [].into(),
-                    meta,
-                }))
-            }
-        }
-    }
-}
-
-impl From<StepResult> for StoredResult {
-    fn from(result: StepResult) -> Self {
-        let of = |kind: ResultKind, payload| Self { kind: kind.into(), payload, ..Self::default() };
-        match result {
-            StepResult::Reply(reply) => of(ResultKind::Reply, reply),
-            StepResult::Rejection(error) => of(ResultKind::Rejection, error),
-            StepResult::Fault(fault) => Self {
-                name: fault.code().as_str().to_owned(),
-                ..of(ResultKind::Fault, fault.message().to_owned().into())
-            },
-            StepResult::Event(event) => Self {
-                name: event.name.to_string(),
-                schema: event.schema,
-                event: Some(EventCursor {
-                    offset: event.meta.position.offset.0,
-                    version: event.meta.version,
-                }),
-                ..of(ResultKind::Event, event.payload)
-            },
-        }
     }
 }
 

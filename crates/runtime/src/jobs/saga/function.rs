@@ -1,8 +1,10 @@
 //! Replays the function of a saga: recorded results go in, and the requests that have no step yet come out.
 
 mod drops;
+mod renamed_ids;
 mod renames;
 mod shifts;
+mod suspicions;
 
 use std::collections::{BTreeMap, BTreeSet};
 

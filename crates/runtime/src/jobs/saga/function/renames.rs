@@ -9,9 +9,6 @@ use std::collections::BTreeSet;
 use catga_core::saga::{Action, StepRequest, StepResult};
 
 use super::Function;
-use crate::Finding;
-use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::command::catalog::{Catalog, Handler};
 use crate::jobs::saga::event::{Plan, StepKind};
 use crate::jobs::saga::record::Blocker;
@@ -244,34 +241,6 @@ impl Function {
         Some(Trial { function: trial, has_later_steps })
     }
 
-    /// Fails if an external step is open, and the function asks for a new id in place of a recorded one.
-    fn check_ids(&self, history: &RunHistory) -> Result<(), Blocker> {
-        let is_external = |step: &u32| history.step(*step).plan.kind().is_external();
-        let Some((number, warning)) = self.renamed_id(history) else { return Ok(()) };
-        let step = history.step(number);
-        if step.is_skipped || step.is_input_accepted || !self.resumed.iter().any(is_external) {
-            return Ok(());
-        }
-        let reason = format!("{warning}, or run `sagas accept` to go on with the new one");
-        Err(Blocker {
-            step: Some(number),
-            digest: Some(step.plan.digest),
-            ..Blocker::by_code(reason)
-        })
-    }
-
-    /// The first step with an id that the function has replaced by another, and a description.
-    fn renamed_id(&self, history: &RunHistory) -> Option<(u32, String)> {
-        history.steps.iter().zip(0..).find_map(|(step, number)| {
-            let (name, label) = (self.ids.in_place_of(&step.plan.ids)?, step.plan.label());
-            let warning = format!(
-                "the function calls `saga.id` with the new name `{name}` and omits a name recorded at step `{label}`; \
-                 if the name was changed, external systems get another key; restore the former name"
-            );
-            (!self.unclaimed.contains(number, &step.plan)).then_some((number, warning))
-        })
-    }
-
     /// Fails if the compensation of a recorded step could also revert the new step `request`.
     fn check_compensation(
         &self,
@@ -295,55 +264,6 @@ impl Function {
             });
         }
         Ok(())
-    }
-
-    /// Reports a step that the ended function has never asked for, if a later one may have repeated it. Before the end,
-    /// that later step may be an added one.
-    pub(in crate::jobs::saga) fn report_repeated(&self, node: &NodeContext, history: &RunHistory) {
-        let has_run = |step: &RecordedStep| {
-            step.plan.has_effect() && step.has_succeeded() && !step.is_skipped
-        };
-        for number in self.unclaimed.all().into_iter().filter(|it| has_run(history.step(*it))) {
-            let (former, mut lowest) = (&history.step(number).plan, u32::MAX);
-            let repeats = self.numbers.values().rev().find(|later| {
-                lowest = lowest.min(**later);
-                let (step, is_inserted) = (history.step(**later), lowest < **later);
-                let is_similar =
-                    step.plan.operation == former.operation && step.after != Some(number);
-                **later > number && has_run(step) && (is_inserted || is_similar)
-            });
-            let Some(later) = repeats else { continue };
-            let message = format!(
-                "saga {} has run `{}` and no longer asks for its recorded step `{}`; if a release has renamed that \
-                 step, it ran twice: restore its name",
-                self.stream,
-                history.step(*later).plan.label(),
-                former.label()
-            );
-            let finding = Finding::new("step-in-doubt", message);
-            return incidents::warn(node, finding.with("command", &history.began.input.name));
-        }
-    }
-
-    /// Describes suspected renames after a replay. They are only warnings: an added or removed step or id looks the
-    /// same.
-    pub(in crate::jobs::saga) fn suspected_renames(&self, history: &RunHistory) -> Vec<String> {
-        let steps = self.new.values().filter_map(|request| {
-            let name = request.name.as_ref().filter(|_| matches!(request.action, Action::Call | Action::Command(_)))?;
-            let recorded = history.step(self.unclaimed.named_like(request, history)?).plan.label();
-            Some(format!(
-                "the function asks for the new step `{name}` and has not asked for the recorded step `{recorded}`; \
-                 if that was renamed, it runs again"
-            ))
-        });
-        let id = self.renamed_id(history).map(|(_, warning)| warning);
-        let reordered = self.reordered.map(|number| {
-            format!(
-                "the function asks for the step `{}` with a list in another order, and gets the recorded result",
-                history.step(number).plan.label()
-            )
-        });
-        steps.chain(id).chain(reordered).collect()
     }
 }
 
