@@ -88,7 +88,7 @@ struct Options {
     /// Size of the workload's history segments; a soak has 1280
     #[arg(long, value_name = "KIB", requires = "shop")]
     #[arg(default_value_t = 128, default_value_if("soak", "true", "1280"))]
-    #[arg(value_parser = value_parser!(u32).range(1..=65_536))]
+    #[arg(value_parser = value_parser!(u32).range(2..=65_536))]
     segment_kib: u32,
     /// Be a node of the workload
     #[arg(long, hide = true, requires = "shop")]

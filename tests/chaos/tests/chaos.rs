@@ -174,7 +174,7 @@ fn wrong_options_are_explained_before_anything_runs() {
     let counts = dir.path().join("missing/counts.json");
     let minutes = ["-1", "NaN", "inf", "1e300", "soon"].map(|it| format!("--minutes {it}"));
     let minutes = minutes.iter().map(|line| (line.as_str(), "a number from 0 to 10080"));
-    let others = [("--clients 0", "0 is not in 1..="), ("--segment-kib 0", "0 is not in 1..=")];
+    let others = [("--clients 0", "0 is not in 1..="), ("--segment-kib 0", "0 is not in 2..=")];
     for (wrong, why) in minutes.chain(others) {
         for mode in ["--seed 1", "--workload", "--soak"] {
             let (code, said) = run(&format!("{mode} {wrong}"), &counts);
