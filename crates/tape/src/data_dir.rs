@@ -186,6 +186,10 @@ fn unusable(dir: &Path, error: &io::Error) -> Fault {
 }
 
 fn file_fault(error: SegmentError) -> Fault {
-    let code = if error.is_full() { FaultCode::StorageFull } else { FaultCode::Unreadable };
+    let code = match error {
+        _ if error.is_full() => FaultCode::StorageFull,
+        SegmentError::Io { .. } => FaultCode::LogUnavailable,
+        _ => FaultCode::Unreadable,
+    };
     Fault::new(code, error.to_string())
 }

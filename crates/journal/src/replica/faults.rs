@@ -59,6 +59,17 @@ pub(super) fn shutting_down() -> Fault {
     Fault::new(FaultCode::ShuttingDown, message)
 }
 
+/// The replica has stopped because of `failure`. That says nothing about the call, which another node can serve.
+#[cold]
+pub(super) fn stopped(failure: &Fault) -> Fault {
+    match failure.is_retryable() {
+        true => failure.clone(),
+        false => {
+            Fault::new(FaultCode::LogUnavailable, format!("the journal has stopped: {failure}"))
+        }
+    }
+}
+
 #[cold]
 pub(super) fn overloaded(capacity: usize) -> Fault {
     let message = format!("the queue of {capacity} effects was full for too long; retry later");

@@ -99,7 +99,7 @@ impl ReplicaShared {
     }
 
     pub(super) fn check_running(&self) -> Result<(), Fault> {
-        self.failure.get().map_or(Ok(()), |fault| Err(fault.clone()))
+        self.failure.get().map_or(Ok(()), |fault| Err(faults::stopped(fault)))
     }
 
     /// Replaces the whole state, and completes the waits that the new state satisfies.
