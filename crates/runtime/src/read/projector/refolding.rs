@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, RecordedEvent, panic_message};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent, panic_message};
 use catga_host::{AbortOnDrop, timeout};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
@@ -24,47 +24,79 @@ const START_WAIT: Duration = Duration::from_secs(1);
 /// The copy, and the lock that keeps the view from replacing its checkpoint.
 type Refolded = (Box<dyn ErasedProjection>, OwnedMutexGuard<()>);
 
+/// How an attempt to replace the view has ended.
+enum Replaced {
+    /// Also if the copy would lack forgotten events.
+    Done,
+    /// The projector has stopped meanwhile.
+    Stopped,
+}
+
 impl Projector {
     /// The checkpointer, if another executable has folded the view.
     pub(super) fn inherited(&self) -> Option<Arc<Checkpointer>> {
         self.checkpointer.get().filter(|it| it.is_view_inherited.load(Ordering::Relaxed)).cloned()
     }
 
-    /// As [`run`](Self::run), and replaces the view once its copy has caught up.
+    /// As [`run`](Self::run), and replaces the view once its copy has caught up. After an outage, it begins again.
     pub(super) async fn run_and_refold(
         self,
         checkpointer: Arc<Checkpointer>,
         commands: Arc<Commands>,
     ) {
-        let (host, projection) = (&*commands.node.host, self.name());
-        let (sender, mut receiver) = oneshot::channel();
-        let (this, files, shared) = (self.clone(), checkpointer.clone(), commands.clone());
-        let refold = async move { drop(sender.send(this.refold(&files, &shared).await)) };
-        let _task = AbortOnDrop(host.spawn_behind("refold", Box::pin(refold)));
-        let refolded = match timeout(host, START_WAIT, &mut receiver).await {
-            Ok(refolded) => Some(refolded),
-            Err(_) => unless(self.clone().run(commands.clone()), receiver).await,
-        };
-        let Some(refolded) = refolded else { return };
-        let replaced = async {
-            if let Some((mut copy, _lock)) = refolded.unwrap_or(Ok(None))?
-                && self.catch_up(&*copy, &commands).await?
-            {
-                self.cell.swap(&mut *copy);
-                checkpointer.is_view_inherited.store(false, Ordering::Relaxed);
-                tracing::info!(projection, "this executable has folded all events again");
+        let (node, projection) = (&commands.node, self.name());
+        let work = node.supervisor.work(WorkKind::Task, &format!("refolding {projection}"));
+        let mut start_wait = START_WAIT;
+        let error = loop {
+            let error = match self.replace_by_copy(&checkpointer, &commands, start_wait).await {
+                Ok(Replaced::Stopped) => return,
+                Ok(Replaced::Done) => break None,
+                Err(error) if error.code() == FaultCode::Unreadable => break Some(error),
+                Err(error) => error,
+            };
+            let pause = node.host.sleep(work.failed(&error));
+            if unless(self.clone().run(commands.clone()), pause).await.is_none() {
+                return;
             }
-            Ok::<_, Fault>(())
+            start_wait = Duration::ZERO;
         };
-        if let Err(error) = replaced.await {
+        work.recovered();
+        if let Some(error) = error {
             tracing::warn!(projection, %error, "cannot fold all events again; the checkpoint stays in use");
             let text = format!(
                 "projection `{projection}` may be wrong: this executable cannot fold its events again: {error}"
             );
             let finding = Finding::new("view-unproven", text).with("projection", projection);
-            commands.node.incidents.report(finding, host.now());
+            node.incidents.report(finding, node.host.now());
         }
         self.run(commands).await;
+    }
+
+    /// Folds a copy and swaps it in. After `start_wait`, the view goes on meanwhile.
+    async fn replace_by_copy(
+        &self,
+        checkpointer: &Arc<Checkpointer>,
+        commands: &Arc<Commands>,
+        start_wait: Duration,
+    ) -> Result<Replaced, Fault> {
+        let (host, projection) = (&*commands.node.host, self.name());
+        let (sender, mut receiver) = oneshot::channel();
+        let (this, files, shared) = (self.clone(), checkpointer.clone(), commands.clone());
+        let refold = async move { drop(sender.send(this.refold(&files, &shared).await)) };
+        let _task = AbortOnDrop(host.spawn_behind("refold", Box::pin(refold)));
+        let refolded = match timeout(host, start_wait, &mut receiver).await {
+            Ok(refolded) => Some(refolded),
+            Err(_) => unless(self.clone().run(commands.clone()), receiver).await,
+        };
+        let Some(refolded) = refolded else { return Ok(Replaced::Stopped) };
+        if let Some((mut copy, _lock)) = refolded.unwrap_or(Ok(None))?
+            && self.catch_up(&*copy, commands).await?
+        {
+            self.cell.swap(&mut *copy);
+            checkpointer.is_view_inherited.store(false, Ordering::Relaxed);
+            tracing::info!(projection, "this executable has folded all events again");
+        }
+        Ok(Replaced::Done)
     }
 
     /// Folds all events into a copy, and writes its checkpoint. None if it would lack forgotten events. Blocks.
@@ -106,11 +138,11 @@ impl Projector {
             if self.lacks((after, upto), commands).await? {
                 return Ok(false);
             }
-            let attempt = work.begin(after.0).map_err(|why| Fault::internal(why.to_string()))?;
+            let attempt = work.begin(after.0).map_err(|why| unreadable(why.to_string()))?;
             catch_unwind(AssertUnwindSafe(|| copy.fold(&page.events, upto)))
                 .map_err(|panic| format!("a fold panicked: {}", panic_message(&*panic)))
                 .and_then(|folded| folded.map_err(|(at, error)| format!("{at}: {error}")))
-                .map_err(Fault::internal)?;
+                .map_err(unreadable)?;
             drop(attempt);
             yield_now().await;
         }
@@ -122,4 +154,9 @@ impl Projector {
         let wants = |event: &RecordedEvent| filter.wants(&event.name);
         self.provenance.has_forgotten(&*commands.node.journal, range, &wants).await
     }
+}
+
+/// The fault of events that this executable will never fold.
+fn unreadable(why: String) -> Fault {
+    Fault::new(FaultCode::Unreadable, why)
 }
