@@ -72,7 +72,9 @@ impl Nemesis<'_> {
         } else if machine.serves() && !corruption.is_unread(machine) {
             corruption.check_tolerated(machine)?;
             self.corruption = None;
-            machine.set_disk_disturbed(self.has_pending_disk_step(number));
+            // A node that is being replaced will stop, also with intact files.
+            let may_stop = self.has_pending_disk_step(number) || self.is_replaced(number);
+            machine.set_disk_disturbed(may_stop);
         }
         Ok(())
     }
