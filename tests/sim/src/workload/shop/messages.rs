@@ -99,8 +99,10 @@ pub(crate) enum Fact {
     Revoked,
     /// The parent has compensated its child.
     ChildReturned,
-    /// Sends [`Redeem`] and [`Print`].
+    /// Sends [`Print`], and [`Redeem`] or `TicketPassed`.
     TicketIssued,
+    /// Sends [`Redeem`], which so is sent after the event that it waits for.
+    TicketPassed,
     TicketRedeemed,
     /// Sends `Fired` under the name of the alarm, after a duration or at a date.
     Armed {

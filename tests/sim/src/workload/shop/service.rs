@@ -182,9 +182,14 @@ impl Shop {
             Fact::Signalled(_) => event.ledger = signal_ledger(id),
             Fact::TicketIssued => {
                 event.ledger = ticket_ledger(id);
-                tx.send(Redeem { ticket: id }).after(self.bank.draw_time(0..300));
+                let wait = self.bank.draw_time(0..300);
+                match self.bank.one_in(2) {
+                    true => tx.send(Redeem { ticket: id }).after(wait),
+                    false => tx.send(Record { id, fact: Fact::TicketPassed }).after(wait),
+                };
                 tx.send(Print { label: LABEL.repeat(50) });
             }
+            Fact::TicketPassed => _ = tx.send(Redeem { ticket: id }),
             Fact::Armed { token, wait_ms, is_date } => {
                 let date = Timestamp::from_millis(tx.now().as_millis() + wait_ms);
                 let send = tx.send(Record { id, fact: Fact::Fired(token) }).named(&("alarm", id));
