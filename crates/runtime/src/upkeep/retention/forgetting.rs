@@ -73,6 +73,9 @@ impl Retention {
                 }
                 continue;
             };
+            if held == 0 {
+                tracing::debug!(stream = %entry.stream, why, "cannot forget events yet");
+            }
             held = held.saturating_add(1);
             if Duration::from_millis(now_ms.saturating_sub(entry.due_ms)) >= WARN_AFTER {
                 overdue += 1;
