@@ -46,6 +46,12 @@ impl EventPosition {
     }
 }
 
+impl ProcessedRange {
+    pub(super) fn contains(&self, position: EventPosition) -> bool {
+        position.offset > self.after && self.end.is_past(position)
+    }
+}
+
 impl Cursor {
     pub(super) const fn at(upto: Offset) -> Self {
         Self { upto, done: 0 }

@@ -16,10 +16,15 @@ impl Subscription {
         needed: Offset,
         journal: &dyn Journal,
     ) -> Result<Offset, Fault> {
+        let mut ahead = Vec::new();
         let cursor = if self.is_cluster_wide() {
             let keys = RecordKeys::of(self.name);
             let record = journal.record(&keys.cursor).await?;
-            record.and_then(|record| keys.decode_cursor(&record.value).ok()).map(|it| it.cursor)
+            record.and_then(|record| keys.decode_cursor(&record.value).ok()).map(|stored| {
+                // The jump over these ranges is recorded only with the next event, which may never come.
+                ahead = stored.coverage.ahead;
+                stored.cursor
+            })
         } else {
             match self.node_cursor.get() {
                 Some(stored) => stored.synced().await,
@@ -27,7 +32,10 @@ impl Subscription {
             }
         };
         let Some(cursor) = cursor else { return Ok(Offset::ZERO) };
-        let is_read = |event: &RecordedEvent| cursor.is_past(EventPosition::of(event));
+        let is_read = |event: &RecordedEvent| {
+            let position = EventPosition::of(event);
+            cursor.is_past(position) || ahead.iter().any(|range| range.contains(position))
+        };
         read_upto(journal, (cursor.upto, needed), &Filter::Names(self.events), is_read).await
     }
 }

@@ -81,8 +81,7 @@ impl SubscriberProgress {
 
     /// True if the cursor is known to have passed this event since the subscriber began.
     pub(super) fn has_processed(&self, position: EventPosition) -> bool {
-        self.coverage.began.is_some()
-            && self.ranges().iter().any(|it| position.offset > it.after && it.end.is_past(position))
+        self.coverage.began.is_some() && self.ranges().iter().any(|it| it.contains(position))
     }
 
     /// Takes over from a predecessor: what either has processed counts as processed, and the cursor moves to the first
