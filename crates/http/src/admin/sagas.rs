@@ -46,7 +46,7 @@ const PRINCIPAL: QueryParam = QueryParam {
 const REASON: QueryParam = QueryParam {
     name: "reason",
     kind: Type::String,
-    description: "Required: the reason, which the journal keeps and the caller sees",
+    description: "Required: the reason, which the journal keeps and the status shows",
 };
 
 const WITH: QueryParam = QueryParam {

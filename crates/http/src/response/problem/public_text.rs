@@ -18,7 +18,7 @@ pub(super) fn replacement(fault: &Fault) -> Option<String> {
             | FaultCode::NotFound
             | FaultCode::WrongState
             | FaultCode::SagaRunning
-            // The reason of a cancellation is written for the caller.
+            // It has the reason only if that was written for the caller.
             | FaultCode::SagaCancelled,
             _,
         ) if fault.ended_calls() <= 1 => return None,
