@@ -56,23 +56,43 @@ impl NameRows {
     }
 }
 
-/// The service, by the view that its handler reads.
-pub(super) enum Names {
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "name.is-taken", reply = bool, level = Local)]
+pub(crate) struct IsTaken {
+    name: u32,
+}
+
+catga::contract! {
+    /// What [`Names`] asks the [`Register`].
+    pub(crate) Lookups: IsTaken
+}
+
+/// Has the view. It is a service of its own, so no command of [`Names`] waits for that view.
+pub(super) enum Register {
     InProjection(View<TakenNames>),
     InTable(Table<NameRows>),
 }
 
 #[service]
+impl Register {
+    async fn is_taken(&self, query: IsTaken) -> Answer<bool> {
+        Ok(match self {
+            Self::InProjection(view) => view.read(|taken| taken.0.contains(&query.name))?,
+            Self::InTable(table) => {
+                let sql = "select name from names where name = $1";
+                table.row::<u32>(sql, (query.name,)).await?.is_some()
+            }
+        })
+    }
+}
+
+pub(super) struct Names(pub(super) Client<Lookups>);
+
+#[service]
 impl Names {
     async fn toggle(&self, cmd: Toggle, tx: &mut Tx) -> Answer<(), Refused> {
         let Toggle { token, name, takes } = cmd;
-        let is_taken = match self {
-            Self::InProjection(view) => view.read(|taken| taken.0.contains(&name))?,
-            Self::InTable(table) => {
-                let sql = "select name from names where name = $1";
-                table.row::<u32>(sql, (name,)).await?.is_some()
-            }
-        };
+        let is_taken = self.0.ask(IsTaken { name }).await.map_err(Failure::into_fault)?;
         if is_taken == takes {
             return Err(Refused::Unchanged.into());
         }

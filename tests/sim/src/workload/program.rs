@@ -9,7 +9,7 @@ use catga::{Builder, Limits, RootKeys};
 use super::accounts::{Accounts, ChangeAccount, Changed, Observers};
 use super::database::Database;
 use super::features::Feature;
-use super::names::Names;
+use super::names::{Names, Register};
 use super::releases::{Release, first, second};
 use super::shop::service::Shop;
 use super::world::World;
@@ -44,9 +44,10 @@ pub(crate) fn add_to(
     };
     if world.has(Feature::Guards) {
         builder = builder.service(move |wiring| match has_tables {
-            true => Names::InTable(wiring.table()),
-            false => Names::InProjection(wiring.projection()),
+            true => Register::InTable(wiring.table()),
+            false => Register::InProjection(wiring.projection()),
         });
+        builder = builder.service(|wiring| Names(wiring.client()));
     }
     if world.has(Feature::Subscribers) {
         let (observers, world) =
