@@ -18,13 +18,17 @@ use crate::{
 };
 
 /// The campaigns of `--long`, as commands of this program.
-const CAMPAIGNS: [(&str, &str); 7] = [
+const CAMPAIGNS: [(&str, &str); 11] = [
     ("simulated node", "sim --nodes 1 --seeds 100"),
     ("simulated clusters", "sim --seeds 200"),
     ("simulated sagas", "sim --sagas --seeds 100"),
     ("simulated workload", "sim --workload --seeds 200"),
     ("chaos", "chaos --minutes 5"),
     ("chaos over NATS", "chaos --over nats --minutes 3"),
+    ("workload over Raft", "chaos --workload --over raft --minutes 3"),
+    ("workload over NATS", "chaos --workload --over nats --minutes 3"),
+    ("workload over PostgreSQL", "chaos --workload --over postgres --minutes 3"),
+    ("workload over Redis", "chaos --workload --over redis --minutes 3"),
     ("fuzzing", "fuzz --minutes 0.2"),
 ];
 
