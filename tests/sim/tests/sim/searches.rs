@@ -1,4 +1,4 @@
 //! Searches seeds for each injected bug, to show that the invariants of the simulator can fail.
 
 mod failpoints;
-mod saga_failpoints;
+mod workload_failpoints;

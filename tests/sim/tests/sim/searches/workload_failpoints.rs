@@ -1,0 +1,66 @@
+//! Each failpoint of the workload must violate its invariant within 200 seeds.
+
+use catga_sim::{Failpoint, Invariant, Nodes, Plan, run_once};
+use serde::Deserialize;
+
+/// `cargo xtask sim --failpoints FILE` writes them, with `--sagas` and with `--workload`.
+const DETECTIONS: [(Nodes, &str); 2] = [
+    (Nodes::ThreeWithSagas, include_str!("../../../../reliability/saga-failpoints.json")),
+    (Nodes::Workload(None), include_str!("../../../../reliability/workload-failpoints.json")),
+];
+
+#[derive(Deserialize)]
+struct Detection {
+    bug: String,
+    ticks: u64,
+    seed: u64,
+}
+
+/// Starts with the seed that has detected the bug before.
+fn assert_violates(bug: Failpoint, invariant: Invariant) {
+    let known = DETECTIONS.into_iter().find_map(|(nodes, text)| {
+        let all: Vec<Detection> = serde_json::from_str(text).expect("the file is valid");
+        Some((nodes, all.into_iter().find(|known| known.bug == bug.name())?))
+    });
+    let (nodes, Detection { ticks, seed: first, .. }) = known.expect("a file has the bug");
+    let is_detected = (first..first + 200).any(|seed| {
+        let plan = Plan { seed, nodes, ticks, bug: Some(bug), lines: false };
+        run_once(plan).violation.is_some_and(|violation| violation.invariant == invariant)
+    });
+    assert!(is_detected, "{bug:?} has never violated {invariant:?}");
+}
+
+macro_rules! searches {
+    ($($test:ident: $bug:ident violates $invariant:ident;)*) => {
+        $(#[test]
+        fn $test() {
+            assert_violates(Failpoint::$bug, Invariant::$invariant);
+        })*
+    };
+}
+
+searches! {
+    detects_step_before_plan: StepBeforePlan violates Sagas;
+    detects_compensation_in_order: CompensationInOrder violates Sagas;
+    detects_tx_compensated_twice: TxCompensatedTwice violates Sagas;
+    detects_wait_after_read: WaitAfterRead violates Liveness;
+    detects_agenda_not_in_snapshot: AgendaNotInSnapshot violates Liveness;
+    detects_timer_by_wall_clock: TimerByWallClock violates Timers;
+    detects_timed_out_step_stands: TimedOutStepStands violates Sagas;
+    detects_rejected_step_stands: RejectedStepStands violates Sagas;
+    detects_uncounted_tx_compensated: UncountedTxCompensated violates Sagas;
+    detects_child_outlives_parent: ChildOutlivesParent violates Sagas;
+    detects_one_id_for_two_runs: OneIdForTwoRuns violates Sagas;
+    detects_wake_ups_merged: WakeUpsMerged violates Liveness;
+    detects_pointer_below_cursor: PointerBelowCursor violates Liveness;
+    detects_replaced_send_runs: ReplacedSendRuns violates Timers;
+    detects_events_since_send: EventsSinceSend violates Completion;
+    detects_downtime_not_counted: DowntimeNotCounted violates Completion;
+    detects_payload_with_each_failure: PayloadWithEachFailure violates Resources;
+    detects_past_version_as_current: PastVersionAsCurrent violates Replies;
+    detects_guard_ignores_views: GuardIgnoresViews violates Conflicts;
+    detects_forgets_before_subscribers: ForgetsBeforeSubscribers violates Completion;
+    detects_incomplete_view_unreported: IncompleteViewUnreported violates Views;
+    detects_paused_saga_unreported: PausedSagaUnreported violates Liveness;
+    detects_error_text_in_clear: ErrorTextInClear violates Retention;
+}
