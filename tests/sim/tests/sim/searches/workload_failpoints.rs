@@ -61,6 +61,6 @@ searches! {
     detects_guard_ignores_views: GuardIgnoresViews violates Conflicts;
     detects_forgets_before_subscribers: ForgetsBeforeSubscribers violates Completion;
     detects_incomplete_view_unreported: IncompleteViewUnreported violates Views;
-    detects_paused_saga_unreported: PausedSagaUnreported violates Liveness;
+    detects_paused_saga_unreported: PausedSagaUnreported violates Completion;
     detects_error_text_in_clear: ErrorTextInClear violates Retention;
 }
