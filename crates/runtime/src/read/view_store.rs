@@ -63,9 +63,47 @@ impl ViewStore {
         Some(file.ok()?.head().note).filter(|stamp| *stamp != 0)
     }
 
+    /// Stores the first checkpoint of a view that was folded from the first event. A crash leaves no checkpoint with
+    /// the proof of another one, and none without a proof. Blocks.
+    pub(crate) async fn write_first(
+        &self,
+        key: &CheckpointKey,
+        proof: &Proof,
+        state: &[u8],
+    ) -> Result<(), WriteError> {
+        let is_unrelated = matches!(
+            self.read(key),
+            Ok(None) | Err(ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_))
+        );
+        if !is_unrelated {
+            self.remove(key).await?;
+        }
+        self.0.create_dir().await?;
+        self.write_proof(key, proof).await?;
+        self.write(key, (Offset(proof.offset), proof.stamp), state).await
+    }
+
+    /// Replaces a checkpoint of the same view. A crash may leave the new state with the former proof, so a proof with
+    /// a finding is also written before the state. Blocks.
+    pub(crate) async fn write_next(
+        &self,
+        key: &CheckpointKey,
+        proof: &Proof,
+        state: &[u8],
+    ) -> Result<(), WriteError> {
+        if proof.has_finding() {
+            // Another executable may have folded the former state.
+            let mut early = proof.clone();
+            early.build = Some(0);
+            self.write_proof(key, &early).await?;
+        }
+        self.write(key, (Offset(proof.offset), proof.stamp), state).await?;
+        self.write_proof(key, proof).await
+    }
+
     /// Replaces the last checkpoint by `state`, folded up to `offset`. The new one is durable when this
     /// returns; until then the old one stays intact. Blocks.
-    pub(crate) async fn write(
+    async fn write(
         &self,
         key: &CheckpointKey,
         (offset, stamp): (Offset, Option<u64>),
@@ -90,8 +128,7 @@ impl ViewStore {
         Ok(Some(proof).filter(|it| (it.version, it.incarnation) == (key.version, key.incarnation)))
     }
 
-    /// Replaces the proof, after its checkpoint. It has a file of its own, so that
-    /// earlier releases can read the checkpoint. Blocks.
+    /// Replaces the proof. It has a file of its own, so that earlier releases can read the checkpoint. Blocks.
     pub(crate) async fn write_proof(
         &self,
         key: &CheckpointKey,
@@ -101,10 +138,9 @@ impl ViewStore {
         Ok(write_whole(&*self.0.files, &path, FileKind::View, proof.offset, &content).await?)
     }
 
-    /// Removes the proof before the first checkpoint of a rebuild. Otherwise a crash between that checkpoint and its own
-    /// proof would leave one that names other folds, or does not say what the view lacks. Blocks.
-    pub(crate) async fn remove_proof(&self, key: &CheckpointKey) -> Result<(), WriteError> {
-        let path = self.proof_path(key);
+    /// Removes the checkpoint. Blocks.
+    async fn remove(&self, key: &CheckpointKey) -> Result<(), WriteError> {
+        let path = self.path(key.projection);
         let dir = path.parent().expect("it is in the store's directory");
         let removed = match self.0.files.remove(&path) {
             Ok(()) => self.0.files.sync_dir(dir).await,

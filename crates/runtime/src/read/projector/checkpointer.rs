@@ -235,11 +235,10 @@ impl Checkpointer {
         let written = async {
             let mut proof = self.provenance.proof(&*self.journal, offset).await;
             proof.build = if is_inherited { Some(0) } else { self.build };
-            if self.checkpointed().is_none() {
-                self.store.remove_proof(&self.key).await?;
+            match self.checkpointed() {
+                None => self.store.write_first(&self.key, &proof, &state).await,
+                Some(_) => self.store.write_next(&self.key, &proof, &state).await,
             }
-            self.store.write(&self.key, (offset, proof.stamp), &state).await?;
-            self.store.write_proof(&self.key, &proof).await
         };
         match written.await {
             Ok(()) => {

@@ -53,6 +53,11 @@ pub(crate) struct Proof {
 }
 
 impl Proof {
+    /// True if the view is incomplete or in doubt.
+    pub(crate) fn has_finding(&self) -> bool {
+        self.lacks.is_some() || self.doubt.is_some()
+    }
+
     /// True if the journal has the effects of a view that is stored up to `offset` with `proof`.
     pub(crate) async fn fits(proof: Option<&Self>, journal: &dyn Journal, offset: Offset) -> bool {
         let (at, stamp) = proof.map_or((offset, None), |proof| (Offset(proof.offset), proof.stamp));

@@ -1,6 +1,7 @@
 //! Derived state proves which journal and which folds it came from, or the node says that it is incomplete.
 
 mod forgotten_events;
+mod interrupted_writes;
 mod other_behaviour;
 mod other_code;
 mod other_journal;
