@@ -1,7 +1,7 @@
 //! Reports readers that missed events because retention did not wait for them.
 
-use catga_core::{FaultCode, Offset, RecordedEvent, StreamName};
-use catga_journal::{Filter, Journal, KeptFrom};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
+use catga_journal::{Journal, KeptFrom};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -52,14 +52,17 @@ impl Misses {
 }
 
 impl MissCheck {
-    /// Reports a miss if the page `(after, upto]` of a reader with `filter` lacks a forgotten event.
-    pub(crate) async fn page(
+    /// Reports a miss if the page of a view that begins `after` lacks a forgotten event. Only the view knows the
+    /// categories of its events, so it tells by `has_forgotten`.
+    pub(crate) async fn view_page(
         &mut self,
         journal: &dyn Journal,
-        range: (Offset, Offset),
-        filter: &Filter,
+        after: Offset,
+        has_forgotten: impl Future<Output = Result<bool, Fault>>,
     ) {
-        self.selected_page(journal, range, None, &|event| filter.wants(&event.name)).await;
+        if self.may_miss(journal, after) {
+            self.report(has_forgotten.await, after, None);
+        }
     }
 
     /// As [`selected_page`](Self::selected_page). A certain miss is also a finding, since no state of a subscriber
@@ -83,8 +86,8 @@ impl MissCheck {
         }
     }
 
-    /// As [`page`](Self::page), for a reader of the events for which `wants` is true, all of which are in `stream`.
-    /// Returns true if it has reported a miss.
+    /// Reports a miss if the page `(after, upto]` lacks a forgotten event for which `wants` is true. All such events
+    /// are in `stream`. Returns true if it has reported a miss.
     pub(crate) async fn selected_page(
         &mut self,
         journal: &dyn Journal,
@@ -92,11 +95,7 @@ impl MissCheck {
         stream: Option<&StreamName>,
         wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
     ) -> bool {
-        if after >= journal.forgotten_upto() {
-            self.expects_all = Some(after > Offset::ZERO);
-            return false;
-        }
-        if !*self.expects_all.get_or_insert(after > Offset::ZERO) {
+        if !self.may_miss(journal, after) {
             return false;
         }
         if let Some(stream) = stream
@@ -105,8 +104,25 @@ impl MissCheck {
             let kept = mark.and_then(|mark| KeptFrom::decode(&mark.value));
             upto = upto.min(kept.unwrap_or_default().offset);
         }
-        // A read error counts as a possible miss.
-        let has_forgotten = journal.has_forgotten((after, upto), wants).await;
+        self.report(journal.has_forgotten((after, upto), wants).await, after, stream)
+    }
+
+    /// False if nothing is forgotten `after`, or the reader does not expect all events.
+    fn may_miss(&mut self, journal: &dyn Journal, after: Offset) -> bool {
+        if after >= journal.forgotten_upto() {
+            self.expects_all = Some(after > Offset::ZERO);
+            return false;
+        }
+        *self.expects_all.get_or_insert(after > Offset::ZERO)
+    }
+
+    /// Returns true if it has reported a miss. A read error counts as one.
+    fn report(
+        &mut self,
+        has_forgotten: Result<bool, Fault>,
+        after: Offset,
+        stream: Option<&StreamName>,
+    ) -> bool {
         if has_forgotten.unwrap_or_else(|fault| fault.code() != FaultCode::ShuttingDown) {
             self.expects_all = Some(false);
             self.misses.0.get_or_create(&self.reader).inc();

@@ -130,7 +130,9 @@ impl Projector {
                     if std::mem::take(&mut has_failed) {
                         work.advanced();
                     }
-                    check.page(&**journal, (folded, page.upto), &filter).await;
+                    let range = (folded, page.upto);
+                    let has_forgotten = self.provenance.has_forgotten(&**journal, range, &wants);
+                    check.view_page(&**journal, folded, has_forgotten).await;
                     if let Some(checkpointer) = self.checkpointer.get() {
                         checkpointer.folded(&page.events, page.upto.0 - folded.0);
                     }

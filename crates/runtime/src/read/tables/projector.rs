@@ -204,7 +204,8 @@ impl TableProjector {
                     self.table.provenance.check_page(journal, range, &wants).await?;
                     let namesakes = commands.releases.namesakes.get();
                     self.table.provenance.check_names(namesakes, &page.events);
-                    check.selected_page(journal, range, None, &wants).await;
+                    let has_forgotten = self.table.provenance.has_forgotten(journal, range, &wants);
+                    check.view_page(journal, batch.upto, has_forgotten).await;
                     batch.add(page.events, page.upto);
                 }
                 // Write the pages that were read before reporting the error.
