@@ -101,6 +101,8 @@ pub enum Failpoint {
     EventsSinceSend,
     /// Events are forgotten although a subscriber has not read them.
     ForgetsBeforeSubscribers,
+    /// Events are forgotten although a projection or a table has not stored them.
+    ForgetsBeforeViews,
     /// A view that has missed forgotten events is no finding.
     IncompleteViewUnreported,
     /// A paused saga is no finding.
@@ -160,7 +162,7 @@ impl Failpoint {
 
     /// The failpoints that the simulator can inject. The tests of `catga-cluster` detect the failpoints that are in
     /// neither list.
-    pub const ALL: [Self; 49] = [
+    pub const ALL: [Self; 50] = [
         Self::AckBeforeSync,
         Self::VoteAroundAppends,
         Self::TornTailAccepted,
@@ -205,6 +207,7 @@ impl Failpoint {
         Self::GuardIgnoresViews,
         Self::EventsSinceSend,
         Self::ForgetsBeforeSubscribers,
+        Self::ForgetsBeforeViews,
         Self::IncompleteViewUnreported,
         Self::PausedSagaUnreported,
         Self::ErrorTextInClear,
@@ -263,6 +266,7 @@ impl Failpoint {
             Self::GuardIgnoresViews => "guard-ignores-views",
             Self::EventsSinceSend => "events-since-send",
             Self::ForgetsBeforeSubscribers => "forgets-before-subscribers",
+            Self::ForgetsBeforeViews => "forgets-before-views",
             Self::IncompleteViewUnreported => "incomplete-view-unreported",
             Self::PausedSagaUnreported => "paused-saga-unreported",
             Self::ErrorTextInClear => "error-text-in-clear",

@@ -132,6 +132,7 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
             "a guard does not cover the older view that its handler has read"
         }
         Failpoint::ForgetsBeforeSubscribers => "events are forgotten before a subscriber has them",
+        Failpoint::ForgetsBeforeViews => "events are forgotten before a view has stored them",
         Failpoint::IncompleteViewUnreported => "a view that lacks forgotten events is no finding",
         Failpoint::PausedSagaUnreported => "a paused saga is no finding",
         Failpoint::ErrorTextInClear => "an error that quotes personal data is stored in the clear",

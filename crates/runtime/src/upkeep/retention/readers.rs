@@ -34,10 +34,15 @@ impl Readers {
         };
         for projector in &self.projectors {
             let upto = projector.checkpoint_upto(needed, &commands.node.host, journal).await?;
-            note("projection", projector.name(), upto);
+            if !Failpoint::ForgetsBeforeViews.is_active() {
+                note("projection", projector.name(), upto);
+            }
         }
         for table in &self.tables {
-            note("table", table.definition.name, table.stored_upto(needed, &**journal).await?);
+            let upto = table.stored_upto(needed, &**journal).await?;
+            if !Failpoint::ForgetsBeforeViews.is_active() {
+                note("table", table.definition.name, upto);
+            }
         }
         for subscription in &self.subscriptions {
             let upto = subscription.delivered_upto(needed, &**journal).await?;
