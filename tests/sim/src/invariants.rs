@@ -11,6 +11,7 @@ mod deliveries;
 mod durability;
 mod evaluations;
 mod exactly_once;
+mod history_reads;
 mod isolation;
 mod leaders;
 mod liveness;
@@ -39,11 +40,12 @@ pub(crate) use self::exactly_once::{
     DeduplicationModel, check_created_once, check_key_retention, check_no_duplicates,
     check_same_answer,
 };
+pub(crate) use self::history_reads::{Pages, check_former_state, check_pages, former_states};
 pub(crate) use self::isolation::{TriggerOutcome, check_isolated, is_definite};
 pub(crate) use self::leaders::Leaders;
 pub(crate) use self::liveness::{SERVE_WAIT, check_started, eventually};
 pub(crate) use self::members::{check_removal_noticed, check_removed_read, members_agree};
-pub(crate) use self::model::{check_model, check_repeated, missing_effect};
+pub(crate) use self::model::{check_model, check_refusals, check_repeated, missing_effect};
 pub(crate) use self::reads::{check_read, missing_order};
 pub(crate) use self::replies::check_own_reply;
 pub(crate) use self::resources::{MeasuredNode, check_resources};

@@ -12,6 +12,7 @@ pub(crate) mod history;
 pub(crate) mod names;
 pub(crate) mod operator;
 pub(crate) mod program;
+pub(crate) mod reads;
 pub(crate) mod releases;
 pub(crate) mod requests;
 pub(crate) mod shop;

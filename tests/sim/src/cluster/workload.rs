@@ -1,5 +1,5 @@
 //! A run of the [workload](crate::workload). It owns the order of the phases: load under faults, completion, a downtime
-//! of all nodes, and a restore. After each of the last three, all invariants are checked.
+//! of all nodes, and a restore. After each of the last three, the invariants are checked.
 
 mod backups;
 mod deployment;
@@ -153,6 +153,9 @@ impl<'a> WorkloadRun<'a> {
     async fn check_phases(self, answers: &Answers, rng: &mut Rng) -> Result<(), Violation> {
         let inspect = |phase| Box::pin(Inspection { run: self, answers, phase }.check());
         inspect(Phase::Healed).await?;
+        if self.deployment.log == Log::Server {
+            self.world().count(Case::CutLog, usize::from(self.deployment.server.ends().first > 1));
+        }
         let has_timer = self.world().has(Feature::Sends);
         if has_timer {
             self.wait_for_answers(ShopClient(self.nodes()).arm_for(DOWNTIME).map(Ok)).await?;

@@ -6,8 +6,10 @@
 
 use catga::Message;
 use catga::prelude::*;
+use catga::status::Finding;
 
 use crate::workload::features::{Feature, Features};
+use crate::workload::releases::TABLE;
 use crate::workload::shop::messages::Refund;
 
 /// Describes a saga or a send that has not ended.
@@ -35,6 +37,10 @@ pub(crate) struct Excuses {
     pub(crate) features: Features,
     /// The node has begun without data, by a replacement, a restore or as a new member.
     pub(crate) began_empty: bool,
+    /// A call of its disk has failed, which may have been the read of a checkpoint or of its proof.
+    pub(crate) had_disk_fault: bool,
+    /// The operator has retried a dead letter of a table, whose rows are then stored after newer ones.
+    pub(crate) has_retried_rows: bool,
 }
 
 impl Excuses {
@@ -48,18 +54,24 @@ impl Excuses {
 /// Describes a finding of `node` that the run does not explain.
 pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<String> {
     let has = |feature| excuses.features.has(feature);
-    let is_explained = |code| match code {
-        // A disk fault may also have cost the checkpoint of a view.
-        "view-incomplete" => has(Feature::Ending),
-        "subscriber-missed-events" => excuses.may_miss_events(),
-        // A retried dead letter is stored after newer effects.
-        "view-unproven" => has(Feature::Tables),
+    let may_lose_checkpoint = has(Feature::Ending) && excuses.had_disk_fault;
+    let is_explained = |finding: &Finding| match finding.code {
+        "view-incomplete" | "view-unproven"
+            if may_lose_checkpoint && finding.parameters.contains_key("projection") =>
+        {
+            true
+        }
+        "view-incomplete" | "subscriber-missed-events" => excuses.may_miss_events(),
+        "view-unproven" => {
+            excuses.has_retried_rows
+                && finding.parameters.get("table").is_some_and(|it| it == TABLE)
+        }
         // The node repeats its rehearsal only after a minute.
         "rehearsal-failed" => has(Feature::Releases),
         // A removed and an added step look like a renamed one.
         "step-in-doubt" => has(Feature::Releases),
         _ => false,
     };
-    let finding = node.health().findings.into_iter().find(|it| !is_explained(it.code))?;
+    let finding = node.health().findings.into_iter().find(|it| !is_explained(it))?;
     Some(format!("{} has the finding {}: {}", node.name(), finding.code, finding.message))
 }

@@ -21,12 +21,12 @@ pub(crate) fn missing_delivery(
     tokens.find(|token| !delivered.contains(token) && !is_excused(*token))
 }
 
-/// Checks that the first deliveries to `reader` are in the order of each stream, and that there is no other one unless
-/// it `may_repeat`.
+/// Checks that each delivery to `reader` has an event. The first ones are in the order of each stream if it
+/// `is_ordered`, and there is no other one unless it `may_repeat`.
 pub(crate) fn check_delivery_order(
     history: &History,
     (reader, delivered): (&str, &[u64]),
-    may_repeat: bool,
+    (is_ordered, may_repeat): (bool, bool),
     coverage: &mut Coverage,
 ) -> Result<(), Violation> {
     let places = history.changes().enumerate().map(|(place, it)| (it.token, (it.account, place)));
@@ -37,7 +37,9 @@ pub(crate) fn check_delivery_order(
         let broken = |why| Err(Invariant::Deliveries.broken(format!("{reader} got {token} {why}")));
         let Some(&(account, place)) = places.get(token) else { return broken("without an event") };
         match seen.insert(token) {
-            true if last_places.insert(account, place) > Some(place) => return broken("too late"),
+            true if is_ordered && last_places.insert(account, place) > Some(place) => {
+                return broken("too late");
+            }
             false if !may_repeat => return broken("twice"),
             _ => {}
         }

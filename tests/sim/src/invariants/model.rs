@@ -5,9 +5,12 @@
 //! of the clients. *When:* at the end of a run, and after its restore.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use catga::Offset;
 
 use super::Invariant;
-use crate::workload::accounts::{Change, Changed, Refused};
+use crate::workload::accounts::{Change, ChangeAccount, Changed, Refused};
 use crate::workload::coverage::Case;
 use crate::workload::history::{Happened, History};
 use crate::workload::requests::{Request, Response};
@@ -45,9 +48,7 @@ pub(crate) fn check_model(
     let by_token: BTreeMap<_, _> = answered.iter().map(|pair| (pair.0.token(), pair)).collect();
     let (mut model, mut tokens) = (Model::default(), BTreeSet::new());
     for what in history.events() {
-        if let Happened::Earned(earned) = what {
-            *model.balances.entry(earned.account).or_default() += 1;
-        }
+        let is_possible = model.apply(what);
         let Some(token) = token_of(what) else { continue };
         let Some((request, response)) = by_token.get(&Some(token)) else {
             return Err(Invariant::ExactlyOnce.broken(format!("no client has sent {token}")));
@@ -63,11 +64,42 @@ pub(crate) fn check_model(
         let is_asked = is_asked(request, response, what);
         expect(is_asked, Invariant::Replies, coverage, &format!("has recorded {}", brief(what)))?;
         let why = format!("has decided on a wrong state: {}", brief(what));
-        expect(model.apply(what), Invariant::Conflicts, coverage, &why)?;
+        expect(is_possible, Invariant::Conflicts, coverage, &why)?;
         coverage.workload.add(case_of(request, what), 1);
     }
     let overdrafts = answered.iter().filter(|(_, it)| *it == Response::Refused(Refused::Overdraft));
     coverage.workload.add(Case::Overdraft, overdrafts.count());
+    Ok(())
+}
+
+/// Checks that the account of each refused change had a state that calls for the refusal, within the span of its request.
+///
+/// A refusal of a name is not checked: it has no condition, and comes from a local read, which may be stale.
+pub(crate) fn check_refusals(
+    history: &History,
+    answered: &[(Request, Response)],
+    spans: &BTreeMap<u64, RangeInclusive<Offset>>,
+    coverage: &mut Coverage,
+) -> Result<(), Violation> {
+    for (request, response) in answered {
+        let (Request::Change(asked), Response::Refused(refused)) = (request, response) else {
+            continue;
+        };
+        let (span, mut model, mut is_right) = (&spans[&asked.token], Model::default(), false);
+        let mut last = Offset::ZERO;
+        for entry in history.entries().take_while(|entry| entry.offset <= *span.end()) {
+            // Only states between effects are visible.
+            if std::mem::replace(&mut last, entry.offset) < entry.offset {
+                is_right |= entry.offset > *span.start() && model.refuses(asked) == Some(refused);
+            }
+            model.apply(&entry.what);
+        }
+        coverage.evaluated.count(Invariant::Replies);
+        if !is_right && model.refuses(asked) != Some(refused) {
+            let what = format!("no state in {span:?} explains {response:?} for {request:?}");
+            return Err(Invariant::Replies.broken(what));
+        }
+    }
     Ok(())
 }
 
@@ -79,6 +111,17 @@ struct Model {
 }
 
 impl Model {
+    fn refuses(&self, asked: &ChangeAccount) -> Option<&'static Refused> {
+        match (asked.change, self.balances.get(&asked.account)) {
+            _ if self.closed.contains(&asked.account) => Some(&Refused::Closed),
+            (Change::Carry | Change::Close, None) => Some(&Refused::Closed),
+            (Change::Move(cents), balance) if balance.unwrap_or(&0) + cents < 0 => {
+                Some(&Refused::Overdraft)
+            }
+            _ => None,
+        }
+    }
+
     /// Returns false if the event cannot follow the earlier ones.
     fn apply(&mut self, what: &Happened) -> bool {
         match what {
@@ -89,6 +132,10 @@ impl Model {
                 *balance += changed.moved_cents();
                 self.closed.extend((changed.change == Change::Close).then_some(changed.account));
                 is_current && *balance >= 0
+            }
+            Happened::Earned(earned) => {
+                *self.balances.entry(earned.account).or_default() += 1;
+                true
             }
             Happened::Toggled(toggled) if toggled.takes => self.taken.insert(toggled.name),
             Happened::Toggled(toggled) => self.taken.remove(&toggled.name),

@@ -21,7 +21,7 @@ use crate::workload::world::{SECRET, World};
 /// The events that may be forgotten.
 pub(crate) struct Forgettable {
     /// One flag for each entry of the history.
-    flags: Vec<bool>,
+    pub(super) flags: Vec<bool>,
     tokens: BTreeSet<u64>,
 }
 

@@ -5,32 +5,34 @@
 //! their order, with the simulated time, which wall clock jumps do not affect. *When:* at the end.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use super::Invariant;
 use crate::workload::coverage::Case;
+use crate::workload::shop::client::WAIT_MAX_MS;
 use crate::workload::shop::messages::{Fact, Recorded};
 use crate::{Coverage, Violation};
 
 /// Checks the whole history. No send may still be pending. `error_ms` is by how much wrong wall clocks may have
-/// overstated the downtimes of a timer that fires at a time. After a restore at `restored_ms`, a schedule may have missed
+/// overstated the downtimes of a timer that is pending at some times. After a restore at `restored_ms`, a schedule may have missed
 /// more occurrences than it runs.
 pub(crate) fn check_timers(
     events: &[Recorded],
-    error_ms: impl Fn(u64) -> u64,
+    error_ms: impl Fn(RangeInclusive<u64>) -> u64,
     restored_ms: Option<u64>,
     coverage: &mut Coverage,
 ) -> Result<(), Violation> {
-    // The token and the earliest time of each armed alarm.
+    // The token, the time of arming and the earliest time of each armed alarm.
     let (mut armed, mut last_second) = (BTreeMap::new(), None);
     for event in events {
         let broken = |what: String| Err(Invariant::Timers.broken(format!("{event:?} {what}")));
         let counts = &mut coverage.workload;
-        let due_ms = match event.fact {
+        let (since_ms, due_ms) = match event.fact {
             Fact::Armed { token, wait_ms, is_date } => {
                 // A dated send fires early if the leader's wall clock is ahead, so its time is not checked.
                 let due_ms = if is_date { 0 } else { event.at_ms + wait_ms };
-                counts
-                    .add(Case::ReplacedSend, armed.insert(event.id, (token, due_ms)).iter().len());
+                let replaced = armed.insert(event.id, (token, event.at_ms, due_ms));
+                counts.add(Case::ReplacedSend, replaced.iter().len());
                 continue;
             }
             Fact::Disarmed => {
@@ -48,21 +50,21 @@ pub(crate) fn check_timers(
                 continue;
             }
             Fact::Fired(fired) => match armed.remove(&event.id) {
-                Some((token, due_ms)) if token == fired => due_ms,
+                Some((token, since_ms, due_ms)) if token == fired => (since_ms, due_ms),
                 _ => return broken("has fired before, or was replaced or removed".to_owned()),
             },
-            Fact::Woke { due_ms } => due_ms,
+            Fact::Woke { due_ms } => (due_ms.saturating_sub(WAIT_MAX_MS), due_ms),
             _ => continue,
         };
         let is_alarm = matches!(event.fact, Fact::Fired(_));
         counts.add(if is_alarm { Case::FiredAlarm } else { Case::WokenSaga }, 1);
         coverage.evaluated.count(Invariant::Timers);
-        if event.at_ms + error_ms(event.at_ms) < due_ms {
+        if event.at_ms + error_ms(since_ms..=event.at_ms) < due_ms {
             return broken(format!("is {} ms early", due_ms - event.at_ms));
         }
     }
     match armed.first_key_value() {
-        Some((id, (token, _))) => {
+        Some((id, (token, ..))) => {
             Err(Invariant::Timers.broken(format!("alarm {id} with the token {token} is lost")))
         }
         None => Ok(()),

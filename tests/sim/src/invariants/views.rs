@@ -1,4 +1,5 @@
-//! I19: each projection and table equals a fold of the whole history, or its node says that it is incomplete.
+//! I19: each projection and table equals a fold of the whole history, or its node says that it is incomplete. Even
+//! then it lacks only events that may be forgotten.
 //!
 //! *Source.* The rules of views in the manual. *Observed:* linearizable queries and the findings of each node. *When:*
 //! at the end, after the restart of all nodes, and after a restore.
@@ -7,7 +8,7 @@ use std::sync::Arc;
 
 use catga::prelude::*;
 
-use super::Invariant;
+use super::{Forgettable, Invariant};
 use crate::Violation;
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
@@ -25,15 +26,21 @@ pub(crate) async fn check_views(
     if world.has(Feature::Tables) {
         shown.push((TABLE, node.ask(SumsOfTable).await.map_err(Failure::into_fault)?));
     }
-    let (mut expected, mut upcasts) = (Sums::default(), 0);
-    for what in world.history.lock().events() {
-        match what {
-            Happened::Changed(changed) => expected.add(changed.account, changed.moved_cents()),
-            Happened::Paid { wallet, cents, is_upcast, .. } => {
-                expected.add(*wallet, *cents);
+    let (mut expected, mut kept, mut upcasts) = (Sums::default(), Sums::default(), 0);
+    let history = world.history.lock();
+    let forgettable = Forgettable::of(&history);
+    for what in history.events() {
+        let (account, token, cents) = match what {
+            Happened::Changed(changed) => (changed.account, changed.token, changed.moved_cents()),
+            Happened::Paid { wallet, token, cents, is_upcast } => {
                 upcasts += usize::from(*is_upcast && world.has(Feature::Releases));
+                (*wallet, *token, *cents)
             }
-            _ => {}
+            _ => continue,
+        };
+        expected.add(account, cents);
+        if !forgettable.has(token) {
+            kept.add(account, cents);
         }
     }
     let findings = node.health().findings;
@@ -43,7 +50,7 @@ pub(crate) async fn check_views(
         if sums == expected {
             world.count(Case::EqualTable, usize::from(view == TABLE));
             world.count(Case::UpcastEvent, upcasts);
-        } else if own.any(|finding| finding.code == "view-incomplete") {
+        } else if own.any(|it| it.code == "view-incomplete") && sums.is_between(&kept, &expected) {
             world.count(Case::IncompleteView, 1);
         } else {
             let what =

@@ -78,7 +78,7 @@ pub(crate) struct Earned {
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Account {
-    cents: i64,
+    pub(crate) cents: i64,
 }
 
 #[aggregate(name = "account", ended = "1s", snapshots)]

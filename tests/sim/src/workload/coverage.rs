@@ -59,7 +59,11 @@ cases! {
     UpcastEvent: "upcast events", Some(Releases);
     PausedSaga: "paused sagas", Some(Releases);
     HandOver: "renamed subscribers", Some(Releases);
+    PagedEvent: "events read in pages", Some(History);
+    LiveEvent: "events read live", Some(History);
+    FormerState: "former states", Some(History);
     LostTail: "lost tails", None;
+    CutLog: "trimmed logs on a server", None;
 }
 
 /// Counts that apply only to the workload.
@@ -124,7 +128,7 @@ impl WorkloadCoverage {
     pub(crate) fn rows(self) -> impl Iterator<Item = (&'static str, u64)> {
         let rows = CASES.iter().zip(self.cases).enumerate();
         rows.filter_map(move |(index, (&(title, feature), count))| {
-            let is_wanted = match index == Case::LostTail as usize {
+            let is_wanted = match index >= Case::LostTail as usize {
                 true => self.wants_log(Log::Server),
                 false => feature.is_none_or(|feature| self.wants(feature)),
             };

@@ -22,10 +22,12 @@ pub(crate) enum Feature {
     Backups,
     Bridges,
     Releases,
+    /// Reads of the history in pages and live, and of former states.
+    History,
 }
 
 impl Feature {
-    pub(crate) const ALL: [Self; 15] = [
+    pub(crate) const ALL: [Self; 16] = [
         Self::Accounts,
         Self::Guards,
         Self::Subscribers,
@@ -41,6 +43,7 @@ impl Feature {
         Self::Backups,
         Self::Bridges,
         Self::Releases,
+        Self::History,
     ];
 }
 

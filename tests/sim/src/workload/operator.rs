@@ -2,6 +2,7 @@
 //! stops without a finding never completes.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use catga::prelude::*;
 use catga::status::{Finding, SagaState};
@@ -25,6 +26,7 @@ async fn act(node: &Node, finding: &Finding, world: &World) -> Result<(), Fault>
             world.count(Case::DeadLetter, retry(node, parameter("subscriber")).await?)
         }
         "table-dead-letters" => {
+            world.has_retried_rows.store(true, Ordering::Relaxed);
             world.count(Case::TableLetter, retry(node, parameter("table")).await?);
         }
         "subscriber-without-owner" if parameter("subscriber") == "mail" => {
@@ -33,16 +35,11 @@ async fn act(node: &Node, finding: &Finding, world: &World) -> Result<(), Fault>
         }
         "sagas-paused" => {
             for paused in node.sagas().list(Some(SagaState::Paused), "", 100).await?.items {
-                let saga = node.sagas().get(&paused.command, &paused.key, None);
-                match paused.reason.unwrap_or_default() {
-                    // The only step that a release renames.
-                    reason if reason.contains("`quote`") && reason.contains("`price`") => {
-                        saga.accept().await?;
-                        world.count(Case::PausedSaga, 1);
-                    }
-                    // An erasure has hidden the reason, so the saga must pause again.
-                    reason if reason.contains("withheld") => saga.retry().await?,
-                    _ => {}
+                // The only step that a release renames.
+                if paused.reason.is_some_and(|it| it.contains("`quote`") && it.contains("`price`"))
+                {
+                    node.sagas().get(&paused.command, &paused.key, None).accept().await?;
+                    world.count(Case::PausedSaga, 1);
                 }
             }
         }

@@ -36,6 +36,15 @@ impl Sums {
         let sum = self.0.entry(account).or_default();
         *sum = (sum.0 + 1, sum.1 + cents);
     }
+
+    /// True if each account has the events of `least`, and may have further ones of `most`.
+    pub(crate) fn is_between(&self, least: &Self, most: &Self) -> bool {
+        self.0.keys().chain(most.0.keys()).all(|account| {
+            let [own, least, most] =
+                [self, least, most].map(|sums| sums.0.get(account).copied().unwrap_or_default());
+            own == least || own == most || least.0 < own.0 && own.0 < most.0
+        })
+    }
 }
 
 #[derive(Query, Serialize, Deserialize)]

@@ -12,6 +12,7 @@ use super::accounts::{Change, ChangeAccount, Refused, SAVINGS};
 use super::features::{Feature, Features};
 use super::names::Toggle;
 use super::program::{QUEUE, TOPIC};
+use super::reads::Read;
 use super::releases::{Release, first, second};
 use super::world::World;
 use crate::cluster::Endpoints;
@@ -42,6 +43,7 @@ pub(crate) enum Request {
     Erase {
         person: u64,
     },
+    Read(Read),
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -86,7 +88,11 @@ impl Request {
                 Self::Change(ChangeAccount { account, token, change, person })
             }
         };
-        (first..first + 1 + u64::from(kind) % 3).map(request).collect()
+        let mut burst: Vec<_> = (first..first + 1 + u64::from(kind) % 3).map(request).collect();
+        if features.has(Feature::History) && rng.bool() {
+            burst.push(Self::Read(Read::draw(account, rng)));
+        }
+        burst
     }
 
     /// The request that makes a stream long enough for a snapshot.
@@ -100,7 +106,7 @@ impl Request {
         match self {
             Self::Change(change) | Self::Post { change, .. } => Some(change.token),
             Self::Pay { token, .. } | Self::Toggle(Toggle { token, .. }) => Some(*token),
-            Self::Erase { .. } => None,
+            Self::Erase { .. } | Self::Read(_) => None,
         }
     }
 
@@ -115,6 +121,10 @@ impl Request {
             }
             return Response::Done(None);
         }
+        if let Self::Read(read) = self {
+            Box::pin(read.run(nodes, world)).await;
+            return Response::Done(None);
+        }
         nodes.retry(|node, release| self.clone().attempt(node, release)).await
     }
 
@@ -122,7 +132,9 @@ impl Request {
         let key = self.token().unwrap_or_default().to_string();
         match self {
             Self::Change(change) | Self::Post { change, .. } => {
-                response(node.send(change).key(key).deadline(DEADLINE).await.map(Some))
+                let correlation = change.account.to_string();
+                let call = node.send(change).key(key).correlation(correlation);
+                response(call.deadline(DEADLINE).await.map(Some))
             }
             Self::Toggle(toggle) => {
                 response(node.send(toggle).key(key).deadline(DEADLINE).await.map(|()| None))
@@ -145,6 +157,7 @@ impl Request {
                     }
                 }
             }
+            Self::Read(_) => unreachable!("a reader makes its own attempts"),
             Self::Erase { person } => match node.people().erase(&person, "on request").await {
                 Ok(()) => Some(Response::Done(None)),
                 Err(fault) => {

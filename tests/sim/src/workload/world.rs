@@ -1,9 +1,11 @@
 //! What exists outside of the nodes, and survives their crashes.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use catga::Offset;
 use catga::bridges::MemoryBroker;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
@@ -29,6 +31,10 @@ pub(crate) struct World {
     pub(crate) mails: Mutex<Vec<u64>>,
     /// The same for the subscriber of each node, by the number of its machine.
     pub(crate) caches: Mutex<BTreeMap<usize, Vec<u64>>>,
+    /// For each request with a token, the end of the history when it was sent and when it was answered.
+    pub(crate) spans: Mutex<BTreeMap<u64, RangeInclusive<Offset>>>,
+    /// Whether the operator has retried a dead letter of a table.
+    pub(crate) has_retried_rows: AtomicBool,
     /// Whether the mail server and the databases reject some changes, which then become dead letters.
     is_picky: AtomicBool,
 }
@@ -44,6 +50,8 @@ impl World {
             broker: MemoryBroker::new(),
             mails: Mutex::default(),
             caches: Mutex::default(),
+            spans: Mutex::default(),
+            has_retried_rows: AtomicBool::new(false),
             is_picky: AtomicBool::new(host.random().is_multiple_of(2)),
         }
     }

@@ -34,6 +34,8 @@ pub(in crate::cluster) struct Deployment {
     pub(in crate::cluster) history_segment_bytes: u64,
     /// Only [`Log::Server`] uses it.
     pub(super) server: Server,
+    /// Whether the nodes trim the log on that server.
+    cuts_log: bool,
     pub(super) rollout: Mutex<Rollout>,
     pub(super) has_grown: AtomicBool,
     pub(super) is_restored: AtomicBool,
@@ -45,6 +47,7 @@ impl Deployment {
             log,
             history_segment_bytes,
             server: Server::new(world.host.clone(), world.host.random()),
+            cuts_log: world.host.random().is_multiple_of(2),
             world: Arc::new(world),
             rollout: Mutex::new(Rollout::NotBegun),
             has_grown: AtomicBool::new(false),
@@ -64,7 +67,8 @@ impl Deployment {
     /// Connects a new process of the machine `host` to the simulated server.
     pub(in crate::cluster) fn servers(&self, host: &Arc<dyn Host>, name: &str) -> Servers {
         let (store, courier) = self.server.connect(host, NodeName::new(name));
-        Servers::connected(store, courier)
+        let servers = Servers::connected(store, courier);
+        if self.cuts_log { servers.cut_log() } else { servers }
     }
 
     /// Chooses the release for a machine that last ran the `former` one.

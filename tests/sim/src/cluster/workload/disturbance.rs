@@ -7,6 +7,7 @@ use std::time::Duration;
 use catga::Timestamp;
 use catga_core::NodeName;
 use catga_host::Host;
+use catga_tape::Ends;
 use catga_tape::simulated::Faults;
 use fastrand::Rng;
 
@@ -176,8 +177,9 @@ impl<'a> Disturbance<'a> {
         let WorkloadRun { simulation, deployment } = self.run;
         for _ in 0..2 {
             simulation.host.sleep(CALM).await;
-            let last = deployment.server.ends().last;
-            deployment.server.lose_tail(self.rng.usize(1..=8).min(last as usize - 1));
+            let Ends { first, last, .. } = deployment.server.ends();
+            let lost = self.rng.usize(1..=8).min((last - first) as usize);
+            deployment.server.lose_tail(lost);
             let repaired = async {
                 while deployment.server.ends().last < last {
                     simulation.host.sleep(Duration::from_millis(10)).await;

@@ -2,7 +2,9 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catga::prelude::*;
@@ -15,8 +17,9 @@ use crate::client::Endpoint;
 use crate::cluster::machine::Machine;
 use crate::invariants::{
     Excuses, Forgettable, SERVE_WAIT, check_delivery_order, check_history_of, check_model,
-    check_no_secret, check_order, check_people, check_repeated, check_steps, check_tickets,
-    check_timers, check_views, missing_delivery, missing_effect, open_work, unexplained_finding,
+    check_no_secret, check_order, check_people, check_refusals, check_repeated, check_steps,
+    check_tickets, check_timers, check_views, missing_delivery, missing_effect, open_work,
+    unexplained_finding,
 };
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
@@ -31,9 +34,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Time for the compactions that follow the last forgetting.
 const COMPACTION_TIME: Duration = Duration::from_secs(1);
-
-/// No timer of the shop is longer, except the one that waits through the downtime.
-const TIMER_MAX_MS: u64 = 10_000;
 
 /// One of this many requests is sent again in each phase.
 const REPEATED: usize = 4;
@@ -202,21 +202,26 @@ impl Inspection<'_> {
         let (readers, history) = (self.readers(), world.history.lock());
         let (facts, mut coverage) = (history.facts(), crate::Coverage::default());
         check_model(&history, &self.answers.requests, &mut coverage)?;
-        for Reader { name, tokens, may_repeat, .. } in readers.iter().filter(|it| it.is_ordered) {
-            check_delivery_order(&history, (name, tokens), *may_repeat, &mut coverage)?;
+        for Reader { name, tokens, may_repeat, is_ordered, .. } in &readers {
+            check_delivery_order(
+                &history,
+                (name, tokens),
+                (*is_ordered, *may_repeat),
+                &mut coverage,
+            )?;
         }
         let led = simulation.machines.iter().flat_map(|it| it.led_from_restart_ms.lock().clone());
         let restarts: Vec<_> = led.collect();
         // Each such start compares the wall clocks of two machines.
-        let error_ms = |at_ms: u64| {
-            let recent = at_ms.saturating_sub(TIMER_MAX_MS)..=at_ms;
-            2 * SKEW_MAX_MS * restarts.iter().filter(|start| recent.contains(start)).count() as u64
+        let error_ms = |pending: RangeInclusive<u64>| {
+            2 * SKEW_MAX_MS * restarts.iter().filter(|start| pending.contains(start)).count() as u64
         };
         check_timers(&facts, error_ms, self.restored_ms(), &mut coverage)?;
         check_tickets(&facts, &mut coverage)?;
         if self.restored_ms().is_some() {
             return check_steps(&facts);
         }
+        check_refusals(&history, &self.answers.requests, &world.spans.lock(), &mut coverage)?;
         let payments: Vec<_> = world.bank.payments().values().cloned().collect();
         for order in &self.answers.orders {
             check_order(order, &facts, &payments, &mut coverage)?;
@@ -278,8 +283,12 @@ impl Reader {
 pub(super) async fn open_work_or_finding(run: WorkloadRun<'_>, phase: Phase) -> Result<(), String> {
     let mut pending = Vec::new();
     for machine in run.simulation.machines_in_use() {
-        let began_empty = began_empty(run, machine, phase);
-        let excuses = Excuses { features: run.world().features, began_empty };
+        let excuses = Excuses {
+            features: run.world().features,
+            began_empty: began_empty(run, machine, phase),
+            had_disk_fault: machine.host.disk().counts().faults > 0,
+            has_retried_rows: run.world().has_retried_rows.load(Ordering::Relaxed),
+        };
         let finding = async move |node: Node| Ok(unexplained_finding(&node, excuses));
         pending.extend(ask(run, machine, finding).await?);
     }

@@ -37,7 +37,10 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
         draw_requests(world.features, ms, &mut rng).into_iter().map(|(at_ms, request)| {
             Box::pin(async move {
                 host.sleep(Duration::from_millis(at_ms)).await;
+                let sent_at = world.history.lock().last_offset();
                 let response = request.send(nodes, world).await;
+                let span = sent_at..=world.history.lock().last_offset();
+                world.spans.lock().extend(request.token().map(|token| (token, span)));
                 (request, response)
             })
         });

@@ -11,6 +11,9 @@ use super::messages::{Fact, Kind, Order, Record, Rejected, STOCK};
 use crate::client::Endpoint;
 use crate::cluster::Endpoints;
 
+/// No order sleeps longer.
+pub(crate) const WAIT_MAX_MS: u64 = 800;
+
 const DEADLINE: Duration = Duration::from_secs(1);
 
 /// The number of distinct alarm names.
@@ -29,7 +32,7 @@ impl ShopClient<'_> {
             id: 2 * number,
             kind: kinds[rng.usize(..kinds.len())],
             pieces: if rng.u8(0..10) == 0 { STOCK + 1 } else { rng.i64(1..=5) },
-            wait_ms: rng.u64(0..800),
+            wait_ms: rng.u64(0..WAIT_MAX_MS),
             fails: rng.u8(0..4) == 0,
         };
         let key = order.id.to_string();
