@@ -8,6 +8,7 @@ mod dead_letters;
 mod jobs;
 mod receipts;
 mod retention;
+mod series;
 mod tape;
 
 use std::fs;
@@ -65,9 +66,16 @@ fn golden() -> Vec<PathBuf> {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden");
     let mut found: Vec<_> =
         fs::read_dir(golden).expect("they are there").map(|it| it.expect("one").path()).collect();
-    // The tests of personal data, of bridges, of receipts and of tables open these.
-    let others =
-        ["backups", "bridges", "bridges-encrypted", "bridges-errors", "receipts", "tables"];
+    // The tests of personal data, of bridges, of receipts, of series and of tables open these.
+    let others = [
+        "backups",
+        "bridges",
+        "bridges-encrypted",
+        "bridges-errors",
+        "receipts",
+        "series-and-cancels",
+        "tables",
+    ];
     found.retain(|path| !others.iter().any(|name| path.ends_with(name)));
     assert!(!found.is_empty(), "there is none");
     found
