@@ -1,5 +1,5 @@
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Write};
+use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -97,12 +97,56 @@ impl Redis {
         self.process.take().map_or(Ok(()), |process| process.end(Signal::KILL))
     }
 
-    /// Starts a replica, kills the server, and promotes the replica after `outage`. It takes over the port, as it would
-    /// take over a name. Redis replicates asynchronously, so the last writes may be lost.
+    /// Kills the server, and replaces it with a replica after `outage`. No write is lost.
     ///
     /// # Errors
     /// When the server does not run, or the replica does not start.
     pub fn fail_over(&mut self, outage: Duration) -> Result<()> {
+        let replica = self.kill_when_replicated()?;
+        sleep(outage);
+        self.replace_with(replica)
+    }
+
+    /// Starts a replica, kills the server at a moment when the replica has all its writes, and returns the replica.
+    ///
+    /// # Errors
+    /// When the server does not run, or the replica does not start.
+    pub fn kill_when_replicated(&mut self) -> Result<Self> {
+        let mut replica = self.start_replica()?;
+        // Redis replicates asynchronously, so a replica is only sure to catch up while writes wait.
+        self.command("client pause 3600000 write")?;
+        let written = replication_offset(self.port())?;
+        let (port, log) = (replica.port(), replica.log());
+        let has_all = || (replication_offset(port).ok()? >= written).then_some(());
+        replica.process()?.wait_until("the replica of Redis", &log, has_all)?;
+        self.kill()?;
+        replica.command("replicaof no one")?;
+        Ok(replica)
+    }
+
+    /// Returns a replica that has a copy of the data, and gets no later write.
+    ///
+    /// # Errors
+    /// When the server does not run, or the replica does not start.
+    pub fn detached_replica(&self) -> Result<Self> {
+        let replica = self.start_replica()?;
+        replica.command("replicaof no one")?;
+        Ok(replica)
+    }
+
+    /// Kills the server if it runs, and discards its data. `replica` takes over the port, as it would take over a name.
+    ///
+    /// # Errors
+    /// When the replica does not run.
+    pub fn replace_with(&mut self, mut replica: Self) -> Result<()> {
+        self.kill()?;
+        replica.command(&format!("config set port {}", self.port()))?;
+        std::mem::swap(&mut self.process, &mut replica.process);
+        std::mem::swap(&mut self.dir, &mut replica.dir);
+        Ok(())
+    }
+
+    fn start_replica(&self) -> Result<Self> {
         let mut replica = Self::start(&[&self.settings])?;
         replica.command(&format!("replicaof 127.0.0.1 {}", self.port()))?;
         let log = replica.log();
@@ -112,21 +156,12 @@ impl Redis {
             log.contains("Background AOF rewrite finished successfully").then_some(())
         };
         replica.process()?.wait_until("the replica of Redis", &log, has_copy)?;
-        self.kill()?;
-        sleep(outage);
-        replica.command("replicaof no one")?;
-        replica.command(&format!("config set port {}", self.port()))?;
-        std::mem::swap(&mut self.process, &mut replica.process);
-        std::mem::swap(&mut self.dir, &mut replica.dir);
-        Ok(())
+        Ok(replica)
     }
 
     /// Sends a command that must answer OK.
     fn command(&self, line: &str) -> Result<()> {
-        let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port()))?;
-        stream.write_all(format!("{line}\r\n").as_bytes())?;
-        let mut answer = String::new();
-        BufReader::new(stream).read_line(&mut answer)?;
+        let answer = ask(self.port(), line)?;
         ensure!(answer.starts_with("+OK"), "Redis answers `{line}` with {answer}");
         Ok(())
     }
@@ -154,4 +189,20 @@ impl Redis {
     fn log(&self) -> PathBuf {
         self.dir().join("log")
     }
+}
+
+/// The number of bytes of writes that the server at `port` has executed, as a primary or as a replica.
+fn replication_offset(port: u16) -> Result<u64> {
+    let info = ask(port, "info replication")?;
+    let offset = info.lines().find_map(|line| line.strip_prefix("master_repl_offset:"));
+    Ok(offset.with_context(|| format!("Redis reports no offset: {info}"))?.parse()?)
+}
+
+/// Sends a command to the server at `port`. The result begins with its answer.
+fn ask(port: u16, line: &str) -> Result<String> {
+    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+    stream.write_all(format!("{line}\r\nquit\r\n").as_bytes())?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer)?;
+    Ok(answer)
 }

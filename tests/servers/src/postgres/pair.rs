@@ -2,7 +2,8 @@ use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::{PASSWORD, Postgres, USER};
 use crate::Port;
@@ -10,6 +11,8 @@ use crate::Port;
 /// How long a standby may take to catch up.
 const STANDBY_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long before the crash of the primary the standby receives nothing.
+const CUT_OFF: Duration = Duration::from_secs(1);
 
 /// A private PostgreSQL primary with a synchronous standby. They are stopped on drop.
 ///
@@ -58,10 +61,38 @@ impl PostgresPair {
     /// # Errors
     /// When a server does not run, or does not start.
     pub fn fail_over(&mut self, outage: Duration) -> Result<()> {
+        self.crash_primary()?;
+        sleep(outage);
+        self.promote_standby()
+    }
+
+    /// Cuts the standby off for a second, and crashes the primary. So the standby has each commit that has waited for
+    /// it, and lacks the last ones that have not.
+    ///
+    /// # Errors
+    /// When a server does not run, or does not start.
+    pub fn crash_primary(&mut self) -> Result<()> {
         // A primary that has restarted shows commits that its standby may not have yet.
         self.wait_until_synchronous()?;
-        self.primary.crash()?;
-        sleep(outage);
+        let sql = "select pid from pg_stat_wal_receiver";
+        let receiver = self.standby.call("psql", &["-XAtc", sql, &self.standby.url()])?;
+        let receiver = receiver.trim().parse().ok().and_then(Pid::from_raw);
+        let receiver = receiver.context("the standby has no WAL receiver")?;
+        kill_process(receiver, Signal::STOP)?;
+        sleep(CUT_OFF);
+        let crashed = self.primary.crash();
+        // If it went on, it would read what the primary has sent meanwhile.
+        kill_process(receiver, Signal::KILL)?;
+        crashed?;
+        // The standby would restart by itself now, and miss a promotion during that.
+        self.standby.resume()
+    }
+
+    /// Promotes the standby after [`crash_primary`](Self::crash_primary). The former primary becomes the new standby.
+    ///
+    /// # Errors
+    /// When the standby does not run, or the new one does not start.
+    pub fn promote_standby(&mut self) -> Result<()> {
         self.standby.call("pg_ctl", &["promote", "--pgdata", "data", "--wait"])?;
         std::mem::swap(&mut self.primary, &mut self.standby);
         fs::remove_dir_all(self.standby.dir().join("data"))?;
