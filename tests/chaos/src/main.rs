@@ -216,15 +216,16 @@ async fn run_workload(options: &Options, dir: PathBuf, seed: u64) -> Result<Exit
     Ok(if failure.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-fn print_outcome(Outcome { happened, growth }: &Outcome) {
+fn print_outcome(Outcome { happened, left_out, growth }: &Outcome) {
     if !growth.is_empty() {
         println!("{}", Growth::HEADING);
     }
     growth.iter().for_each(|row| println!("{row}"));
     happened.iter().for_each(|(name, count)| println!("{name:>24} {count}"));
+    left_out.iter().for_each(|(name, why)| println!("{name} were left out: {why}"));
 }
 
-fn failure_in(Outcome { happened, growth }: &Outcome, lasts: Duration) -> Option<String> {
+fn failure_in(Outcome { happened, growth, .. }: &Outcome, lasts: Duration) -> Option<String> {
     if !growth.iter().all(Growth::is_allowed) {
         return Some("a resource does not level off; samples.csv has its course".to_owned());
     }

@@ -9,6 +9,7 @@ mod audit;
 pub(crate) mod counts_file;
 mod customers;
 mod faults;
+mod lost_tails;
 pub(crate) mod node;
 mod nodes;
 mod servers;
@@ -93,6 +94,8 @@ pub type Happened = BTreeMap<String, u64>;
 pub struct Outcome {
     /// The counts of orders, compactions and faults.
     pub happened: Happened,
+    /// The faults that this machine does not allow, each with the reason.
+    pub left_out: BTreeMap<&'static str, String>,
     /// How each resource of each node has grown. Only a soak measures that.
     pub growth: Vec<Growth>,
 }
@@ -106,7 +109,7 @@ impl Workload {
     /// Runs the workload and checks the result. The logs stay in its directory, and the data does if the run fails.
     ///
     /// # Errors
-    /// A [`Violation`], or a failure of the harness.
+    /// A [`Violation`], or a failure of the harness. A soak with too few orders for a verdict is such a failure.
     ///
     /// # Cancel safety
     /// Dropping the future stops the run without a verdict.
@@ -132,7 +135,7 @@ impl Workload {
         let mut customers = Customers::start(self, &nodes.processes.addresses());
         let mut outcome = Outcome::default();
         if self.trial == Trial::Faults {
-            outcome.happened = self.inject_faults(nodes, servers, &mut customers).await?;
+            outcome = self.inject_faults(nodes, servers, &mut customers).await?;
         } else {
             outcome.growth = soak::measure(self, nodes, &mut customers).await?;
             outcome.happened.insert("compactions".into(), nodes.compactions());
@@ -140,6 +143,10 @@ impl Workload {
         let orders = customers.finish().await?;
         outcome.happened.insert("orders".into(), orders.into());
         audit::run(self, nodes, orders).await?;
+        // A leak shows with any number of orders.
+        if self.trial != Trial::Faults && outcome.growth.iter().all(Growth::is_allowed) {
+            soak::check_load(orders, self.lasts)?;
+        }
         Ok(outcome)
     }
 
@@ -148,7 +155,7 @@ impl Workload {
         nodes: &mut Nodes,
         servers: &mut Servers,
         customers: &mut Customers,
-    ) -> Result<Happened> {
+    ) -> Result<Outcome> {
         // So even the shortest run has forgotten events and compacted segments.
         wait_until(async || {
             customers.check()?;
@@ -157,9 +164,9 @@ impl Workload {
         })
         .await?;
         let before = nodes.compactions();
-        let mut happened = faults::inject(self, nodes, servers, customers).await?;
-        happened.insert("compactions".into(), nodes.compactions() - before);
-        Ok(happened)
+        let mut outcome = faults::inject(self, nodes, servers, customers).await?;
+        outcome.happened.insert("compactions".into(), nodes.compactions() - before);
+        Ok(outcome)
     }
 }
 

@@ -15,16 +15,17 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
+use super::nodes::Nodes;
 use super::shop::records::Stage;
 use super::shop::{Ledgers, Place, Rate, is_cancelled};
-use super::{PATIENCE, Trial, Violation, Workload};
+use super::{PATIENCE, Trial, Violation, Workload, wait_until};
 
 /// The size of the note of an order.
 const NOTE_BYTES: usize = 4096;
 /// So the load is even, and a fast machine fills no disk.
 const ORDER_INTERVAL: Duration = Duration::from_millis(500);
 /// The same for all customers of a soak together.
-const SOAK_INTERVAL: Duration = Duration::from_micros(1_000_000 / 32);
+pub(super) const SOAK_INTERVAL: Duration = Duration::from_micros(1_000_000 / 32);
 /// After this time a customer leaves a node that is paused.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -62,6 +63,17 @@ impl Customers {
     /// Fails if a customer has got a wrong answer, or none.
     pub(super) fn check(&mut self) -> Result<()> {
         self.tasks.try_join_next().map_or(Ok(()), |ended| Ok(ended??))
+    }
+
+    /// Waits until an order has completed that begins after this call.
+    pub(super) async fn wait_for_new_order(&mut self, nodes: &mut Nodes) -> Result<()> {
+        let begun = self.progress.begun.load(SeqCst);
+        wait_until(async || {
+            self.check()?;
+            nodes.processes.check_running()?;
+            Ok((self.completed() <= begun).then(|| "no new order has completed".to_owned()))
+        })
+        .await
     }
 
     /// Completes the orders that have begun, and returns their number.

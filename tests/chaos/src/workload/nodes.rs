@@ -19,8 +19,8 @@ const DISK_BYTES: u64 = 1 << 30;
 pub(super) struct Nodes {
     /// Declared first, so that the processes end before their disks are unmounted.
     pub(super) processes: catga_fleet::Servers,
-    /// Empty where this process may not create disks, and in a soak.
-    pub(super) disks: Vec<Disk>,
+    /// The disks, or why there are none.
+    pub(super) disks: Result<Vec<Disk>, String>,
 }
 
 impl Nodes {
@@ -29,8 +29,8 @@ impl Nodes {
         let names = (1..=NODES).map(|number| format!("node{number}"));
         let disks = names.clone().map(|name| Disk::of_size(&plan.dir.join(name), DISK_BYTES));
         let disks = match plan.trial {
-            Trial::Faults => disks.collect::<Result<_, _>>().unwrap_or_default(),
-            Trial::Soak { .. } => Vec::new(),
+            Trial::Faults => disks.collect(),
+            Trial::Soak { .. } => Err("a soak needs none".to_owned()),
         };
         let first = free_port(NODES);
         let members = (first..).take(NODES).map(|port| format!("http://127.0.0.1:{port}"));
@@ -71,9 +71,12 @@ impl Nodes {
 
     /// The number of segments that the node with the fewest has compacted.
     pub(super) fn compactions(&self) -> u64 {
-        let logs = self.processes.all().iter().map(catga_fleet::Server::full_log);
-        let counts = logs.map(|log| log.matches("compacted a history segment").count());
-        counts.min().unwrap_or_default() as u64
+        self.logged("compacted a history segment").min().unwrap_or_default()
+    }
+
+    /// How often each node has logged `text`.
+    pub(super) fn logged(&self, text: &str) -> impl Iterator<Item = u64> {
+        self.processes.all().iter().map(move |it| it.full_log().matches(text).count() as u64)
     }
 
     /// Removes the data.
@@ -82,7 +85,7 @@ impl Nodes {
             // What stays only takes space.
             let _ = fs::remove_dir_all(&process.options().dir);
         }
-        self.disks.into_iter().for_each(Disk::discard);
+        self.disks.into_iter().flatten().for_each(Disk::discard);
     }
 }
 

@@ -1,12 +1,18 @@
 //! The private servers of a backend. Each syncs what it acknowledges.
 
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use catga_servers::{Nats, NatsCluster, PostgresPair, Redis};
 
-use super::Backend;
+use super::{Backend, PATIENCE};
+
+/// How the name of the journal's stream begins. The stream of the pointer lacks the last character.
+const JOURNAL_STREAM: &str = "CATGA_catga_";
+
+/// Ends an outage of the servers.
+pub(super) type Recovery<'a> = Box<dyn FnOnce() -> Result<()> + 'a>;
 
 pub(super) enum Servers {
     None,
@@ -55,47 +61,69 @@ impl Servers {
         }
     }
 
-    /// Kills the server that accepts writes. Another one takes over, at the latest after `outage`.
-    pub(super) fn fail_over(&mut self, outage: Duration) -> Result<()> {
-        match self {
-            Self::None => Ok(()),
+    /// Kills the server that accepts writes. Another one takes over with all that is durable, at the latest in the
+    /// recovery.
+    pub(super) fn fail_over(&mut self) -> Result<Recovery<'_>> {
+        Ok(match self {
+            Self::None => Box::new(|| Ok(())),
             Self::Nats(nats) => {
-                // During an election any server will do.
-                let leader = nats.stream_leader("").unwrap_or_default();
+                let leader = journal_leader(nats)?;
                 nats.servers[leader].kill()?;
-                sleep(outage);
-                nats.servers[leader].restart()?;
-                nats.wait_until_ready()
+                Box::new(move || {
+                    nats.servers[leader].restart()?;
+                    nats.wait_until_ready()
+                })
             }
-            Self::Postgres(pair) => pair.fail_over(outage),
-            Self::Redis(redis, _) => redis.fail_over(outage),
-        }
+            Self::Postgres(pair) => {
+                pair.crash_primary()?;
+                Box::new(move || pair.promote_standby())
+            }
+            Self::Redis(redis, _) => {
+                let replica = redis.kill_when_replicated()?;
+                Box::new(move || redis.replace_with(replica))
+            }
+        })
     }
 
-    /// Kills all servers, and starts them again after `outage`.
-    pub(super) fn crash(&mut self, outage: Duration) -> Result<()> {
-        match self {
-            Self::None => Ok(()),
+    /// Kills all servers. The recovery starts them again.
+    pub(super) fn crash(&mut self) -> Result<Recovery<'_>> {
+        Ok(match self {
+            Self::None => Box::new(|| Ok(())),
             Self::Nats(nats) => {
                 nats.kill()?;
-                sleep(outage);
-                nats.restart()?;
-                nats.wait_until_ready()
+                Box::new(move || {
+                    nats.restart()?;
+                    nats.wait_until_ready()
+                })
             }
             Self::Postgres(pair) => {
                 pair.primary.crash()?;
                 pair.standby.crash()?;
-                sleep(outage);
-                pair.primary.resume()?;
-                pair.standby.resume()
+                Box::new(move || {
+                    pair.primary.resume()?;
+                    pair.standby.resume()
+                })
             }
             Self::Redis(redis, nats) => {
                 redis.kill()?;
                 nats.kill()?;
-                sleep(outage);
-                redis.restart()?;
-                nats.restart()
+                Box::new(move || {
+                    redis.restart()?;
+                    nats.restart()
+                })
             }
+        })
+    }
+}
+
+/// Waits until a server leads the stream of the journal, and returns its index.
+fn journal_leader(nats: &NatsCluster) -> Result<usize> {
+    let since = Instant::now();
+    loop {
+        if let Some(leader) = nats.stream_leader(JOURNAL_STREAM) {
+            return Ok(leader);
         }
+        ensure!(since.elapsed() < PATIENCE, "no server leads a stream {JOURNAL_STREAM}*");
+        sleep(Duration::from_millis(100));
     }
 }

@@ -17,11 +17,13 @@ pub(super) struct SlowDisks {
 }
 
 impl SlowDisks {
-    /// Returns true if `strace` is installed, and may attach to a process that is not its child.
-    pub(super) fn are_possible() -> bool {
+    /// Says why no disk can be slow, unless `strace` is installed and may attach to a process that is not its child.
+    pub(super) fn obstacle() -> Option<String> {
         let scope = fs::read_to_string("/proc/sys/kernel/yama/ptrace_scope");
-        let is_allowed = geteuid().is_root() || scope.ok().is_none_or(|scope| scope.trim() == "0");
-        is_allowed && call("strace", ["--version"]).is_ok()
+        if !geteuid().is_root() && scope.is_ok_and(|scope| scope.trim() != "0") {
+            return Some("only root may attach strace".to_owned());
+        }
+        call("strace", ["--version"]).err()
     }
 
     /// Delays each sync of `pids` and of their children by `delay`. The trace is kept in `dir`.

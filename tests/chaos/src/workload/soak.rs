@@ -1,7 +1,7 @@
 //! Owns the measurements of a soak. Running nodes go in; the [`Growth`] of each of their resources comes out.
 //!
-//! A [`sample`] is taken after a number of orders, and [`growth`] is judged per order. So a slow machine gives fewer
-//! samples, and not another verdict.
+//! A [`sample`] is taken after a number of orders, and [`growth`] is judged per order. Its fixed allowances would
+//! hide a leak among few orders, so a soak on a slow machine has no verdict.
 
 pub(crate) mod growth;
 pub(super) mod leak;
@@ -9,13 +9,13 @@ mod sample;
 
 use std::fs::File;
 use std::io::Write;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use self::growth::Growth;
 use self::sample::{Resource, Sample};
-use super::customers::Customers;
+use super::customers::{Customers, SOAK_INTERVAL};
 use super::nodes::{NODES, Nodes};
 use super::{Workload, wait_until};
 
@@ -58,4 +58,28 @@ pub(super) async fn measure(
         Resource::ALL.map(|it| Growth::of(&node.options().node, it, samples, plan.segment_bytes))
     });
     Ok(growth.collect())
+}
+
+/// Fails unless `orders` are at least half of those that the customers try to place while a soak `lasts`.
+pub(super) fn check_load(orders: u32, lasts: Duration) -> Result<()> {
+    let intended = lasts.div_duration_f64(SOAK_INTERVAL) as u64;
+    ensure!(
+        u64::from(orders) * 2 >= intended,
+        "only {orders} of {intended} orders were placed, and a verdict needs half of them: \
+         use a faster machine or more clients"
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_verdict_needs_half_of_the_intended_orders() {
+        let hour = Duration::from_secs(3600);
+        assert!(check_load(57_600, hour).is_ok());
+        let error = check_load(57_599, hour).expect_err("too few");
+        assert!(error.to_string().starts_with("only 57599 of 115200 orders"), "{error}");
+    }
 }
