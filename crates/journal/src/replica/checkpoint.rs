@@ -156,6 +156,7 @@ async fn write_layers(
     disk: &ReplicaDisk,
     incarnation: u64,
 ) -> Result<(DurableState, Manifest), SegmentError> {
+    disk.checkpoints.remove_rejected().await?;
     let records = layers.iter().enumerate().flat_map(|(depth, (history, _))| {
         let below = move |stream: &StreamName| last_offset_below(&layers[..depth], durable, stream);
         history.records(below)

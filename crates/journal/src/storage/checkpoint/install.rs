@@ -44,6 +44,7 @@ impl Staging {
         installed: &mut InstalledPieces,
     ) -> Result<DurableState, SegmentError> {
         let checkpoints = self.checkpoints();
+        checkpoints.remove_rejected().await?;
         let local = LocalPieces::of(checkpoints, manifest, current);
         let tables = self.tables(manifest, current, &local, installed).await?;
         let segments = self.segments(manifest, &local, installed).await?;

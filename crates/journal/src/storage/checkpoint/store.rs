@@ -35,6 +35,8 @@ pub(crate) struct CheckpointStore {
     segment_pin: SharedPin,
     /// Held while an index is rebuilt, whose tables no checkpoint lists yet.
     table_pin: SharedPin,
+    /// The checkpoints that are newer than the opened one.
+    rejected: Arc<Mutex<Vec<PathBuf>>>,
 }
 
 /// Keeps the former generations of compacted segments from being removed, for a reader of an older checkpoint.
@@ -59,8 +61,8 @@ impl SharedPin {
 
 impl CheckpointStore {
     pub(crate) fn new(files: Arc<dyn Files>, dir: PathBuf) -> Self {
-        let (pinned, segment_pin, table_pin) = Default::default();
-        Self { files, dir, options: ArchiveOptions::default(), pinned, segment_pin, table_pin }
+        let (options, pinned, segment_pin, table_pin, rejected) = Default::default();
+        Self { files, dir, options, pinned, segment_pin, table_pin, rejected }
     }
 
     pub(crate) fn with_segment_bytes(self, bytes: u64) -> Self {
@@ -134,7 +136,7 @@ impl CheckpointStore {
             match self.read(&path).await {
                 Ok((checkpoint, durable)) => {
                     match &first_error {
-                        // The corrupt files are kept for inspection.
+                        // The corrupt files are kept for inspection, until the next checkpoint.
                         Some(error) => {
                             let taken = path.display();
                             tracing::warn!(
@@ -149,10 +151,33 @@ impl CheckpointStore {
                 }
                 // A retry may succeed.
                 Err(error) if error.is_temporary() => return Err(error),
-                Err(error) => _ = first_error.get_or_insert(error),
+                Err(error) => {
+                    first_error.get_or_insert(error);
+                    self.rejected.lock().push(path);
+                }
             }
         }
         first_error.map_or(Ok(None), Err)
+    }
+
+    /// Durably removes the checkpoints that [`open`](Self::open) has passed over, before their segments are written
+    /// again. A later start could otherwise accept one of them, with segments that were never synced.
+    pub(crate) async fn remove_rejected(&self) -> Result<(), SegmentError> {
+        let rejected = self.rejected.lock().clone();
+        if rejected.is_empty() {
+            return Ok(());
+        }
+        for path in &rejected {
+            match self.files.remove(path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    return Err(SegmentError::io(path, error));
+                }
+                _ => {}
+            }
+        }
+        self.files.sync_dir(&self.dir).await.map_err(|error| SegmentError::io(&self.dir, error))?;
+        self.rejected.lock().clear();
+        Ok(())
     }
 
     async fn read(&self, path: &Path) -> Result<(Checkpoint, DurableState), SegmentError> {
