@@ -155,13 +155,20 @@ impl Events {
     /// ```
     ///
     /// # Errors
-    /// When the history cannot be read, or a cursor belongs to another incarnation of the journal.
+    /// When the history cannot be read, or a cursor belongs to another incarnation of the journal. When it is read
+    /// backwards from a place that this node has not applied, and the node cannot catch up with a leader.
     pub async fn page(&self, limit: usize) -> Result<EventPage, Fault> {
         let (journal, host) =
             (&*self.node.commands().node.journal, &self.node.commands().node.host);
         let limit = limit.clamp(1, PAGE_EVENTS);
+        let (mut low, mut high) = self.range(journal)?;
+        if self.is_back && self.before.is_some_and(|before| before.offset_upto() > high) {
+            // The cursor may come from a node that is ahead, and no later page returns to the events in between.
+            let node = &self.node.commands().node;
+            Box::pin(node.confirmed_head(node.limits.deadline)).await?;
+            (low, high) = self.range(journal)?;
+        }
         let started = host.now();
-        let (low, high) = self.range(journal)?;
         if !self.selection.tags.is_empty() {
             Box::pin(self.check_tags(low)).await;
         }

@@ -11,7 +11,7 @@ use catga::{
     At, DataDir, Events, HistoryCursor, OnDisk, Past, Position, RecordedEvent, StateError,
 };
 use catga_testkit::disk::{Call, Fault};
-use catga_tests::wait_until;
+use catga_tests::{TestCluster, leader, wait_until};
 
 /// Records a deposit for each amount, in one effect.
 #[derive(Command, Serialize, Deserialize)]
@@ -413,5 +413,22 @@ fn a_large_effect_on_disk_is_decoded_once_for_all_its_streams() {
         let second = read(node.events().stream::<Account>("fifth"), 100).await;
         assert_eq!((&first, &second), (&recorded, &recorded));
         assert_eq!(first[0].payload.as_ptr(), second[0].payload.as_ptr(), "one buffer");
+    });
+}
+
+#[test]
+fn a_node_that_is_behind_skips_nothing_of_a_backward_page() {
+    catga_testkit::run(1, async |host| {
+        let cluster = TestCluster::on_raft(&host, 1, 3);
+        let nodes = cluster.start_all(|_| Catga::builder().service(|_| Bank)).await;
+        let (ahead, behind) = (leader(&nodes), (leader(&nodes) + 1) % 3);
+        cluster.isolate(behind);
+        deposit(&nodes[ahead], "ann", &[1, 2, 3]).await;
+        let backwards = |number: usize| nodes[number].events().of::<Deposited>().backwards();
+        let first = backwards(ahead).page(1).await.expect("a page");
+        let rest = backwards(behind).resume(first.next);
+        assert!(rest.page(10).await.expect_err("it is cut off").is_retryable());
+        cluster.heal();
+        assert_eq!(rest.page(10).await.expect("it catches up").events.len(), 2);
     });
 }
