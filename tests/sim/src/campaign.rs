@@ -1,8 +1,6 @@
 //! Runs many seeds, each in its own process, so that a crash or leaked state affects one seed only.
 
-use std::fs;
 use std::ops::RangeInclusive;
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,6 +12,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::{Deserialize, Serialize};
 
 use crate::Options;
+use crate::counts::{self, CountsFile};
 use crate::process::run_with_timeout;
 
 /// Time limit of a process, and its extension per simulated millisecond. Both are a hundred times
@@ -49,7 +48,10 @@ impl From<anyhow::Error> for SeedResult {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let jobs = jobs(options)?;
     let next = AtomicU64::new(options.from);
-    let end = options.from.saturating_add(options.seeds);
+    let end = options.from.checked_add(options.seeds).context("the last seed is too large")?;
+    let scenario = format!("{} --ticks {}", options.scenario(), options.ticks);
+    let open = |path| CountsFile::open(path, counts::commit(), scenario);
+    let file = options.counts.as_deref().map(open).transpose()?;
     let total = Mutex::new(Coverage::default());
     let failed = Mutex::new(Vec::new());
     let bar = progress(options.seeds);
@@ -77,14 +79,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     bar.finish_and_clear();
     let total = total.into_inner().expect("no holder panics");
     print(&total);
-    if let Some(path) = &options.counts {
-        add_counts(path, total)?;
-    }
     let mut failed = failed.into_inner().expect("no holder panics");
     failed.sort();
     for (seed, violation, trace_tail) in &failed {
         trace_tail.iter().for_each(|line| println!("    {line}"));
         println!("seed {seed}: {violation}\n  reproduce: {}", reproduce_command(*seed, options));
+    }
+    if let Some(file) = file {
+        file.add(total, failed.iter().map(|(seed, ..)| *seed))?;
     }
     match (failed.len(), options.bug) {
         (0, None) => check_coverage(total, options),
@@ -186,18 +188,6 @@ fn run_process(command: &mut Command, wait: Duration) -> Result<SeedResult> {
         bail!("{}: {}", output.status, said.trim());
     }
     serde_json::from_slice(&output.stdout).context("cannot decode the result of the run")
-}
-
-fn add_counts(path: &Path, total: Coverage) -> Result<()> {
-    let mut sum = match fs::read_to_string(path) {
-        Ok(text) => serde_json::from_str::<Coverage>(&text)
-            .with_context(|| format!("cannot decode the counts in {}", path.display()))?,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Coverage::default(),
-        Err(error) => return Err(error).with_context(|| format!("read {}", path.display())),
-    };
-    sum += total;
-    let text = serde_json::to_string_pretty(&sum)? + "\n";
-    fs::write(path, text).with_context(|| format!("write {}", path.display()))
 }
 
 /// Shows a progress bar if standard error is a terminal.

@@ -5,12 +5,13 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "prints the results of the runs")]
 
 mod campaign;
+mod counts;
 mod detection;
 mod process;
 
 use anyhow::Result;
 use catga_sim::{Failpoint, Log, Nodes, Plan, run};
-use clap::Parser;
+use clap::{Parser, value_parser};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
@@ -18,7 +19,7 @@ use tracing_subscriber::filter::LevelFilter;
 #[derive(Clone, Debug, Parser)]
 pub(crate) struct Options {
     /// Number of seeds to run
-    #[arg(long, default_value_t = 100)]
+    #[arg(long, default_value_t = 100, value_parser = value_parser!(u64).range(1..))]
     seeds: u64,
     /// Number of nodes: 1, or 3 that form a cluster
     #[arg(long, default_value_t = 3, value_parser = nodes)]
@@ -27,7 +28,7 @@ pub(crate) struct Options {
     #[arg(long, conflicts_with_all = ["nodes", "sagas"])]
     workload: bool,
     /// With --workload: the log of all runs
-    #[arg(long, requires = "workload")]
+    #[arg(long, requires = "workload", conflicts_with_all = ["nodes", "sagas"])]
     log: Option<Log>,
     /// Runs only the sagas, sends and schedule of the workload, on Raft
     #[arg(long, conflicts_with = "nodes")]
@@ -36,7 +37,7 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 1)]
     from: u64,
     /// Minimum simulated time of each run, in milliseconds
-    #[arg(long, default_value_t = 10_000)]
+    #[arg(long, default_value_t = 10_000, value_parser = value_parser!(u64).range(..=3_600_000))]
     ticks: u64,
     /// Number of parallel runs; default: one per core
     #[arg(long)]
@@ -49,14 +50,14 @@ pub(crate) struct Options {
     #[arg(long, alias = "planted", value_name = "FILE")]
     #[arg(conflicts_with_all = ["seed", "seeds", "from", "bug"])]
     failpoints: Option<std::path::PathBuf>,
-    /// Adds the coverage of the runs to the counts in this file
-    #[arg(long)]
+    /// Adds the coverage of the runs to the counts in this file, which must be of the same commit and scenario
+    #[arg(long, conflicts_with_all = ["seed", "bug", "failpoints"])]
     counts: Option<std::path::PathBuf>,
     /// Runs one seed in this process and prints its result
     #[arg(long, conflicts_with_all = ["seeds", "from"])]
     seed: Option<u64>,
     /// With --seed: prints the trace
-    #[arg(long, requires = "seed")]
+    #[arg(long, requires = "seed", conflicts_with_all = ["seeds", "from", "failpoints"])]
     lines: bool,
     /// With --seed: prints one line of JSON
     #[arg(long, requires = "seed", hide = true)]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use catga::prelude::*;
 use catga::{FaultCode, Personal};
 
+use super::coverage::Case;
 use super::world::{SECRET, World};
 
 /// The account that is never closed.
@@ -79,6 +80,30 @@ pub(crate) struct Earned {
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Account {
     pub(crate) cents: i64,
+    origin: Origin,
+}
+
+/// Tells whether a state began as a snapshot. It is no part of the state, so all origins are equal.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(from = "()", into = "()")]
+struct Origin {
+    is_snapshot: bool,
+}
+
+impl From<()> for Origin {
+    fn from((): ()) -> Self {
+        Self { is_snapshot: true }
+    }
+}
+
+impl From<Origin> for () {
+    fn from(_: Origin) {}
+}
+
+impl PartialEq for Origin {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 #[aggregate(name = "account", ended = "1s", snapshots)]
@@ -99,7 +124,7 @@ pub(crate) fn name_of(person: u64) -> String {
     format!("{SECRET} {person}")
 }
 
-pub(super) struct Accounts;
+pub(super) struct Accounts(pub(super) Arc<World>);
 
 #[service]
 impl Accounts {
@@ -118,6 +143,8 @@ impl Accounts {
             opened => opened?,
         };
         let before = opened.state().map_or(0, |state| state.cents);
+        let is_snapshot = opened.state().is_some_and(|state| state.origin.is_snapshot);
+        self.0.count(Case::LoadedSnapshot, usize::from(is_snapshot));
         let event = Changed { account, token, change, before, owner, memo: "m".repeat(MEMO_BYTES) };
         if before + event.moved_cents() < 0 {
             return Err(Refused::Overdraft.into());

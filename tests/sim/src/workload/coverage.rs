@@ -49,7 +49,7 @@ cases! {
     ForgottenEvent: "forgotten events", Some(Forgetting);
     IncompleteView: "incomplete views", Some(Forgetting);
     CompactedSegment: "compacted segments", Some(Compaction);
-    StartWithSnapshot: "starts with a snapshot", Some(Snapshots);
+    LoadedSnapshot: "decisions on a snapshot", Some(Snapshots);
     ErasedValue: "erased values", Some(Erasure);
     RestoredBackup: "restored backups", Some(Backups);
     TakenMessage: "messages of inboxes", Some(Bridges);

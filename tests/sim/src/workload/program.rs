@@ -30,7 +30,8 @@ pub(crate) fn add_to(
     database: &Database,
 ) -> Builder {
     let has_tables = world.has(Feature::Tables);
-    let mut builder = builder.tables(database.clone()).service(|_| Accounts);
+    let accounts = Accounts(Arc::clone(world));
+    let mut builder = builder.tables(database.clone()).service(|_| accounts);
     builder = Shop::add_to(builder, world, release);
     builder = match release {
         Release::First => builder.service(move |wiring| first::Wallets {

@@ -18,7 +18,6 @@ use crate::busy_stream::BusyStream;
 use crate::cluster::NODES;
 use crate::single_node::faulty_service;
 use crate::tuning::Tuning;
-use crate::workload::coverage::Case;
 use crate::workload::program;
 
 impl Machine {
@@ -72,9 +71,6 @@ impl Machine {
         self.host.trace().note(format_args!("{} starts {release:?}", self.name()));
         // A replay that diverges within one build pauses its saga.
         self.host.set_build_id(1 + release as u64);
-        let snapshots = format!("{DATA}/views/snapshots");
-        let has_snapshot = self.host.disk().paths().iter().any(|path| path.starts_with(&snapshots));
-        world.count(Case::StartWithSnapshot, usize::from(has_snapshot));
         program::shorten(&mut limits, world);
         let builder =
             program::add_to(builder.limits(limits), world, self.number, release, database);
