@@ -20,7 +20,7 @@ pub use self::encoded::encoded;
 pub use self::read_back::{ReadBack, ReadBackError, read_back, read_back_encoded};
 pub use self::reread::Reread;
 pub use self::value_hash::has_unordered_data;
-use crate::payload_hash;
+use crate::{Decryption, payload_hash};
 
 /// Encodes and decodes payloads. Formats contain field names, so that messages can evolve.
 ///
@@ -48,6 +48,13 @@ pub trait Format: Send + Sync + 'static {
     /// # Errors
     /// When the bytes are malformed or encode no such value.
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError>;
+
+    /// As [`decode`](Self::decode), for bytes that Catga has encoded. They may have personal data.
+    #[doc(hidden)]
+    #[inline]
+    fn decode_stored<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+        Decryption::allow_stored_in(|| Self::decode(bytes))
+    }
 
     /// Appends `value` in an alternative form, which [`decode`](Self::decode) accepts too. Returns false if
     /// there is none. Used for values that do not survive [`encode`](Self::encode) and `decode`.

@@ -130,7 +130,7 @@ impl<T: Serialize + DeserializeOwned> Checkpointed for T {
     }
 
     fn restore_as<F: Format>(bytes: &[u8]) -> Result<Self, DecodeError> {
-        F::decode(bytes)
+        F::decode_stored(bytes)
     }
 
     fn unsaved_struct_as<F: Format>(bytes: &[u8]) -> Option<&'static str> {

@@ -91,7 +91,7 @@ where
     F: Format,
     T: Serialize + DeserializeOwned,
 {
-    let read = F::decode::<T>(bytes).map_err(ReadBackError::Unreadable)?;
+    let read = F::decode_stored::<T>(bytes).map_err(ReadBackError::Unreadable)?;
     if value_hash(&read) == value_hash(value) {
         return Ok(read);
     }

@@ -18,7 +18,7 @@ impl Reread {
     /// # Errors
     /// The message of the format.
     pub fn of<F: Format, T: Wire>(payload: &[u8]) -> Result<Self, String> {
-        let (value, mut bytes) = (F::decode::<T>(payload).map_err(|it| it.0)?, Vec::new());
+        let (value, mut bytes) = (F::decode_stored::<T>(payload).map_err(|it| it.0)?, Vec::new());
         F::encode(&value, &mut bytes).map_err(|it| it.0)?;
         Ok(Self { bytes, omitted: omitted_fields(&value).unwrap_or_default() })
     }

@@ -25,7 +25,7 @@ pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwn
     if let Some(alike) = AlikeVariants::of::<T>() {
         return Some(alike.within);
     }
-    let Probe(short, value) = F::decode::<Probe<T>>(bytes).ok()?;
+    let Probe(short, value) = F::decode_stored::<Probe<T>>(bytes).ok()?;
     if short.is_empty() {
         return None;
     }

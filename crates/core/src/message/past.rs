@@ -27,7 +27,7 @@ pub trait Past: DeserializeOwned + 'static {
     /// is this schema.
     fn reader<E: MadeOf<Self>>(name: &str, schema: u32) -> Option<ReadPast<E>> {
         let matches = name == Self::NAME && schema == Self::VERSION;
-        matches.then_some(|payload| Self::Format::decode::<Self>(payload).map(E::made_of))
+        matches.then_some(|payload| Self::Format::decode_stored::<Self>(payload).map(E::made_of))
     }
 }
 

@@ -125,7 +125,7 @@ impl Person {
     pub fn decrypt<T: Wire, F: Format>(&self, data: &Personal<T, F>) -> Result<T, Fault> {
         let text = self.cipher.decrypt(&self.id.stored, &self.key, &data.encrypted);
         let text = text.map_err(|error| self.fault(&error))?;
-        crate::Decryption::allow_stored_in(|| F::decode(&text)).map_err(|_| {
+        F::decode_stored(&text).map_err(|_| {
             let (id, expected) = (self.id(), type_name::<T>());
             let message = format!("cannot decode data of person `{id}` as `{expected}`");
             Fault::new(FaultCode::Unreadable, message)

@@ -1,6 +1,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Personal;
 use crate::{CurrentCall, Fault, Format, Person, Wire};
@@ -8,14 +9,23 @@ use crate::{CurrentCall, Fault, Format, Person, Wire};
 thread_local! {
     /// The people whose data is decrypted while this thread serializes.
     static CURRENT: RefCell<Option<Decryption>> = const { RefCell::new(None) };
-    static ORIGIN: Cell<Origin> = const { Cell::new(Origin::Program) };
+    static ORIGIN: Cell<Origin> = const { Cell::new(Origin::Unknown) };
 }
+
+/// The values of an unknown origin that this process has deserialized.
+static UNKNOWN_READS: AtomicU64 = AtomicU64::new(0);
 
 /// Where the values come from that a thread deserializes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Origin {
+    /// Such as in a task that the program has spawned.
+    Unknown,
     Program,
     Outside,
+    /// From outside, and accepted.
+    Watched,
+    /// The same, after a value was read.
+    Seen,
     /// From outside, unless Catga reads stored data.
     Mixed,
 }
@@ -32,7 +42,18 @@ impl Drop for FormerOrigin {
 
 /// True if this thread may not deserialize personal data.
 pub(super) fn is_refused() -> bool {
-    ORIGIN.get() != Origin::Program
+    matches!(ORIGIN.get(), Origin::Outside | Origin::Mixed)
+}
+
+/// Notes that this thread has deserialized personal data.
+pub(super) fn note_read() {
+    match ORIGIN.get() {
+        Origin::Watched => ORIGIN.set(Origin::Seen),
+        Origin::Unknown if !CurrentCall::is_set() => {
+            UNKNOWN_READS.fetch_add(1, Ordering::Relaxed);
+        }
+        _ => {}
+    }
 }
 
 /// Decrypts the personal data in a response while it is serialized.
@@ -82,9 +103,22 @@ impl Decryption {
     #[doc(hidden)]
     #[inline]
     pub fn allow_stored_in<R>(read: impl FnOnce() -> R) -> R {
-        let is_mixed = ORIGIN.get() == Origin::Mixed;
-        let _former = is_mixed.then(|| FormerOrigin(ORIGIN.replace(Origin::Program)));
+        let is_open = matches!(ORIGIN.get(), Origin::Unknown | Origin::Mixed);
+        let _former = is_open.then(|| FormerOrigin(ORIGIN.replace(Origin::Program)));
         read()
+    }
+
+    /// Calls `read`, which deserializes a message from outside. The flag is true if it has read personal data.
+    #[doc(hidden)]
+    pub fn watch_in<R>(read: impl FnOnce() -> R) -> (R, bool) {
+        let _former = FormerOrigin(ORIGIN.replace(Origin::Watched));
+        (read(), ORIGIN.get() == Origin::Seen)
+    }
+
+    /// How often this process has deserialized personal data that is neither stored data nor read within a call.
+    #[doc(hidden)]
+    pub fn unknown_reads() -> u64 {
+        UNKNOWN_READS.load(Ordering::Relaxed)
     }
 
     /// Takes the ids of the people whose data was serialized, but who have not been added yet.

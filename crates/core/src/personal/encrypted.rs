@@ -68,7 +68,7 @@ impl<'de, T, F> Deserialize<'de> for Personal<T, F> {
                  encrypt it with `tx.person`",
             ));
         }
-        deserializer.deserialize_any(Read(PhantomData))
+        deserializer.deserialize_any(Read(PhantomData)).inspect(|_| decryption::note_read())
     }
 }
 

@@ -91,8 +91,10 @@ impl StepResult {
     /// When it has another type.
     pub fn answer<F: Format, T: Wire, E: Wire>(self) -> Result<Answer<T, E>, String> {
         let decoded = match self {
-            Self::Reply(reply) => F::decode(&reply).map(Ok),
-            Self::Rejection(error) => F::decode(&error).map(|error| Err(Failure::Domain(error))),
+            Self::Reply(reply) => F::decode_stored(&reply).map(Ok),
+            Self::Rejection(error) => {
+                F::decode_stored(&error).map(|error| Err(Failure::Domain(error)))
+            }
             Self::Fault(fault) => Ok(Err(Failure::Fault(fault))),
             Self::Event(event) => {
                 return Err(format!(

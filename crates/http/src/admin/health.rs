@@ -6,6 +6,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, StatusCode};
 use axum::routing::get;
 use axum::{Json, Router};
+use catga_core::Decryption;
 use catga_runtime::{Finding, Node, NodeState};
 use serde::Serialize;
 
@@ -93,13 +94,21 @@ pub(crate) fn router(
         .route("/livez", get(async move || alive.response(Status::Healthy, Vec::new())))
 }
 
-/// Adds the credentials and the certificate of the server to the node's health, for as long as they are in use.
+/// A WebSocket runs in a task of its own, where no layer can refuse a `Personal`.
+const UNKNOWN_READ: &str = "the program has deserialized a `Personal` outside of a handler, such as in a WebSocket or a \
+     spawned task, and a caller could send the data of any person there; take the plain value from callers, and read \
+     your own stored values with `catga::MessagePack::decode`";
+
+/// Adds the checks of the server to the node's health, for as long as it is in use.
 fn register_checks(node: &Node, access: &Arc<Access>, tls: Option<&Arc<dyn Encryption>>) {
-    let access = Arc::downgrade(access);
+    let (access, reads) = (Arc::downgrade(access), Decryption::unknown_reads());
     node.register_check(move || {
         let access = access.upgrade()?;
         let warnings = access.callers.iter().flat_map(|callers| callers.warnings());
-        Some(warnings.map(|why| Finding::new("credentials-unreadable", why)).collect())
+        let unreadable = warnings.map(|why| Finding::new("credentials-unreadable", why));
+        let unverified = (Decryption::unknown_reads() > reads)
+            .then(|| Finding::new("personal-unverified", UNKNOWN_READ));
+        Some(unreadable.chain(unverified).collect())
     });
     if let Some(tls) = tls.map(Arc::downgrade) {
         node.register_check(move || {

@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use axum::extract::{ConnectInfo, Request};
+use axum::extract::{ConnectInfo, Request, State};
 use axum::http::request::Parts;
 use axum::middleware::{Next, from_fn};
 use axum::response::Response;
-use catga::Personal;
 use catga::prelude::*;
+use catga::{DecodeError, EncodeError, Personal};
 use catga_http::{AuthenticationError, Principal, Routes, get, post};
 use futures_util::StreamExt;
 use tower::ServiceExt;
@@ -144,14 +144,13 @@ fn a_handler_learns_of_a_revocation_within_five_seconds() {
 
 #[tokio::test]
 async fn a_merged_route_takes_no_personal_data_from_a_caller_and_still_reads_stored_data() {
-    use axum::extract::{Json, Path, State};
+    use axum::extract::{Json, Path};
     use axum::http::StatusCode;
     use catga::Format;
     use serde::de::value::{Error, StrDeserializer};
 
-    const STOLEN: &str = r#"{"mail":{"person":"ann","encrypted":"00"}}"#;
     let stored = async |State(node): State<Node>| {
-        let refer = catga::MessagePack::decode::<Refer>(STOLEN.as_bytes()).expect("stored data");
+        let refer = catga::MessagePack::decode::<Refer>(ENCRYPTED.as_bytes()).expect("stored data");
         node.send(refer).await.expect("handled");
     };
     // As `Form` and `Query` read a value.
@@ -167,9 +166,81 @@ async fn a_merged_route_takes_no_personal_data_from_a_caller_and_still_reads_sto
     let node = Catga::builder().service(|_| Clinic).start().await.expect("it starts");
     let router = Routes::new("Clinic").merge(own).into_router(node).expect("routes");
     for path in ["/body", "/form", "/path/encrypted%2000%20ann"] {
-        let got = call(&router, "POST", path, STOLEN).await;
+        let got = call(&router, "POST", path, ENCRYPTED).await;
         assert!(got.status().is_client_error(), "{path}");
         assert!(text(got).await.contains("tx.person"), "{path}");
     }
     assert_eq!(call(&router, "POST", "/stored", "").await.status(), 200);
+}
+
+const ENCRYPTED: &str = r#"{"mail":{"person":"ann","encrypted":"00"}}"#;
+
+/// A format of the program.
+struct OwnJson;
+
+impl catga::Format for OwnJson {
+    const NAME: &'static str = "own";
+
+    fn encode<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+        serde_json::to_writer(out, value).map_err(EncodeError::new)
+    }
+
+    fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+        serde_json::from_slice(bytes).map_err(DecodeError::new)
+    }
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "clinic.admit", reply = Personal<String>, format = OwnJson)]
+struct Admit {
+    mail: Personal<String>,
+}
+
+struct Ward;
+
+#[service]
+impl Ward {
+    async fn admit(&self, cmd: Admit, _saga: &Saga) -> Answer<Personal<String>> {
+        Ok(cmd.mail)
+    }
+}
+
+/// Runs the saga `k`.
+async fn admit(node: &Node) {
+    let admit = <catga::MessagePack as catga::Format>::decode::<Admit>(ENCRYPTED.as_bytes());
+    node.send(admit.expect("stored data")).key("k").await.expect("it ends");
+}
+
+#[tokio::test]
+async fn a_merged_route_reads_the_personal_data_of_a_saga_in_any_format() {
+    let read = async |State(node): State<Node>| {
+        let status = node.saga::<Admit>("k").status().await.expect("it exists");
+        let answer = status.answer_of::<Admit>().expect("it has ended");
+        format!("{} {}", status.input_of::<Admit>().is_ok(), answer.is_ok())
+    };
+    let node = Catga::builder().service(|_| Ward).start().await.expect("it starts");
+    admit(&node).await;
+    let own = Router::new().route("/read", axum::routing::post(read));
+    let router = Routes::new("Ward").merge(own).into_router(node).expect("routes");
+    let read = text(call(&router, "POST", "/read", "").await).await;
+    assert!(read.contains("true true"), "{read}");
+}
+
+#[tokio::test]
+async fn personal_data_that_a_spawned_task_reads_is_a_finding() {
+    // axum runs a WebSocket in such a task.
+    let spawn = async |body: String| {
+        let read = async move { serde_json::from_str::<Refer>(&body).is_ok() };
+        tokio::spawn(read).await.expect("it ends").to_string()
+    };
+    let builder = Catga::builder().service(|_| Ward).service(|_| Clinic);
+    let node = builder.start().await.expect("it starts");
+    let own = Router::new().route("/spawn", axum::routing::post(spawn));
+    let router = Routes::new("Ward").merge(own).into_router(node.clone()).expect("routes");
+    let is_found = || node.health().findings.iter().any(|it| it.code == "personal-unverified");
+    admit(&node).await;
+    call(&router, "POST", "/spawn", r#"{"mail":"ann@example.org"}"#).await;
+    assert!(!is_found(), "stored data and a plain value");
+    assert!(text(call(&router, "POST", "/spawn", ENCRYPTED).await).await.contains("true"));
+    assert!(is_found());
 }

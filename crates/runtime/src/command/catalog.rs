@@ -8,8 +8,8 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use catga_core::saga::{AttemptError, Driver, SagaInfo, StepResult};
 use catga_core::{
-    Context, CurrentCall, Dispatch, EncodedCommand, Envelope, Failure, Fault, Format, Handle,
-    Journalled, Offset, Request, Reread, Slot,
+    Context, CurrentCall, Decryption, Dispatch, EncodedCommand, Envelope, Failure, Fault, Format,
+    Handle, Journalled, Offset, Request, Reread, Slot,
 };
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
@@ -122,11 +122,12 @@ impl Catalog {
             check: |payload| decode::<M>(payload).map(drop),
             reread: Reread::of::<M::Format, M>,
             reread_reply: Reread::of::<M::Format, M::Reply>,
-            rejection: |error| match M::Format::decode::<M::Error>(error) {
+            rejection: |error| match M::Format::decode_stored::<M::Error>(error) {
                 Ok(rejection) => rejection.to_string(),
                 Err(error) => error.to_string(),
             },
-            from_json: |json| match serde_json::from_str::<M>(json) {
+            from_json: |json| match Decryption::allow_stored_in(|| serde_json::from_str::<M>(json))
+            {
                 Ok(command) => EncodedCommand::of(&command),
                 Err(error) => {
                     Err(Fault::invalid(format!("cannot decode the JSON as `{}`: {error}", M::NAME)))
@@ -187,7 +188,7 @@ impl Catalog {
 }
 
 fn decode<M: Request>(payload: &[u8]) -> Result<M, String> {
-    M::Format::decode(payload)
+    M::Format::decode_stored(payload)
         .map_err(|error| format!("cannot decode the stored command `{}`: {error}", M::NAME))
 }
 

@@ -256,7 +256,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 return Execution::Failed(fault);
             }
             if message.is_none() {
-                match M::Format::decode(payload) {
+                match M::Format::decode_stored(payload) {
                     Ok(again) => *message = Some(again),
                     Err(error) => return Execution::Failed(undecodable::<M>(call, &error)),
                 }

@@ -33,11 +33,11 @@ impl CommandSchemas {
             digest: M::Format::digest,
             order: |payload| {
                 let decoded = catch_unwind(|| {
-                    M::Format::decode(payload).map(|it: M| PayloadOrder::of(&it)).ok()
+                    M::Format::decode_stored(payload).map(|it: M| PayloadOrder::of(&it)).ok()
                 });
                 decoded.ok().flatten()
             },
-            completed: |payload| upcast::<M::Format, M>(|it| M::Format::decode(it), payload),
+            completed: |payload| upcast::<M::Format, M>(|it| M::Format::decode_stored(it), payload),
             past_command: |schema, it| upcast_stored::<M, _>(M::past_command, schema, it),
             past_reply: |schema, it| upcast_stored::<M, _>(M::past_reply, schema, it),
             unversioned_reply: unversioned_reply::<M>,
@@ -132,14 +132,14 @@ pub(crate) fn unversioned<F: Format, T: Wire>(
     if readers.is_empty() {
         return Ok(payload.clone());
     }
-    readers.push(F::decode);
+    readers.push(F::decode_stored);
     let payload: &[u8] = payload;
     readers.retain(|read| decodes(*read, payload));
     let readings = readers.into_iter().map(|read| upcast::<F, T>(read, payload));
     let readings: Result<Vec<_>, _> = readings.collect();
     let mut readings = readings.map_err(|why| format!("cannot be upcast: {why}"))?;
     readings.dedup_by_key(|reading| {
-        let order = F::decode::<T>(reading).map_or(0, |value| tuple_order(&value));
+        let order = F::decode_stored::<T>(reading).map_or(0, |value| tuple_order(&value));
         (F::digest(reading), order)
     });
     match &readings[..] {

@@ -53,7 +53,7 @@ pub(super) fn check_retry<M: Request>(node: &NodeContext, message: Option<&M>, p
 
 #[cold]
 pub(super) fn shape_of<M: Request>(payload: &[u8]) -> PayloadShape {
-    let message = M::Format::decode::<M>(payload).ok();
+    let message = M::Format::decode_stored::<M>(payload).ok();
     PayloadShape {
         has_unordered_data: message.as_ref().is_none_or(catga_core::has_unordered_data),
         orders: message.as_ref().map_or([0; 2], |it| [list_order(it), tuple_order(it)]),

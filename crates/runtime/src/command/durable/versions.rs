@@ -129,8 +129,8 @@ impl CommandVersions {
         };
         let payload = payload.map_err(unreadable)?;
         match outcome.refused {
-            true => Err(Failure::Domain(M::Format::decode(&payload).map_err(undecodable)?)),
-            false => Ok(M::Format::decode(&payload).map_err(undecodable)?),
+            true => Err(Failure::Domain(M::Format::decode_stored(&payload).map_err(undecodable)?)),
+            false => Ok(M::Format::decode_stored(&payload).map_err(undecodable)?),
         }
     }
 

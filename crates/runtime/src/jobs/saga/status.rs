@@ -216,7 +216,7 @@ impl SagaStatus {
         let (payload, schema) = self.encoded_input.clone();
         CommandSchemas::of::<C>()
             .payload_of(&StoredCommand { name: C::NAME.to_owned(), schema, payload })
-            .and_then(|input| C::Format::decode(&input).map_err(|error| error.to_string()))
+            .and_then(|input| C::Format::decode_stored(&input).map_err(|error| error.to_string()))
             .map_err(|error| Fault::new(FaultCode::Unreadable, message(error)))
     }
 

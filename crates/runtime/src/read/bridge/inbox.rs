@@ -9,10 +9,12 @@ use catga_core::{Command, Context, Decryption, EncodedCommand, StreamName, panic
 use super::MapError;
 use super::cloud_event::{context_of, type_of};
 use super::identity::MessageKey;
-use crate::StartFault;
+use crate::base::context::NodeContext;
+use crate::base::incidents;
 use crate::base::message_type::MessageType;
 use crate::command::admission::check_key_retention;
 use crate::command::catalog::Catalog;
+use crate::{Finding, StartFault};
 
 /// The reserved category of the offsets of inboxes, and of the streams of their failed messages.
 const CATEGORY: &str = "catga.inbox";
@@ -35,7 +37,8 @@ pub struct Inbox {
     pub(super) source: Source,
     mappings: Vec<CommandMapping>,
     ignores_others: bool,
-    trusts_personal: bool,
+    /// None unless the program has decided.
+    trusts_personal: Option<bool>,
     /// True if ids are idempotency keys.
     pub(super) deduplicates: bool,
     pub(super) allows_missing_ids: bool,
@@ -52,8 +55,10 @@ struct CommandMapping {
     map: Box<Map>,
 }
 
-/// The flag is true if the message may have personal data.
-type Map = dyn Fn(&BrokerMessage, bool) -> Result<Option<EncodedCommand>, MapError> + Send + Sync;
+/// Deserializes within [`Inbox::read`], and encodes the command.
+type Map = dyn Fn(&Inbox, &NodeContext, &BrokerMessage) -> Result<Option<EncodedCommand>, MapError>
+    + Send
+    + Sync;
 
 impl Inbox {
     /// An inbox without commands. The journal stores its offsets and dead letters under `name`, which no subscriber
@@ -66,7 +71,7 @@ impl Inbox {
             source,
             mappings: Vec::new(),
             ignores_others: false,
-            trusts_personal: true,
+            trusts_personal: None,
             allows_missing_ids: false,
             key_retention: None,
             principal: None,
@@ -115,7 +120,14 @@ impl Inbox {
     /// outbox of this cluster writes to the source: a producer could send the data of any person, and a response would
     /// decrypt it.
     pub fn refuse_personal(self) -> Self {
-        Self { trusts_personal: false, ..self }
+        Self { trusts_personal: Some(false), ..self }
+    }
+
+    /// Declares that only an outbox of this cluster writes to the source, so that its messages may have an encrypted
+    /// [`Personal`](catga_core::Personal). By default the inbox accepts such a message, and the health has the finding
+    /// `personal-unverified`.
+    pub fn trust_personal(self) -> Self {
+        Self { trusts_personal: Some(true), ..self }
     }
 
     /// Sets the principal of its commands. By default they have none, since message headers are not trusted.
@@ -128,9 +140,8 @@ impl Inbox {
         is_by_type: bool,
         map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
     ) -> Self {
-        let map = Box::new(move |message: &BrokerMessage, is_trusted: bool| {
-            let command =
-                if is_trusted { map(message) } else { Decryption::refuse_in(|| map(message)) };
+        let map = Box::new(move |inbox: &Self, node: &NodeContext, message: &BrokerMessage| {
+            let command = inbox.read(node, || map(message));
             let encoded = command?.as_ref().map(EncodedCommand::of).transpose();
             encoded.map_err(|fault| fault.message().into())
         });
@@ -161,6 +172,7 @@ impl Inbox {
     /// The command of `message`; none if the message is ignored.
     pub(crate) fn command_of(
         &self,
+        node: &NodeContext,
         message: &BrokerMessage,
     ) -> Result<Option<EncodedCommand>, String> {
         // Fails even with `ignore_others`, since the type of the message is unknown.
@@ -179,7 +191,7 @@ impl Inbox {
                 continue;
             }
             let message = if *is_by_type { typed } else { message };
-            let mapped = catch_unwind(AssertUnwindSafe(|| map(message, self.trusts_personal)))
+            let mapped = catch_unwind(AssertUnwindSafe(|| map(self, node, message)))
                 .unwrap_or_else(
                     |panic| Err(format!("panicked: {}", panic_message(&*panic)).into()),
                 );
@@ -196,6 +208,25 @@ impl Inbox {
                 Err("it has no type, and the inbox has no command for such messages".to_owned())
             }
         }
+    }
+
+    /// Calls `map`, and refuses or reports the personal data that it deserializes.
+    fn read<R>(&self, node: &NodeContext, map: impl FnOnce() -> R) -> R {
+        if self.trusts_personal == Some(false) {
+            return Decryption::refuse_in(map);
+        }
+        let (mapped, has_personal) = Decryption::watch_in(map);
+        if has_personal && self.trusts_personal.is_none() {
+            let message = format!(
+                "inbox `{}` has accepted an encrypted `Personal`, and a producer could send the data of any person; \
+                 call `Inbox::trust_personal` if only your own outbox writes to its source, and else \
+                 `Inbox::refuse_personal`",
+                self.name
+            );
+            let finding = Finding::new("personal-unverified", message);
+            incidents::warn(node, finding.with("inbox", self.name));
+        }
+        mapped
     }
 
     /// The idempotency key of `message`; none if it has no id, or the inbox does not deduplicate.

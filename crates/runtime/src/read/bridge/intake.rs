@@ -103,7 +103,7 @@ impl Intake<'_> {
         let message = completed.as_ref().unwrap_or(&binary);
         let item = |stage: &'static str| (stage, &origin.name, &message.body[..]);
         let mapped = match work.begin(item("map")) {
-            Ok(_attempt) => inbox.command_of(message),
+            Ok(_attempt) => inbox.command_of(&commands.node, message),
             Err(crashed) => Err(crashed.to_string()),
         };
         let Some(mut command) = mapped.transpose() else { return Ok(MessageOutcome::Ignored) };

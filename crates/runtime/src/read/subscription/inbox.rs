@@ -85,7 +85,7 @@ pub(super) async fn retry_failed_message(
             (Some(message), _) => {
                 // An earlier release has kept it without these attributes.
                 let message = message.with_attributes_of_other_bindings().unwrap_or(message);
-                if let Some(command) = inbox.command_of(&message)? {
+                if let Some(command) = inbox.command_of(&commands.node, &message)? {
                     let context = &inbox.context_of(&message);
                     let effect = MessageEffect { handlers, context, origin, key: None, writes };
                     return effect.run(&command).await.map_err(|error| error.to_string());

@@ -20,5 +20,6 @@ pub(super) fn has_added_field<F: Format, T: Wire>(read: ReadPast<T>, payload: &[
         F::encode(&Value::Map(fields), &mut changed).is_ok()
             && reading(read, &changed) == Some(as_past)
     };
-    reading(F::decode, payload) == Some(F::digest(payload)) && (0..fields.len()).any(is_skipped)
+    reading(F::decode_stored, payload) == Some(F::digest(payload))
+        && (0..fields.len()).any(is_skipped)
 }
