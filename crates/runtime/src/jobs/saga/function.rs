@@ -12,6 +12,7 @@ use catga_core::StreamName;
 use catga_core::saga::{Action, Driver, RequestId, SagaInfo, StepRequest, StepResult};
 use catga_journal::failpoints::Failpoint;
 
+use self::drops::DropTrials;
 use self::shifts::ChangedInputs;
 use super::id_names::IdNames;
 use super::instance::Instance;
@@ -59,8 +60,7 @@ pub(super) struct Function {
     result_before_new: Option<u32>,
     /// The step whose result a trial does not get.
     withheld: Option<u32>,
-    /// The number of such trials of this function.
-    drop_trials: u8,
+    drop_trials: DropTrials,
     stream: StreamName,
     names: BTreeSet<String>,
     /// True if this build planned all steps, so a replay must request all of them again.
@@ -116,7 +116,7 @@ impl Function {
             latest_result: None,
             result_before_new: None,
             withheld: None,
-            drop_trials: 0,
+            drop_trials: DropTrials::default(),
             stream: stream.clone(),
             names: BTreeSet::new(),
             is_same_build: false,

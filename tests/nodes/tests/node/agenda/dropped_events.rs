@@ -105,3 +105,32 @@ fn an_event_that_is_kept_used_named_or_not_awaited_again_is_no_finding() {
     let answers = [ok("ab"), ok("c"), ok("c"), ok("c"), ok("ac"), REFUSED];
     assert_eq!(outcomes, answers.map(|answer| (answer, false)));
 }
+
+/// Gets `rounds` pairs of events that each need a replay, and then drops an event.
+async fn drop_after_pairs(saga: &Saga, rounds: u64) -> Reply {
+    saga.sleep(MINUTE).await;
+    for round in 0..=rounds {
+        let second = if round < rounds { "y" } else { "never" };
+        let both = pin!(join(saga.next::<Noted>("x"), saga.next::<Noted>(second)));
+        select(both, saga.next::<Noted>("stop")).await;
+    }
+    Ok(saga.next::<Noted>("x").await?.text)
+}
+
+#[test]
+fn the_search_for_dropped_events_goes_on_or_says_that_it_has_ended() {
+    let findings = |number| {
+        run(1, async |host| {
+            let function = function!(|saga, _, rounds| drop_after_pairs(saga, rounds).await);
+            let app = TestApp::start(&host, function).await;
+            app.transact(move |tx| _ = tx.send(Flow { number })).await.expect("sent");
+            let pairs = (0..number).flat_map(|_| ["x", "y"]);
+            for book in pairs.chain(["x", "stop"]) {
+                app.publish(book, "").await;
+            }
+            app.pass(2 * MINUTE).await;
+            ["saga-event-dropped", "saga-events-unchecked"].map(|code| app.finds(code))
+        })
+    };
+    assert_eq!([20, 100].map(findings), [[true, false], [false, true]]);
+}

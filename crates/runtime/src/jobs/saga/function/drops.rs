@@ -5,10 +5,27 @@ use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::incidents;
 use crate::command::catalog::Catalog;
+use crate::jobs::saga::instance::STEPS_MAX;
 use crate::jobs::saga::run_history::RunHistory;
 
-/// The most trials after one start of a function. Each is a replay.
-const TRIALS_MAX: u8 = 8;
+/// The trials that a run of any length gets after one start of its function. Each is a replay.
+const TRIALS_MIN: usize = 8;
+
+/// The cost of the trials after one start of a function. A limit keeps it from growing with the square of the steps.
+#[derive(Debug, Default)]
+pub(super) struct DropTrials {
+    count: usize,
+    steps: usize,
+}
+
+impl DropTrials {
+    /// Counts a trial of `steps`. False beyond [`TRIALS_MIN`] trials and the steps of the longest run.
+    fn admit(&mut self, steps: usize) -> bool {
+        self.count += 1;
+        self.steps += steps;
+        self.count <= TRIALS_MIN || self.steps <= STEPS_MAX
+    }
+}
 
 impl Function {
     /// Replays the function without the event of the wait `number`. It is a finding if the function then drops that
@@ -20,10 +37,18 @@ impl Function {
         number: u32,
     ) {
         let plan = &history.step(number).plan;
-        if plan.name.is_some() || self.drop_trials == TRIALS_MAX {
+        if plan.name.is_some() {
             return;
         }
-        self.drop_trials += 1;
+        if !self.drop_trials.admit(history.steps.len()) {
+            let message = format!(
+                "saga {} may have dropped a future that had got the event `{}` of {}, and its run is too long to \
+                 check that; call `saga.again` after fewer rounds, or give the wait a name",
+                self.stream, plan.operation, plan.target
+            );
+            let finding = Finding::new("saga-events-unchecked", message);
+            return incidents::warn(node, finding.with("command", &history.began.input.name));
+        }
         let Ok(mut trial) = Self::new(catalog, &self.stream, history, self.stand_ins.build())
         else {
             return;
