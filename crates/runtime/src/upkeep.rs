@@ -3,6 +3,7 @@
 pub(crate) mod backup;
 pub(crate) mod compaction;
 pub(crate) mod engine_upgrade;
+pub(crate) mod new_journal;
 pub(crate) mod people;
 pub(crate) mod retention;
 pub(crate) mod single_node_upgrade;

@@ -91,6 +91,7 @@ impl Committer {
         effect.events = events;
         effect.conditions = conditions;
         effect.metadata = metadata(context);
+        self.node.check_metadata(&effect);
         effect
     }
 

@@ -36,12 +36,7 @@ impl EngineUpgrade {
             };
             let (members, engine) = (peers.members(), commands.node.journal.engine());
             if let Some(to) = next_version(&members, engine) {
-                tracing::info!(
-                    from = engine.active,
-                    to,
-                    "all members support a newer engine version: activating it"
-                );
-                self.commit(Directive::RaiseEngine { to }).await;
+                self.activate(to).await;
             } else if engine.active >= CLOSES_SESSIONS
                 && let Some(node) = absent.expired(
                     &commands.node.journal.nodes(),
@@ -53,6 +48,13 @@ impl EngineUpgrade {
                 self.commit(Directive::CloseSession { node: node.to_string() }).await;
             }
         }
+    }
+
+    /// Tries once to activate the version `to`.
+    pub(super) async fn activate(&self, to: u32) {
+        let from = self.0.node.journal.engine().active;
+        tracing::info!(from, to, "all members support a newer engine version: activating it");
+        self.commit(Directive::RaiseEngine { to }).await;
     }
 
     /// Commits `directive` once; the next check tries again if that fails.
@@ -75,7 +77,7 @@ impl EngineUpgrade {
 }
 
 /// The newest version that all members support, if it is newer than the active one.
-fn next_version(members: &[MemberStatus], engine: EngineVersions) -> Option<u32> {
+pub(super) fn next_version(members: &[MemberStatus], engine: EngineVersions) -> Option<u32> {
     let common = members.iter().map(|member| member.engine_version).min()?;
     let common = if Failpoint::RulesTooEarly.is_active() { engine.supported } else { common };
     Some(common.min(engine.supported)).filter(|to| *to > engine.active)

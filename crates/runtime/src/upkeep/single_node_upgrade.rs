@@ -6,6 +6,7 @@ use catga_core::{Context, Fault, StreamName, Timestamp};
 use catga_engine::{Directive, RecordWrite, Verdict};
 use prost::Message;
 
+use super::new_journal::is_new;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::command::commit::InternalEffect;
@@ -41,7 +42,7 @@ impl SingleNodeUpgrade {
     }
 
     /// Activates the version before the first command.
-    pub(crate) async fn of_new_journal(self) {
+    pub(super) async fn of_new_journal(self) {
         if let Err(fault) = self.activate().await {
             tracing::warn!(%fault, "cannot activate the engine version of this build; trying again");
         }
@@ -67,6 +68,9 @@ impl SingleNodeUpgrade {
     /// The remaining time of the trial. Starts a new trial if there is none or it was interrupted.
     async fn remaining(&self) -> Result<Duration, Fault> {
         let commands = &self.0;
+        if is_new(&*commands.node.journal).await {
+            return Ok(Duration::ZERO);
+        }
         let supported = commands.node.journal.engine().supported;
         let key = StreamName::new("catga.engine", "trial");
         let now_ms = commands.node.host.wall_ms();

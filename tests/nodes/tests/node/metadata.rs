@@ -4,7 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{DataDir, EventMeta, OnDisk, TraceContext};
+use catga::{Builder, DataDir, EventMeta, OnDisk, TraceContext};
+use catga_tests::TestCluster;
 use catga_tests::shop::StockAdded;
 
 #[derive(Command, Serialize, Deserialize)]
@@ -68,6 +69,14 @@ impl Notes {
     }
 }
 
+fn notes() -> Builder {
+    Catga::builder().service(|n| Notes { origins: n.projection() })
+}
+
+fn finds_dropped(node: &Node) -> bool {
+    node.health().findings.iter().any(|finding| finding.code == "metadata-dropped")
+}
+
 /// Writes a checkpoint after each few entries, so that the history is read from its files.
 async fn start(dir: &Path, engine: u32) -> Node {
     let data = DataDir::new(dir)
@@ -75,8 +84,7 @@ async fn start(dir: &Path, engine: u32) -> Node {
         .checkpoint_interval(Duration::ZERO)
         .log_kept_bytes(0)
         .engine_version_max(engine);
-    let builder = Catga::builder().service(|n| Notes { origins: n.projection() });
-    builder.data_dir(data).start().await.expect("it starts")
+    notes().data_dir(data).start().await.expect("it starts")
 }
 
 /// Writes a note as a caller with all metadata, and returns the origin that it should have.
@@ -129,7 +137,10 @@ async fn metadata_of_a_command_stays_in_the_history() {
 async fn former_engine_version_keeps_the_correlation_alone() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = start(dir.path(), 3).await;
+    node.send(Write { note: "of nobody".to_owned() }).await.expect("it is written");
+    assert!(!finds_dropped(&node));
     let Origin { note, correlation, .. } = write(&node, "a").await;
+    assert!(finds_dropped(&node));
     let expected = Origin { note, correlation, ..Origin::default() };
     assert_eq!(origin(&node, "a").await, expected, "as every member of a cluster keeps it");
     node.shutdown().await;
@@ -137,5 +148,35 @@ async fn former_engine_version_keeps_the_correlation_alone() {
     let node = start(dir.path(), catga::ENGINE_VERSION).await;
     assert_eq!(origin(&node, "a").await, expected);
     assert_eq!(node.cluster().status().engine.active, 3);
+    node.shutdown().await;
+}
+
+#[test]
+fn the_first_command_of_a_new_cluster_keeps_its_metadata() {
+    for is_on_server in [false, true] {
+        catga_testkit::run(1, async |test| {
+            let cluster = match is_on_server {
+                true => TestCluster::on_server(&test, 1, 3),
+                false => TestCluster::on_raft(&test, 1, 3),
+            };
+            let first_command = async |number: usize| {
+                let node = cluster.start(number, notes()).await;
+                let expected = write(&node, &number.to_string()).await;
+                assert_eq!(origin(&node, &expected.note).await, expected);
+                assert!(!finds_dropped(&node));
+                node
+            };
+            futures_util::future::join_all((0..3).map(first_command)).await;
+        });
+    }
+}
+
+#[tokio::test]
+async fn a_journal_is_still_new_after_a_start_that_has_only_opened_a_session() {
+    let dir = tempfile::tempdir().expect("a directory");
+    start(dir.path(), 1).await.shutdown().await;
+    let node = start(dir.path(), catga::ENGINE_VERSION).await;
+    let expected = write(&node, "a").await;
+    assert_eq!(origin(&node, "a").await, expected);
     node.shutdown().await;
 }

@@ -3,15 +3,20 @@
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode};
-use catga_engine::FORGETS_EVENTS;
+use catga_engine::{Effect, FORGETS_EVENTS};
 
 use super::NodeContext;
+use crate::Finding;
+use crate::base::incidents;
 
 /// The first engine version that guarantees support for the agenda.
 const HAS_AGENDA: u32 = 4;
 
-/// How long a command waits for a version. A new cluster proposes it within a second, and slow disks may
-/// need 4 s to commit it.
+/// The first engine version whose histories keep the caller, the tenant and the cause of a command.
+const KEEPS_METADATA: u32 = 4;
+
+/// How long a command waits for a version. The leader proposes it within a second after the last upgrade, and slow
+/// disks may need 4 s to commit it.
 const ACTIVATION_WAIT: Duration = Duration::from_secs(6);
 
 /// A feature that a member with an older build would get wrong.
@@ -44,6 +49,28 @@ impl NodeContext {
     pub(crate) async fn wait_for(&self, feature: Feature, until: Duration) {
         let until = until.min(self.host.now() + ACTIVATION_WAIT);
         let _ = self.deadlines.by(until, self.activated(feature)).await;
+    }
+
+    /// Reports it if the events of `effect` will lose their caller, tenant or cause.
+    #[inline]
+    pub(crate) fn check_metadata(&self, effect: &Effect) {
+        let of = &effect.metadata;
+        if (of.principal.is_some() || of.tenant.is_some() || of.causation.is_some())
+            && !effect.events.is_empty()
+            && self.journal.engine().active < KEEPS_METADATA
+        {
+            self.report_dropped_metadata();
+        }
+    }
+
+    #[cold]
+    fn report_dropped_metadata(&self) {
+        let message = format!(
+            "events were recorded without their caller, tenant and cause, which need engine version \
+             {KEEPS_METADATA}; upgrade all members and unset ENGINE_VERSION_MAX. A single process activates it a \
+             day after its upgrade"
+        );
+        incidents::warn(self, Finding::new("metadata-dropped", message));
     }
 
     /// Fails if the journal or any member does not support the agenda.

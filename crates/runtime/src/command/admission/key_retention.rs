@@ -24,7 +24,7 @@ pub(crate) fn key_retention_ms(context: &Context) -> u64 {
 }
 
 /// Rejects the command `name` if its key would not be remembered for `time`. Waits briefly for the engine version,
-/// which a new cluster activates within a second.
+/// which a cluster activates within a second after its last upgrade.
 pub(super) async fn admit_key_retention(
     node: &NodeContext,
     name: &str,

@@ -45,6 +45,7 @@ impl Committer {
         effect.directive = directive;
         effect.answer = cause.as_ref().map(Cause::to_answer).unwrap_or_default();
         effect.metadata = metadata(context);
+        self.node.check_metadata(&effect);
         let until = self.node.host.now().saturating_add(self.node.limits.deadline);
         let verdict =
             if self.forwarder.balancer.is_balanced_follower() && effect.directive.is_none() {

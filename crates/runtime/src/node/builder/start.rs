@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use catga_core::{Layer, NodeName, Offset, ReadLevel};
+use catga_core::{Layer, NodeName, ReadLevel};
 use catga_host::{BoxFuture, Deadlines, Environment, Host, StopSignals, TokioHost};
 use catga_telemetry::NodeTracer;
 use futures_util::future::{Either, select};
@@ -24,9 +24,9 @@ use crate::jobs::sends::stage;
 use crate::node::health::keep_checking;
 use crate::read::projector::resume;
 use crate::read::tables::open as open_tables;
+use crate::upkeep::new_journal::activate_version;
 use crate::upkeep::people::{check_root_keys, erase_again};
 use crate::upkeep::retention::{Readers, Retention, withdraw_report};
-use crate::upkeep::single_node_upgrade::SingleNodeUpgrade;
 use crate::{Backend, Limits, Node, Parts, Rehearsal, StartError, StartFault};
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
@@ -217,7 +217,6 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             followers: Default::default(),
             error_texts: ErrorTexts::new(journal.clone(), person_cipher.clone()),
         });
-        let is_new = journal.applied().get() == Offset::ZERO;
         let own = (is_balanced.then(|| assembly.announcement()), assembly.release());
         let commands = match Commands::open(context, own, person_cipher, stage).await {
             Ok(commands) => commands,
@@ -227,17 +226,15 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
                 return Err(journal_fault(fault));
             }
         };
-        if let Some(upgrade) = SingleNodeUpgrade::of(&commands).filter(|_| is_new) {
-            upgrade.of_new_journal().await;
-        }
-        let people = async {
+        let prepared = async {
+            Box::pin(activate_version(&commands)).await?;
             check_root_keys(&commands).await?;
             match &data_dir {
                 Some(dir) => erase_again(&commands, &*host.files(), dir).await,
                 None => Ok(()),
             }
         };
-        if let Err(fault) = people.await {
+        if let Err(fault) = prepared.await {
             deadlines_task.abort();
             journal.shutdown().await;
             return Err(journal_fault(fault));

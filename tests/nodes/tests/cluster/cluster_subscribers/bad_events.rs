@@ -143,7 +143,7 @@ fn next_owner_makes_the_remaining_attempts_and_keeps_the_order_of_the_stream() {
         shop.cluster.log().elect(Some(1));
         shop.probe.fail_only([]);
         assert_eq!(shop.shipped_in_the_end(&host, 3).await, [3, 1, 2]);
-        assert_eq!(shop.nodes[1].health().degraded, [""; 0]);
+        shop.assert_recovered(1);
     });
 }
 

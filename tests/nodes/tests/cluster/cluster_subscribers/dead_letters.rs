@@ -55,7 +55,7 @@ fn dead_letter_parks_later_events_of_its_stream() {
         assert_eq!(shop.shipped_in_the_end(&host, 5).await, [3, 1, 2, 4, 5]);
         assert_eq!(shop.letters("ship").await, []);
         assert_eq!(shop.probe.derived_max(), 1, "a retry derives the same, too");
-        assert_eq!(shop.nodes[0].health().degraded, [""; 0]);
+        shop.assert_recovered(0);
     });
 }
 

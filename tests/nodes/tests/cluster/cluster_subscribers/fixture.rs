@@ -39,6 +39,12 @@ impl ParcelShop {
         self.nodes[node].send(order).await.expect("ordered");
     }
 
+    /// The only finding is that of the first engine version, which keeps no cause of a subscriber's events.
+    pub(crate) fn assert_recovered(&self, node: usize) {
+        let findings = self.nodes[node].health().findings;
+        assert_eq!(findings.iter().map(|it| it.code).collect::<Vec<_>>(), ["metadata-dropped"]);
+    }
+
     pub(crate) async fn shipped(&self) -> Vec<u64> {
         let asked = self.nodes[2].ask(GetParcelHistory).level(ReadLevel::Linearizable);
         asked.await.expect("a ledger").shipped

@@ -1,0 +1,87 @@
+//! Activates the engine version of a new journal before its first command, which would otherwise lose its metadata.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode, Offset, SessionId};
+use catga_engine::FIRST_ENGINE_VERSION;
+use catga_journal::Journal;
+
+use super::engine_upgrade::{EngineUpgrade, next_version};
+use super::single_node_upgrade::SingleNodeUpgrade;
+use crate::command::Commands;
+use crate::{MemberState, MemberStatus};
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long a start waits for an unreachable member, whose version may only be unknown.
+const UNREACHABLE_WAIT: Duration = Duration::from_secs(6);
+
+/// True if the journal has the first engine version, and has recorded nothing but sessions.
+pub(super) async fn is_new(journal: &dyn Journal) -> bool {
+    if journal.engine().active != FIRST_ENGINE_VERSION {
+        return false;
+    }
+    for offset in 1..=journal.applied().get().0 {
+        let outcome = journal.outcome(Offset(offset)).await;
+        if !outcome.is_ok_and(|it| it.message_id.session == SessionId::default()) {
+            return false;
+        }
+    }
+    true
+}
+
+/// Ready once a new journal has the version that all members support.
+///
+/// # Errors
+/// When no leader activates it within `limits.start_wait`.
+pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fault> {
+    let (node, journal) = (&commands.node, &*commands.node.journal);
+    let Some(peers) = &node.peers else {
+        if let Some(upgrade) = SingleNodeUpgrade::of(commands)
+            && is_new(journal).await
+        {
+            upgrade.of_new_journal().await;
+        }
+        return Ok(());
+    };
+    let is_older = |member: &MemberStatus| {
+        member.engine_version == FIRST_ENGINE_VERSION && member.state != MemberState::Unreachable
+    };
+    let is_due = || {
+        let engine = journal.engine();
+        engine.active == FIRST_ENGINE_VERSION
+            && engine.supported > engine.active
+            && !peers.members().iter().any(is_older)
+    };
+    // A node without a session has a full journal, and serves only reads.
+    if !commands.ids.has_session() || !is_due() || !is_new(journal).await {
+        return Ok(());
+    }
+    let began = node.host.now();
+    while is_due() {
+        if let Some(fault) = journal.failure() {
+            return Err(fault);
+        }
+        let waited = node.host.now().saturating_sub(began);
+        match next_version(&peers.members(), journal.engine()) {
+            None if waited >= UNREACHABLE_WAIT => break,
+            Some(_) if waited >= node.limits.start_wait => {
+                let message = format!(
+                    "no leader has activated the engine version of the new cluster within {:?}; make sure that a \
+                     majority of its members is running",
+                    node.limits.start_wait
+                );
+                return Err(Fault::new(FaultCode::LogUnavailable, message));
+            }
+            Some(to) if node.leads() => EngineUpgrade(commands.clone()).activate(to).await,
+            _ => {}
+        }
+        let (applied, until) = (journal.applied(), node.host.now() + CHECK_INTERVAL);
+        let next = applied.get().next();
+        if is_due() && node.deadlines.by(until, applied.reach(next)).await == Ok(false) {
+            return Err(Fault::new(FaultCode::LogUnavailable, "the journal is closed"));
+        }
+    }
+    Ok(())
+}
