@@ -152,6 +152,22 @@ fn workload_passes_its_audit_under_faults() {
 }
 
 #[test]
+fn workload_names_the_faults_that_it_leaves_out() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut command = Command::new(PROGRAM);
+    command.args("--workload --segment-kib 32 --minutes 0 --clients 4 --dir".split(' '));
+    for program in ["mkfs.ext4", "strace"] {
+        std::os::unix::fs::symlink("/bin/false", dir.path().join(program)).expect("a link");
+    }
+    let output = command.arg(dir.path()).env("PATH", dir.path()).output().expect("it runs");
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{output:?}");
+    for fault in ["power cuts", "slow disks"] {
+        assert!(said.contains(&format!("{fault} were left out: ")), "{said}");
+    }
+}
+
+#[test]
 fn soak_measures_each_resource_of_each_node() {
     let (code, said, counts) = shop("--soak --minutes 0", &json!({}));
     assert_eq!(code, Some(0), "{said}");
