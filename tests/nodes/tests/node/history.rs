@@ -429,6 +429,13 @@ fn a_node_that_is_behind_skips_nothing_of_a_backward_page() {
         let rest = backwards(behind).resume(first.next);
         assert!(rest.page(10).await.expect_err("it is cut off").is_retryable());
         cluster.heal();
-        assert_eq!(rest.page(10).await.expect("it catches up").events.len(), 2);
+        // The node refuses reads until a quorum confirms its leader again.
+        let mut count = None;
+        let is_read = async || {
+            count = rest.page(10).await.ok().map(|page| page.events.len());
+            count.is_some()
+        };
+        catga_testkit::Wait::secs(60).until_async("it catches up", is_read).await;
+        assert_eq!(count, Some(2));
     });
 }
