@@ -5,7 +5,7 @@ use std::sync::Arc;
 use catga_core::{Fault, FaultCode, Offset};
 use catga_host::{BoxFuture, Host};
 use catga_journal::{
-    Backup, BackupError, Backups, Journal, LogLimits, MemoryLog, Replica, WholeBackup,
+    Backup, BackupError, Backups, ErasedPeople, Journal, LogLimits, MemoryLog, Replica, WholeBackup,
 };
 use futures_util::future::join_all;
 
@@ -122,7 +122,12 @@ pub fn back_up_stopped<'a>(
         let log =
             |applier| std::future::ready(Ok(MemoryLog::open(node, applier, LogLimits::default())));
         let replica = Replica::open(Arc::clone(host), replica, log).await?;
-        let backup = replica.backup(into, Offset::ZERO).await;
+        let backup = async {
+            let erased = ErasedPeople::updated(&*host.files(), into.dir(), &*replica).await?;
+            let into = if erased.ids().next().is_some() { into.with_erased(erased) } else { into };
+            replica.backup(into, Offset::ZERO).await
+        };
+        let backup = backup.await;
         replica.shutdown().await;
         dir.release();
         backup.map_err(backup_fault)

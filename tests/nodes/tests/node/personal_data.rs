@@ -251,3 +251,27 @@ fn each_node_decrypts_until_any_node_erases() {
         }
     });
 }
+
+#[test]
+fn the_backup_of_a_stopped_node_lists_the_erased_people() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_server(&test, 1, 1);
+        let builder = Catga::builder().personal_data(RootKeys::parse(OLD).expect("a key"));
+        let builder = builder.service(|n| Customers { names: n.projection(), people: n.people() });
+        let node = cluster.start(0, builder).await;
+        rename(&node, 17, NAME).await.expect("renamed");
+        let first = Which::Number(node.backup("/backups").await.expect("a backup").number);
+        node.people().erase(&17_u64, "a letter").await.expect("erased");
+        node.shutdown().await;
+        cluster.power_cycle(0).await;
+
+        let host: std::sync::Arc<dyn catga_host::Host> = cluster.host(0).clone();
+        let owner = catga_tape::DataDir::owner(&*host.files(), Path::new("/data"));
+        let (application, name) = owner.expect("readable").expect("an owner");
+        let options = catga_tape::Options::new(application, name).with_data_dir(Path::new("/data"));
+        let into = catga::Backups::new("/backups");
+        catga_tape::back_up_stopped(&host, &options, into).await.expect("a backup");
+        let restored = catga::tools::restore_on(&host, "/backups", first, "/new", "node1").await;
+        assert_eq!(restored.expect("restored").erased_people, ["17"]);
+    });
+}

@@ -14,7 +14,7 @@ use crate::base::error_texts::ANY_PERSON;
 
 /// The event that records the creation of a person's key. Scanning for it lists all people.
 pub(crate) const ADDED: &str = "catga.person.added";
-pub(crate) const ERASED: &str = "catga.person.erased";
+const ERASED: &str = catga_journal::ErasedPeople::EVENT;
 
 /// The value of the record of a person.
 #[derive(Clone, PartialEq, Message)]

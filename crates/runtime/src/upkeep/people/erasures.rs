@@ -6,14 +6,10 @@ use std::path::Path;
 use catga_core::{Fault, FaultCode};
 use catga_host::Files;
 use catga_journal::segment::SegmentError;
-use catga_journal::{BackupError, Backups, ErasedPeople, Filter};
+use catga_journal::{BackupError, Backups, ErasedPeople};
 
 use crate::command::Commands;
-use crate::command::people::keys::{ERASED, RecordedPerson, person_erased, person_of};
-
-const ERASURES: Filter = Filter::Names(&[ERASED]);
-
-const PAGE: usize = 500;
+use crate::command::people::keys::{RecordedPerson, person_erased};
 
 /// Adds the erased people to the next backup in `into`.
 pub(crate) async fn with_erased(
@@ -23,15 +19,8 @@ pub(crate) async fn with_erased(
     if commands.people.person_cipher().is_err() {
         return Ok(into);
     }
-    let (journal, incarnation) = (&commands.node.journal, commands.node.journal.incarnation());
-    let mut list = ErasedPeople::read_or_rebuild(&*commands.node.host.files(), into.dir())?;
-    let (mut ids, mut after) = (Vec::new(), list.upto(incarnation));
-    while after < journal.applied().get() {
-        let page = journal.page(after, &ERASURES, PAGE).await?;
-        ids.extend(page.events.iter().filter_map(person_of).map(str::to_owned));
-        after = page.upto;
-    }
-    list.extend(ids, (incarnation, after));
+    let (files, journal) = (commands.node.host.files(), &*commands.node.journal);
+    let list = ErasedPeople::updated(&*files, into.dir(), journal).await?;
     Ok(into.with_erased(list))
 }
 

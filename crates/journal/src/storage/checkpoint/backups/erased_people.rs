@@ -2,11 +2,12 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
-use catga_core::Offset;
+use catga_core::{Offset, person_record};
 use catga_host::Files;
 use prost::Message;
 
 use crate::storage::segment::{FileKind, SegmentError, read_whole, write_whole};
+use crate::{BackupError, Filter, Journal};
 
 /// The name of the list, in a directory of backups and in a restored data directory.
 pub(super) const ERASED_PEOPLE: &str = "erased-people";
@@ -36,6 +37,32 @@ struct ListMessage {
 }
 
 impl ErasedPeople {
+    /// The name of the event that records an erasure, in the stream of its person.
+    pub const EVENT: &str = "catga.person.erased";
+
+    /// The list in `dir`, with the later erasures that `journal` has applied.
+    ///
+    /// # Errors
+    /// When the list or the history cannot be read.
+    pub async fn updated(
+        files: &dyn Files,
+        dir: &Path,
+        journal: &dyn Journal,
+    ) -> Result<Self, BackupError> {
+        const PAGE: usize = 500;
+        let (mut list, incarnation) = (Self::read_or_rebuild(files, dir)?, journal.incarnation());
+        let (category, mut after) = (person_record(""), list.upto(incarnation));
+        while after < journal.applied().get() {
+            let page = journal.page(after, &Filter::Names(&[Self::EVENT]), PAGE).await?;
+            let streams = page.events.iter().map(|event| event.meta.stream.as_str());
+            let ids = streams.filter_map(|stream| stream.strip_prefix(category.as_str()));
+            list.ids.extend(ids.map(str::to_owned));
+            after = page.upto;
+        }
+        list.position = (incarnation, after);
+        Ok(list)
+    }
+
     /// Reads the list in `dir`; empty if there is none.
     ///
     /// # Errors
