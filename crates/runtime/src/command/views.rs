@@ -9,8 +9,7 @@ use std::sync::Arc;
 use catga_core::Offset;
 use catga_journal::Watermark;
 
-use self::guard::GuardedViews;
-pub(crate) use self::guard::{Gaps, Guard, ViewReach};
+pub(crate) use self::guard::{Gaps, Guard, GuardedViews, ViewReach};
 pub(crate) use self::tags::DeclaredTags;
 pub(crate) use self::void_guards::Decider;
 use crate::base::race::yield_now;

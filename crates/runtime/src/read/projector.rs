@@ -60,7 +60,7 @@ pub(crate) struct Projector {
     cell: Arc<dyn ErasedProjection>,
     /// Everything up to here is folded. Closed when the projection is quarantined.
     pub(crate) folded: Arc<Watermark>,
-    provenance: Arc<Provenance>,
+    pub(crate) provenance: Arc<Provenance>,
     /// Set before it runs, if the node stores checkpoints.
     checkpointer: Arc<OnceLock<Arc<Checkpointer>>>,
 }

@@ -12,7 +12,7 @@ mod statements;
 mod trials;
 
 use std::panic::catch_unwind;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use catga_core::{
     EventVisitor, Fault, Offset, Projection, RecordedEvent, Stream, StreamEvent, StreamPlace,
@@ -56,7 +56,7 @@ pub(crate) struct Provenance {
     /// False if the view is complete without forgotten events.
     needs_forgotten: bool,
     /// What the view lacks. It is stored in the proof, so it lasts until the view is rebuilt.
-    lacks: OnceLock<String>,
+    pub(crate) lacks: Arc<OnceLock<String>>,
     /// Why a rebuild might give another state than the stored one. It is stored too, and lasts until the view is
     /// rebuilt or the program accepts it.
     doubt: Mutex<Option<String>>,
@@ -108,7 +108,7 @@ macro_rules! provenance {
             accept: $view::ACCEPT,
             forgotten: ForgottenEvents::of(&types.categories),
             needs_forgotten: $view::NEEDS_FORGOTTEN,
-            lacks: OnceLock::new(),
+            lacks: Arc::default(),
             doubt: Mutex::default(),
         }
     }};

@@ -80,7 +80,7 @@ pub(crate) struct TableState {
     /// The position that the database must reach even without rows: for a new proof, for retention, or since queries wait
     /// for it after the database has lost its newest transactions.
     least: AtomicU64,
-    provenance: Arc<Provenance>,
+    pub(crate) provenance: Arc<Provenance>,
     /// As of `folded`.
     dead_letters: Mutex<Arc<DeadLetters>>,
     /// How another program has changed the rows.

@@ -27,7 +27,7 @@ use crate::command::sends::{Cause, CurrentJob, SendOrigin, cause_of_call};
 use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::queues::EffectDecision;
 use crate::command::streams::{boundary_writes, not_ended};
-use crate::command::views::{Decider, Guard};
+use crate::command::views::{Decider, Guard, GuardedViews};
 
 /// Why an attempt proposes no effect.
 enum Unproposed {
@@ -50,6 +50,8 @@ struct ProposedEffect {
     /// The subjects of the conditions of the handler, in order. Joined conditions follow them.
     conditions: Box<[Subject]>,
     decision: Option<EffectDecision>,
+    /// True if its tags must be unused, since the handler has read an incomplete view.
+    distrusts_views: bool,
 }
 
 impl<S, E, H> DurableDispatch<S, E, H> {
@@ -132,7 +134,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 });
             }
         };
-        let ProposedEffect { pending, conditions, decision } = proposed;
+        let ProposedEffect { pending, conditions, decision, distrusts_views } = proposed;
         let verdict = commands
             .committer
             .wait_for_verdict(call, pending)
@@ -154,6 +156,11 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             }
             Ok(Verdict::Conflict { condition, .. }) if condition as usize >= conditions.len() => {
                 Execution::Failed(changed_meanwhile())
+            }
+            Ok(Verdict::Conflict { condition, .. })
+                if distrusts_views && matches!(conditions[condition as usize], Subject::Tag(_)) =>
+            {
+                Execution::Failed(GuardedViews::incomplete_view())
             }
             Ok(Verdict::Conflict { at, condition }) => {
                 return Err(Conflict::on(&conditions, condition as usize, at, reader.ran_ahead()));
@@ -201,6 +208,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             staged.sends.clear();
             staged.boundaries.clear();
         }
+        let distrusts_views =
+            requires_tag && self.views.guarded.distrust_incomplete(views.1, &mut staged);
         self.views.guarded.check_caused(&commands.node, decider, &staged);
         let limit = commands.node.limits.answer_bytes;
         let events = staged.events.iter().map(|event| event.payload.len());
@@ -273,6 +282,6 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let attempt = effect.attempt;
         let pending = commands.committer.propose(call, effect)?;
         let decision = reader.pass_on(attempt, changed, staged.states);
-        Ok(ProposedEffect { pending, conditions, decision })
+        Ok(ProposedEffect { pending, conditions, decision, distrusts_views })
     }
 }

@@ -29,6 +29,8 @@ const LAST_BIT: usize = 62;
 struct AllViews {
     numbered: Vec<Arc<Watermark>>,
     tables: Vec<(ViewSet, Arc<dyn Gaps>)>,
+    /// Each view, with a text that is set once it lacks forgotten events.
+    lacks: Vec<(ViewSet, Arc<OnceLock<String>>)>,
     /// The tags of each view, and those of the declared aggregates, which count for all services.
     tags: Vec<(Option<ViewSet>, DeclaredTags)>,
     void_guards: Arc<Mutex<VoidGuards>>,
@@ -118,13 +120,31 @@ impl GuardedViews {
         if may_have_missed {
             // The age of what it has read is unknown. If a tag was ever used, the handler runs again, and is covered.
             self.set.fetch_or(read.0, Ordering::Relaxed);
-            for condition in conditions {
-                if let Condition::TagQuiet { after, .. } = condition {
-                    *after = Offset::ZERO;
-                }
-            }
+            require_unused(conditions);
         }
         Ok(true)
+    }
+
+    /// Lets an attempt that has `read` an incomplete view record something only under tags that no event has ever had.
+    /// Returns true if that applies.
+    pub(crate) fn distrust_incomplete(&self, read: ViewSet, staged: &mut Staged) -> bool {
+        let mut views = self.all.get().into_iter().flat_map(|all| &all.lacks);
+        let applies = views.any(|(view, lacks)| view.0 & read.0 != 0 && lacks.get().is_some())
+            && !(staged.events.is_empty() && staged.sends.is_empty());
+        if applies {
+            require_unused(&mut staged.conditions);
+        }
+        applies
+    }
+
+    /// The fault of a handler whose guard relies on an incomplete view.
+    #[cold]
+    pub(crate) fn incomplete_view() -> Fault {
+        Fault::new(
+            FaultCode::ProjectionQuarantined,
+            "the handler has read a view that lacks forgotten events, so `Tx::require` cannot guard its decision; \
+             `/health` names the view",
+        )
     }
 
     /// Reports a handler that records something under a tag which matches no event, and notes its
@@ -205,6 +225,14 @@ impl GuardedViews {
     }
 }
 
+fn require_unused(conditions: &mut [Condition]) {
+    for condition in conditions {
+        if let Condition::TagQuiet { after, .. } = condition {
+            *after = Offset::ZERO;
+        }
+    }
+}
+
 fn report(node: &NodeContext, finding: Finding) {
     if node.incidents.report(finding.clone(), node.host.now()) {
         tracing::error!("{finding}");
@@ -240,6 +268,11 @@ impl ViewReach {
         let set = self.add_view(folded);
         self.added.tables.push((set, gaps));
         set
+    }
+
+    /// Notes the text that is set once `view` lacks forgotten events.
+    pub(crate) fn add_lacks(&mut self, view: ViewSet, lacks: Arc<OnceLock<String>>) {
+        self.added.lacks.push((view, lacks));
     }
 
     /// Notes the tags of a `view`, or of an aggregate.

@@ -80,10 +80,11 @@ impl Wiring {
         P::visit_events(&mut self.namesakes);
         let cell = Arc::new(ViewCell::new(P::default()));
         let projector = Projector::new(cell.clone());
-        let folded = projector.folded.clone();
+        let (folded, lacks) = (projector.folded.clone(), projector.provenance.lacks.clone());
         self.projectors.push(projector);
         self.cells.insert::<P, _>((cell.clone(), folded.clone()));
         let set = self.views.add_view(&folded);
+        self.views.add_lacks(set, lacks);
         self.views.add_tags(Some(set), DeclaredTags::of(P::visit_events));
         View::over(cell).noted_as(set)
     }
@@ -118,6 +119,7 @@ impl Wiring {
             }
         };
         let set = self.views.add_table(&table.folded, table.clone());
+        self.views.add_lacks(set, table.provenance.lacks.clone());
         self.views.add_tags(Some(set), DeclaredTags::of(T::visit_events));
         Table::over(table).noted_as(set)
     }

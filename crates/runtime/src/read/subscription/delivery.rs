@@ -20,7 +20,7 @@ use crate::command::sends::names::check_replaced;
 use crate::command::sends::{Cause, SendOrigin};
 use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::{boundary_writes, not_ended};
-use crate::command::views::Decider;
+use crate::command::views::{Decider, GuardedViews};
 
 /// What a run of the subscriber has staged; none if there is nothing to commit.
 pub(super) type Handled = Result<Option<Staged>, DeliveryError>;
@@ -191,6 +191,9 @@ async fn handle_with_tx(
     let decider = Decider::delivery(subscription.name, event.meta.message_id);
     if has_tags {
         subscription.views.guarded.check_tags(&commands.node, (decider, read), &mut staged);
+        if subscription.views.guarded.distrust_incomplete(read, &mut staged) {
+            return Ok(Err(failed(GuardedViews::incomplete_view())));
+        }
     }
     subscription.views.guarded.check_caused(&commands.node, decider, &staged);
     let (added, mut records) = people_added(&staged.people);
