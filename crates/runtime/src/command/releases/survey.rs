@@ -31,6 +31,10 @@ const TRANSFER_WAIT: Duration = Duration::from_secs(5);
 /// The maximum backoff after a failed transfer. The backoff equals the time for which transfers have been failing.
 const TRANSFER_PAUSE_MAX: Duration = Duration::from_secs(30);
 
+/// The least time between two transfers that succeed. A stand-in that is to be removed returns the leadership, and the
+/// new leader must keep it long enough to remove that member.
+const TRANSFER_SPACING: Duration = Duration::from_secs(2);
+
 struct FailedTransfer {
     /// When the first attempt began.
     since: Duration,
@@ -45,6 +49,8 @@ struct Survey<'a> {
     /// The stand-ins that have not taken the leadership in `term`. They still hold schemas back.
     failed: BTreeMap<NodeName, FailedTransfer>,
     term: u64,
+    /// The earliest time of the next transfer.
+    transfer_at: Duration,
 }
 
 impl ReleaseGate {
@@ -55,8 +61,9 @@ impl ReleaseGate {
         else {
             return;
         };
-        let (silent_since, failed) = Default::default();
-        let mut survey = Survey { gate: &self, peers: &**peers, silent_since, failed, term: 0 };
+        let (silent_since, failed, term, transfer_at) = Default::default();
+        let mut survey =
+            Survey { gate: &self, peers: &**peers, silent_since, failed, term, transfer_at };
         let changes = self.node.journal.leadership_changes();
         while !changes.is_closed() {
             // Read before the leadership, so that no change in between is missed.
@@ -162,13 +169,15 @@ impl Survey<'_> {
             self.failed.get(&peer.name).map_or(Duration::ZERO, |it| it.retry_at)
         };
         let next = stand_ins.iter().min_by_key(|peer| due(peer))?;
-        (due(next) <= self.gate.node.host.now()).then_some(next)
+        (due(next).max(self.transfer_at) <= self.gate.node.host.now()).then_some(next)
     }
 
     async fn transfer(&mut self, to: &NodeName) -> Duration {
         let gate = self.gate;
         let (why, began) = (gate.releases.reason_to_yield(), gate.node.host.now());
         tracing::info!(%to, why, "transferring the leadership");
+        // Set first, since a change of the leader cancels the round.
+        self.transfer_at = began + TRANSFER_SPACING;
         let transfer = self.peers.change(MembershipChange::Lead(to.clone()));
         let error = match timeout(&*gate.node.host, TRANSFER_WAIT, transfer).await {
             Ok(Ok(())) => return INTERVAL,
@@ -177,6 +186,7 @@ impl Survey<'_> {
         };
         tracing::warn!(%to, why, error, "cannot transfer the leadership");
         let now = gate.node.host.now();
+        self.transfer_at = now;
         let since = self.failed.get(to).map_or(began, |failed| failed.since);
         // The backoff protects commands from delays, and an outdated leader runs no commands.
         let pause = match gate.releases.outdated() {

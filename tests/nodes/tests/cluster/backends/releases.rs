@@ -85,6 +85,16 @@ fn a_newer_node_returns_the_leadership_and_says_what_it_holds_back() {
 }
 
 #[test]
+fn the_last_older_node_can_be_removed_although_it_leads() {
+    run(2, async |host| {
+        let fleet = Fleet::new(&host, Log::Raft, WHOLE).start_all([0, 1, 1]).await;
+        assert_leadership_rests(&fleet, 0).await;
+        fleet.node(1).cluster().remove(name(0)).await.expect("it is removed");
+        fleet.wait_until_written(1, 1).await;
+    });
+}
+
+#[test]
 fn another_older_node_takes_over_from_a_killed_leader() {
     for log in LOGS {
         run(3, async |host| {
