@@ -76,6 +76,14 @@ pub(super) fn clear(agenda: &Agenda) {
     agenda.commands.sends.correct(agenda.commands.sends.get(), 0);
 }
 
+impl Agenda {
+    /// True if sagas cannot run until an operator lets them. Only the leader knows that of restored ones.
+    pub(crate) fn has_held_jobs(&self) -> bool {
+        self.commands.node.supervisor.is_held()
+            || self.warnings().census.iter().any(|finding| finding.code == HELD.0)
+    }
+}
+
 impl Census {
     async fn take(agenda: &Agenda) -> Result<Self, Fault> {
         let (journal, mut census) = (&*agenda.commands.node.journal, Self::default());

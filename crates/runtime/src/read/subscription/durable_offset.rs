@@ -3,10 +3,11 @@
 use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
 
-use super::Subscription;
 use super::cursor::{Cursor, EventPosition};
 use super::progress::read_queue;
 use super::records::RecordKeys;
+use super::{Subscription, recorded_subscribers};
+use crate::command::Commands;
 use crate::read::read_upto::read_upto;
 
 impl Subscription {
@@ -38,6 +39,27 @@ impl Subscription {
         };
         read_upto(journal, (cursor.upto, needed), &Filter::Names(self.events), is_read).await
     }
+}
+
+/// The cursors in the journal of the subscribers that are not `own`, and that no balanced node runs. Nobody knows their
+/// events, so a hand-over may need all later ones.
+pub(crate) async fn ownerless_cursors(
+    commands: &Commands,
+    own: &[String],
+) -> Result<Vec<(String, Offset)>, Fault> {
+    let (journal, balance) = (&*commands.node.journal, commands.balancer.balance.as_ref());
+    let mut cursors = Vec::new();
+    for name in recorded_subscribers(journal).await? {
+        if own.contains(&name) || balance.is_some_and(|it| it.directory.has_subscriber(&name)) {
+            continue;
+        }
+        let keys = RecordKeys::of(&name);
+        if let Some(record) = journal.record(&keys.cursor).await? {
+            let stored = keys.decode_cursor(&record.value).unwrap_or_default();
+            cursors.push((name, stored.cursor.upto));
+        }
+    }
+    Ok(cursors)
 }
 
 /// The streams of which `subscriber` has a dead letter or a parked event.

@@ -15,6 +15,7 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::unreadable;
 use crate::command::streams::retention_queue::RetentionQueue;
+use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::saga::event::ANSWERED;
 use crate::jobs::saga::{receipts_before, saga_needing};
@@ -35,6 +36,8 @@ const WARN_AFTER: Duration = Duration::from_hours(7 * 24);
 /// The conditions that block retention.
 struct Holds {
     forgets_events: bool,
+    /// A held saga cannot begin its next wait, which would protect its event.
+    has_held_jobs: bool,
     members: Vec<(String, ReaderProgress)>,
     /// The conditions that no report has changed. A member that restarts withdraws its report.
     reports_unchanged: Writes,
@@ -58,7 +61,7 @@ impl Retention {
         own: &ReaderProgress,
     ) -> Result<u32, Fault> {
         let commands = &*self.agenda.commands;
-        let (holds, now_ms) = (Holds::read(commands, own).await?, own.at_ms);
+        let (holds, now_ms) = (Holds::read(&self.agenda, own).await?, own.at_ms);
         let (mut entries, mut batch) = (queues.due(commands, now_ms), Batch::default());
         let (mut held, mut overdue, mut example) = (0_u32, 0_u64, None);
         while let Some(entry) = entries.next().await? {
@@ -94,7 +97,8 @@ impl Retention {
 }
 
 impl Holds {
-    async fn read(commands: &Commands, own: &ReaderProgress) -> Result<Self, Fault> {
+    async fn read(agenda: &Agenda, own: &ReaderProgress) -> Result<Self, Fault> {
+        let commands = &*agenda.commands;
         let mut members = vec![(commands.node.name.to_string(), own.clone())];
         let others = commands.node.peers.as_ref().map(|peers| peers.members()).unwrap_or_default();
         let mut reports_unchanged = Writes::default();
@@ -115,6 +119,7 @@ impl Holds {
         }
         Ok(Self {
             forgets_events: commands.node.has(Feature::Forgetting),
+            has_held_jobs: agenda.has_held_jobs(),
             members,
             reports_unchanged,
             dead_letters,
@@ -127,6 +132,9 @@ impl Holds {
             return Some(format!(
                 "engine version {FORGETS_EVENTS} is not active; upgrade all members"
             ));
+        }
+        if self.has_held_jobs && entry.queue == RetentionQueue::Streams {
+            return Some("jobs are held, and a saga may still need it; let them run".to_owned());
         }
         if let Some(subscriber) = self.dead_letters.get(&entry.stream) {
             return Some(format!(

@@ -7,7 +7,7 @@ use super::Demand;
 use super::progress::ReaderProgress;
 use crate::command::Commands;
 use crate::read::projector::Projector;
-use crate::read::subscription::Subscription;
+use crate::read::subscription::{Subscription, ownerless_cursors};
 use crate::read::tables::TableState;
 
 /// The projectors, tables and subscriptions of this node.
@@ -32,6 +32,14 @@ impl Readers {
                 (progress.upto, progress.slowest) = (upto.0, format!("{kind} `{name}`"));
             }
         };
+        let cluster_wide = self.subscriptions.iter().filter(|it| it.is_cluster_wide());
+        let subscribers: Vec<_> = cluster_wide.map(|it| it.name().to_owned()).collect();
+        // Before the other cursors, since a hand-over moves one of these there.
+        if commands.node.runs_here() {
+            for (name, upto) in ownerless_cursors(commands, &subscribers).await? {
+                note("subscriber without an owner", &name, upto);
+            }
+        }
         for projector in &self.projectors {
             let upto = projector.checkpoint_upto(needed, &commands.node.host, journal).await?;
             if !Failpoint::ForgetsBeforeViews.is_active() {
@@ -50,8 +58,7 @@ impl Readers {
                 note("subscriber", subscription.name(), upto);
             }
         }
-        let cluster_wide = self.subscriptions.iter().filter(|it| it.is_cluster_wide());
-        progress.subscribers = cluster_wide.map(|it| it.name().to_owned()).collect();
+        progress.subscribers = subscribers;
         Ok(progress)
     }
 }

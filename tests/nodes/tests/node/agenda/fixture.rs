@@ -239,6 +239,18 @@ impl TestApp {
         self.node = Some(started.expect("the node starts"));
     }
 
+    /// Restarts on the newest backup in `/backups`.
+    pub(crate) async fn restore(&mut self) {
+        let name = self.node().name().to_string();
+        self.power_cut().await;
+        let host: Arc<dyn Host> = self.host.clone();
+        let which = catga::tools::Which::Latest;
+        let restored = catga::tools::restore_on(&host, "/backups", which, "/restored", name);
+        restored.await.expect("restored");
+        self.dir = Some("/restored");
+        self.restart().await;
+    }
+
     /// Restarts with another build.
     pub(crate) async fn release(&mut self, function: Function) {
         self.host.set_build_id(self.host.build_id().unwrap_or_default() + 1);

@@ -145,6 +145,24 @@ pub(crate) async fn app_on_disk(host: &Arc<VirtualHost>) -> TestApp {
     app
 }
 
+/// A data directory whose frequent checkpoints seal many segments.
+pub(crate) fn small_segments() -> catga::DataDir {
+    let data = catga::DataDir::new("/data").history_segment_bytes(4096);
+    data.checkpoint_bytes(2048).checkpoint_interval(Duration::ZERO)
+}
+
+pub(crate) fn compacting_often() -> catga::Limits {
+    let mut limits = catga::Limits::default();
+    limits.compaction_interval = MINUTE;
+    limits
+}
+
+/// The file of a compacted segment has its generation after a dash.
+pub(crate) fn has_compacted_segment(host: &VirtualHost) -> bool {
+    let mut paths = host.disk().paths().into_iter().map(|path| path.display().to_string());
+    paths.any(|path| path.ends_with(".history") && path.contains('-'))
+}
+
 /// Runs each change, and returns the reply or the fault of the last one.
 pub(crate) async fn change(node: &Node, purse: u32, ops: &[Op]) -> Result<(u64, u64), FaultCode> {
     let (last, first) = ops.split_last().expect("a change");

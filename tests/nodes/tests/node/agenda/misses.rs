@@ -1,5 +1,7 @@
 //! Readers that hold nothing up, and get to events after these are forgotten.
 
+use catga_host::Host;
+
 use crate::agenda::fixture::*;
 use crate::agenda::ledger::Op::*;
 use crate::agenda::ledger::*;
@@ -55,31 +57,93 @@ fn a_saga_that_begins_to_wait_after_its_event_is_forgotten_is_counted() {
 }
 
 #[test]
-fn subscribers_that_a_release_has_left_out_are_counted_when_they_return() {
+fn a_subscriber_that_a_release_has_left_out_keeps_its_events_until_it_is_removed() {
     fn with_auditors(builder: catga::Builder) -> catga::Builder {
         with_ledger(builder).service(|_| Auditors::default())
     }
+    async fn restart(app: &mut TestApp, configure: fn(catga::Builder) -> catga::Builder) {
+        app.node().shutdown().await;
+        app.configure = configure;
+        app.restart().await;
+    }
     run(1, async |host| {
         let mut app = app_on_disk(&host).await;
-        let mut restart = async |configure: fn(catga::Builder) -> catga::Builder, ops: &[Op]| {
-            app.node().shutdown().await;
-            app.configure = configure;
-            app.restart().await;
-            if !ops.is_empty() {
-                change(app.node(), 1, ops).await.expect("changed");
-            }
-            app.pass(3 * MINUTE).await;
-            misses(app.node())
+        restart(&mut app, with_auditors).await;
+        change(app.node(), 1, &[Create, Fill(1)]).await.expect("filled");
+        app.pass(3 * MINUTE).await;
+        restart(&mut app, with_ledger).await;
+        change(app.node(), 1, &[Fill(1), End]).await.expect("ended");
+        app.pass(3 * MINUTE).await;
+        assert_eq!(versions(app.node(), 1).await, [1, 2, 3, 4]);
+        app.node().remove_subscriber("audit").await.expect("removed");
+        app.pass(3 * MINUTE).await;
+        assert_eq!(versions(app.node(), 1).await, [4]);
+
+        // The cursor of `each = "node"` holds nothing up.
+        restart(&mut app, with_auditors).await;
+        app.pass(MINUTE).await;
+        assert_eq!(misses(app.node()), [r#"{kind="subscriber",name="display"} 1"#]);
+        let reasons = app.node().health().degraded.concat();
+        assert!(reasons.contains("subscriber `display` has missed"), "{reasons}");
+    });
+}
+
+#[test]
+fn a_restored_saga_keeps_its_event_while_it_is_held() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| {
+            saga.sleep(5 * SECOND).await;
+            saga.next::<Filled>(&1_u32).await?;
+            ok("got")
+        });
+        let mut app = app_on_disk(&host).await;
+        app.release(function).await;
+        app.begin().await;
+        change(app.node(), 1, &[Create, Fill(1), End]).await.expect("ended");
+        app.node().backup("/backups").await.expect("a backup");
+        app.restore().await;
+        app.pass(5 * MINUTE).await;
+        app.node().resume_restored().await.expect("resumed");
+        assert_eq!(app.answer().await, ok("got"));
+        app.pass(3 * MINUTE).await;
+        assert_eq!(versions(app.node(), 1).await, [3]);
+    });
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Pages(u64);
+
+#[projection(name = "pages")]
+impl Pages {
+    fn noted(&mut self, _event: &Noted) {
+        self.0 += 1;
+    }
+}
+
+#[test]
+fn a_projection_is_not_counted_for_compacted_events_of_other_categories() {
+    run(1, async |host| {
+        let mut app = app(&host).await;
+        app.power_cut().await;
+        let start = async || {
+            let data = small_segments();
+            let builder = app.builder().limits(compacting_often()).data_dir(data).service(|n| {
+                n.projection::<Pages>();
+                Auditors::default()
+            });
+            builder.start().await.expect("it starts")
         };
-        assert_eq!(restart(with_auditors, &[Create, Fill(1)]).await, [""; 0]);
-        assert_eq!(restart(with_ledger, &[Fill(1), End]).await, [""; 0]);
-        assert_eq!(
-            restart(with_auditors, &[]).await,
-            [r#"{kind="subscriber",name="audit"} 1"#, r#"{kind="subscriber",name="display"} 1"#]
-        );
-        for name in ["audit", "display"] {
-            let reasons = app.node().health().degraded.concat();
-            assert!(reasons.contains(&format!("subscriber `{name}` has missed")), "{reasons}");
-        }
+        let node = start().await;
+        node.send(note("first")).await.expect("noted");
+        node.shutdown().await;
+        host.power_cut().await;
+        let node = start().await;
+        change(&node, 1, &[Create, Fill(100), Fill(100), Fill(100), End]).await.expect("ended");
+        change(&node, 2, &[Create, Fill(100), Fill(100)]).await.expect("filled");
+        host.sleep(10 * MINUTE).await;
+        assert!(has_compacted_segment(&host));
+        host.power_cut().await;
+        let counted = misses(&start().await).concat();
+        assert!(!counted.contains("projection"), "{counted}");
     });
 }

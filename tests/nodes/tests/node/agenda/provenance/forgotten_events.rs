@@ -44,8 +44,9 @@ impl Opened {
 fn a_compaction_of_events_that_a_view_does_not_fold_is_no_finding() {
     run(1, async |host| {
         let start = async || {
-            let data = catga::DataDir::new("/data").history_segment_bytes(4096);
-            let builder = Catga::builder().host(host.clone()).data_dir(data).service(|n| {
+            let data = small_segments();
+            let builder = Catga::builder().host(host.clone()).limits(compacting_often());
+            let builder = builder.data_dir(data).service(|n| {
                 n.projection::<Opened>();
                 Ledger::default()
             });
@@ -61,6 +62,7 @@ fn a_compaction_of_events_that_a_view_does_not_fold_is_no_finding() {
         change(&node, 2, &[Fill(100), Fill(100)]).await.expect("filled");
         host.sleep(10 * MINUTE).await;
         assert_eq!(versions(&node, 1).await, [302]);
+        assert!(has_compacted_segment(&host));
         host.power_cut().await;
         assert_eq!(findings(&start().await), [""; 0]);
     });
