@@ -7,6 +7,7 @@ mod panics;
 mod registry;
 mod side_effects;
 mod slot;
+mod unkeyed_calls;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,6 +21,8 @@ use self::side_effects::{TrackSideEffects, is_command};
 #[doc(hidden)]
 pub use self::side_effects::{count_call, count_side_effects};
 pub use self::slot::{IN_PLACE_BYTES, Slot};
+#[doc(hidden)]
+pub use self::unkeyed_calls::UnkeyedCalls;
 use crate::{
     Answer, Call, Context, CurrentCall, Delivery, Envelope, Failure, Fault, FaultCode, FieldFaults,
     Grants, Handle, JobHandle, Layer, Message, Outcome, Plain, Report, Request, Scope, Service,

@@ -41,7 +41,7 @@ pub use dispatch::{
     TypeMap, check, deliver_recorded, handler_panicked, panic_message,
 };
 #[doc(hidden)]
-pub use dispatch::{count_call, count_side_effects};
+pub use dispatch::{UnkeyedCalls, count_call, count_side_effects};
 pub use effect::{AttemptId, Condition, NewEvent};
 pub use event::{
     Boundary, EventFile, EventMeta, EventSample, EventShape, EventVisitor, FoldError,

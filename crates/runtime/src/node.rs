@@ -125,6 +125,7 @@ impl Node {
     pub async fn publish<E: Event>(&self, event: E) -> Result<(), Fault> {
         self.0.context.lifecycle.check_call()?;
         catga_core::count_side_effects(1);
+        catga_core::UnkeyedCalls::note_publication();
         if E::EPHEMERAL {
             return self.0.registry.publish(&event).await.map_err(|errors| {
                 let reasons: Vec<_> = errors.iter().map(ToString::to_string).collect();

@@ -111,7 +111,7 @@ impl Delivery {
     }
 
     /// A key that all attempts of this delivery share, and no other delivery has. External systems can use it
-    /// to ignore repeated requests.
+    /// to ignore repeated requests. An ephemeral event has no identity, so all its deliveries have the same key.
     pub fn idempotency_key(&self) -> String {
         match &self.meta {
             Some(meta) => format!("{}:{}:{}", self.subscriber, meta.position, meta.index),

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use catga_core::saga::{AttemptError, Driver, SagaInfo, StepResult};
 use catga_core::{
-    Context, CurrentCall, Decryption, Dispatch, EncodedCommand, Envelope, Failure, Fault, Format,
-    Handle, Journalled, Offset, Request, Reread, Slot,
+    Context, CurrentCall, Decryption, Dispatch, DomainError, EncodedCommand, Envelope, Failure,
+    Fault, Format, Handle, Journalled, Offset, RejectionKind, Request, Reread, Slot, panic_message,
 };
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
@@ -66,6 +67,8 @@ pub(crate) struct CatalogEntry {
     pub(crate) reread_reply: Reader,
     /// Describes an encoded rejection.
     pub(crate) rejection: fn(&[u8]) -> String,
+    /// True if an encoded rejection is of the kind `Forbidden`.
+    pub(crate) is_forbidden: fn(&[u8]) -> bool,
     /// Encodes a command from the JSON of an operator.
     pub(crate) from_json: fn(&str) -> Result<EncodedCommand, Fault>,
 }
@@ -126,6 +129,10 @@ impl Catalog {
                 Ok(rejection) => rejection.to_string(),
                 Err(error) => error.to_string(),
             },
+            is_forbidden: |error| {
+                let rejection = M::Format::decode_stored::<M::Error>(error);
+                rejection.is_ok_and(|it| it.kind() == RejectionKind::Forbidden)
+            },
             from_json: |json| match Decryption::allow_stored_in(|| serde_json::from_str::<M>(json))
             {
                 Ok(command) => EncodedCommand::of(&command),
@@ -149,19 +156,24 @@ impl Catalog {
         command: &StoredCommand,
     ) -> Result<(&CatalogEntry, Bytes), String> {
         let entry = self.get(&command.name)?;
-        let payload = entry.schemas.payload_of(command)?;
-        (entry.check)(&payload).map(|()| (entry, payload))
+        let checked = catch_unwind(AssertUnwindSafe(|| {
+            let payload = entry.schemas.payload_of(command)?;
+            (entry.check)(&payload).map(|()| (entry, payload))
+        }));
+        checked.unwrap_or_else(|panic| {
+            Err(format!("decoding `{}` panicked: {}", command.name, panic_message(&*panic)))
+        })
     }
 
     /// The finding about a field of `command` that this build may have renamed.
     pub(crate) fn field_in_doubt(&self, command: &StoredCommand) -> Option<Finding> {
         let entry = self.0.get(&*command.name)?;
-        field_in_doubt(
-            &command.name,
-            "input",
-            entry.reread,
-            &entry.schemas.payload_of(command).ok()?,
-        )
+        let doubt = || {
+            let payload = entry.schemas.payload_of(command).ok()?;
+            field_in_doubt(&command.name, "input", entry.reread, &payload)
+        };
+        // `entry_of` reports a panic.
+        catch_unwind(AssertUnwindSafe(doubt)).ok()?
     }
 
     /// Rejects a compensation that this build cannot run.

@@ -261,7 +261,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                     Err(error) => return Execution::Failed(undecodable::<M>(call, &error)),
                 }
             }
-            match self.attempt::<M>(message, context, call, Arc::new(reader), &inspect).await {
+            let attempted = self.attempt::<M>(message, context, call, Arc::new(reader), &inspect);
+            match attempted.await.inspect_err(|it| it.check_calls(&commands.node, M::NAME)) {
                 // An unrecorded rejection bypasses the log, so leadership must be confirmed separately.
                 Ok(Execution::Completed(Err(Failure::Domain(_)), None)) if !is_current => {
                     if let Err(fault) = commands.forwarder.confirm_leadership(call).await {

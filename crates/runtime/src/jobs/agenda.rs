@@ -65,8 +65,8 @@ pub(crate) struct Agenda {
 /// The health warnings of the agenda.
 #[derive(Default)]
 pub(crate) struct Warnings {
-    /// Empty unless this node leads.
-    census: Vec<Finding>,
+    /// None unless this node leads, and has counted the jobs.
+    census: Option<Vec<Finding>>,
     /// The schedules that are due and not sent yet, with the wall time of the occurrence.
     pub(crate) due_schedules: BTreeMap<String, u64>,
     /// The schedules that are stopped, since making their command ends the process.
@@ -122,7 +122,7 @@ impl Agenda {
         let rehearsal = warnings.rehearsal.iter().map(|why| Finding::new("rehearsal-failed", why));
         let retention =
             warnings.retention.iter().map(|why| Finding::new("forgetting-overdue", why));
-        let kept = warnings.census.iter().chain(warnings.stopped_schedules.values());
+        let kept = warnings.census.iter().flatten().chain(warnings.stopped_schedules.values());
         kept.cloned().chain(rehearsal).chain(retention).chain(overdue).collect()
     }
 

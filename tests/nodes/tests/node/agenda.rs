@@ -38,3 +38,4 @@ mod snapshots;
 mod steps;
 mod supervision;
 mod tenants;
+mod untold;

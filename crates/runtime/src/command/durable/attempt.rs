@@ -5,7 +5,7 @@ use std::sync::Arc;
 use catga_core::saga::StepResult;
 use catga_core::{
     Answer, CallSite, CatchPanic, Context, Durable, Fault, FaultCode, Handle, Layer, Offset,
-    Request, Service, Source, Tx, ViewSet, handler_panicked,
+    Request, Service, Source, Tx, UnkeyedCalls, ViewSet, handler_panicked,
 };
 use catga_engine::{InvalidEffect, RecordedAnswer, Verdict};
 use catga_journal::failpoints::Failpoint;
@@ -81,12 +81,15 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let incarnation = commands.node.journal.incarnation();
         let mut tx = Tx::new(call.id, incarnation, call.at, guard.offset, context.clone(), source);
         let handled = HandlerCall { service: &*self.service, message, context, tx: &mut tx };
-        let handled = ViewSet::read_by(CatchPanic::new(
+        let handled = UnkeyedCalls::of(ViewSet::read_by(CatchPanic::new(
             CallSite::Transaction.scope(self.handlers.around(handled)),
-        ));
-        let (answer, read) = match commands.node.deadlines.by(call.until, handled).await {
-            Ok((Ok((answer, _)), read)) => (answer, read),
-            Ok((Err(panic), read)) => (handler_panicked::<M, _, _>(&panic), read),
+        )));
+        let (answer, read, has_called) = match commands.node.deadlines.by(call.until, handled).await
+        {
+            Ok(((Ok((answer, _)), read), has_called)) => (answer, read, has_called),
+            Ok(((Err(panic), read), has_called)) => {
+                (handler_panicked::<M, _, _>(&panic), read, has_called)
+            }
             Err(_) => return Ok(Execution::Failed(too_late())),
         };
         if let continued @ [_, ..] = &tx.take_continued_streams()[..]
@@ -122,11 +125,11 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             (order, cause),
         ) {
             Ok(proposed) => proposed,
-            Err(Unproposed::Queued(conflict)) => return Err(*conflict),
+            Err(Unproposed::Queued(conflict)) => return Err(conflict.after_calls(has_called)),
             Err(unrecorded) => {
                 // No condition guards an unrecorded answer, so check that the effects it started from were recorded.
                 if !reader.start_counted().await {
-                    return Err(Conflict::RAN_AHEAD);
+                    return Err(Conflict::RAN_AHEAD.after_calls(has_called));
                 }
                 return Ok(match unrecorded {
                     Unproposed::Failed(fault) => Execution::Failed(fault),
@@ -163,7 +166,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 Execution::Failed(GuardedViews::incomplete_view())
             }
             Ok(Verdict::Conflict { at, condition }) => {
-                return Err(Conflict::on(&conditions, condition as usize, at, reader.ran_ahead()));
+                let conflict =
+                    Conflict::on(&conditions, condition as usize, at, reader.ran_ahead());
+                return Err(conflict.after_calls(has_called));
             }
             Ok(Verdict::Invalid(InvalidEffect::PayloadMismatch)) => {
                 match commands.admission.same_command(call, inspect).await {

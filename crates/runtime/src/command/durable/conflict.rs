@@ -2,6 +2,10 @@
 
 use catga_core::{Condition, Offset, StreamName, Tag};
 
+use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::incidents;
+
 /// An attempt that was not recorded, since another effect came first.
 pub(super) struct Conflict {
     /// The offset of that effect.
@@ -14,6 +18,8 @@ pub(super) struct Conflict {
     pub(super) ran_ahead: bool,
     /// True if a tag or a person has changed, and no stream.
     pub(super) is_on_tag: bool,
+    /// True if the attempt has made a call that a rerun makes again.
+    pub(super) has_called: bool,
 }
 
 /// What a condition is about.
@@ -38,8 +44,14 @@ impl Subject {
 
 impl Conflict {
     /// The attempt has no effect, and started from one that was not recorded.
-    pub(super) const RAN_AHEAD: Self =
-        Self { at: Offset::ZERO, stream: None, tag: None, ran_ahead: true, is_on_tag: false };
+    pub(super) const RAN_AHEAD: Self = Self {
+        at: Offset::ZERO,
+        stream: None,
+        tag: None,
+        ran_ahead: true,
+        is_on_tag: false,
+        has_called: false,
+    };
 
     /// The conflict on the subject at `index`.
     pub(super) fn on(subjects: &[Subject], index: usize, at: Offset, ran_ahead: bool) -> Self {
@@ -47,6 +59,21 @@ impl Conflict {
         let tag = if let Subject::Tag(tag) = failed { Some(tag.clone()) } else { None };
         // The commands that change a tag may also share a stream with this one.
         let stream = failed.stream().or_else(|| subjects.iter().find_map(Subject::stream)).cloned();
-        Self { at, stream, tag, ran_ahead, is_on_tag: failed.stream().is_none() }
+        Self { at, stream, tag, ran_ahead, is_on_tag: failed.stream().is_none(), has_called: false }
+    }
+
+    pub(super) fn after_calls(self, has_called: bool) -> Self {
+        Self { has_called, ..self }
+    }
+
+    /// Reports a handler whose calls have taken effect, although its attempt has not.
+    pub(super) fn check_calls(&self, node: &NodeContext, handler: &str) {
+        if self.has_called {
+            let message = format!(
+                "`{handler}` has sent a command or published an event outside of its `Tx`, and does that again after \
+                 a conflict; use `tx.send` or `tx.append`, or give the command a key"
+            );
+            incidents::warn(node, Finding::new("call-repeated", message).with("handler", handler));
+        }
     }
 }

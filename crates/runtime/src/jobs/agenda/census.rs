@@ -70,17 +70,18 @@ pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
 pub(super) fn clear(agenda: &Agenda) {
     agenda.metrics.sagas.clear();
     agenda.metrics.sends.clear();
-    agenda.warnings().census.clear();
+    agenda.warnings().census = None;
     agenda.warnings().due_schedules.clear();
     agenda.warnings().stopped_schedules.clear();
     agenda.commands.sends.correct(agenda.commands.sends.get(), 0);
 }
 
 impl Agenda {
-    /// True if sagas cannot run until an operator lets them. Only the leader knows that of restored ones.
-    pub(crate) fn has_held_jobs(&self) -> bool {
+    /// True if sagas cannot run until an operator lets them, or if this node has not counted the jobs yet.
+    pub(crate) fn may_hold_jobs(&self) -> bool {
+        let is_held = |census: &Vec<Finding>| census.iter().any(|finding| finding.code == HELD.0);
         self.commands.node.supervisor.is_held()
-            || self.warnings().census.iter().any(|finding| finding.code == HELD.0)
+            || self.warnings().census.as_ref().is_none_or(is_held)
     }
 }
 
@@ -194,6 +195,7 @@ impl Census {
         let warnings = problems.map(|((code, jobs), (count, first))| {
             Finding::new(code, format!("{jobs}: {count}, such as {first}"))
         });
-        agenda.warnings().census = warnings.chain(self.of_schedules.iter().cloned()).collect();
+        let findings = warnings.chain(self.of_schedules.iter().cloned()).collect();
+        agenda.warnings().census = Some(findings);
     }
 }

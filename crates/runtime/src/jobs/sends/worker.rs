@@ -7,6 +7,8 @@ use parking_lot::Mutex;
 use tracing::Instrument;
 
 use super::stored::{StoredSend, failures_key};
+use crate::Finding;
+use crate::base::incidents;
 use crate::base::supervisor::{Interrupted, Work};
 use crate::command::balance::Workload;
 use crate::command::catalog::{AttemptResult, Handler};
@@ -221,11 +223,26 @@ impl DueSend<'_> {
         };
         let rejection = match answer {
             Ok(StepResult::Fault(fault)) => return Err(AttemptError::Permanent(fault.to_string())),
-            Ok(StepResult::Rejection(error)) => Some((entry.rejection)(&error)),
+            Ok(StepResult::Rejection(error)) => {
+                if (entry.is_forbidden)(&error) {
+                    report_forbidden(agenda, &command.name);
+                }
+                Some((entry.rejection)(&error))
+            }
             // The latter is an answer that cannot be recorded, and a send does not record its answer.
             Ok(_) | Err(AttemptError::Permanent(_)) => None,
             Err(error) => return Err(error),
         };
         Ok(Handled { rejection, uncommitted })
     }
+}
+
+/// No caller learns of this rejection, and the one who has made the send may have had the grant.
+fn report_forbidden(agenda: &Agenda, command: &str) {
+    let message = format!(
+        "a send of `{command}` was rejected as `Forbidden`, and is dropped. Sends have no grants: check the grant in \
+         the handler that makes the send"
+    );
+    let finding = Finding::new("send-forbidden", message).with("command", command);
+    incidents::warn(&agenda.commands.node, finding);
 }

@@ -4,8 +4,10 @@ use std::task::{self, Poll};
 
 use catga_core::{
     Answer, Context, CurrentCall, Decryption, Envelope, Failure, ReadLevel, Request, Slot,
+    UnkeyedCalls,
 };
 
+use super::options::replace_context;
 use crate::node::NodeInner;
 
 pin_project_lite::pin_project! {
@@ -46,7 +48,8 @@ impl<'a, M: Request> CallFuture<'a, M> {
     /// Replaces the context, which then inherits nothing.
     pub(crate) fn set_context(&mut self, context: Context) {
         let envelope = self.envelope_mut();
-        (envelope.context, envelope.is_complete) = (context, true);
+        replace_context(&mut envelope.context, context);
+        envelope.is_complete = true;
     }
 
     /// Polls a call that is handled once this node has reached the read level. It takes `level` if the call must
@@ -83,6 +86,9 @@ impl<M: Request> Future for CallFuture<'_, M> {
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         let is_first_poll = this.message.is_some();
+        if is_first_poll {
+            UnkeyedCalls::note_call::<M>(this.envelope.as_ref().map(|it| &it.context));
+        }
         let mut polled = match this.message.take() {
             Some(message) if this.envelope.is_none() && !CurrentCall::is_set() => {
                 this.node.start(message, None, this.slot, cx)

@@ -95,10 +95,21 @@ pub trait CallOptions: Sized {
         self
     }
 
-    /// Replaces the whole context. The call then inherits nothing.
+    /// Replaces the context. The call then inherits nothing. An id, a key, its retention, a deadline and a position
+    /// that are already set stay, unless `context` has its own.
     #[must_use]
     fn context(mut self, context: Context) -> Self {
-        *self.context_mut() = context;
+        replace_context(self.context_mut(), context);
         self
     }
+}
+
+/// Replaces `current` by `new`, but keeps the options that belong to this one call.
+pub(super) fn replace_context(current: &mut Context, new: Context) {
+    let former = std::mem::replace(current, new);
+    current.message_id = current.message_id.or(former.message_id);
+    current.key = current.key.take().or(former.key);
+    current.key_retention = current.key_retention.or(former.key_retention);
+    current.deadline = current.deadline.or(former.deadline);
+    current.after = current.after.or(former.after);
 }

@@ -119,7 +119,7 @@ impl Holds {
         }
         Ok(Self {
             forgets_events: commands.node.has(Feature::Forgetting),
-            has_held_jobs: agenda.has_held_jobs(),
+            has_held_jobs: agenda.may_hold_jobs(),
             members,
             reports_unchanged,
             dead_letters,

@@ -103,6 +103,8 @@ fn a_restored_saga_keeps_its_event_while_it_is_held() {
         app.node().backup("/backups").await.expect("a backup");
         app.restore().await;
         app.pass(5 * MINUTE).await;
+        app.restart().await;
+        app.pass(MINUTE).await;
         app.node().resume_restored().await.expect("resumed");
         assert_eq!(app.answer().await, ok("got"));
         app.pass(3 * MINUTE).await;
