@@ -90,7 +90,8 @@ fn the_last_older_node_can_be_removed_although_it_leads() {
         let fleet = Fleet::new(&host, Log::Raft, WHOLE).start_all([0, 1, 1]).await;
         assert_leadership_rests(&fleet, 0).await;
         fleet.node(1).cluster().remove(name(0)).await.expect("it is removed");
-        fleet.wait_until_written(1, 1).await;
+        fleet.pass(1).await;
+        assert_eq!(fleet.node(1).cluster().status().members.len(), 2);
     });
 }
 
