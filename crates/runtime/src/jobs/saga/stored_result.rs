@@ -54,10 +54,6 @@ impl StoredResult {
         matches!(self.kind(), ResultKind::Reply | ResultKind::Event)
     }
 
-    pub(super) fn is_fault(&self) -> bool {
-        self.kind() == ResultKind::Fault
-    }
-
     pub(super) fn is_timeout(&self) -> bool {
         self.kind() == ResultKind::Fault && self.name == FaultCode::StepTimedOut.as_str()
     }

@@ -8,7 +8,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use catga_core::saga::{AttemptError, StepResult};
-use catga_core::{CatchPanic, Context, Failure, Fault, FaultCode, Offset, StreamName};
+use catga_core::{CatchPanic, Context, Failure, Fault, Offset, StreamName};
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
 use futures_util::StreamExt;
@@ -23,8 +23,6 @@ use super::hook::Moment;
 use super::instance::Instance;
 use super::machine::Machine;
 use super::{EventWaits, RestingSagas, SagaId};
-use crate::Finding;
-use crate::base::incidents;
 use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::{Attempt, Interrupted};
 use crate::command::commit::{JoinedJob, changed_meanwhile};
@@ -95,8 +93,6 @@ pub(crate) async fn run(
                     && let Some(answer) = machine.saga.history.answer()
                 {
                     Box::pin(occurrence.answered(answer.is_success(), "`sagas status`")).await;
-                } else {
-                    report_unawaited_fault(agenda, &machine.saga);
                 }
                 if machine.saga.history.steps.len() >= LONG_REPLAY_STEPS && machine.is_waiting() {
                     resting.put(machine);
@@ -119,22 +115,6 @@ pub(crate) async fn run(
                 }
             }
         }
-    }
-}
-
-/// Reports a saga that a send has begun and that has failed by a fault. No caller gets its answer.
-fn report_unawaited_fault(agenda: &Agenda, saga: &Instance) {
-    let began = &saga.history.began;
-    let Some(answer) = saga.history.answer().filter(|it| it.is_fault()) else { return };
-    let code = answer.whole_fault().code();
-    if began.events_from.is_some() && began.parent.is_none() && code != FaultCode::SagaCancelled {
-        let message = format!(
-            "saga {}, which a send has begun, has failed with `{}`; see `sagas status`",
-            saga.id,
-            code.as_str()
-        );
-        let finding = Finding::new("sent-saga-failed", message).with("command", &began.input.name);
-        incidents::warn(&agenda.commands.node, finding);
     }
 }
 

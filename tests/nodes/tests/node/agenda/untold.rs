@@ -96,23 +96,6 @@ fn a_call_without_a_key_that_a_rerun_repeats_is_a_finding() {
 }
 
 #[test]
-fn a_saga_that_a_send_has_begun_and_that_fails_by_a_fault_is_a_finding() {
-    run(1, async |host| {
-        let function = function!(|saga, partner, _| {
-            saga.run("ship", || partner.call("ship")).within(MINUTE).await
-        });
-        let app = TestApp::start(&host, function).await;
-        app.partner.fail_only(&["ship"]);
-        app.begin().await;
-        app.pass(2 * MINUTE).await;
-        assert!(!app.finds("sent-saga-failed"), "its caller can get the answer");
-        app.transact(|tx| _ = tx.send(Flow { number: 0 })).await.expect("sent");
-        app.pass(2 * MINUTE).await;
-        assert!(app.finds("sent-saga-failed"));
-    });
-}
-
-#[test]
 fn a_forbidden_send_is_a_finding() {
     run(1, async |host| {
         let app = TestApp::start_with(&host, NO_SAGA, with_shop).await;
