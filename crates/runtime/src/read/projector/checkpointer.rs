@@ -199,9 +199,12 @@ impl Checkpointer {
                 Err(error)
             }
             Ok(None) => Ok(None),
-            Ok(Some(copy)) => {
-                fold(&*copy, upto, &*self.journal).await.and_then(|()| self.encode(&*copy))
-            }
+            Ok(Some(copy)) => match fold(&*copy, upto, &*self.journal, &self.provenance).await {
+                Ok(true) => self.encode(&*copy),
+                // The live state may have folded those events before they were forgotten.
+                Ok(false) => return self.save_live(lock, None).await,
+                Err(error) => Err(error),
+            },
         };
         self.write(state, self.is_inherited.load(Ordering::Relaxed)).await;
         drop(lock);
@@ -299,22 +302,28 @@ fn restored_copy(
     }
 }
 
-/// Folds the events of the journal up to `upto` into `copy`.
+/// Folds the events of the journal up to `upto` into `copy`. Returns false if one of them is forgotten.
 async fn fold(
     copy: &dyn ErasedProjection,
     upto: Offset,
     journal: &dyn Journal,
-) -> Result<(), String> {
+    provenance: &Provenance,
+) -> Result<bool, String> {
     let filter = copy.filter();
+    let wants = |event: &RecordedEvent| filter.wants(&event.name);
     while copy.offset() < upto {
         let page = journal.page(copy.offset(), &filter, PAGE).await;
         let page = page.map_err(|fault| fault.to_string())?;
+        let has_forgotten = provenance.has_forgotten(journal, (copy.offset(), page.upto), &wants);
+        if has_forgotten.await.map_err(|fault| fault.to_string())? {
+            return Ok(false);
+        }
         match catch_unwind(AssertUnwindSafe(|| copy.fold(&page.events, page.upto))) {
             Ok(folded) => folded.map_err(|(position, error)| format!("{position}: {error}"))?,
             Err(panic) => return Err(format!("a fold panicked: {}", panic_message(&*panic))),
         }
     }
-    Ok(())
+    Ok(true)
 }
 
 impl fmt::Debug for Checkpointer {
