@@ -28,7 +28,7 @@ const PAUSE_PER_RECORD: Duration = Duration::from_micros(50);
 /// The code of a finding, and the jobs that it counts.
 type Problem = (&'static str, &'static str);
 
-const HELD: Problem = (
+pub(super) const HELD: Problem = (
     "restored-jobs-held",
     "sends, schedules and sagas of a restored backup that are held until `resume`",
 );
@@ -74,15 +74,6 @@ pub(super) fn clear(agenda: &Agenda) {
     agenda.warnings().due_schedules.clear();
     agenda.warnings().stopped_schedules.clear();
     agenda.commands.sends.correct(agenda.commands.sends.get(), 0);
-}
-
-impl Agenda {
-    /// True if sagas cannot run until an operator lets them, or if this node has not counted the jobs yet.
-    pub(crate) fn may_hold_jobs(&self) -> bool {
-        let is_held = |census: &Vec<Finding>| census.iter().any(|finding| finding.code == HELD.0);
-        self.commands.node.supervisor.is_held()
-            || self.warnings().census.as_ref().is_none_or(is_held)
-    }
 }
 
 impl Census {

@@ -4,6 +4,8 @@
 use catga_core::{Fault, StreamName};
 
 use super::Agenda;
+use super::census::HELD;
+use crate::Finding;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 
@@ -14,6 +16,13 @@ impl Agenda {
     /// True if a job that was created in `incarnation` must not run.
     pub(crate) async fn holds(&self, incarnation: u64) -> Result<bool, Fault> {
         Ok(incarnation != self.commands.node.journal.incarnation() && !self.is_resumed().await?)
+    }
+
+    /// True if sagas cannot run until an operator lets them, or if this node has not counted the jobs yet.
+    pub(crate) fn may_hold_jobs(&self) -> bool {
+        let is_held = |census: &Vec<Finding>| census.iter().any(|finding| finding.code == HELD.0);
+        self.commands.node.supervisor.is_held()
+            || self.warnings().census.as_ref().is_none_or(is_held)
     }
 
     pub(crate) async fn resume_restored(&self) -> Result<(), Fault> {

@@ -41,8 +41,8 @@ impl Subscription {
     }
 }
 
-/// The cursors in the journal of the subscribers that are not `own`, and that no balanced node runs. Nobody knows their
-/// events, so a hand-over may need all later ones.
+/// The cursors in the journal of the subscribers that are not `own`, and that no balanced node runs. A cursor does not
+/// name the events of its subscriber, so a hand-over may need all later ones.
 pub(crate) async fn ownerless_cursors(
     commands: &Commands,
     own: &[String],

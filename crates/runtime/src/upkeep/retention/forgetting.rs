@@ -134,7 +134,8 @@ impl Holds {
             ));
         }
         if self.has_held_jobs && entry.queue == RetentionQueue::Streams {
-            return Some("jobs are held, and a saga may still need it; let them run".to_owned());
+            let why = "jobs are held, and a saga may still need it; run `resume`, or start without CATGA_HOLD_JOBS";
+            return Some(why.to_owned());
         }
         if let Some(subscriber) = self.dead_letters.get(&entry.stream) {
             return Some(format!(
