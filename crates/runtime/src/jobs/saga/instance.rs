@@ -116,6 +116,10 @@ impl Instance {
             saga.loaded_upto = event.meta.position.offset;
             saga.history.began.events_from.get_or_insert(saga.loaded_upto.0);
         }
+        if is_forgotten {
+            // The context is forgotten with the first event, but the effect of the answer has its tenant.
+            saga.history.began.context.tenant = events[0].meta.tenant.as_deref().map(str::to_owned);
+        }
         (saga.cursor_records, saga.has_former_waits) = (saga.cursor_records_at_load(), true);
         if saga.history.counts_downtimes() {
             saga.history.apply_downtimes(&Downtimes::read(journal).await?);

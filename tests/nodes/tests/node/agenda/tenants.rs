@@ -60,3 +60,16 @@ fn a_send_that_another_tenant_replaces_or_removes_is_reported() {
         });
     }
 }
+
+#[test]
+fn the_key_of_a_forgotten_saga_is_refused_in_another_tenant() {
+    run(1, async |host| {
+        let app = TestApp::start(&host, function!(|saga, _, _| saga.send(note("a")).await)).await;
+        let call = |tenant| app.node().send(Flow { number: 0 }).tenant(tenant).key("k");
+        assert_eq!(call("acme").await, ok("1"));
+        app.pass(31 * 24 * HOUR).await;
+        assert_eq!(app.reach(SagaState::Ended).await.steps.len(), 0);
+        assert_eq!(code(&call("beta").await), Some(FaultCode::InvalidMessage));
+        assert_eq!(call("acme").await, ok("1"));
+    });
+}
