@@ -3,6 +3,7 @@
 mod cause;
 mod count;
 mod current_job;
+pub(crate) mod ids;
 pub(crate) mod names;
 
 use catga_core::{Context, Fault, MessageId, StagedSend};
@@ -20,7 +21,7 @@ pub(crate) type StageSends = fn(&Commands, &[StagedSend], &SendOrigin<'_>) -> Re
 pub(crate) struct SendOrigin<'a> {
     pub(crate) context: &'a Context,
     pub(crate) id: MessageId,
-    /// Unique among all committed transactions.
+    /// The seed for the [`ids`] of its sends.
     pub(crate) origin: String,
     /// True if a send or a saga runs it.
     pub(crate) is_job: bool,

@@ -22,6 +22,7 @@ use crate::command::commit::{Proposal, changed_meanwhile};
 use crate::command::faults::{invalid_effect, too_late};
 use crate::command::payload_order::list_order;
 use crate::command::people::keys::people_added;
+use crate::command::sends::ids::{OF_MESSAGE, check_unused};
 use crate::command::sends::names::check_replaced;
 use crate::command::sends::{Cause, CurrentJob, SendOrigin, cause_of_call};
 use crate::command::streams::boundaries::check_begun;
@@ -110,6 +111,15 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 .await;
         }
         let journal = &*commands.node.journal;
+        if let Some(job) = call.joined
+            && job.origin.starts_with(OF_MESSAGE)
+            && answer.is_ok()
+            && tx.has_sends()
+            && let Err(fault) =
+                Box::pin(check_unused(journal, context, job.origin, &tx.staged_sends())).await
+        {
+            return Ok(Execution::Failed(fault));
+        }
         let job = CurrentJob::of_call(journal, context).filter(|_| tx.has_sends());
         let cause = match cause_of_call(job, journal, (M::NAME, call.id)).await {
             Ok(cause) => cause,

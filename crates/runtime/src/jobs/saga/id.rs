@@ -8,6 +8,7 @@ use catga_journal::failpoints::Failpoint;
 
 use crate::command::Commands;
 use crate::command::commit::Writes;
+use crate::command::sends::ids::saga_stream;
 use crate::command::stored::derived_key;
 use crate::jobs::agenda::pointer::JobKind;
 use crate::jobs::agenda::time::{Now, Time};
@@ -23,10 +24,7 @@ pub(crate) struct SagaId(StreamName);
 
 impl SagaId {
     pub(crate) fn new(command: &str, key: &str, principal: Option<&str>) -> Self {
-        Self(match principal.filter(|principal| !principal.is_empty()) {
-            Some(principal) => StreamName::new(CATEGORY, &(command, key, principal)),
-            None => StreamName::new(CATEGORY, &(command, key)),
-        })
+        Self(saga_stream(command, key, principal))
     }
 
     /// The id for the empty principal, which earlier builds did not tell from none.

@@ -40,24 +40,23 @@ pub(super) struct Instance {
     pub(super) has_former_waits: bool,
 }
 
-/// The writes that begin the saga of a send, which was made at the offset `sent_at`.
+/// The writes that begin the saga of a send, which was made at the offset `sent_at`; none if that saga exists.
 pub(crate) async fn begin_by_send(
     commands: &Commands,
     send: &SendRecord,
     sent_at: Option<u64>,
     digest: u64,
-) -> Result<Writes, Fault> {
+) -> Result<Option<Writes>, Fault> {
     let (input, context) = (send.command.clone(), send.context.clone());
     let id = SagaId::new(&input.name, &send.id, context.principal.as_deref());
-    // A schedule repeats an occurrence if its clock is set far back.
     if Instance::load(&*commands.node.journal, &id).await?.is_some() {
-        return Ok(Writes::default());
+        return Ok(None);
     }
     let cause = Some(send.cause_of_handler());
     let (events_from, series) = (sent_at, send.series_id().unwrap_or_default());
     let began =
         RunStart { input, context, digest, events_from, cause, series, ..RunStart::default() };
-    Ok(Instance::begin(commands, id, began).take_writes())
+    Ok(Some(Instance::begin(commands, id, began).take_writes()))
 }
 
 impl Instance {

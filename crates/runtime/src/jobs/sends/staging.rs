@@ -1,11 +1,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Due, Fault, FaultCode, StagedSend, payload_hash};
+use catga_core::{Due, Fault, FaultCode, StagedSend};
 
 use super::{SendRecord, key};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::sends::SendOrigin;
+use crate::command::sends::ids::origin_of_send;
 use crate::command::sends::names::check_commands;
 use crate::command::stored::{StoredCommand, StoredContext};
 use crate::jobs::agenda::time::Now;
@@ -37,9 +38,7 @@ pub(crate) fn stage(
     for (index, send) in sends.iter().enumerate() {
         match send {
             StagedSend::Send { command, due, name } => {
-                // The origin includes the payload's hash: after a restore, a handler may send another command.
-                let origin =
-                    format!("{}/{index}/{:x}", sender.origin, payload_hash(&command.payload));
+                let origin = origin_of_send(&sender.origin, index, command);
                 let is_of_series = series.contains(&*command.name);
                 let command = command.into();
                 check_size(commands, &command)

@@ -14,10 +14,14 @@ use crate::command::balance::Workload;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::command::sends::CurrentJob;
+use crate::command::stored::{StoredContext, derived_key};
 use crate::jobs::agenda::workers::Mailbox;
 use crate::jobs::agenda::{Agenda, NO_TIME_LIMIT};
 use crate::jobs::saga;
 use crate::jobs::schedule::Occurrence;
+
+const SAGA_EXISTS: &str = "an earlier send has begun its saga, as when an inbox runs a message again after \
+                           `remembered`; discard this send if it is a duplicate, or retry it to begin another saga";
 
 /// Runs the send of `mailbox` if the mailbox has its due pointer, and removes stale pointers.
 pub(crate) async fn run(agenda: &Agenda, mailbox: &Mailbox) -> Result<(), Fault> {
@@ -101,6 +105,11 @@ impl DueSend<'_> {
         let watch = texts.watch();
         let mut is_by_crash = false;
         let attempted = self.attempt(&mut is_by_crash).await;
+        if matches!(&attempted, Err(AttemptError::Permanent(error)) if error == SAGA_EXISTS) {
+            // The key of the saga that a retry begins.
+            let StoredSend { record, offset, .. } = &mut self.send;
+            record.id = derived_key(&format!("{}/{offset}", record.id));
+        }
         let attempted = attempted.map_err(|error| texts.clean_attempt(watch, error));
         self.send.record.failures.is_by_crash = is_by_crash;
         let (agenda, send, command) =
@@ -217,7 +226,12 @@ impl DueSend<'_> {
                 let mut writes = removal.clone();
                 let digest = (entry.schemas.digest)(&command.payload);
                 let begin = saga::begin_by_send(commands, record, record.sent_at, digest).await;
-                writes.append(begin.map_err(|fault| AttemptError::Transient(fault.to_string()))?);
+                match begin.map_err(|fault| AttemptError::Transient(fault.to_string()))? {
+                    Some(begin) => writes.append(begin),
+                    // A schedule repeats an occurrence if its clock is set far back.
+                    None if record.context == StoredContext::default() => {}
+                    None => return Err(AttemptError::Permanent(SAGA_EXISTS.to_owned())),
+                }
                 (Ok(StepResult::Reply(Bytes::new())), Some(writes))
             }
         };

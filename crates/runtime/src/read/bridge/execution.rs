@@ -7,6 +7,7 @@ use crate::command::catalog::{Handler, Handlers, JoinedError};
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::command::faults::invalid_effect;
 use crate::command::sends::SendOrigin;
+use crate::command::sends::ids::check_unused;
 
 /// Commits the single effect of a broker message.
 pub(crate) struct MessageEffect<'a> {
@@ -52,7 +53,8 @@ impl MessageEffect<'_> {
             commands.forwarder.find_orderer(&mut call).await?;
         }
         if let Some(command) = command {
-            let send = StagedSend::Send { command: command.clone(), due: Due::NOW, name: None };
+            let sends = [StagedSend::Send { command: command.clone(), due: Due::NOW, name: None }];
+            check_unused(&*commands.node.journal, context, origin, &sends).await?;
             let sender = SendOrigin {
                 context,
                 id: call.id,
@@ -60,7 +62,7 @@ impl MessageEffect<'_> {
                 is_job: false,
                 cause: None,
             };
-            writes.append(commands.send_writes(&[send], &sender)?);
+            writes.append(commands.send_writes(&sends, &sender)?);
         }
         let mut effect =
             commands.committer.effect(&call, context, RecordedAnswer::None, Vec::new(), Vec::new());
