@@ -22,7 +22,7 @@ use super::handover::AnswerWithOffset;
 use super::hook::Moment;
 use super::instance::Instance;
 use super::machine::Machine;
-use super::{EventWaits, RestingSagas, SagaId};
+use super::{EventWaits, RestingSagas, SagaId, unawaited};
 use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::{Attempt, Interrupted};
 use crate::command::commit::{JoinedJob, changed_meanwhile};
@@ -93,6 +93,8 @@ pub(crate) async fn run(
                     && let Some(answer) = machine.saga.history.answer()
                 {
                     Box::pin(occurrence.answered(answer.is_success(), "`sagas status`")).await;
+                } else if machine.saga.history.answer().is_some_and(unawaited::is_failure) {
+                    Box::pin(unawaited::report(&agenda.commands.node, &id)).await?;
                 }
                 if machine.saga.history.steps.len() >= LONG_REPLAY_STEPS && machine.is_waiting() {
                     resting.put(machine);

@@ -115,3 +115,28 @@ fn a_waiting_send_whose_decoder_panics_prevents_no_start() {
         app.assert_warns("no such article").await;
     });
 }
+
+#[test]
+fn a_saga_that_fails_by_a_fault_is_a_finding_only_if_a_send_has_begun_it() {
+    let function = function!(|saga, _, number| {
+        saga.sleep(MINUTE).await;
+        match number {
+            0 => Err(Fault::internal("a bug").into()),
+            1 => saga.again(Flow { number: 0 }).await,
+            _ => saga.send(Flow { number: 0 }).await.or(REFUSED),
+        }
+    });
+    for (number, is_found) in [(0, true), (1, true), (2, false)] {
+        run(1, async |host| {
+            let mut app = TestApp::start(&host, function).await;
+            app.node().send(Flow { number }).deadline(HOUR).await.expect_err("it fails");
+            app.pass(SECOND).await;
+            assert!(!app.finds("sent-saga-failed"), "its caller has the answer");
+            app.transact(move |tx| _ = tx.send(Flow { number })).await.expect("sent");
+            app.pass(SECOND).await;
+            app.restart().await;
+            app.pass(5 * MINUTE).await;
+            assert_eq!(app.finds("sent-saga-failed"), is_found, "{number}");
+        });
+    }
+}
