@@ -16,6 +16,7 @@ mod inbox;
 mod intake;
 mod partition;
 mod queue_intake;
+mod rerun;
 mod topic_intake;
 
 mod monitor;
