@@ -67,6 +67,7 @@ pub(crate) struct Agenda {
 pub(crate) struct Warnings {
     /// None unless this node leads, and has counted the jobs.
     census: Option<Vec<Finding>>,
+    held_time: restore::HeldTime,
     /// The schedules that are due and not sent yet, with the wall time of the occurrence.
     pub(crate) due_schedules: BTreeMap<String, u64>,
     /// The schedules that are stopped, since making their command ends the process.

@@ -57,6 +57,7 @@ pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
         let estimate = commands.sends.get();
         let census = Census::take(agenda).await?;
         commands.sends.correct(estimate, census.waiting_sends + census.dead_sends);
+        agenda.note_hold(census.problems.contains_key(&HELD));
         census.publish(agenda);
         let next = commands.node.host.now() + PAUSE_MIN.max(PAUSE_PER_RECORD * census.records);
         let sends = unless(sends.changed(), failures.changed());
@@ -70,6 +71,7 @@ pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
 pub(super) fn clear(agenda: &Agenda) {
     agenda.metrics.sagas.clear();
     agenda.metrics.sends.clear();
+    agenda.note_hold(false);
     agenda.warnings().census = None;
     agenda.warnings().due_schedules.clear();
     agenda.warnings().stopped_schedules.clear();

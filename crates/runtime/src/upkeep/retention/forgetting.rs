@@ -17,6 +17,7 @@ use crate::command::stored::unreadable;
 use crate::command::streams::retention_queue::RetentionQueue;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::RecordScan;
+use crate::jobs::agenda::restore::HeldTime;
 use crate::jobs::saga::event::ANSWERED;
 use crate::jobs::saga::{receipts_before, saga_needing};
 use crate::read::subscription::{recorded_subscribers, streams_with_dead_letters};
@@ -38,6 +39,7 @@ struct Holds {
     forgets_events: bool,
     /// A held saga cannot begin its next wait, which would protect its event.
     has_held_jobs: bool,
+    held_time: HeldTime,
     members: Vec<(String, ReaderProgress)>,
     /// The conditions that no report has changed. A member that restarts withdraws its report.
     reports_unchanged: Writes,
@@ -65,7 +67,7 @@ impl Retention {
         let (mut entries, mut batch) = (queues.due(commands, now_ms), Batch::default());
         let (mut held, mut overdue, mut example) = (0_u32, 0_u64, None);
         while let Some(entry) = entries.next().await? {
-            let why = match holds.of(&entry) {
+            let why = match holds.of(&entry, now_ms) {
                 None => held_by_saga(commands, &entry).await?,
                 why => why,
             };
@@ -120,6 +122,7 @@ impl Holds {
         Ok(Self {
             forgets_events: commands.node.has(Feature::Forgetting),
             has_held_jobs: agenda.may_hold_jobs(),
+            held_time: agenda.held_time(),
             members,
             reports_unchanged,
             dead_letters,
@@ -127,15 +130,18 @@ impl Holds {
     }
 
     /// Why `entry` must wait; none if it need not.
-    fn of(&self, entry: &RetentionEntry) -> Option<String> {
+    fn of(&self, entry: &RetentionEntry, now_ms: u64) -> Option<String> {
         if !self.forgets_events {
             return Some(format!(
                 "engine version {FORGETS_EVENTS} is not active; upgrade all members"
             ));
         }
-        if self.has_held_jobs && entry.queue == RetentionQueue::Streams {
+        if self.has_held_jobs {
             let why = "jobs are held, and a saga may still need it; run `resume`, or start without CATGA_HOLD_JOBS";
             return Some(why.to_owned());
+        }
+        if now_ms < entry.due_ms.saturating_add(self.held_time.delay_ms(entry.offset)) {
+            return Some("the time in which jobs were held does not count".to_owned());
         }
         if let Some(subscriber) = self.dead_letters.get(&entry.stream) {
             return Some(format!(
