@@ -123,3 +123,29 @@ fn a_subscriber_that_recurs_begins_a_round() {
         assert_eq!(app.notes().await, ["paid"]);
     });
 }
+
+#[test]
+fn a_round_gets_an_early_event_although_other_streams_and_sagas_are_forgotten() {
+    // The saga of the first round is forgotten before the second round asks, or not yet.
+    let function = function!(|saga, _, number| {
+        saga.sleep(MINUTE).await;
+        if number == 0 {
+            return ok("");
+        }
+        saga.next::<Noted>("go").await?;
+        collect(saga, number).await
+    });
+    for wait in [12 * MINUTE, HOUR] {
+        run(1, async |host| {
+            let app = TestApp::start_with(&host, function, forgetful).await;
+            begin_rounds(&app, 2).await;
+            change(app.node(), 1, &[Fill(1)]).await.expect("paid");
+            change(app.node(), 2, &[Create, End]).await.expect("ended");
+            app.pass(wait).await;
+            app.publish("go", "").await;
+            app.pass(SECOND).await;
+            assert_eq!(app.notes().await, ["1"]);
+            assert_eq!(app.node().health().degraded, [""; 0]);
+        });
+    }
+}

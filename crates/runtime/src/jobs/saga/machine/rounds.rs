@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use catga_core::{Fault, Offset, RecordedEvent, payload_hash};
-use catga_journal::{Filter, Journal};
+use catga_journal::{Filter, Journal, KeptFrom};
 use parking_lot::Mutex;
 
 use super::event_wait::EventWait;
@@ -19,7 +19,7 @@ use crate::base::incidents;
 use crate::base::race::yield_now;
 use crate::command::sends::Chain;
 use crate::command::stored::decode;
-use crate::jobs::saga::event::{COMPLETED, EventCursor, SagaChange, SagaEvent};
+use crate::jobs::saga::event::{ANSWERED, COMPLETED, EventCursor, SagaChange, SagaEvent};
 use crate::jobs::saga::instance::Instance;
 use crate::jobs::saga::receipts::{early_key, last_key};
 use crate::jobs::saga::searched::Search;
@@ -186,11 +186,27 @@ impl EventWait {
             }
             after = page.upto;
             if after >= end {
-                return Ok((journal.forgotten_upto().0 <= self.cursor.offset).then_some(false));
+                return Ok((!self.may_be_in_forgotten_result(journal).await?).then_some(false));
             }
             yield_now().await;
         }
         Ok(None)
+    }
+
+    /// True if a saga whose steps are forgotten may have got the event at the cursor.
+    async fn may_be_in_forgotten_result(&self, journal: &dyn Journal) -> Result<bool, Fault> {
+        let range = (Offset(self.cursor.offset), journal.forgotten_upto());
+        let has_event = |event: &RecordedEvent| {
+            &*event.name == COMPLETED
+                && match decode::<SagaEvent>(&event.meta.stream, &event.payload).map(|it| it.change)
+                {
+                    Ok(Some(SagaChange::Completed(result))) => result.event == Some(self.cursor),
+                    _ => true,
+                }
+        };
+        // `has_forgotten` alone would count each compacted event of any stream.
+        Ok(may_have_forgotten_saga(journal, range).await?
+            && journal.has_forgotten(range, &has_event).await?)
     }
 
     fn report(&self, node: &NodeContext, saga: &Instance, why: &str) {
@@ -201,6 +217,27 @@ impl EventWait {
         tracing::warn!(stream = %self.stream, "{text}");
         node.incidents.report(Finding::new("saga-missed-events", text), node.host.now());
     }
+}
+
+/// False if each saga that has answered in `(after, upto]` still has its steps. An answer is never forgotten.
+async fn may_have_forgotten_saga(
+    journal: &dyn Journal,
+    (mut after, upto): (Offset, Offset),
+) -> Result<bool, Fault> {
+    for _ in 0..PAGES_MAX {
+        if after >= upto {
+            return Ok(false);
+        }
+        let page = journal.page(after, &Filter::Names(&[ANSWERED]), PAGE).await?;
+        for answer in &page.events {
+            if journal.record(&KeptFrom::key(&answer.meta.stream)).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        after = page.upto;
+        yield_now().await;
+    }
+    Ok(true)
 }
 
 fn entry<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, new: V) -> &mut V {
