@@ -1,9 +1,6 @@
 use std::collections::BTreeSet;
-use std::fs;
 use std::ops::AddAssign;
-use std::path::Path;
 
-use anyhow::{Context, Result};
 use catga_check::{Anomaly, Outcome, RunData, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -13,7 +10,7 @@ use crate::schedule::FaultLog;
 
 /// Counts of requests, faults and findings, added up over runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Counts {
     /// Completed runs.
@@ -197,22 +194,6 @@ impl Counts {
         rows.sort();
         rows
     }
-
-    /// Adds the counts to those in a file, or creates the file.
-    ///
-    /// # Errors
-    /// If the file cannot be read, decoded or written.
-    pub fn add_to(self, path: &Path) -> Result<()> {
-        let mut sum = match fs::read_to_string(path) {
-            Ok(text) => serde_json::from_str::<Self>(&text)
-                .with_context(|| format!("cannot decode the counts in {}", path.display()))?,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Self::default(),
-            Err(error) => return Err(error).with_context(|| format!("read {}", path.display())),
-        };
-        sum += self;
-        let text = serde_json::to_string_pretty(&sum)? + "\n";
-        fs::write(path, text).with_context(|| format!("write {}", path.display()))
-    }
 }
 
 impl AddAssign for Counts {
@@ -238,14 +219,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_add_up_in_a_file() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let path = dir.path().join("counts.json");
-        let counts = Counts { runs: 1, pauses: 3, ..Counts::default() };
-        counts.add_to(&path).expect("added");
-        counts.add_to(&path).expect("added");
-        let text = fs::read_to_string(&path).expect("read");
-        let sum: Counts = serde_json::from_str(&text).expect("counts");
+    fn counts_add_up() {
+        let mut sum = Counts { runs: 1, pauses: 3, ..Counts::default() };
+        sum += sum;
         assert_eq!(sum, Counts { runs: 2, pauses: 6, ..Counts::default() });
         assert!(sum.rows().contains(&("pauses".to_owned(), 6)));
         let mut total = Counts::default();
@@ -258,21 +234,14 @@ mod tests {
             (total.seconds, total.seconds_of_three_nodes, total.seconds_of_five_nodes),
             (80, 60, 20)
         );
-        fs::write(&path, "nothing").expect("written");
-        assert!(counts.add_to(&path).is_err());
     }
 
     #[test]
     fn longest_durations_are_maxima() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let path = dir.path().join("counts.json");
-        fs::write(&path, r#"{"runs": 12, "pauses": 107}"#).expect("written before there were more");
+        let mut sum = Counts { runs: 12, pauses: 107, ..Counts::default() };
         for longest_recovery_ms in [700, 300] {
-            let counts = Counts { runs: 1, longest_recovery_ms, ..Counts::default() };
-            counts.add_to(&path).expect("added");
+            sum += Counts { runs: 1, longest_recovery_ms, ..Counts::default() };
         }
-        let text = fs::read_to_string(&path).expect("read");
-        let sum: Counts = serde_json::from_str(&text).expect("counts");
         let expected =
             Counts { runs: 14, pauses: 107, longest_recovery_ms: 700, ..Counts::default() };
         assert_eq!(sum, expected);

@@ -9,9 +9,10 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
 use catga_chaos::{
-    Backend, Growth, Outcome, Plan, Report, Trial, Violation, Workload, WorkloadCounts, run,
-    serve_node,
+    Backend, Counts, CountsFile, Growth, Outcome, Plan, Report, Trial, Violation, Workload,
+    WorkloadCounts, run, serve_node,
 };
+use catga_check::current_commit;
 use clap::{ArgGroup, Parser, value_parser};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -54,7 +55,7 @@ struct Options {
     /// Directory for runs, each in a directory of its own, and their total counts
     #[arg(long, default_value = "target/chaos")]
     dir: PathBuf,
-    /// Adds the counts of the run to this file
+    /// Adds the counts of the run to those of its commit in this file
     #[arg(long, value_name = "FILE")]
     counts: Option<PathBuf>,
     /// Program of the nodes [default: `order-cluster` beside this one]
@@ -167,15 +168,17 @@ async fn perform(options: &Options) -> Result<ExitCode> {
         proxies: options.proxies,
         lie: options.lie,
     };
+    std::fs::create_dir_all(&dir).with_context(|| format!("make {}", dir.display()))?;
+    let paths = [Some(dir.join("counts.json")), options.counts.clone()];
+    let open = |path: &PathBuf| CountsFile::<Counts>::open(path, current_commit());
+    let files = paths.iter().flatten().filter(|_| !plan.lie).map(open);
+    let files = files.collect::<Result<Vec<_>>>()?;
     println!("{} nodes, seed {seed}, faults for {:?}", plan.nodes, plan.faults);
     println!("writing to {}", plan.dir.display());
     let report = run(&plan).await?;
     println!("{report}");
     std::fs::write(plan.dir.join("report.txt"), report.to_string()).context("write the report")?;
-    if !plan.lie {
-        let counts = [Some(dir.join("counts.json")), options.counts.clone()];
-        counts.iter().flatten().try_for_each(|path| report.counts.add_to(path))?;
-    }
+    files.iter().try_for_each(|file| file.change(|sum| *sum += report.counts))?;
     Ok(exit_code(&report, &plan, options))
 }
 
@@ -192,7 +195,8 @@ async fn run_workload(options: &Options, dir: PathBuf, seed: u64) -> Result<Exit
         seed,
         lie,
     };
-    let counts = options.counts.as_deref().map(WorkloadCounts::open).transpose()?;
+    let open = |path| CountsFile::<WorkloadCounts>::open(path, current_commit());
+    let counts = options.counts.as_deref().map(open).transpose()?;
     let (dir, name) = (workload.dir.display(), if options.soak { "soak" } else { "workload" });
     println!("the {name} over {over}, seed {seed}, for {:?}\nwriting to {dir}", workload.lasts);
     let (outcome, failure) = match workload.run().await {
@@ -211,7 +215,7 @@ async fn run_workload(options: &Options, dir: PathBuf, seed: u64) -> Result<Exit
         ),
     }
     if let Some(counts) = counts.filter(|_| !lie && !options.leak) {
-        counts.add(&workload, &outcome, failure.is_some())?;
+        counts.change(|sum| sum.add(&workload, &outcome, failure.is_some()))?;
     }
     Ok(if failure.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }

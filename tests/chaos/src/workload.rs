@@ -6,7 +6,7 @@
 //! The number of an order decides its outcome, so the [`audit`] knows each total.
 
 mod audit;
-pub(crate) mod counts_file;
+pub(crate) mod counts;
 mod customers;
 mod faults;
 mod lost_tails;

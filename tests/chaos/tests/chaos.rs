@@ -134,10 +134,11 @@ fn run(line: &str, counts: &Path) -> (Option<i32>, String) {
 /// Runs a small shop for a few seconds. Returns the exit code, the output, and what became of `counts`.
 fn shop(line: &str, counts: &Value) -> (Option<i32>, String, Value) {
     let file = tempfile::NamedTempFile::new().expect("a file");
-    std::fs::write(&file, counts.to_string()).expect("written");
+    let commit = catga_check::current_commit();
+    std::fs::write(&file, json!({&commit: counts}).to_string()).expect("written");
     let (code, said) = run(&format!("{line} --clients 4"), file.path());
-    let counts = serde_json::from_slice(&std::fs::read(&file).expect("counts"));
-    (code, said, counts.expect("JSON"))
+    let counts = serde_json::from_slice::<Value>(&std::fs::read(&file).expect("counts"));
+    (code, said, counts.expect("JSON")[&commit].take())
 }
 
 #[test]

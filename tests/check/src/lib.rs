@@ -10,6 +10,7 @@
 
 mod answers;
 mod command;
+mod commit;
 mod history;
 mod journal;
 mod linearizable;
@@ -28,6 +29,7 @@ mod wgl;
 mod witness;
 
 pub use self::answers::answers;
+pub use self::commit::current_commit;
 pub use self::history::History;
 pub use self::history::ParseError;
 pub use self::journal::{Event, Journal, Record};

@@ -12,7 +12,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::{Deserialize, Serialize};
 
 use crate::Options;
-use crate::counts::{self, CountsFile};
+use crate::counts::CountsFile;
 use crate::process::run_with_timeout;
 
 /// Time limit of a process, and its extension per simulated millisecond. Both are a hundred times
@@ -50,7 +50,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let next = AtomicU64::new(options.from);
     let end = options.from.checked_add(options.seeds).context("the last seed is too large")?;
     let scenario = format!("{} --ticks {}", options.scenario(), options.ticks);
-    let open = |path| CountsFile::open(path, counts::commit(), scenario);
+    let open = |path| CountsFile::open(path, catga_check::current_commit(), scenario);
     let file = options.counts.as_deref().map(open).transpose()?;
     let total = Mutex::new(Coverage::default());
     let failed = Mutex::new(Vec::new());

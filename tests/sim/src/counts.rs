@@ -2,7 +2,6 @@
 
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use catga_sim::Coverage;
@@ -61,19 +60,6 @@ impl CountsFile {
         let text = serde_json::to_string_pretty(&self)? + "\n";
         fs::write(&self.path, text).with_context(|| format!("cannot write {}", self.path.display()))
     }
-}
-
-/// The commit of the working directory, with a mark if files other than counts differ from it.
-pub(crate) fn commit() -> String {
-    let git = |args: &[&str]| {
-        let output = Command::new("git").args(args).output().ok().filter(|it| it.status.success());
-        output.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned())
-    };
-    let Some(commit) = git(&["rev-parse", "--short=8", "HEAD"]) else {
-        return "unknown".to_owned();
-    };
-    let changes = git(&["status", "--porcelain", "--", ":/", ":(top,exclude)tests/reliability"]);
-    if changes.is_some_and(|it| it.is_empty()) { commit } else { format!("{commit} with changes") }
 }
 
 #[cfg(test)]

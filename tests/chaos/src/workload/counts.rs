@@ -1,0 +1,39 @@
+//! The results of runs of the shop, by backend.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{Happened, Outcome, Trial, Workload};
+
+/// Adds up the runs with faults, and lists the soaks.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct WorkloadCounts {
+    faults: BTreeMap<String, Happened>,
+    soaks: BTreeMap<String, Vec<Value>>,
+}
+
+impl WorkloadCounts {
+    /// Adds a run.
+    pub fn add(&mut self, plan: &Workload, outcome: &Outcome, has_failed: bool) {
+        let mut counts = outcome.happened.clone();
+        let more = [("runs", 1), ("seconds", plan.lasts.as_secs()), ("failed", has_failed.into())];
+        counts.extend(more.map(|(name, count)| (name.to_owned(), count)));
+        let backend = plan.backend.to_string();
+        if plan.trial == Trial::Faults {
+            let sums = self.faults.entry(backend).or_default();
+            for (name, count) in counts {
+                *sums.entry(name).or_default() += count;
+            }
+        } else {
+            self.soaks.entry(backend).or_default().push(serde_json::json!({
+                "clients": plan.clients,
+                "segment_bytes": plan.segment_bytes,
+                "counts": counts,
+                "growth": outcome.growth,
+            }));
+        }
+    }
+}
