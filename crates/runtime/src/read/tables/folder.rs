@@ -14,7 +14,7 @@ use crate::read::provenance::Provenance;
 pub(super) struct Folder {
     pub(super) definition: TableDefinition,
     pub(super) work: Work,
-    provenance: Arc<Provenance>,
+    pub(super) provenance: Arc<Provenance>,
     varying: Arc<VaryingSql>,
     /// The events whose folds end the process, by offset and index. The supervisor says that once, and an event may be
     /// folded several times.

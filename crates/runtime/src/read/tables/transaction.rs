@@ -176,6 +176,7 @@ impl<'a> Transaction<'a> {
     /// transaction ends before `at`.
     async fn release(&mut self, request: Option<Request>, at: Offset) -> Result<(), Fault> {
         let all: Vec<_> = self.held().into_iter().flat_map(DeadLetters::effects).cloned().collect();
+        self.check_held(request, at).await?;
         self.change = Change { at: at.0, replaces: true, ..Change::default() };
         let (mut listed, mut streams) = (all.iter().cloned().peekable(), BTreeSet::new());
         while let Some(effect) = listed.next_if(|it| request.is_none() && !it.resumes_release) {
@@ -188,12 +189,18 @@ impl<'a> Transaction<'a> {
         // From here on, only the history has all held effects.
         let mut after = listed.peek().map_or(at, |it| Offset(it.offset.saturating_sub(1)));
         let (commands, filter) = (self.commands, Filter::Names(self.folder.definition.events));
+        let is_forgotten = |it: &HeldEffect| it.offset <= commands.node.journal.forgotten_upto().0;
         while after < at {
             let mut page =
                 commands.releases.page(&*commands.node.journal, after, &filter, PAGE).await?;
             page.events.retain(|event| offset(event) < at);
             for events in page.events.chunk_by(|one, next| offset(one) == offset(next)) {
-                let known = listed.next_if(|it| it.offset == offset(&events[0]).0);
+                let next = offset(&events[0]).0;
+                while let Some(effect) = listed.next_if(|it| it.offset < next && is_forgotten(it)) {
+                    streams.extend(effect.streams.iter().cloned());
+                    self.reconsider(effect, request, at).await?;
+                }
+                let known = listed.next_if(|it| it.offset == next);
                 if known.is_some()
                     || events.iter().any(|it| streams.contains(it.meta.stream.as_str()))
                 {
@@ -212,12 +219,27 @@ impl<'a> Transaction<'a> {
             after = page.upto;
             yield_now().await;
         }
+        while let Some(effect) = listed.next_if(is_forgotten) {
+            self.reconsider(effect, request, at).await?;
+        }
         match listed.next() {
             Some(it) => {
                 Err(Fault::internal(format!("its held effect {} is not in the history", it.offset)))
             }
             None => Ok(()),
         }
+    }
+
+    /// Notes if held events are forgotten, unless `request` discards them. That happens while no node runs the table.
+    async fn check_held(&self, request: Option<Request>, at: Offset) -> Result<(), Fault> {
+        let first = self.held().into_iter().flat_map(DeadLetters::effects).next();
+        let after = first.map_or(at, |it| Offset(it.offset.saturating_sub(1)));
+        let wants = |event: &RecordedEvent| {
+            self.is_held(event.meta.stream.as_str())
+                && request.is_none_or(|it| !it.is_discard || it.effect != offset(event))
+                && self.folder.needs(event)
+        };
+        self.folder.provenance.check_page(&*self.commands.node.journal, (after, at), &wants).await
     }
 
     /// True if it has released a batch. Without stored unlisted effects, the list and `batch` bound a release.

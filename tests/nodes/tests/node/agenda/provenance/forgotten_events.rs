@@ -158,3 +158,61 @@ fn nothing_is_forgotten_on_the_report_of_a_former_process_while_its_node_rebuild
         assert_eq!((versions(&nodes[leader], 1).await, findings(&rebuilt)), (vec![4], vec![]));
     });
 }
+
+/// SQLite in memory, whose one table outlives the node.
+#[derive(Clone, Debug, Default)]
+struct Lasting(Arc<tokio::sync::OnceCell<Arc<dyn TableStore>>>);
+
+impl TableBackend for Lasting {
+    fn open(&self, place: TablePlace) -> Done<'_, Arc<dyn TableStore>> {
+        let open = || catga_sqlite::Sqlite.open(place);
+        Box::pin(async move { self.0.get_or_try_init(open).await.cloned() })
+    }
+}
+
+struct OneDeposit;
+
+#[table(name = "one-deposit", schema = "create table deposits (purse integer primary key)")]
+impl OneDeposit {
+    fn filled(event: &Filled) -> Rows {
+        rows!("insert into deposits values ($1)", event.purse)
+    }
+}
+
+#[test]
+fn a_table_whose_held_events_were_forgotten_while_no_node_ran_it_is_incomplete() {
+    // Beyond the limit of parked effects, a release reads them from the history.
+    for (parked, is_discard) in [(9, false), (9, true), (1, false), (1, true)] {
+        run(1, async move |host| {
+            let (database, mut limits) = (Lasting::default(), catga::Limits::default());
+            limits.parked = parked;
+            let start = async |has_table: bool| {
+                host.power_cut().await;
+                let builder = Catga::builder().host(host.clone()).limits(limits.clone());
+                let builder =
+                    builder.data_dir("/data").tables(database.clone()).service(move |n| {
+                        let _: Option<Table<OneDeposit>> = has_table.then(|| n.table());
+                        Ledger::default()
+                    });
+                builder.start().await.expect("it starts")
+            };
+            let node = start(true).await;
+            change(&node, 1, &[Create, Fill(2), Fill(1), Fill(1), End]).await.expect("ended");
+            let node = start(false).await;
+            host.sleep(3 * MINUTE).await;
+            assert_eq!(versions(&node, 1).await, [6]);
+
+            let node = start(true).await;
+            let letter = node.dead_letters("one-deposit").await.expect("listed").remove(0);
+            let requested = match is_discard {
+                true => {
+                    node.discard_dead_letter("one-deposit", letter.position, letter.index).await
+                }
+                false => node.retry_dead_letter("one-deposit", letter.position, letter.index).await,
+            };
+            requested.expect("requested");
+            host.sleep(SECOND).await;
+            assert_eq!(findings(&node), ["view-incomplete"], "{parked} {is_discard}");
+        });
+    }
+}
