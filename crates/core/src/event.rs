@@ -13,7 +13,7 @@ use bytes::Bytes;
 
 pub use self::boundary::Boundary;
 pub use self::file::{EventFile, EventSample};
-pub use self::shape::EventShape;
+pub use self::shape::{EventIdentity, EventShape};
 pub use self::visitor::{EventVisitor, StreamPlace};
 use crate::{
     Context, DecodeError, Event, Format, Message, MessageId, Position, StreamName, Tag, Timestamp,

@@ -44,8 +44,8 @@ pub use dispatch::{
 pub use dispatch::{UnkeyedCalls, count_call, count_side_effects};
 pub use effect::{AttemptId, Condition, NewEvent};
 pub use event::{
-    Boundary, EventFile, EventMeta, EventSample, EventShape, EventVisitor, FoldError,
-    RecordedEvent, StreamPlace,
+    Boundary, EventFile, EventIdentity, EventMeta, EventSample, EventShape, EventVisitor,
+    FoldError, RecordedEvent, StreamPlace,
 };
 pub use fault::{Fault, FaultCode, FaultKind, FieldFault, Outcome};
 pub use format::{

@@ -32,9 +32,9 @@ pub use self::staged::Staged;
 use crate::id::delivery_id;
 use crate::stream::KeyCheck;
 use crate::{
-    Aggregate, Condition, Context, Event, EventMeta, Fault, FaultCode, FoldError, Folds, MessageId,
-    NewEvent, Offset, Position, RecordedEvent, Stream, StreamEvent, StreamKey, StreamName, Tag,
-    Timestamp, derive_uuid, read_back,
+    Aggregate, Condition, Context, Event, EventIdentity, EventMeta, Fault, FaultCode, FoldError,
+    Folds, MessageId, NewEvent, Offset, Position, RecordedEvent, Stream, StreamEvent, StreamKey,
+    StreamName, Tag, Timestamp, derive_uuid, read_back,
 };
 
 /// The transaction of one command or delivery: the events that it records, and their conditions.
@@ -267,6 +267,7 @@ impl TxState {
     }
 
     fn stage<E: StreamEvent>(&self, event: &E, expected: ExpectedStream) {
+        self.source.note_appended(EventIdentity::of::<E>());
         let encoded = new_event(event);
         let mut staged = self.staged();
         let place = E::Stream::place_of(E::NAME);

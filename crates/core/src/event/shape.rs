@@ -8,11 +8,28 @@ use crate::{
 /// The stream and the tags of an event.
 type Place = (StreamName, Vec<Tag>);
 
+/// The names of an [`Event`] in the history and in the program.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EventIdentity {
+    /// Its name, its version and its category, if it declares one.
+    pub stored: (&'static str, u32, Option<&'static str>),
+    pub rust_name: &'static str,
+}
+
+impl EventIdentity {
+    pub fn of<E: Event>() -> Self {
+        let stored = (E::NAME, E::VERSION, E::CATEGORIES.first().copied());
+        Self { stored, rust_name: type_name::<E>() }
+    }
+}
+
 /// A type-erased [`Event`], which the runtime compares with recorded events.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct EventShape {
     pub id: TypeId,
+    pub identity: EventIdentity,
     pub name: &'static str,
     pub version: u32,
     pub names: &'static [&'static str],
@@ -32,6 +49,7 @@ impl EventShape {
     pub fn of<E: Event>() -> Self {
         Self {
             id: TypeId::of::<E>(),
+            identity: EventIdentity::of::<E>(),
             name: E::NAME,
             version: E::VERSION,
             names: E::NAMES,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::StagedPerson;
 use crate::{
-    Aggregate, AttemptId, Boundary, Condition, EventShape, Fault, FaultCode, Offset, RecordedEvent,
-    SnapshotCodec, StreamName,
+    Aggregate, AttemptId, Boundary, Condition, EventIdentity, EventShape, Fault, FaultCode, Offset,
+    RecordedEvent, SnapshotCodec, StreamName,
 };
 
 /// Reads streams for a transaction.
@@ -52,6 +52,12 @@ pub trait Source: Send + Sync + 'static {
     /// Keeps a state that was folded from recorded events, for [`read_aggregate`](Self::read_aggregate).
     fn cache_state(&self, stream: &StreamName, state: AggregateState) {
         let (_, _) = (stream, state);
+    }
+
+    /// Notes the type of an event that is appended without its aggregate, which may fold another type of that name.
+    #[doc(hidden)]
+    fn note_appended(&self, event: EventIdentity) {
+        let _ = event;
     }
 
     /// Returns the person `id`. A person without a recorded key gets a new one.

@@ -1,7 +1,8 @@
 //! Records events and requests that no handler has made.
 
 use catga_core::{
-    Condition, Context, Event, Fault, FaultCode, NO_CONTEXT, NewEvent, StreamPlace, new_event,
+    Condition, Context, Event, EventIdentity, Fault, FaultCode, NO_CONTEXT, NewEvent, Source,
+    StreamPlace, new_event,
 };
 use catga_engine::RecordWrite;
 
@@ -16,6 +17,7 @@ use crate::base::context::Feature;
 impl Commands {
     /// Appends an event from outside a handler to its stream, at any version that its aggregate accepts.
     pub(crate) async fn append<E: Event>(&self, event: &E) -> Result<(), Fault> {
+        self.streams.note_appended(EventIdentity::of::<E>());
         let (event, _) = new_event(event)?;
         self.gate.admit_published(&event).await?;
         let stream = event.stream.clone();

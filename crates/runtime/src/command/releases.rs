@@ -13,6 +13,7 @@ mod registrations;
 pub(crate) mod renamed_fields;
 mod schema;
 mod survey;
+mod twin_events;
 mod variant_probe;
 
 #[cfg(test)]

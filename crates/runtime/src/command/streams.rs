@@ -12,8 +12,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{
-    AggregateSlice, AggregateState, AggregateType, Boundary, Fault, Offset, SnapshotCodec, Source,
-    StagedPerson, StreamName, StreamSlice,
+    AggregateSlice, AggregateState, AggregateType, Boundary, EventIdentity, Fault, Offset,
+    SnapshotCodec, Source, StagedPerson, StreamName, StreamSlice,
 };
 use catga_engine::Lookup;
 use catga_host::BoxFuture;
@@ -222,6 +222,12 @@ impl Source for Streams {
     fn offer_snapshot(&self, stream: &StreamName, state: AggregateState, codec: SnapshotCodec) {
         if let Some(snapshots) = self.snapshots.get() {
             snapshots.offer(stream, state, codec);
+        }
+    }
+
+    fn note_appended(&self, event: EventIdentity) {
+        if let Some(namesakes) = self.releases.namesakes.get() {
+            namesakes.twins.add(event);
         }
     }
 

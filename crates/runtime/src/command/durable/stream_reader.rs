@@ -3,8 +3,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{
-    AggregateSlice, AggregateState, AggregateType, AttemptId, Fault, Offset, SnapshotCodec, Source,
-    Staged, StagedPerson, StreamName, StreamSlice,
+    AggregateSlice, AggregateState, AggregateType, AttemptId, EventIdentity, Fault, Offset,
+    SnapshotCodec, Source, Staged, StagedPerson, StreamName, StreamSlice,
 };
 use catga_journal::failpoints::Failpoint;
 use parking_lot::{Mutex, MutexGuard};
@@ -200,6 +200,10 @@ impl Source for StreamReader {
 
     fn offer_snapshot(&self, stream: &StreamName, state: AggregateState, codec: SnapshotCodec) {
         self.streams.offer_snapshot(stream, state, codec);
+    }
+
+    fn note_appended(&self, event: EventIdentity) {
+        self.streams.note_appended(event);
     }
 
     fn cache_state(&self, stream: &StreamName, state: AggregateState) {

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use super::alike_variants::AmbiguousTypes;
 use super::moved_events::MovedEvents;
 use super::renamed_fields::RenamedFields;
+use super::twin_events::TwinEvents;
 use crate::Finding;
 
 /// The most findings about events. Further ones show once these are corrected.
@@ -25,6 +26,7 @@ pub(crate) struct Namesakes {
     pub(super) renamed_fields: RenamedFields,
     pub(super) moved: MovedEvents,
     pub(crate) ambiguous: AmbiguousTypes,
+    pub(crate) twins: TwinEvents,
     /// By the name, the version and the category of the event.
     doubts: Mutex<BTreeMap<(&'static str, u32, String), Finding>>,
 }
@@ -61,6 +63,7 @@ impl Namesakes {
 
     pub(super) fn add_shape(&self, shape: EventShape, is_ephemeral: bool) {
         if self.renamed_fields.add(shape) && !is_ephemeral {
+            self.twins.add(shape.identity);
             self.ambiguous.add(shape.name, "event", (shape.alike_variants)());
         }
     }
@@ -155,6 +158,7 @@ impl Namesakes {
         shared
             .chain(self.doubts.lock().values().cloned())
             .chain(missed)
+            .chain(self.twins.findings())
             .chain(self.ambiguous.findings())
             .collect()
     }

@@ -39,7 +39,6 @@ event!(Third, name = "created", version = 3, stream = Order, past = CreatedV2);
 event!(Opened, name = "opened", stream = Order, past = CreatedV2);
 event!(Placed, name = "placed", stream = Order, past = CreatedV1);
 event!(Paid, name = "paid", stream = Order, past = CreatedV1);
-event!(Moved, name = "created", stream = Order, past_stream = "invoice");
 past!(CreatedV1, "created", 1, Placed, Paid);
 past!(CreatedV2, "created", 2, Third, Opened);
 
@@ -99,7 +98,12 @@ fn an_event_of_another_aggregate_is_skipped_and_reported_unless_that_is_declared
     let created = Outbox::event::<Created>;
     assert_eq!(published(Catga::builder(), created), (vec![1], vec!["event-in-doubt"]));
     assert_eq!(published(with_invoices(), created), (vec![1], vec![]));
-    assert_eq!(published(Catga::builder(), Outbox::event::<Moved>), (vec![1, 2], vec![]));
+}
+
+#[test]
+fn an_event_of_a_past_stream_is_read() {
+    event!(Created, name = "created", stream = Order, past_stream = "invoice");
+    assert_eq!(published(Catga::builder(), Outbox::event::<Created>), (vec![1, 2], vec![]));
 }
 
 #[derive(Serialize, Deserialize)]
@@ -189,6 +193,31 @@ fn two_aggregates_of_one_name_are_reported_unless_they_are_views_of_one_stream()
     let found = |builder| published(builder, Outbox::event::<Created>).1;
     assert_eq!(found(with_invoices().aggregate::<SortOrder>()), ["aggregate-name-shared"]);
     assert_eq!(found(with_invoices().aggregate::<Order>().aggregate::<OrderView>()), [""; 0]);
+}
+
+event!(Cancelled, name = "created", stream = Order);
+
+struct Cancelling;
+
+#[service]
+impl Cancelling {
+    async fn cancel(&self, cmd: FirstBill, tx: &mut Tx) -> Answer<Created> {
+        tx.append(Cancelled { id: cmd.id });
+        Ok(Created { id: cmd.id })
+    }
+}
+
+#[test]
+fn two_events_of_one_name_and_aggregate_are_reported_unless_one_is_a_copy() {
+    event!(Created, name = "created", stream = Order);
+    assert_eq!(published(with_invoices(), Outbox::event::<Cancelled>).1, ["event-name-shared"]);
+    assert_eq!(published(with_invoices(), Outbox::event::<Created>).1, [""; 0]);
+    run(1, async |host| {
+        let builder = Catga::builder().host(host).aggregate::<Order>().service(|_| Cancelling);
+        let node = builder.start().await.expect("it starts");
+        node.send(FirstBill { id: 1 }).await.expect("recorded");
+        assert_eq!(node.health().findings.pop().map(|it| it.code), Some("event-name-shared"));
+    });
 }
 
 #[test]
