@@ -102,6 +102,8 @@ impl Node {
     /// Deletes the cursor and the dead letters of a subscriber or a bridge that the program no longer has. The events
     /// that it has not processed are never delivered. For one with `each = "node"`, call this on each node.
     ///
+    /// A cluster-wide subscriber that returns under this name gets no event from before its removal.
+    ///
     /// # Errors
     /// `NotFound` without such a cursor. `WrongState` if a member has the subscriber, or does not say whether it has.
     ///
@@ -115,7 +117,7 @@ impl Node {
     ///
     /// With `each = "cluster"`, the successor gets the dead letters with the events behind them, and the events that
     /// neither of the two has processed. When this returns, the request is durable, and the successor's owner handles
-    /// it later.
+    /// it later. If a rollback runs `name` again, it takes the work back.
     ///
     /// With `each = "node"`, the successor continues at the cursor of `name`. Call this on each node.
     ///

@@ -38,6 +38,7 @@ mod recording;
 mod records;
 mod requests;
 mod retries;
+mod shutdown;
 
 #[cfg(test)]
 mod fuzz;
@@ -117,6 +118,8 @@ pub(crate) struct Subscription {
     status: Mutex<SubscriberStatus>,
     /// The stored cursor of a node subscriber; set before it runs, if the node stores cursors.
     node_cursor: OnceLock<Arc<NodeCursor>>,
+    /// The cluster-wide subscribers of the program; set before it runs.
+    siblings: OnceLock<Vec<String>>,
     /// The queue, while this node owns the subscriber.
     queue: Mutex<Weak<DeadLetterQueue>>,
     resumed: Notify,
@@ -165,6 +168,7 @@ impl Subscription {
             views: Views::default(),
             status: Mutex::new(SubscriberStatus::new(name, each)),
             node_cursor: OnceLock::new(),
+            siblings: OnceLock::new(),
             queue: Mutex::default(),
             resumed: Notify::new(),
             skip: Mutex::new(Skip::Impossible),
@@ -268,12 +272,13 @@ impl Subscriptions {
     /// Spawns the tasks that deliver events, with the journal at `now`.
     pub(crate) fn start(&self, commands: &Arc<Commands>, now: Offset) -> Vec<Task> {
         let host = &commands.node.host;
+        let own: Vec<_> = self.cluster_wide_names().map(ToOwned::to_owned).collect();
         let run = |subscription: &Arc<Subscription>| {
+            let _ = subscription.siblings.set(own.clone());
             let run = subscription.clone().run(commands.clone(), now);
             host.spawn("subscriber", Box::pin(run))
         };
         let mut tasks: Vec<_> = self.all.iter().map(run).collect();
-        let own = self.cluster_wide_names().map(ToOwned::to_owned).collect();
         let follow = self.foreign.clone().follow(commands.clone(), own);
         tasks.push(host.spawn("foreign-cursors", Box::pin(follow)));
         if !self.cursors.is_empty() {
@@ -343,36 +348,8 @@ impl Subscriptions {
         }
     }
 
-    /// Stops the cluster-wide subscribers after their current delivery and waits until their cursors are
-    /// recorded.
-    pub(crate) async fn stop_owned(&self) {
-        stop(self.cluster_wide()).await;
-    }
-
-    /// Stops the node subscribers after their current delivery.
-    pub(crate) async fn stop_node_subscribers(&self) {
-        stop(self.all.iter().filter(|subscription| !subscription.is_cluster_wide())).await;
-    }
-
-    /// Stops only those that store a cursor, and so get the remaining events after a restart.
-    pub(crate) async fn stop_durable_node_subscribers(&self) {
-        stop(self.all.iter().filter(|subscription| subscription.node_cursor.get().is_some())).await;
-    }
-
-    /// Makes the cursors of the stopped node subscribers durable.
-    pub(crate) async fn finish(&self, host: &Arc<dyn Host>) {
-        self.cursors.finish(host).await;
-    }
-
     fn cluster_wide(&self) -> impl Iterator<Item = &Arc<Subscription>> + Clone {
         self.all.iter().filter(|subscription| subscription.is_cluster_wide())
-    }
-}
-
-async fn stop<'a>(subscriptions: impl Iterator<Item = &'a Arc<Subscription>> + Clone) {
-    subscriptions.clone().for_each(|subscription| subscription.draining.advance(SIGNALLED));
-    for subscription in subscriptions {
-        subscription.ended.reach(SIGNALLED).await;
     }
 }
 

@@ -1,5 +1,7 @@
 //! Subscribers get every recorded event in order, at least once, and ephemeral events in place.
 
+mod rollbacks;
+
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 

@@ -117,13 +117,21 @@ impl CursorStore {
         record.map(|record| Ok(decode_of(record, subscriber, incarnation)?.0)).transpose()
     }
 
-    /// Deletes the cursor of `subscriber` at `path`, if it exists. Blocks.
-    pub(super) fn remove(&self, path: &Path, subscriber: &str) -> io::Result<()> {
+    /// Deletes the cursor of `subscriber` at `path`, if it exists. One that `is_handed_over` stays known, so that it
+    /// pauses after a rollback. Blocks.
+    pub(super) fn remove(
+        &self,
+        path: &Path,
+        subscriber: &str,
+        is_handed_over: bool,
+    ) -> io::Result<()> {
         let remove = |path: &Path| match self.cursors.files.remove(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,
         };
-        remove(&self.known.path(subscriber))?;
+        if !is_handed_over {
+            remove(&self.known.path(subscriber))?;
+        }
         remove(path)
     }
 

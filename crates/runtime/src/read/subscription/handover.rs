@@ -2,9 +2,14 @@
 //!
 //! Any node records a handover. The owner of the successor then merges both progresses and deletes the records of the
 //! predecessor, in one effect.
+//!
+//! Each handover also records the opposite one, which waits for a rollback to run the former name again. A removal
+//! leaves a handover from no name. So a subscriber that returns repeats nothing.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use catga_core::{Fault, FaultCode, Offset};
 use catga_journal::Journal;
 
@@ -13,7 +18,7 @@ use super::dead_letter_queue::StreamEntry;
 use super::delivery_target::SubscriptionTarget;
 use super::outcome::StopReason;
 use super::owner::Owner;
-use super::progress::{read_progress, read_queue};
+use super::progress::{SubscriberProgress, read_progress, read_queue};
 use super::recording::Recorder;
 use super::records::RecordKeys;
 use crate::command::commit::Writes;
@@ -70,6 +75,7 @@ impl SubscriberAdmin<'_> {
         writes.require(RecordKeys::of(name).cursor, Some(cursor_at));
         writes.require(key.clone(), None);
         writes.put(key, name.to_owned().into());
+        writes.put(RecordKeys::of(name).predecessor, successor.to_owned().into());
         self.commands.request_writes(writes).await
     }
 
@@ -114,15 +120,78 @@ impl SubscriberAdmin<'_> {
     }
 }
 
+/// What has become of a subscriber that was handed over.
+enum Predecessor {
+    Recorded { name: String, cursor_at: Offset, former: SubscriberProgress },
+    Removed { at: Offset },
+}
+
+/// Finds the progress that was handed over to `subscriber`. If that `is_new`, it follows later handovers.
+async fn find_predecessor(
+    journal: &dyn Journal,
+    subscriber: &str,
+    is_new: bool,
+) -> Result<Option<Predecessor>, Fault> {
+    let mut name = subscriber.to_owned();
+    let mut seen = BTreeSet::from([name.clone()]);
+    while let Some(request) = journal.record(&RecordKeys::of(&name).predecessor).await? {
+        name = String::from_utf8_lossy(&request.value).into_owned();
+        if name.is_empty() {
+            return Ok(Some(Predecessor::Removed { at: request.offset }));
+        }
+        if !seen.insert(name.clone()) {
+            break;
+        }
+        if let Some((cursor_at, former)) = read_progress(journal, &name).await? {
+            return Ok(Some(Predecessor::Recorded { name, cursor_at, former }));
+        }
+        if !is_new {
+            break;
+        }
+    }
+    Ok(None)
+}
+
 /// Takes over the subscriber that was handed over to that of `recorder`, if there is one.
 pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopReason> {
     let Owner { subscription, commands, .. } = recorder.owner;
     let (journal, key) = (&*commands.node.journal, RecordKeys::of(subscription.name).predecessor);
     let Some(request) = journal.record(&key).await? else { return Ok(()) };
-    let predecessor = String::from_utf8_lossy(&request.value);
     let (mut next, mut writes) = (recorder.progress.clone(), Writes::default());
-    match read_progress(journal, &predecessor).await {
-        Ok(Some((cursor_at, former))) => {
+    let (subscriber, is_new) = (subscription.name, next.is_at_beginning());
+    let siblings = subscription.siblings.get().map_or(&[][..], Vec::as_slice);
+    match find_predecessor(journal, subscriber, is_new).await {
+        Ok(Some(Predecessor::Removed { at })) => {
+            if next.cursor.upto < at {
+                tracing::warn!(subscriber, offset = %at, "the subscriber was removed earlier, and continues after its removal");
+                next.reach(at);
+            }
+        }
+        // The program has both names, so each keeps its records.
+        Ok(Some(Predecessor::Recorded { name, former, .. })) if siblings.contains(&name) => {
+            if is_new {
+                tracing::warn!(
+                    subscriber,
+                    successor = name,
+                    "the subscriber was handed over earlier, and continues at the cursor of its successor"
+                );
+                next.inherit(&former);
+            }
+        }
+        Ok(Some(Predecessor::Recorded { name, cursor_at, former })) => {
+            if commands
+                .balancer
+                .balance
+                .as_ref()
+                .is_some_and(|it| it.directory.has_subscriber(&name))
+            {
+                let message = format!(
+                    "`{subscriber}` continues the work of `{name}`, which another node still runs; start the same \
+                     release there"
+                );
+                return Err(wrong_state(message).into());
+            }
+            tracing::info!(subscriber, predecessor = name, "taking over a subscriber");
             if next.queue().is_empty() {
                 next.requests_upto = request.offset;
             }
@@ -131,22 +200,23 @@ pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
             let mut inherited = former.queue().clone();
             for entry in &mut inherited.entries {
                 let StreamEntry { stream, dead_letter, parked, .. } = Arc::make_mut(entry);
-                let is_new = |it| {
+                let is_missing = |it| {
                     (is_inbox || !next.has_processed(it)) && !next.queue().contains(stream, it)
                 };
-                dead_letter.take_if(|event| !is_new(event.position));
-                *parked = parked.filtered(recorder.owner, stream, is_new).await?;
+                dead_letter.take_if(|event| !is_missing(event.position));
+                *parked = parked.filtered(recorder.owner, stream, is_missing).await?;
             }
             next.queue_mut().inherit(inherited);
             if !is_inbox {
                 next.inherit(&former);
             }
-            writes = removal(journal, &predecessor, cursor_at).await?;
+            writes = removal(journal, &name, cursor_at).await?;
+            writes.put(RecordKeys::of(&name).predecessor, subscriber.into());
         }
         Ok(None) => {}
-        // The predecessor stays a finding.
-        Err(fault) if fault.code() == FaultCode::Unreadable => {
-            tracing::error!(subscriber = subscription.name, %fault, "cannot take over a subscriber");
+        // The predecessor stays a finding. Without its progress, a new subscriber could repeat its work.
+        Err(fault) if fault.code() == FaultCode::Unreadable && !is_new => {
+            tracing::error!(subscriber, %fault, "cannot take over a subscriber");
         }
         Err(fault) => return Err(fault.into()),
     }
@@ -162,6 +232,7 @@ async fn final_removal(
     cursor_at: Offset,
 ) -> Result<Writes, Fault> {
     let mut writes = removal(journal, subscriber, cursor_at).await?;
+    writes.put(RecordKeys::of(subscriber).predecessor, Bytes::new());
     // A subscriber whose records are unreadable can be removed too.
     let queue = read_queue(journal, subscriber).await.ok().flatten().unwrap_or_default();
     let messages: Vec<_> =
@@ -185,7 +256,7 @@ async fn removal(
         journal.record(&keys.cursor).await?.and_then(|it| keys.decode_cursor(&it.value).ok());
     (0..cursor.map_or(0, |it| it.changes)).for_each(|number| writes.delete(keys.changes(number)));
     writes.require(keys.cursor.clone(), Some(cursor_at));
-    [keys.cursor, keys.queue, keys.predecessor].into_iter().for_each(|key| writes.delete(key));
+    [keys.cursor, keys.queue].into_iter().for_each(|key| writes.delete(key));
     Ok(writes)
 }
 

@@ -70,7 +70,10 @@ impl NodeCursor {
                 Some(cursor)
             }
             Ok(None) if store.knows(key) => {
-                error = Some(format!("{} is missing", store.path(key).display()));
+                error = Some(format!(
+                    "{} is missing; if it was handed over, hand the successor back",
+                    store.path(key).display()
+                ));
                 None
             }
             Ok(None) => {

@@ -73,7 +73,7 @@ impl OwnerlessFiles {
             }
         }
         self.store
-            .remove(&path, name)
+            .remove(&path, name, successor.is_some())
             .map_err(|why| format!("cannot delete {}: {why}", path.display()))?;
         self.paths.lock().remove(name);
         Ok(())

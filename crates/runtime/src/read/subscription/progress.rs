@@ -42,6 +42,11 @@ impl SubscriberProgress {
         Self { cursor: Cursor::at(upto), requests_upto: upto, coverage, ..Self::default() }
     }
 
+    /// True if the cursor has not moved since the subscriber began.
+    pub(super) fn is_at_beginning(&self) -> bool {
+        self.coverage.began.map(Cursor::at) == Some(self.cursor) && self.coverage.ahead.is_empty()
+    }
+
     /// The state after the failed or released event at `position` has left the queue.
     pub(super) fn without(&self, position: EventPosition) -> Self {
         let mut next = self.clone();

@@ -36,7 +36,8 @@ pub(super) struct RecordKeys {
     pub(super) cursor: StreamName,
     /// Deleted while the queue is empty.
     pub(super) queue: StreamName,
-    /// The name of a subscriber that was handed over to this one, until the owner has taken it over.
+    /// The name of a subscriber that was handed over to this one, until the owner has taken it over. Empty
+    /// if this one was removed.
     pub(super) predecessor: StreamName,
 }
 

@@ -1,0 +1,140 @@
+//! A subscriber returns after it was handed over or removed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga::prelude::*;
+use catga_host::Host;
+use catga_tests::shop::{DeliveryProbe, OrderItem, Ordered, parcels};
+use catga_tests::{NAMES, TestCluster};
+
+const MOMENT: Duration = Duration::from_secs(5);
+
+async fn order(node: &Node, number: u64) {
+    node.host().sleep(MOMENT).await;
+    node.send(OrderItem { parcel: number.to_string(), number }).await.expect("ordered");
+    node.host().sleep(MOMENT).await;
+}
+
+/// Runs a release for one order. The `former` subscriber is handed over to the first of `names`, or removed.
+async fn release(probe: &Arc<DeliveryProbe>, names: &[&str], former: Option<&str>, number: u64) {
+    let node = parcels(probe, "node1", names).data_dir("/data").start().await.expect("it starts");
+    match (former, names.first()) {
+        (Some(former), Some(name)) => node.hand_over_subscriber(former, name).await.expect("done"),
+        (Some(former), None) => node.remove_subscriber(former).await.expect("done"),
+        (None, _) => {}
+    }
+    order(&node, number).await;
+    node.shutdown().await;
+}
+
+#[test]
+fn either_name_continues_where_the_other_has_stopped() {
+    catga_testkit::run(1, async |host| {
+        let probe = DeliveryProbe::new(&host);
+        release(&probe, &["ship"], None, 1).await;
+        release(&probe, &["late"], Some("ship"), 2).await;
+        probe.fail_only([3]);
+        release(&probe, &["ship"], None, 3).await;
+        probe.fail_only([]);
+        release(&probe, &[], None, 4).await;
+        release(&probe, &["late"], None, 5).await;
+        let mut shipped = probe.numbers("ship");
+        shipped.dedup();
+        assert_eq!((shipped, probe.numbers("late")), (vec![1, 3], vec![2, 3, 4, 5]));
+    });
+}
+
+#[test]
+fn rollback_over_two_renames_repeats_nothing() {
+    catga_testkit::run(2, async |host| {
+        let probe = DeliveryProbe::new(&host);
+        release(&probe, &["ship"], None, 1).await;
+        release(&probe, &["late"], Some("ship"), 2).await;
+        release(&probe, &["notify"], Some("late"), 3).await;
+        release(&probe, &["ship"], None, 4).await;
+        assert_eq!(probe.numbers("ship"), [1, 4]);
+    });
+}
+
+#[test]
+fn former_name_runs_beside_its_successor() {
+    catga_testkit::run(3, async |host| {
+        let probe = DeliveryProbe::new(&host);
+        release(&probe, &["ship"], None, 1).await;
+        release(&probe, &["late"], Some("ship"), 2).await;
+        release(&probe, &["ship", "late"], None, 3).await;
+        assert_eq!([probe.numbers("ship"), probe.numbers("late")], [[1, 3], [2, 3]]);
+    });
+}
+
+#[test]
+fn removed_subscriber_continues_after_its_removal() {
+    catga_testkit::run(4, async |host| {
+        let probe = DeliveryProbe::new(&host);
+        release(&probe, &["ship"], None, 1).await;
+        release(&probe, &[], Some("ship"), 2).await;
+        release(&probe, &["ship"], None, 3).await;
+        assert_eq!(probe.numbers("ship"), [1, 2, 3]);
+    });
+}
+
+#[test]
+fn former_name_waits_while_a_balanced_node_runs_its_successor() {
+    catga_testkit::run(5, async |host| {
+        let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
+        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
+        let builder = |it: usize, names: &[&str]| parcels(&probe, NAMES[it], names).balanced();
+        let nodes =
+            cluster.start_all(|it| builder(it, if it == 1 { &["ship"] } else { &[] })).await;
+        order(&nodes[0], 1).await;
+        nodes[1].shutdown().await;
+        let renamed = cluster.start(1, builder(1, &["late"])).await;
+        renamed.hand_over_subscriber("ship", "late").await.expect("recorded");
+        order(&nodes[0], 2).await;
+        nodes[2].shutdown().await;
+        let _rolled_back = cluster.start(2, builder(2, &["ship"])).await;
+        order(&nodes[0], 3).await;
+        renamed.shutdown().await;
+        order(&nodes[0], 4).await;
+        host.sleep(Duration::from_secs(60)).await;
+        assert_eq!([probe.numbers("ship"), probe.numbers("late")], [[1, 4], [2, 3]]);
+    });
+}
+
+struct Index;
+
+#[service]
+impl Index {
+    #[subscriber(name = "index", each = "node", from = "now")]
+    async fn add(&self, _event: &Ordered) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+struct Search;
+
+#[service]
+impl Search {
+    #[subscriber(name = "search", each = "node", from = "now")]
+    async fn add(&self, _event: &Ordered) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+#[test]
+fn node_subscriber_pauses_until_its_cursor_is_handed_back() {
+    catga_testkit::run(6, async |host| {
+        let builder = || Catga::builder().host(host.clone()).data_dir("/data");
+        builder().service(|_| Index).start().await.expect("it starts").shutdown().await;
+        let node = builder().service(|_| Search).start().await.expect("it starts");
+        node.hand_over_subscriber("index", "search").await.expect("done");
+        node.shutdown().await;
+        let node = builder().service(|_| Index).start().await.expect("it starts");
+        host.sleep(MOMENT).await;
+        assert!(node.health().findings.iter().any(|it| it.code == "subscriber-paused"));
+        node.hand_over_subscriber("search", "index").await.expect("done");
+        host.sleep(MOMENT).await;
+        assert_eq!(node.health().degraded, [""; 0]);
+    });
+}
