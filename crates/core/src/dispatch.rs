@@ -11,6 +11,7 @@ mod unkeyed_calls;
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{self, Poll};
 
 use self::lazy::Lazy;
@@ -52,10 +53,14 @@ pub trait Dispatch<M: Request>: Send + Sync + 'static {
 
 /// Delivers an ephemeral event to one subscriber.
 pub(crate) trait Deliver<E>: Send + Sync + 'static {
+    /// A delivery with a new key.
+    fn next_delivery(&self, seed: Option<u64>) -> Delivery;
+
     /// Starts the delivery in `slot` and polls it once.
     fn start<'a>(
         &'a self,
         event: &'a E,
+        delivery: &'a Delivery,
         slot: Pin<&mut Slot<'a, Delivered>>,
         cx: &mut task::Context<'_>,
     ) -> Poll<Delivered>;
@@ -193,19 +198,24 @@ where
 pub(crate) struct InPlaceSubscriber<H, L> {
     subscriber: H,
     layers: Arc<L>,
-    delivery: Delivery,
+    deliveries: AtomicU64,
 }
 
 impl<H: Subscriber, L> InPlaceSubscriber<H, L> {
     pub(crate) fn new(subscriber: H, layers: Arc<L>) -> Self {
-        Self { subscriber, layers, delivery: Delivery::new(H::NAME, None, 1) }
+        Self { subscriber, layers, deliveries: AtomicU64::new(0) }
     }
 }
 
 impl<H: Subscriber, L: Layer> Deliver<H::Event> for InPlaceSubscriber<H, L> {
+    fn next_delivery(&self, seed: Option<u64>) -> Delivery {
+        Delivery::of_ephemeral(H::NAME, seed, self.deliveries.fetch_add(1, Ordering::Relaxed))
+    }
+
     fn start<'a>(
         &'a self,
         event: &'a H::Event,
+        delivery: &'a Delivery,
         slot: Pin<&mut Slot<'a, Delivered>>,
         cx: &mut task::Context<'_>,
     ) -> Poll<Delivered> {
@@ -213,7 +223,7 @@ impl<H: Subscriber, L: Layer> Deliver<H::Event> for InPlaceSubscriber<H, L> {
             let call = DeliveryCall {
                 subscriber: &self.subscriber,
                 event,
-                delivery: &self.delivery,
+                delivery,
                 context: &NO_CONTEXT,
                 scope: H::Scope::argument(None)
                     .expect("a subscriber of ephemeral events takes no `Tx`"),

@@ -50,7 +50,7 @@ pub use replica::{CheckpointPace, DiskOptions, Replica, ReplicaApplier, ReplicaO
 pub use storage::archived_segments::ArchivedSegments;
 pub use storage::checkpoint::{
     Backup, BackupError, Backups, DumpedEffect, ErasedPeople, FileReport, ParseWhichError,
-    RebuildGap, Which, WholeBackup, dump_history, verify_history,
+    RebuildGap, RestorePoint, Which, WholeBackup, dump_history, verify_history,
 };
 pub use storage::locked_files::LockedFiles;
 pub use storage::segment;

@@ -48,11 +48,11 @@ pub fn restore<'a>(
         setup.pointer().await?;
         let mut genesis = setup.new_genesis();
         dir.save_identity(options, &genesis, true).await?;
-        let (files, erased) = (dir.files(), backup.erased_people().map_err(backup_fault)?);
-        if !erased.is_empty() {
-            // The node erases them again when it starts.
-            erased.write(&*files, dir.path()).await.map_err(|error| backup_fault(error.into()))?;
-        }
+        let files = dir.files();
+        backup
+            .prepare_first_start(&*files, dir.path(), genesis.incarnation)
+            .await
+            .map_err(backup_fault)?;
         let state = backup.restore(&files, &dir.disk(options).dir, genesis.incarnation).await;
         genesis.origin = state.map_err(backup_fault)?.upto;
         Box::pin(switch_to(setup, &genesis)).await?;

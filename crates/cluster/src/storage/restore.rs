@@ -75,14 +75,10 @@ async fn restore_into(
     dir: &Path,
     name: &NodeName,
 ) -> Result<Identity, RestoreError> {
-    let erased = backup.erased_people()?;
     let restoring = RestoringDir::begin(&**host, dir, name).await?;
     let data = restoring.data();
     let (files, incarnation) = (data.files(), data.identity().incarnation);
-    if !erased.is_empty() {
-        // The node erases these people's data again when it starts.
-        erased.write(&*files, data.path()).await.map_err(BackupError::from)?;
-    }
+    backup.prepare_first_start(&*files, data.path(), incarnation).await?;
     let snapshot = backup.restore(&files, &data.journal(), incarnation).await?;
     create_log(host, data, snapshot).await?;
     Ok(restoring.complete().await?)

@@ -75,6 +75,7 @@ impl Hasher for TypeIdHasher {
 pub struct Registry {
     requests: TypeMap,
     events: TypeMap,
+    key_seed: Option<u64>,
 }
 
 type Handler<M> = Box<dyn Dispatch<M>>;
@@ -96,6 +97,11 @@ impl Registry {
         if let Some(subscribers) = self.events.entry::<H::Event, Subscribers<H::Event>>() {
             subscribers.push(Box::new(InPlaceSubscriber::new(subscriber, layers)));
         }
+    }
+
+    /// Sets the random part of the keys of ephemeral deliveries, which must differ between nodes and starts.
+    pub fn seed_keys(&mut self, seed: u64) {
+        self.key_seed = Some(seed);
     }
 
     /// Starts the handler of `message` in `slot`. Returns a fault if there is none.
@@ -123,13 +129,14 @@ impl Registry {
         };
         let mut errors = Vec::new();
         for subscriber in subscribers {
+            let delivery = subscriber.next_delivery(self.key_seed);
             let mut slot = pin!(Slot::new());
             let mut started = false;
             let delivered = poll_fn(|cx| {
                 if std::mem::replace(&mut started, true) {
                     slot.as_mut().poll(cx).expect("a pending delivery is in its slot")
                 } else {
-                    subscriber.start(event, slot.as_mut(), cx)
+                    subscriber.start(event, &delivery, slot.as_mut(), cx)
                 }
             });
             if let Err(error) = delivered.await {

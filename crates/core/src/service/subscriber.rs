@@ -1,7 +1,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::{Event, EventMeta, Scope};
+use crate::{Event, EventMeta, Position, Scope};
 
 /// Processes the events of one type after they are recorded or published.
 ///
@@ -102,20 +102,44 @@ pub struct Delivery {
     pub meta: Option<EventMeta>,
     /// The number of the attempt, from 1.
     pub attempt: u32,
+    /// The incarnation in which the event was recorded, or the seed of the node that publishes an ephemeral one.
+    origin: Option<u64>,
+    /// The number of ephemeral events that the subscriber has got before this one.
+    number: u64,
 }
 
 impl Delivery {
     /// Creates a delivery, such as for a test.
     pub fn new(subscriber: &'static str, meta: Option<EventMeta>, attempt: u32) -> Self {
-        Self { subscriber, meta, attempt }
+        Self { subscriber, meta, attempt, origin: None, number: 0 }
+    }
+
+    #[inline]
+    pub(crate) fn of_ephemeral(subscriber: &'static str, seed: Option<u64>, number: u64) -> Self {
+        Self { subscriber, meta: None, attempt: 1, origin: seed, number }
+    }
+
+    /// Sets the incarnation in which the event was recorded. After a restore, its position has another one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn recorded_in(self, incarnation: u64) -> Self {
+        Self { origin: Some(incarnation), ..self }
     }
 
     /// A key that all attempts of this delivery share, and no other delivery has. External systems can use it
-    /// to ignore repeated requests. An ephemeral event has no identity, so all its deliveries have the same key.
+    /// to ignore repeated requests.
+    ///
+    /// The events of a backup keep their keys after a restore. An ephemeral event gets a new key each time that it
+    /// is published.
     pub fn idempotency_key(&self) -> String {
-        match &self.meta {
-            Some(meta) => format!("{}:{}:{}", self.subscriber, meta.position, meta.index),
-            None => self.subscriber.to_owned(),
+        match (&self.meta, self.origin) {
+            (Some(meta), origin) => {
+                let incarnation = origin.unwrap_or(meta.position.incarnation);
+                let position = Position { incarnation, ..meta.position };
+                format!("{}:{position}:{}", self.subscriber, meta.index)
+            }
+            (None, Some(seed)) => format!("{}:{seed:x}:{}", self.subscriber, self.number),
+            (None, None) => self.subscriber.to_owned(),
         }
     }
 }

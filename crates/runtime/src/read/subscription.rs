@@ -21,6 +21,7 @@ mod durable_offset;
 mod ephemeral;
 mod handover;
 mod inbox;
+mod lineage;
 mod node_cursor;
 mod node_cursors;
 mod node_subscriber;
@@ -68,6 +69,7 @@ use tokio::sync::Notify;
 use self::cursor::Cursor;
 use self::dead_letter_queue::DeadLetterQueue;
 use self::delivery_target::{LayeredSubscriber, SubscriptionTarget};
+use self::lineage::Lineage;
 use self::node_cursor::NodeCursor;
 use self::node_cursors::NodeCursors;
 use self::node_subscriber::NodeSubscriber;
@@ -122,6 +124,7 @@ pub(crate) struct Subscription {
     siblings: OnceLock<Vec<String>>,
     /// The queue, while this node owns the subscriber.
     queue: Mutex<Weak<DeadLetterQueue>>,
+    lineage: Mutex<Lineage>,
     resumed: Notify,
     skip: Mutex<Skip>,
     /// Signalled when the subscriber must stop.
@@ -170,6 +173,7 @@ impl Subscription {
             node_cursor: OnceLock::new(),
             siblings: OnceLock::new(),
             queue: Mutex::default(),
+            lineage: Mutex::default(),
             resumed: Notify::new(),
             skip: Mutex::new(Skip::Impossible),
             draining: Watermark::default(),
@@ -225,6 +229,11 @@ impl Subscription {
             _ => WorkKind::Subscriber,
         };
         commands.node.supervisor.work(kind, self.name)
+    }
+
+    /// The incarnation in which `event` was recorded.
+    fn origin(&self, event: &RecordedEvent) -> u64 {
+        self.lineage.lock().incarnation_of(event.meta.position)
     }
 
     fn running(&self) {

@@ -20,6 +20,7 @@ mod error;
 mod journals;
 mod manifest;
 mod restore;
+mod restore_point;
 mod store;
 mod stored_piece;
 mod verify;
@@ -39,6 +40,7 @@ pub use self::backup::{Backup, ParseWhichError, Which};
 pub use self::erased_people::ErasedPeople;
 pub use self::error::BackupError;
 pub use self::restore::WholeBackup;
+pub use self::restore_point::RestorePoint;
 
 /// A directory of backups, and the number of backups to keep.
 ///

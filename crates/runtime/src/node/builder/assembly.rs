@@ -150,6 +150,7 @@ impl Assembly {
                 event: <T::Event as Message>::NAME,
             }),
             (true, _) => self.ephemeral.push(Box::new(move |registry, node| {
+                registry.seed_keys(node.host.random());
                 registry.subscribe(TimeLimited::new(subscriber, node), layers);
             })),
             (false, _) => {

@@ -226,9 +226,11 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
                 return Err(journal_fault(fault));
             }
         };
+        let subscriptions = &assembly.subscriptions;
         let prepared = async {
             Box::pin(activate_version(&commands)).await?;
             check_root_keys(&commands).await?;
+            Box::pin(subscriptions.resume_lineage(&commands, data_dir.as_deref())).await?;
             match &data_dir {
                 Some(dir) => erase_again(&commands, &*host.files(), dir).await,
                 None => Ok(()),

@@ -145,7 +145,7 @@ pub(super) async fn handle(
     if target.records() {
         return handle_with_tx(owner, &**target, (event, attempt), rerun).await;
     }
-    let delivery = target.deliver(event, attempt, None);
+    let delivery = target.deliver(event, subscription.origin(event), attempt, None);
     Ok(subscription.attempt((commands, work), (event, attempt), delivery).await.map(|()| None))
 }
 
@@ -170,8 +170,10 @@ async fn handle_with_tx(
     }
     let guard = subscription.views.guarded.begin(commands.node.journal.applied().get());
     let source: Arc<dyn Source> = commands.streams.clone();
-    let mut tx = Tx::for_delivery(subscription.name, &event.meta, guard.offset, source);
-    let delivery = target.deliver(event, attempt, Some(&mut tx));
+    let mut original = event.meta.clone();
+    original.position.incarnation = subscription.origin(event);
+    let mut tx = Tx::for_delivery(subscription.name, &original, guard.offset, source);
+    let delivery = target.deliver(event, original.position.incarnation, attempt, Some(&mut tx));
     let delivery = subscription.attempt((commands, work), (event, attempt), delivery);
     let (delivered, read) = ViewSet::read_by(delivery).await;
     if let Err(error) = delivered {

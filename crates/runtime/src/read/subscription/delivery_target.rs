@@ -34,9 +34,11 @@ pub(super) trait DeliveryTarget: Send + Sync {
     /// True if the subscriber takes a [`Tx`].
     fn records(&self) -> bool;
 
+    /// Makes one attempt at `event`, which was recorded in the incarnation `origin`.
     fn deliver<'a>(
         &'a self,
         event: &'a RecordedEvent,
+        origin: u64,
         attempt: u32,
         tx: Option<&'a mut Tx>,
     ) -> BoxFuture<'a, Result<(), DeliveryError>>;
@@ -92,6 +94,7 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
     fn deliver<'a>(
         &'a self,
         recorded: &'a RecordedEvent,
+        origin: u64,
         attempt: u32,
         tx: Option<&'a mut Tx>,
     ) -> BoxFuture<'a, Result<(), DeliveryError>> {
@@ -103,7 +106,8 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
             let event = recorded
                 .decode::<H::Event>()
                 .map_err(|error| DeliveryError::Unreadable(error.to_string()))?;
-            let delivery = Delivery::new(H::NAME, Some(recorded.meta.clone()), attempt);
+            let delivery =
+                Delivery::new(H::NAME, Some(recorded.meta.clone()), attempt).recorded_in(origin);
             let context = recorded.meta.context();
             let scope = H::Scope::argument(tx).expect("a subscriber that takes a `Tx` gets one");
             let (subscriber, layers) = (&self.subscriber, &*self.layers);

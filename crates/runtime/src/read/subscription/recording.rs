@@ -10,6 +10,7 @@ use futures_util::future::join_all;
 use super::SIGNALLED;
 use super::cursor::EventPosition;
 use super::dead_letter_queue::{FailedEvent, QueueChange};
+use super::lineage::Lineage;
 use super::outcome::StopReason;
 use super::owner::Owner;
 use super::progress::{SubscriberProgress, read_progress};
@@ -66,6 +67,9 @@ impl<'o> Recorder<'o> {
         if !owner.unless_stopped(journal.applied().reach(head.offset)).await? {
             return Err(StopReason::JournalClosed);
         }
+        // This node may have joined before the restore was recorded.
+        let lineage = Lineage::read(journal).await?;
+        *subscription.lineage.lock() = lineage;
         let (fence, progress) = loop {
             match read_progress(journal, subscription.name).await {
                 Err(fault) if fault.code() == FaultCode::Unreadable => {

@@ -45,7 +45,7 @@ fn invalid_restore_fails_before_it_writes() {
 #[test]
 fn node_does_not_start_after_an_interrupted_restore() {
     let (mut refused, mut done) = (0, 0);
-    for stop in 0..72 {
+    for stop in 0..80 {
         catga_testkit::run(1, async |test| {
             let cluster = TestCluster::on_raft(&test, 1, 1);
             let node = cluster.start_alone(0, shop()).await.expect("it starts");

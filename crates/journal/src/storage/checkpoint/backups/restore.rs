@@ -10,7 +10,7 @@ use super::manifest::BackupManifest;
 use super::store::BackupStore;
 use super::stored_piece::{READ, StoredPiece};
 use super::verify::{engine, faults};
-use super::{Backup, BackupError, ErasedPeople, Which};
+use super::{Backup, BackupError, ErasedPeople, RestorePoint, Which};
 use crate::storage::archive::{self, Archive, SealedSegment, SegmentName, TailState};
 use crate::storage::checkpoint::manifest::Piece;
 use crate::storage::checkpoint::{CheckpointStore, DurableState};
@@ -66,6 +66,28 @@ impl WholeBackup {
     /// [erased people](Self::erased_people) include the people erased in those journals.
     pub fn of_other_journals(&self) -> &[u64] {
         &self.of_other_journals
+    }
+
+    /// Writes what the first start of the journal `incarnation` must record into its data directory `dir`: the
+    /// [`RestorePoint`] and the [`ErasedPeople`]. Durable on return.
+    ///
+    /// # Errors
+    /// On an I/O error.
+    ///
+    /// # Cancel safety
+    /// After dropping the future, `dir` may have either file.
+    pub async fn prepare_first_start(
+        &self,
+        files: &dyn Files,
+        dir: &Path,
+        incarnation: u64,
+    ) -> Result<(), BackupError> {
+        if !self.erased.is_empty() {
+            self.erased.write(files, dir).await?;
+        }
+        let end = self.backup().position;
+        let point = RestorePoint { from: end.incarnation, upto: end.offset.0, to: incarnation };
+        Ok(point.write(files, dir).await?)
     }
 
     /// Restores the backup as the files of a replica in the empty directory `dir`. The
