@@ -19,6 +19,7 @@ mod delivery;
 mod delivery_target;
 mod durable_offset;
 mod ephemeral;
+mod event_names;
 mod handover;
 mod inbox;
 mod lineage;

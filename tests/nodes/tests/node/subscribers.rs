@@ -1,5 +1,6 @@
 //! Subscribers get every recorded event in order, at least once, and ephemeral events in place.
 
+mod changed_events;
 mod keys;
 mod rollbacks;
 

@@ -55,6 +55,9 @@ impl OwnershipEpoch<'_> {
         next: &SubscriberProgress,
     ) -> Result<DeliveryOutcome, StopReason> {
         let owner @ Owner { subscription, commands, work, .. } = self.owner;
+        if let Err(why) = subscription.check_taken(event) {
+            return Ok(DeliveryOutcome::Failed(permanent(why)));
+        }
         let recorder = &mut self.recorder;
         match &subscription.target {
             SubscriptionTarget::Subscriber(_) => {}

@@ -16,6 +16,7 @@ use catga_journal::Journal;
 use super::SubscriberAdmin;
 use super::dead_letter_queue::StreamEntry;
 use super::delivery_target::SubscriptionTarget;
+use super::event_names::EventNames;
 use super::outcome::StopReason;
 use super::owner::Owner;
 use super::progress::{SubscriberProgress, read_progress, read_queue};
@@ -192,6 +193,10 @@ pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
                 return Err(wrong_state(message).into());
             }
             tracing::info!(subscriber, predecessor = name, "taking over a subscriber");
+            // Later events are the successor's own.
+            let began = next.coverage.began.filter(|_| !is_new);
+            let names = EventNames::read(journal, &name).await?;
+            recorder.names.inherit(&names, began.unwrap_or(journal.applied().get()));
             if next.queue().is_empty() {
                 next.requests_upto = request.offset;
             }
@@ -204,7 +209,7 @@ pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
                     (is_inbox || !next.has_processed(it)) && !next.queue().contains(stream, it)
                 };
                 dead_letter.take_if(|event| !is_missing(event.position));
-                *parked = parked.filtered(recorder.owner, stream, is_missing).await?;
+                *parked = parked.filtered(recorder, stream, is_missing).await?;
             }
             next.queue_mut().inherit(inherited);
             if !is_inbox {
@@ -212,6 +217,7 @@ pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
             }
             writes = removal(journal, &name, cursor_at).await?;
             writes.put(RecordKeys::of(&name).predecessor, subscriber.into());
+            writes.append(recorder.names.writes(subscriber));
         }
         Ok(None) => {}
         // The predecessor stays a finding. Without its progress, a new subscriber could repeat its work.
@@ -256,7 +262,7 @@ async fn removal(
         journal.record(&keys.cursor).await?.and_then(|it| keys.decode_cursor(&it.value).ok());
     (0..cursor.map_or(0, |it| it.changes)).for_each(|number| writes.delete(keys.changes(number)));
     writes.require(keys.cursor.clone(), Some(cursor_at));
-    [keys.cursor, keys.queue].into_iter().for_each(|key| writes.delete(key));
+    [keys.cursor, keys.queue, keys.events].into_iter().for_each(|key| writes.delete(key));
     Ok(writes)
 }
 

@@ -211,6 +211,9 @@ impl Publishing {
         outbox: &OutboxTarget,
         event: &RecordedEvent,
     ) -> Result<PublishState, StopReason> {
+        if let Err(why) = owner.subscription.check_taken(event) {
+            return Ok(PublishState::Failed(why));
+        }
         let (work, host) =
             (outbox.work(&owner.commands.node.supervisor), &owner.commands.node.host);
         let period = owner.commands.node.limits.retry_period;

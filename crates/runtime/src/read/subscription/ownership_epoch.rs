@@ -181,13 +181,18 @@ impl<'o> OwnershipEpoch<'o> {
             return self.wait_for_effects(cursor.upto).await;
         }
         let filter = Filter::Names(subscription.events);
-        let mut page = match commands.releases.page(journal, cursor.upto, &filter, limit).await {
+        let has_former = self.recorder.names.has_former_after(cursor.upto);
+        let read = if has_former { &Filter::All } else { &filter };
+        let mut page = match commands.releases.page(journal, cursor.upto, read, limit).await {
             Ok(page) => page,
             Err(fault) if is_retried_read(&fault) => return owner.sleep(work.failed(&fault)).await,
             Err(fault) => {
                 return Box::pin(self.paused(subscription.pause(work, fault.to_string()))).await;
             }
         };
+        if has_former {
+            page.events.retain(|event| self.recorder.names.includes(event));
+        }
         if let Some(processed) = self.recorder.progress.coverage.ahead.first() {
             page.upto = page.upto.min(processed.after);
             page.events.retain(|event| event.meta.position.offset <= processed.after);

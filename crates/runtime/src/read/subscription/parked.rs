@@ -10,7 +10,7 @@ use catga_core::{Fault, StreamName};
 
 use super::PAGE;
 use super::cursor::{Cursor, EventPosition};
-use super::owner::Owner;
+use super::recording::Recorder;
 
 /// The events of one stream from `first` to `last` that the subscriber takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,17 +45,21 @@ impl ParkedRange {
     /// Reads the first events, at least one. Returns them and the rest of the range.
     pub(super) async fn split(
         self,
-        owner: &Owner,
+        recorder: &Recorder<'_>,
         stream: &StreamName,
     ) -> Result<(Vec<EventPosition>, Option<Self>), Fault> {
         if self.is_single() {
             return Ok((vec![self.first], None));
         }
+        let Recorder { owner, names, .. } = recorder;
+        // An earlier build has recorded no names.
+        let first = self.first.read(&*owner.commands.node.journal).await?;
         let (mut found, mut after) = (vec![self.first], Cursor::after(self.first).upto);
         while found.len() == 1 && after < self.last.offset {
             let page = owner.commands.node.journal.stream_page(stream, after, PAGE).await?;
-            let taken =
-                page.events.iter().filter(|it| owner.subscription.events.contains(&&*it.name));
+            let taken = page.events.iter().filter(|it| {
+                names.includes(it) || first.as_ref().is_some_and(|first| first.name == it.name)
+            });
             found.extend(
                 taken.map(EventPosition::of).filter(|it| self.first < *it && *it <= self.last),
             );
@@ -110,7 +114,7 @@ impl Parked {
     /// The events for which `keeps` is true.
     pub(super) async fn filtered(
         &self,
-        owner: &Owner,
+        recorder: &Recorder<'_>,
         stream: &StreamName,
         keeps: impl Fn(EventPosition) -> bool,
     ) -> Result<Self, Fault> {
@@ -119,7 +123,7 @@ impl Parked {
             let (mut rest, mut open) = (Some(range), None::<ParkedRange>);
             while let Some(range) = rest {
                 let found;
-                (found, rest) = range.split(owner, stream).await?;
+                (found, rest) = range.split(recorder, stream).await?;
                 for at in found {
                     open = keeps(at)
                         .then(|| open.map_or(ParkedRange::single(at), |it| it.extended(at)));

@@ -60,7 +60,7 @@ impl OwnershipEpoch<'_> {
             let Some((stream, range)) = self.next_released() else { break };
             self.owner.check_active()?;
             if !range.is_single() {
-                let (found, rest) = Box::pin(range.split(self.owner, &stream)).await?;
+                let (found, rest) = Box::pin(range.split(&self.recorder, &stream)).await?;
                 for range in rest.into_iter().chain(found.into_iter().map(ParkedRange::single)) {
                     self.recorder
                         .progress

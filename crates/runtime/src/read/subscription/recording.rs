@@ -10,6 +10,7 @@ use futures_util::future::join_all;
 use super::SIGNALLED;
 use super::cursor::EventPosition;
 use super::dead_letter_queue::{FailedEvent, QueueChange};
+use super::event_names::EventNames;
 use super::lineage::Lineage;
 use super::outcome::StopReason;
 use super::owner::Owner;
@@ -40,6 +41,7 @@ const SURVEY_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) struct Recorder<'o> {
     pub(super) owner: &'o Owner,
     pub(super) progress: SubscriberProgress,
+    pub(super) names: EventNames,
     keys: RecordKeys,
     /// The offset at which the cursor's record was last written; none if it does not exist.
     fence: Option<Offset>,
@@ -87,6 +89,7 @@ impl<'o> Recorder<'o> {
             owner,
             recorded: progress.cursor.upto,
             progress,
+            names: EventNames::of(subscription),
             keys: RecordKeys::of(subscription.name),
             fence,
             unrecorded: 0,
@@ -95,8 +98,13 @@ impl<'o> Recorder<'o> {
             stores_ranges: false,
             survey_at: Duration::ZERO,
         };
-        if fence.is_none() {
-            recorder.record().await?;
+        let stored = EventNames::read(journal, subscription.name).await?;
+        if fence.is_some() {
+            recorder.names.inherit(&stored, head.offset);
+        }
+        if fence.is_none() || recorder.names != stored {
+            let writes = recorder.names.writes(subscription.name);
+            recorder.record_with(writes, recorder.progress.clone()).await?;
         }
         Ok(recorder)
     }

@@ -39,6 +39,8 @@ pub(super) struct RecordKeys {
     /// The name of a subscriber that was handed over to this one, until the owner has taken it over. Empty
     /// if this one was removed.
     pub(super) predecessor: StreamName,
+    /// The [names of its events](super::event_names).
+    pub(super) events: StreamName,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -167,7 +169,8 @@ struct ParkedRecord {
 impl RecordKeys {
     pub(super) fn of(subscriber: &str) -> Self {
         let key = |record: &str| StreamName::new(CATEGORY, &(subscriber, record));
-        Self { cursor: key("cursor"), queue: key("dead-letters"), predecessor: key("predecessor") }
+        let (cursor, queue) = (key("cursor"), key("dead-letters"));
+        Self { cursor, queue, predecessor: key("predecessor"), events: key("events") }
     }
 
     /// The name of the subscriber, if `key` is that of a cursor.

@@ -1,0 +1,78 @@
+//! The events that a subscriber takes, and those that it took in earlier releases.
+//!
+//! An event of a former name that was recorded before the change is still owed to the subscriber. It fails, so that an
+//! operator decides about it.
+
+use std::collections::BTreeMap;
+
+use catga_core::{Fault, Offset, RecordedEvent};
+use catga_journal::Journal;
+use prost::Message;
+
+use super::Subscription;
+use super::records::{RecordKeys, unreadable};
+use crate::command::commit::Writes;
+
+/// The content of the record. Earlier builds neither read nor write it.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct EventNames {
+    #[prost(string, repeated, tag = "1")]
+    current: Vec<String>,
+    /// The offset up to which it took each former name.
+    #[prost(btree_map = "string, uint64", tag = "2")]
+    former: BTreeMap<String, u64>,
+}
+
+impl EventNames {
+    pub(super) fn of(subscription: &Subscription) -> Self {
+        let current = subscription.events.iter().map(|it| (*it).to_owned()).collect();
+        Self { current, former: BTreeMap::new() }
+    }
+
+    pub(super) async fn read(journal: &dyn Journal, subscriber: &str) -> Result<Self, Fault> {
+        let key = RecordKeys::of(subscriber).events;
+        let value = journal.record(&key).await?.map(|it| it.value).unwrap_or_default();
+        Self::decode(value).map_err(|error| unreadable(&key, error))
+    }
+
+    pub(super) fn writes(&self, subscriber: &str) -> Writes {
+        let mut writes = Writes::default();
+        writes.put(RecordKeys::of(subscriber).events, self.encode_to_vec().into());
+        writes
+    }
+
+    /// Adds the names of an earlier release or of a predecessor, which is replaced at the offset `now`.
+    pub(super) fn inherit(&mut self, earlier: &Self, now: Offset) {
+        let names = earlier.current.iter().map(|name| (name, &now.0)).chain(&earlier.former);
+        for (name, upto) in names.filter(|(name, _)| !self.current.contains(name)) {
+            let known = self.former.entry(name.clone()).or_default();
+            *known = (*known).max(*upto);
+        }
+    }
+
+    /// True if the subscriber takes `event`, or took it when it was recorded.
+    pub(super) fn includes(&self, event: &RecordedEvent) -> bool {
+        let name: &str = &event.name;
+        self.current.iter().any(|it| it == name)
+            || self.former.get(name).is_some_and(|upto| event.meta.position.offset.0 <= *upto)
+    }
+
+    /// True if events of a former name may follow `offset`.
+    pub(super) fn has_former_after(&self, offset: Offset) -> bool {
+        self.former.values().any(|upto| offset.0 < *upto)
+    }
+}
+
+impl Subscription {
+    /// # Errors
+    /// When this release does not take `event`.
+    pub(super) fn check_taken(&self, event: &RecordedEvent) -> Result<(), String> {
+        if self.events.contains(&&*event.name) {
+            return Ok(());
+        }
+        Err(format!(
+            "`{}` no longer takes `{}`; retry the event in a release that does, or discard it",
+            self.name, event.name
+        ))
+    }
+}

@@ -1,0 +1,71 @@
+//! A release changes which events a subscriber or an outbox takes.
+
+use std::time::Duration;
+
+use catga::bridges::{MemoryBroker, Outbox};
+use catga::prelude::*;
+use catga::{Builder, Limits};
+use catga_tests::shop::{DeliveryProbe, OrderItem, Ordered, Shipped, parcels};
+
+const MOMENT: Duration = Duration::from_secs(5);
+
+struct Changed;
+
+#[service]
+impl Changed {
+    #[subscriber(name = "ship", each = "cluster", from = "start")]
+    async fn ship(&self, _event: &Shipped) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+async fn run(builder: Builder, orders: &[u64]) -> Node {
+    let mut limits = Limits::default();
+    (limits.delivery_attempts, limits.parked) = (1, 1);
+    let node = builder.limits(limits).data_dir("/data").start().await.expect("it starts");
+    for &number in orders {
+        node.send(OrderItem { parcel: "a".to_owned(), number }).await.expect("ordered");
+    }
+    node.host().sleep(MOMENT).await;
+    node
+}
+
+async fn retry(node: &Node) {
+    let letter = node.dead_letters("ship").await.expect("listed").pop().expect("a dead letter");
+    node.retry_dead_letter("ship", letter.position, letter.index).await.expect("recorded");
+    node.host().sleep(MOMENT).await;
+}
+
+#[test]
+fn queued_events_of_the_former_type_stay_until_they_are_discarded() {
+    catga_testkit::run(1, async |host| {
+        let probe = DeliveryProbe::new(&host);
+        probe.fail_only([1]);
+        run(parcels(&probe, "node1", &["ship"]), &[1, 2, 3, 4, 5]).await.shutdown().await;
+        run(parcels(&probe, "node1", &[]), &[6]).await.shutdown().await;
+        let node = run(parcels(&probe, "node1", &[]).service(|_| Changed), &[]).await;
+        retry(&node).await;
+        let letter = node.dead_letters("ship").await.expect("listed").pop().expect("it stays");
+        assert!(letter.error.contains("no longer takes `parcel.ordered`"), "{letter:?}");
+        node.discard_dead_letter("ship", letter.position, letter.index).await.expect("recorded");
+        node.host().sleep(MOMENT).await;
+        node.shutdown().await;
+        retry(&run(parcels(&probe, "node1", &["ship"]), &[]).await).await;
+        assert_eq!(probe.numbers("ship"), [1, 2, 3, 4, 5, 6]);
+    });
+}
+
+#[test]
+fn unpublished_events_of_the_former_type_become_dead_letters() {
+    catga_testkit::run(2, async |host| {
+        let (probe, broker) = (DeliveryProbe::new(&host), MemoryBroker::new());
+        let outbox = || Outbox::new("ship", broker.topic("out")).event::<Shipped>();
+        let with = |outbox| parcels(&probe, "node1", &[]).publish(outbox);
+        broker.stop();
+        run(with(outbox().event::<Ordered>()), &[1, 2]).await.shutdown().await;
+        run(with(outbox()), &[3]).await.shutdown().await;
+        broker.resume();
+        let letters = run(with(outbox()), &[4]).await.dead_letters("ship").await.expect("listed");
+        assert_eq!(Vec::from_iter(letters.iter().map(|it| it.parked)), [1]);
+    });
+}
