@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::error_texts::shortened;
 use crate::command::Commands;
 use crate::command::commit::Writes;
-use crate::command::people::keys::{RecordedPerson, key_record, people_added};
+use crate::command::people::keys::{RecordedPerson, key_record, people_added, person_erased};
 
 /// The name of the event that keeps a failed message.
 pub(crate) const FAILED: &str = "catga.inbox.failed";
@@ -118,9 +118,20 @@ impl FailedMessage {
         Ok(())
     }
 
-    /// The write that erases the key of the failed message `event`, if it has one.
+    /// The write that erases the key of the failed message `event`, if it has one. A restore brings the key back, since
+    /// it may have lost the effect of the retry.
     pub(crate) fn erasure(event: &RecordedEvent) -> Option<RecordWrite> {
         Some(key_record(&Self::of(event).ok()?.person?, Bytes::new()))
+    }
+
+    /// As [`erasure`](Self::erasure), with the event that makes a restore erase the key again.
+    pub(crate) fn final_erasure(event: &RecordedEvent) -> Writes {
+        let mut writes = Writes::default();
+        if let Ok(Self { person: Some(id), .. }) = Self::of(event) {
+            writes.events.push(person_erased(&id, "the message was discarded").0);
+            writes.records.push(key_record(&id, Bytes::new()));
+        }
+        writes
     }
 
     pub(super) fn into_event(self, stream: StreamName) -> NewEvent {

@@ -259,7 +259,11 @@ impl Inbox {
 
     /// The stream of its failed messages.
     pub(crate) fn stream(&self) -> StreamName {
-        StreamName::new(CATEGORY, self.name)
+        Self::stream_of(self.name)
+    }
+
+    pub(crate) fn stream_of(name: &str) -> StreamName {
+        StreamName::new(CATEGORY, name)
     }
 
     /// The record of its bookmark in `partition`.

@@ -17,14 +17,14 @@ use super::SubscriberAdmin;
 use super::dead_letter_queue::StreamEntry;
 use super::delivery_target::SubscriptionTarget;
 use super::event_names::EventNames;
+use super::inbox::discard_all;
 use super::outcome::StopReason;
 use super::owner::Owner;
-use super::progress::{SubscriberProgress, read_progress, read_queue};
+use super::progress::{SubscriberProgress, read_progress};
 use super::recording::Recorder;
 use super::records::RecordKeys;
 use crate::command::commit::Writes;
 use crate::command::forward::subscribers_of;
-use crate::read::bridge::{FAILED, FailedMessage};
 
 impl SubscriberAdmin<'_> {
     pub(crate) async fn remove_subscriber(&self, name: &str) -> Result<(), Fault> {
@@ -32,7 +32,9 @@ impl SubscriberAdmin<'_> {
             return files.remove(self.commands, name, None).await;
         }
         let cursor_at = self.check_ownerless(name).await?;
-        let writes = final_removal(&*self.commands.node.journal, name, cursor_at).await?;
+        let mut writes = removal(&*self.commands.node.journal, name, cursor_at).await?;
+        writes.put(RecordKeys::of(name).predecessor, Bytes::new());
+        writes.append(Box::pin(discard_all(self.commands, name)).await?);
         self.commands.request_writes(writes).await
     }
 
@@ -229,26 +231,6 @@ pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
     writes.require(key.clone(), Some(request.offset));
     writes.delete(key);
     recorder.record_with(writes, next).await
-}
-
-/// Deletes the records of `subscriber` and discards its dead letters, if its cursor was last written at `cursor_at`.
-async fn final_removal(
-    journal: &dyn Journal,
-    subscriber: &str,
-    cursor_at: Offset,
-) -> Result<Writes, Fault> {
-    let mut writes = removal(journal, subscriber, cursor_at).await?;
-    writes.put(RecordKeys::of(subscriber).predecessor, Bytes::new());
-    // A subscriber whose records are unreadable can be removed too.
-    let queue = read_queue(journal, subscriber).await.ok().flatten().unwrap_or_default();
-    let messages: Vec<_> =
-        queue.failed().filter(|it| it.event_name == FAILED).map(|it| it.position).collect();
-    for position in messages {
-        writes
-            .records
-            .extend(position.read(journal).await?.as_ref().and_then(FailedMessage::erasure));
-    }
-    Ok(writes)
 }
 
 /// Deletes the records of `subscriber`, if its cursor was last written at `cursor_at`.

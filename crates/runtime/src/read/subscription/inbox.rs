@@ -2,7 +2,11 @@
 //! offset or the key of the message. The subscriber makes that event a dead letter, and runs the message again on
 //! request.
 
-use catga_core::{Condition, Fault, NO_CONTEXT, NewEvent, Offset, RecordedEvent, StreamName};
+use std::collections::BTreeSet;
+
+use catga_core::{
+    Condition, Fault, FaultCode, NO_CONTEXT, NewEvent, Offset, RecordedEvent, StreamName,
+};
 use catga_journal::{Journal, Watermark};
 use futures_util::future::join;
 
@@ -12,13 +16,14 @@ use super::outcome::{DeliveryOutcome, StopReason};
 use super::owner::Owner;
 use super::progress::{SubscriberProgress, read_progress};
 use super::recording::Recorder;
-use super::{SIGNALLED, Subscription};
+use super::{PAGE, SIGNALLED, Subscription};
 use crate::base::context::Feature;
 use crate::base::race::unless;
 use crate::base::supervisor::Outage;
+use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::streams::retention_queue::RetentionQueue;
-use crate::read::bridge::{FAILED, FailedMessage, InboxTarget, Intake, MessageEffect};
+use crate::read::bridge::{FAILED, FailedMessage, Inbox, InboxTarget, Intake, MessageEffect};
 
 /// The event after which the failed messages before it are forgotten.
 const SETTLED: &str = "catga.inbox.settled";
@@ -88,7 +93,8 @@ pub(super) async fn retry_failed_message(
                 if let Some(command) = inbox.command_of(&commands.node, &message)? {
                     let context = &inbox.context_of(&message);
                     let effect = MessageEffect { handlers, context, origin, key: None, writes };
-                    return effect.run(&command).await.map_err(|error| error.to_string());
+                    let ran = effect.rerun(inbox, (&message, &failed.error), &command).await;
+                    return ran.map_err(|error| error.to_string());
                 }
             }
             (None, Some(notice)) => writes.append(notice.retry_writes(inbox, meta.position.offset)),
@@ -123,8 +129,8 @@ pub(super) async fn discard_failed_message(
     next: SubscriberProgress,
 ) -> Result<(), StopReason> {
     let event = position.read(&*recorder.owner.commands.node.journal).await?;
-    let records = event.iter().filter_map(FailedMessage::erasure).collect();
-    recorder.record_with(Writes { records, ..Writes::default() }, next).await?;
+    let writes = event.as_ref().map(FailedMessage::final_erasure).unwrap_or_default();
+    recorder.record_with(writes, next).await?;
     match event {
         Some(event) => forget_settled(recorder, &event.meta.stream).await,
         None => Ok(()),
@@ -137,38 +143,80 @@ pub(super) async fn forget_settled(
     stream: &StreamName,
 ) -> Result<(), StopReason> {
     let (commands, progress) = (&recorder.owner.commands, &recorder.progress);
-    if !commands.node.has(Feature::Forgetting)
-        || progress.queue().entries.iter().any(|it| it.stream == *stream)
-    {
+    if progress.queue().entries.iter().any(|it| it.stream == *stream) {
         return Ok(());
     }
-    let page = commands.node.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
-    let Some(last) = page.events.iter().max_by_key(|event| event.meta.version) else {
-        return Ok(());
-    };
-    if &*last.name != FAILED || !progress.cursor.is_past(EventPosition::of(last)) {
+    let Some((last, mut writes)) = settlement(commands, stream).await? else { return Ok(()) };
+    if !progress.cursor.is_past(EventPosition::of(&last)) {
         return Ok(());
     }
-    let (mut writes, version, payload) = (Writes::default(), last.meta.version, b"{}"[..].into());
-    writes.conditions.push(Condition::StreamAt { stream: stream.clone(), version });
-    writes.events.push(NewEvent {
-        stream: stream.clone(),
-        name: SETTLED.into(),
-        schema: 1,
-        tags: Vec::new(),
-        payload,
-    });
-    RetentionQueue::Streams.push(
-        commands.balancer.journal_time_ms(),
-        stream,
-        version + 1,
-        &mut writes,
-    );
+    writes
+        .conditions
+        .push(Condition::StreamAt { stream: stream.clone(), version: last.meta.version });
     // After a conflict there is a new dead letter, whose end comes here again.
     recorder
         .commit(writes, (recorder.owner.wall_time(), &NO_CONTEXT, None), progress.clone())
         .await
         .map(drop)
+}
+
+/// The last failed message in `stream`, and the writes after which the journal forgets all up to it.
+async fn settlement(
+    commands: &Commands,
+    stream: &StreamName,
+) -> Result<Option<(RecordedEvent, Writes)>, Fault> {
+    if !commands.node.has(Feature::Forgetting) {
+        return Ok(None);
+    }
+    let page = commands.node.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
+    let last = page.events.into_iter().max_by_key(|event| event.meta.version);
+    let Some(last) = last.filter(|it| &*it.name == FAILED) else { return Ok(None) };
+    let mut writes = Writes::default();
+    writes.events.push(NewEvent {
+        stream: stream.clone(),
+        name: SETTLED.into(),
+        schema: 1,
+        tags: Vec::new(),
+        payload: b"{}"[..].into(),
+    });
+    let now_ms = commands.balancer.journal_time_ms();
+    RetentionQueue::Streams.push(now_ms, stream, last.meta.version + 1, &mut writes);
+    Ok(Some((last, writes)))
+}
+
+/// The writes that discard all failed messages of `inbox`, which no node runs. Empty for another subscriber.
+pub(super) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writes, Fault> {
+    let (journal, own) = (&*commands.node.journal, Inbox::stream_of(inbox));
+    let progress = match read_progress(journal, inbox).await {
+        // A subscriber whose records are unreadable can be removed too.
+        Err(fault) if fault.code() == FaultCode::Unreadable => SubscriberProgress::default(),
+        read => read?.unwrap_or_default().1,
+    };
+    let (mut writes, mut streams) = (Writes::default(), BTreeSet::from([own.clone()]));
+    let failed = progress.queue().failed().filter(|it| it.event_name == FAILED);
+    let positions: Vec<_> = failed.map(|it| it.position).collect();
+    for position in positions {
+        if let Some(event) = position.read(journal).await? {
+            writes.append(FailedMessage::final_erasure(&event));
+            streams.insert(event.meta.stream);
+        }
+    }
+    // The messages after the cursor are no dead letters yet.
+    let (mut after, head) = (progress.cursor.upto, journal.applied().get());
+    while after < head {
+        let page = journal.stream_page(&own, after, PAGE).await?;
+        for event in page.events.iter().filter(|it| !progress.cursor.is_past(EventPosition::of(it)))
+        {
+            writes.append(FailedMessage::final_erasure(event));
+        }
+        after = page.upto;
+    }
+    for stream in streams {
+        if let Some((_, settled)) = settlement(commands, &stream).await? {
+            writes.append(settled);
+        }
+    }
+    Ok(writes)
 }
 
 /// True once the dead letter of the failed message at `offset` is retried or discarded.

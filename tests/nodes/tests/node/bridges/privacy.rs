@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use catga::bridges::{Inbox, MemoryBroker};
 use catga::prelude::*;
+use catga::tools::{Which, restore_on};
 use catga::{Personal, RootKeys};
 use catga_host::Host;
 use serde_json::{Value, json};
@@ -51,6 +52,56 @@ fn discarded_message_is_forgotten() {
         discard(&node, IN, &letter).await;
         host.sleep(Duration::from_secs(200)).await;
         assert_eq!(failed(&node).await, [Value::Null; 0]);
+    });
+}
+
+#[test]
+fn messages_of_a_removed_inbox_are_forgotten() {
+    catga_testkit::run(4, async |host| {
+        let queue = MemoryBroker::new().queue("in");
+        queue.push(message("1", &json!({ "number": ADDRESS })));
+        let builder = || ledger().host(host.clone()).data_dir("/data");
+        let inbox = Inbox::new(IN, queue).command::<Book>();
+        let node = builder().take(inbox).start().await.expect("it starts");
+        wait_until_letters(&node, IN, 1).await;
+        node.shutdown().await;
+        let node = builder().start().await.expect("it starts");
+        node.remove_subscriber(IN).await.expect("removed");
+        host.sleep(Duration::from_secs(200)).await;
+        assert_eq!(failed(&node).await, [Value::Null; 0]);
+    });
+}
+
+#[test]
+fn restore_erases_a_discarded_message_again_and_keeps_a_retried_one() {
+    catga_testkit::run(5, async |host| {
+        let (queue, is_repaired) = (MemoryBroker::new().queue("in"), Arc::<AtomicBool>::default());
+        for (id, number) in [("1", 1), ("2", 2)] {
+            queue.push(message(id, &Book { note: "fail".to_owned(), ..book(ADDRESS, number) }));
+        }
+        let host: Arc<dyn Host> = host;
+        let start = async |dir: &str| {
+            let builder = repairable(&is_repaired).name("node1").host(host.clone());
+            let builder = builder.take(Inbox::new(IN, queue.clone()).command::<Book>());
+            let keys = RootKeys::parse(&"01".repeat(32)).expect("a key");
+            builder.personal_data(keys).data_dir(dir).start().await.expect("it starts")
+        };
+        let node = start("/data").await;
+        host.sleep(Duration::from_secs(200)).await;
+        let letters = wait_until_letters(&node, IN, 2).await;
+        node.backup("/backups").await.expect("a backup");
+        is_repaired.store(true, Ordering::Relaxed);
+        discard(&node, IN, &letters[0]).await;
+        retry(&node, IN, &letters[1]).await;
+        wait_until_letters(&node, IN, 0).await;
+        node.backup("/backups").await.expect("a backup");
+        node.shutdown().await;
+        restore_on(&host, "/backups", Which::Number(1), "/new", "node1").await.expect("restored");
+        let node = start("/new").await;
+        for letter in wait_until_letters(&node, IN, 2).await {
+            retry(&node, IN, &letter).await;
+        }
+        assert_eq!(wait_until_counted(&node, 1).await, [2]);
     });
 }
 
