@@ -54,12 +54,6 @@ struct Asked {
 }
 
 #[derive(Event, Serialize, Deserialize)]
-#[event(name = "asked", stream = Desk, key = desk)]
-struct Undecodable {
-    desk: u32,
-}
-
-#[derive(Event, Serialize, Deserialize)]
 #[event(name = "rung", stream = Desk, key = desk)]
 struct Rung {
     desk: u32,
@@ -209,7 +203,16 @@ fn a_rejected_occurrence_is_a_finding_until_one_succeeds() {
 fn a_paused_subscriber_retries_a_dead_letter() {
     with(std::convert::identity, async |node, shared| {
         node.publish(Asked { desk: 2, does: Does::Reject }).await.expect("recorded");
-        node.publish(Undecodable { desk: 3 }).await.expect("recorded");
+        {
+            // A copy that lacks a field, so that the subscriber cannot decode it.
+            #[derive(Event, Serialize, Deserialize)]
+            #[event(name = "asked", stream = Desk, key = desk)]
+            struct Asked {
+                desk: u32,
+            }
+
+            node.publish(Asked { desk: 3 }).await.expect("recorded");
+        }
         wait_until_passed(1).await;
         shared.is_open.store(true, Relaxed);
         let letter = node.dead_letters("serve").await.expect("listed").remove(0);
