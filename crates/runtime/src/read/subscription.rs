@@ -26,6 +26,7 @@ mod lineage;
 mod node_cursor;
 mod node_cursors;
 mod node_subscriber;
+mod other_names;
 mod outbox;
 mod outcome;
 mod owner;

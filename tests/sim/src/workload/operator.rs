@@ -29,8 +29,14 @@ async fn act(node: &Node, finding: &Finding, world: &World) -> Result<(), Fault>
             world.has_retried_rows.store(true, Ordering::Relaxed);
             world.count(Case::TableLetter, retry(node, parameter("table")).await?);
         }
-        "subscriber-without-owner" if parameter("subscriber") == "mail" => {
-            node.hand_over_subscriber("mail", "letters").await?;
+        "subscriber-without-owner" => {
+            let successor = match parameter("subscriber") {
+                "mail" => "letters",
+                // After a rollback.
+                "letters" => "mail",
+                _ => return Ok(()),
+            };
+            node.hand_over_subscriber(parameter("subscriber"), successor).await?;
             world.count(Case::HandOver, 1);
         }
         "sagas-paused" => {

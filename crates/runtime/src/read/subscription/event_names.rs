@@ -21,12 +21,18 @@ pub(super) struct EventNames {
     /// The offset up to which it took each former name.
     #[prost(btree_map = "string, uint64", tag = "2")]
     former: BTreeMap<String, u64>,
+    /// The subscribers that are not this one under another name, sorted.
+    #[prost(string, repeated, tag = "3")]
+    distinct_from: Vec<String>,
 }
 
 impl EventNames {
     pub(super) fn of(subscription: &Subscription) -> Self {
         let current = subscription.events.iter().map(|it| (*it).to_owned()).collect();
-        Self { current, former: BTreeMap::new() }
+        let mut names = Self { current, ..Self::default() };
+        let siblings = subscription.siblings.get().into_iter().flatten();
+        siblings.filter(|it| *it != subscription.name).for_each(|it| names.add_distinct(it));
+        names
     }
 
     pub(super) async fn read(journal: &dyn Journal, subscriber: &str) -> Result<Self, Fault> {
@@ -43,6 +49,7 @@ impl EventNames {
 
     /// Adds the names of an earlier release or of a predecessor, which is replaced at the offset `now`.
     pub(super) fn inherit(&mut self, earlier: &Self, now: Offset) {
+        earlier.distinct_from.iter().for_each(|it| self.add_distinct(it));
         let names = earlier.current.iter().map(|name| (name, &now.0)).chain(&earlier.former);
         for (name, upto) in names.filter(|(name, _)| !self.current.contains(name)) {
             let known = self.former.entry(name.clone()).or_default();
@@ -55,6 +62,21 @@ impl EventNames {
         let name: &str = &event.name;
         self.current.iter().any(|it| it == name)
             || self.former.get(name).is_some_and(|upto| event.meta.position.offset.0 <= *upto)
+    }
+
+    pub(super) fn takes_any(&self, events: &[&str]) -> bool {
+        self.current.iter().chain(self.former.keys()).any(|it| events.contains(&it.as_str()))
+    }
+
+    pub(super) fn add_distinct(&mut self, subscriber: &str) {
+        if let Err(at) = self.distinct_from.binary_search_by_key(&subscriber, String::as_str) {
+            self.distinct_from.insert(at, subscriber.to_owned());
+        }
+    }
+
+    /// True if one program has had both subscribers, or an operator has said that they differ.
+    pub(super) fn is_distinct_from(&self, subscriber: &str) -> bool {
+        self.distinct_from.binary_search_by_key(&subscriber, String::as_str).is_ok()
     }
 
     /// True if events of a former name may follow `offset`.

@@ -13,6 +13,7 @@ use super::cursor::EventPosition;
 use super::delivery_target::SubscriptionTarget;
 use super::handover::take_over;
 use super::inbox::{dead_letter_failed_message, forget_settled};
+use super::other_names;
 use super::outbox::Publishing;
 use super::outcome::StopReason;
 use super::owner::Owner;
@@ -99,6 +100,7 @@ impl<'o> OwnershipEpoch<'o> {
             let seen = commands.node.journal.applied().get();
             if self.handovers.take_lowest().is_some() {
                 Box::pin(take_over(&mut self.recorder)).await?;
+                Box::pin(other_names::settle(&mut self.recorder)).await?;
             }
             self.serve_queue().await?;
             self.deliver_released().await?;

@@ -102,7 +102,8 @@ impl SubscriberProgress {
         self.reach(first);
     }
 
-    fn ranges(&self) -> Vec<ProcessedRange> {
+    /// The events that the cursor has passed.
+    pub(super) fn ranges(&self) -> Vec<ProcessedRange> {
         let own =
             ProcessedRange { after: self.coverage.began.unwrap_or_default(), end: self.cursor };
         self.coverage.ahead.iter().copied().chain([own]).collect()

@@ -46,6 +46,47 @@ fn either_name_continues_where_the_other_has_stopped() {
 }
 
 #[test]
+fn rollback_before_the_handover_waits_for_it() {
+    catga_testkit::run(7, async |host| {
+        let probe = DeliveryProbe::new(&host);
+        release(&probe, &["ship"], None, 1).await;
+        release(&probe, &["late"], None, 2).await;
+        release(&probe, &["ship"], None, 3).await;
+        assert_eq!(probe.numbers("ship"), [1]);
+        release(&probe, &["ship"], Some("late"), 4).await;
+        assert_eq!((probe.numbers("ship"), probe.numbers("late")), (vec![1, 3, 4], vec![2]));
+    });
+}
+
+#[test]
+fn new_name_repeats_events_only_once_an_operator_has_resumed_it() {
+    catga_testkit::run(8, async |host| {
+        let probe = DeliveryProbe::new(&host);
+        release(&probe, &["ship"], None, 1).await;
+        let builder = parcels(&probe, "node1", &["notify"]).data_dir("/data");
+        let node = builder.start().await.expect("it starts");
+        order(&node, 2).await;
+        assert!(probe.numbers("notify").is_empty());
+        assert!(node.health().degraded.iter().any(|it| it.contains("hand-over ship notify")));
+        assert!(node.resume_subscriber("notify"));
+        host.sleep(MOMENT).await;
+        assert_eq!(probe.numbers("notify"), [1, 2]);
+    });
+}
+
+#[test]
+fn dropped_subscriber_of_the_same_program_pauses_no_other() {
+    catga_testkit::run(9, async |host| {
+        let probe = DeliveryProbe::new(&host);
+        release(&probe, &["ship"], None, 1).await;
+        release(&probe, &["ship", "late"], None, 2).await;
+        release(&probe, &["late"], None, 3).await;
+        release(&probe, &["ship"], None, 4).await;
+        assert_eq!(probe.numbers("ship"), [1, 2, 3, 4]);
+    });
+}
+
+#[test]
 fn rollback_over_two_renames_repeats_nothing() {
     catga_testkit::run(2, async |host| {
         let probe = DeliveryProbe::new(&host);

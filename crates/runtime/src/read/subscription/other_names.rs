@@ -1,0 +1,89 @@
+//! Pauses a subscriber before it repeats what it may have done under another name.
+//!
+//! Nothing relates the two names of a renamed subscriber until its handover. So each ownerless subscriber that has
+//! processed an event ahead of the cursor counts as such a name, unless one program has had both.
+
+use std::time::Duration;
+
+use catga_core::{Fault, RecordedEvent};
+use catga_journal::Filter;
+
+use super::PAGE;
+use super::cursor::EventPosition;
+use super::delivery_target::SubscriptionTarget;
+use super::event_names::EventNames;
+use super::handover::take_over;
+use super::outcome::StopReason;
+use super::owner::Owner;
+use super::ownerless::recorded_subscribers;
+use super::pause::resting;
+use super::progress::read_progress;
+use super::recording::Recorder;
+use crate::base::race::{unless, yield_now};
+
+/// How often a paused subscriber looks for a handover or a removal.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Returns once an operator has decided about each name under which the subscriber may have run.
+pub(super) async fn settle(recorder: &mut Recorder<'_>) -> Result<(), StopReason> {
+    let owner @ Owner { subscription, commands, work, .. } = recorder.owner;
+    // Balanced nodes may run different programs, and all inboxes share the names of their events.
+    if commands.balancer.balance.is_some()
+        || matches!(subscription.target, SubscriptionTarget::Inbox(_))
+    {
+        return Ok(());
+    }
+    let name = subscription.name;
+    for other in recorded_subscribers(&*commands.node.journal).await? {
+        while other != name && would_repeat(recorder, &other).await? {
+            subscription.pause_once(format!(
+                "`{other}`, which no node runs, has processed events that `{name}` would get; if the subscriber was \
+                 renamed, use `subscribers hand-over {other} {name}`; otherwise use `subscribers resume {name}`"
+            ));
+            let wait =
+                unless(subscription.resumed.notified(), commands.node.host.sleep(POLL_INTERVAL));
+            if owner.unless_stopped(resting(work, wait)).await?.is_none() {
+                recorder.names.add_distinct(&other);
+                recorder
+                    .record_with(recorder.names.writes(name), recorder.progress.clone())
+                    .await?;
+            }
+            take_over(recorder).await?;
+        }
+        if subscription.is_paused() {
+            subscription.running();
+        }
+    }
+    Ok(())
+}
+
+/// True if `other` may be the subscriber of `recorder`, and has processed an event that this one would get.
+async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Fault> {
+    let Owner { subscription, commands, .. } = recorder.owner;
+    let (journal, own) = (&*commands.node.journal, &recorder.progress);
+    if recorder.names.is_distinct_from(other) {
+        return Ok(false);
+    }
+    let names = EventNames::read(journal, other).await?;
+    if names.is_distinct_from(subscription.name) || !names.takes_any(subscription.events) {
+        return Ok(false);
+    }
+    let Some((_, progress)) = read_progress(journal, other).await? else { return Ok(false) };
+    for range in progress.ranges() {
+        let is_repeated = |event: &RecordedEvent| {
+            let position = EventPosition::of(event);
+            let is_due = !own.cursor.is_past(position) && !own.has_processed(position);
+            is_due && range.contains(position) && names.includes(event)
+        };
+        let mut after = range.after.max(own.cursor.upto);
+        while after <= range.end.upto && after < journal.applied().get() {
+            let page = journal.page(after, &Filter::Names(subscription.events), PAGE).await?;
+            if page.events.iter().any(is_repeated) {
+                return Ok(true);
+            }
+            after = page.upto;
+            yield_now().await;
+        }
+    }
+    Ok(false)
+}
