@@ -3,14 +3,15 @@
 //! Any node records a handover. The owner of the successor then merges both progresses and deletes the records of the
 //! predecessor, in one effect.
 //!
-//! Each handover also records the opposite one, which waits for a rollback to run the former name again. A removal
-//! leaves a handover from no name. So a subscriber that returns repeats nothing.
+//! The former name keeps a link to its successor, which waits for a rollback to run that name again. A removal leaves
+//! a link to no name. So a subscriber that returns repeats nothing.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset};
+use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_journal::Journal;
 
 use super::SubscriberAdmin;
@@ -26,6 +27,9 @@ use super::records::RecordKeys;
 use crate::command::commit::Writes;
 use crate::command::forward::subscribers_of;
 
+/// How often a successor checks whether a returning subscriber has copied its cursor.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
 impl SubscriberAdmin<'_> {
     pub(crate) async fn remove_subscriber(&self, name: &str) -> Result<(), Fault> {
         if let Some(files) = self.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name)) {
@@ -33,7 +37,7 @@ impl SubscriberAdmin<'_> {
         }
         let cursor_at = self.check_ownerless(name).await?;
         let mut writes = removal(&*self.commands.node.journal, name, cursor_at).await?;
-        writes.put(RecordKeys::of(name).predecessor, Bytes::new());
+        writes.put(RecordKeys::of(name).successor, Bytes::new());
         writes.append(Box::pin(discard_all(self.commands, name)).await?);
         self.commands.request_writes(writes).await
     }
@@ -78,7 +82,7 @@ impl SubscriberAdmin<'_> {
         writes.require(RecordKeys::of(name).cursor, Some(cursor_at));
         writes.require(key.clone(), None);
         writes.put(key, name.to_owned().into());
-        writes.put(RecordKeys::of(name).predecessor, successor.to_owned().into());
+        writes.put(RecordKeys::of(name).successor, successor.to_owned().into());
         self.commands.request_writes(writes).await
     }
 
@@ -129,41 +133,71 @@ enum Predecessor {
     Removed { at: Offset },
 }
 
-/// Finds the progress that was handed over to `subscriber`. If that `is_new`, it follows later handovers.
+/// Finds the progress to which the `link` of `subscriber` leads. If it `follows`, also through later handovers.
 async fn find_predecessor(
     journal: &dyn Journal,
-    subscriber: &str,
-    is_new: bool,
+    (subscriber, link): (&str, &StreamName),
+    follows: bool,
 ) -> Result<Option<Predecessor>, Fault> {
-    let mut name = subscriber.to_owned();
-    let mut seen = BTreeSet::from([name.clone()]);
-    while let Some(request) = journal.record(&RecordKeys::of(&name).predecessor).await? {
-        name = String::from_utf8_lossy(&request.value).into_owned();
+    let mut seen = BTreeSet::from([subscriber.to_owned()]);
+    let mut next = journal.record(link).await?;
+    while let Some(link) = next {
+        let name = String::from_utf8_lossy(&link.value).into_owned();
         if name.is_empty() {
-            return Ok(Some(Predecessor::Removed { at: request.offset }));
+            return Ok(Some(Predecessor::Removed { at: link.offset }));
         }
         if !seen.insert(name.clone()) {
             break;
         }
-        if let Some((cursor_at, former)) = read_progress(journal, &name).await? {
+        let onward = RecordKeys::of(&name).successor;
+        // A subscriber that has returned too has a new cursor until it has followed its own link.
+        let has_link = follows && journal.record(&onward).await?.is_some();
+        if let Some((cursor_at, former)) = read_progress(journal, &name).await?
+            && !(has_link && former.is_at_beginning())
+        {
             return Ok(Some(Predecessor::Recorded { name, cursor_at, former }));
         }
-        if !is_new {
-            break;
+        next = journal.record(&onward).await?.filter(|_| follows);
+        if has_link && next.is_none() {
+            return Err(wrong_state(format!("`{name}` has just taken over another subscriber")));
         }
     }
     Ok(None)
 }
 
-/// Takes over the subscriber that was handed over to that of `recorder`, if there is one.
+/// Takes over the subscriber that was handed over to that of `recorder`, and takes back what that has handed over.
 pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopReason> {
+    let owner @ Owner { subscription, commands, .. } = recorder.owner;
+    let (keys, is_new) = (RecordKeys::of(subscription.name), recorder.progress.is_at_beginning());
+    for (link, follows) in [(keys.successor, is_new), (keys.predecessor, false)] {
+        take_linked(recorder, link, follows).await?;
+    }
+    // A returning subscriber of this program copies the cursor, which must not move before that.
+    for sibling in subscription.siblings.get().into_iter().flatten() {
+        let link = RecordKeys::of(sibling).successor;
+        while let Some(Predecessor::Recorded { name, .. }) =
+            find_predecessor(&*commands.node.journal, (sibling, &link), true).await?
+            && name == subscription.name
+        {
+            owner.sleep(POLL_INTERVAL).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Merges the progress to which the record `key` leads, and deletes that record.
+async fn take_linked(
+    recorder: &mut Recorder<'_>,
+    key: StreamName,
+    follows: bool,
+) -> Result<(), StopReason> {
     let Owner { subscription, commands, .. } = recorder.owner;
-    let (journal, key) = (&*commands.node.journal, RecordKeys::of(subscription.name).predecessor);
+    let journal = &*commands.node.journal;
     let Some(request) = journal.record(&key).await? else { return Ok(()) };
     let (mut next, mut writes) = (recorder.progress.clone(), Writes::default());
     let (subscriber, is_new) = (subscription.name, next.is_at_beginning());
     let siblings = subscription.siblings.get().map_or(&[][..], Vec::as_slice);
-    match find_predecessor(journal, subscriber, is_new).await {
+    match find_predecessor(journal, (subscriber, &key), follows).await {
         Ok(Some(Predecessor::Removed { at })) => {
             if next.cursor.upto < at {
                 tracing::warn!(subscriber, offset = %at, "the subscriber was removed earlier, and continues after its removal");
@@ -172,7 +206,7 @@ pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
         }
         // The program has both names, so each keeps its records.
         Ok(Some(Predecessor::Recorded { name, former, .. })) if siblings.contains(&name) => {
-            if is_new {
+            if follows {
                 tracing::warn!(
                     subscriber,
                     successor = name,
@@ -218,7 +252,7 @@ pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
                 next.inherit(&former);
             }
             writes = removal(journal, &name, cursor_at).await?;
-            writes.put(RecordKeys::of(&name).predecessor, subscriber.into());
+            writes.put(RecordKeys::of(&name).successor, subscriber.into());
             writes.append(recorder.names.writes(subscriber));
         }
         Ok(None) => {}

@@ -36,9 +36,10 @@ pub(super) struct RecordKeys {
     pub(super) cursor: StreamName,
     /// Deleted while the queue is empty.
     pub(super) queue: StreamName,
-    /// The name of a subscriber that was handed over to this one, until the owner has taken it over. Empty
-    /// if this one was removed.
+    /// The name of a subscriber that was handed over to this one, until the owner has taken it over.
     pub(super) predecessor: StreamName,
+    /// The name to which this subscriber was handed over, until it runs again. Empty if it was removed.
+    pub(super) successor: StreamName,
     /// The [names of its events](super::event_names).
     pub(super) events: StreamName,
 }
@@ -170,7 +171,13 @@ impl RecordKeys {
     pub(super) fn of(subscriber: &str) -> Self {
         let key = |record: &str| StreamName::new(CATEGORY, &(subscriber, record));
         let (cursor, queue) = (key("cursor"), key("dead-letters"));
-        Self { cursor, queue, predecessor: key("predecessor"), events: key("events") }
+        Self {
+            cursor,
+            queue,
+            predecessor: key("predecessor"),
+            successor: key("successor"),
+            events: key("events"),
+        }
     }
 
     /// The name of the subscriber, if `key` is that of a cursor.

@@ -87,6 +87,39 @@ fn dropped_subscriber_of_the_same_program_pauses_no_other() {
 }
 
 #[test]
+fn rollback_of_a_merge_gives_both_names_the_backlog() {
+    catga_testkit::run(10, async |host| {
+        let probe = DeliveryProbe::new(&host);
+        release(&probe, &["ship", "notify"], None, 1).await;
+        release(&probe, &["late"], Some("ship"), 2).await;
+        release(&probe, &["late"], Some("notify"), 3).await;
+        release(&probe, &[], None, 4).await;
+        release(&probe, &["ship", "notify"], None, 5).await;
+        assert_eq!([probe.numbers("ship"), probe.numbers("notify")], [[1, 4, 5]; 2]);
+    });
+}
+
+#[test]
+fn removal_during_a_handover_takes_no_event_from_the_successor() {
+    catga_testkit::run(11, async |host| {
+        let probe = DeliveryProbe::new(&host);
+        release(&probe, &["ship"], None, 1).await;
+        probe.block("node1", 2);
+        let node =
+            parcels(&probe, "node1", &["late"]).data_dir("/data").start().await.expect("it starts");
+        for number in [2, 3] {
+            node.send(OrderItem { parcel: number.to_string(), number }).await.expect("ordered");
+        }
+        node.hand_over_subscriber("ship", "late").await.expect("recorded");
+        node.remove_subscriber("ship").await.expect("removed");
+        node.shutdown().await;
+        probe.release();
+        release(&probe, &["late"], None, 4).await;
+        assert!(probe.numbers("late").ends_with(&[2, 3, 4]), "{:?}", probe.numbers("late"));
+    });
+}
+
+#[test]
 fn rollback_over_two_renames_repeats_nothing() {
     catga_testkit::run(2, async |host| {
         let probe = DeliveryProbe::new(&host);
