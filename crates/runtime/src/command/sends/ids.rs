@@ -7,9 +7,9 @@ use catga_core::saga::CATEGORY;
 use catga_core::{Context, EncodedCommand, Fault, FaultCode, StagedSend, StreamName, payload_hash};
 use catga_journal::Journal;
 
-use super::names::key;
+use super::names::{Waiting, key};
 use crate::base::context::last_event;
-use crate::command::stored::derived_key;
+use crate::command::stored::{derived_key, read};
 
 /// Begins the origin of a broker message.
 pub(crate) const OF_MESSAGE: &str = "inbox/";
@@ -38,11 +38,12 @@ pub(crate) async fn check_unused(
     sends: &[StagedSend],
 ) -> Result<(), Fault> {
     for (index, send) in sends.iter().enumerate() {
-        let StagedSend::Send { command, .. } = send else { continue };
+        let StagedSend::Send { command, name, .. } = send else { continue };
         let id = derived_key(&origin_of_send(origin, index, command));
         let saga = saga_stream(&command.name, &id, context.principal.as_deref());
         // In this order, since one effect removes the send and begins its saga.
-        if journal.record(&key(&id)).await?.is_some() || last_event(journal, &saga).await?.is_some()
+        let waiting = read::<Waiting>(journal, &key(name.as_deref().unwrap_or(&id))).await?;
+        if waiting.is_some_and(|(_, it)| it.id == id) || last_event(journal, &saga).await?.is_some()
         {
             let message = format!(
                 "a message with the same id or offset has already sent `{}` as {id}; discard this one if it is a \

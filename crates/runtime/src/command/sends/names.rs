@@ -19,11 +19,13 @@ pub(crate) fn key(name: &str) -> StreamName {
 
 /// The first fields of the record of a send.
 #[derive(Message)]
-struct Waiting {
+pub(super) struct Waiting {
     #[prost(message, required, tag = "1")]
     command: StoredCommand,
     #[prost(message, required, tag = "2")]
     context: StoredContext,
+    #[prost(string, tag = "3")]
+    pub(super) id: String,
 }
 
 /// Reports the `sends` of a transaction that it replaces itself by another command, so that they can never run.

@@ -76,6 +76,17 @@ fn a_late_message_whose_saga_or_send_exists_is_a_dead_letter() {
 }
 
 #[test]
+fn a_late_message_whose_named_send_waits_is_a_dead_letter() {
+    run(1, async |host| {
+        let app = TestApp::start_with(&host, CHARGES, with_inboxes).await;
+        order_sends(&app, |tx| _ = tx.send(tell("reminder")).after(HOUR).named("remind"));
+        deliver_twice(&app).await;
+        assert_eq!(app.notes().await, ["ordered"]);
+        wait_until_letters(app.node(), "queue", 1).await;
+    });
+}
+
+#[test]
 fn a_send_whose_saga_exists_is_a_dead_letter_and_a_retry_begins_another_saga() {
     run(1, async |host| {
         let app = TestApp::start_with(&host, CHARGES, with_inboxes).await;
