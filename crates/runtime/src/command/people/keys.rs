@@ -15,6 +15,10 @@ use crate::base::error_texts::ANY_PERSON;
 /// The event that records the creation of a person's key. Scanning for it lists all people.
 pub(crate) const ADDED: &str = "catga.person.added";
 const ERASED: &str = catga_journal::ErasedPeople::EVENT;
+const MESSAGE_ERASED: &str = catga_journal::ErasedPeople::MESSAGE_EVENT;
+
+/// Begins the id under which an inbox keeps the key of a failed message.
+pub(crate) const OF_FAILED_MESSAGE: &str = "catga.inbox.";
 
 /// The value of the record of a person.
 #[derive(Clone, PartialEq, Message)]
@@ -105,8 +109,9 @@ pub(crate) fn people_added(people: &[StagedPerson]) -> (Vec<NewEvent>, Vec<Recor
 pub(crate) fn person_erased(id: &str, reason: &str) -> (NewEvent, Vec<RecordWrite>) {
     let payload =
         serde_json::json!({ "person": person_record(id).key(), "reason": reason }).to_string();
+    let name = if id.starts_with(OF_FAILED_MESSAGE) { MESSAGE_ERASED } else { ERASED };
     (
-        event(id, ERASED, payload.into()),
+        event(id, name, payload.into()),
         [id, ANY_PERSON].map(|id| key_record(id, Bytes::new())).into(),
     )
 }

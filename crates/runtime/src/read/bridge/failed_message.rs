@@ -16,7 +16,9 @@ use serde::{Deserialize, Serialize};
 use crate::base::error_texts::shortened;
 use crate::command::Commands;
 use crate::command::commit::Writes;
-use crate::command::people::keys::{RecordedPerson, key_record, people_added, person_erased};
+use crate::command::people::keys::{
+    OF_FAILED_MESSAGE, RecordedPerson, key_record, people_added, person_erased,
+};
 
 /// The name of the event that keeps a failed message.
 pub(crate) const FAILED: &str = "catga.inbox.failed";
@@ -91,7 +93,7 @@ impl FailedMessage {
             return Ok(Writes::default());
         };
         let id: Arc<str> = person_id(&format!(
-            "catga.inbox.{:016x}{:016x}",
+            "{OF_FAILED_MESSAGE}{:016x}{:016x}",
             commands.node.host.random(),
             commands.node.host.random()
         ));

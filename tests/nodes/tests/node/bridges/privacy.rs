@@ -36,6 +36,8 @@ fn root_keys_hide_the_body_and_a_retry_still_runs_it() {
         is_repaired.store(true, Ordering::Relaxed);
         retry(&node, IN, &letters[1]).await;
         assert_eq!(wait_until_counted(&node, 1).await, [2]);
+        let erased = node.events().of::<catga::PersonErased>().page(1).await.expect("a page");
+        assert!(erased.events.is_empty(), "the program has erased no person");
     });
 }
 

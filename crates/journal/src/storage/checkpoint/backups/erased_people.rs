@@ -40,6 +40,9 @@ impl ErasedPeople {
     /// The name of the event that records an erasure, in the stream of its person.
     pub const EVENT: &str = "catga.person.erased";
 
+    /// The same for the key of a discarded inbox message. Programs subscribe only to the erasures of their own people.
+    pub const MESSAGE_EVENT: &str = "catga.inbox.erased";
+
     /// The list in `dir`, with the later erasures that `journal` has applied.
     ///
     /// # Errors
@@ -53,7 +56,9 @@ impl ErasedPeople {
         let (mut list, incarnation) = (Self::read_or_rebuild(files, dir)?, journal.incarnation());
         let (category, mut after) = (person_record(""), list.upto(incarnation));
         while after < journal.applied().get() {
-            let page = journal.page(after, &Filter::Names(&[Self::EVENT]), PAGE).await?;
+            let page = journal
+                .page(after, &Filter::Names(&[Self::EVENT, Self::MESSAGE_EVENT]), PAGE)
+                .await?;
             let streams = page.events.iter().map(|event| event.meta.stream.as_str());
             let ids = streams.filter_map(|stream| stream.strip_prefix(category.as_str()));
             list.ids.extend(ids.map(str::to_owned));
