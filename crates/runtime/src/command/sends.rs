@@ -3,6 +3,7 @@
 mod cause;
 mod count;
 mod current_job;
+mod forbidden;
 pub(crate) mod ids;
 pub(crate) mod names;
 
@@ -11,6 +12,7 @@ use catga_core::{Context, Fault, MessageId, StagedSend};
 pub(crate) use self::cause::{Cause, Chain};
 pub(crate) use self::count::SendCount;
 pub(crate) use self::current_job::{CurrentJob, cause_of_call};
+pub(crate) use self::forbidden::report_forbidden;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 

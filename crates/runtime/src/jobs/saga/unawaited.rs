@@ -1,20 +1,41 @@
-//! Reports a saga that a send has begun and that fails by a fault, since no caller gets its answer.
+//! Reports a saga that a send has begun and that fails, since no caller gets its answer.
 
 use catga_core::{Fault, FaultCode, Offset};
 
-use super::event::{ResultKind, SagaChange, SagaEvent, StoredResult};
+use super::event::{ResultKind, SagaChange, SagaEvent};
 use super::id::SagaId;
+use super::run_history::RunHistory;
 use crate::Finding;
 use crate::base::context::NodeContext;
+use crate::command::catalog::Catalog;
+use crate::command::sends::report_forbidden;
 use crate::command::stored::decode;
 
-/// True if the function has returned a fault. A rejection and a cancel are decisions of the program or an operator.
-pub(super) fn is_failure(answer: &StoredResult) -> bool {
-    answer.kind() == ResultKind::Fault && answer.whole_fault().code() != FaultCode::SagaCancelled
+/// A failure of a saga. A cancel and any other rejection are decisions of an operator or the program.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Failed {
+    ByFault,
+    Forbidden,
 }
 
-/// Reports the failed saga `id` if a send has begun it.
-pub(super) async fn report(node: &NodeContext, id: &SagaId) -> Result<(), Fault> {
+impl Failed {
+    pub(super) fn of(history: &RunHistory, catalog: &Catalog) -> Option<Self> {
+        let answer = history.answer()?;
+        match answer.kind() {
+            ResultKind::Fault => {
+                (answer.whole_fault().code() != FaultCode::SagaCancelled).then_some(Self::ByFault)
+            }
+            ResultKind::Rejection => {
+                let entry = catalog.get(&history.began.input.name).ok()?;
+                (entry.is_forbidden)(&answer.payload).then_some(Self::Forbidden)
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Reports the `failed` saga `id` if a send has begun it.
+pub(super) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> Result<(), Fault> {
     let page = node.journal.stream_page(id.stream(), Offset::ZERO, 1).await?;
     // Only a send records `events_from` in the first event. Every loaded saga and every later run has it.
     if let Some(first) = page.events.first()
@@ -22,6 +43,10 @@ pub(super) async fn report(node: &NodeContext, id: &SagaId) -> Result<(), Fault>
             decode::<SagaEvent>(id.stream(), &first.payload)?.change
         && began.events_from.is_some()
     {
+        if failed == Failed::Forbidden {
+            report_forbidden(node, &began.input.name);
+            return Ok(());
+        }
         let message =
             format!("saga {id}, which a send has begun, has failed by a fault; see `sagas status`");
         // The finding names only the last saga of each command.

@@ -93,8 +93,10 @@ pub(crate) async fn run(
                     && let Some(answer) = machine.saga.history.answer()
                 {
                     Box::pin(occurrence.answered(answer.is_success(), "`sagas status`")).await;
-                } else if machine.saga.history.answer().is_some_and(unawaited::is_failure) {
-                    Box::pin(unawaited::report(&agenda.commands.node, &id)).await?;
+                } else if let Some(failed) =
+                    unawaited::Failed::of(&machine.saga.history, &agenda.catalog)
+                {
+                    Box::pin(unawaited::report(&agenda.commands.node, &id, failed)).await?;
                 }
                 if machine.saga.history.steps.len() >= LONG_REPLAY_STEPS && machine.is_waiting() {
                     resting.put(machine);

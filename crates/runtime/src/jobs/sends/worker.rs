@@ -7,13 +7,11 @@ use parking_lot::Mutex;
 use tracing::Instrument;
 
 use super::stored::{StoredSend, failures_key};
-use crate::Finding;
-use crate::base::incidents;
 use crate::base::supervisor::{Interrupted, Work};
 use crate::command::balance::Workload;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
-use crate::command::sends::CurrentJob;
+use crate::command::sends::{CurrentJob, report_forbidden};
 use crate::command::stored::{StoredContext, derived_key};
 use crate::jobs::agenda::workers::Mailbox;
 use crate::jobs::agenda::{Agenda, NO_TIME_LIMIT};
@@ -239,7 +237,7 @@ impl DueSend<'_> {
             Ok(StepResult::Fault(fault)) => return Err(AttemptError::Permanent(fault.to_string())),
             Ok(StepResult::Rejection(error)) => {
                 if (entry.is_forbidden)(&error) {
-                    report_forbidden(agenda, &command.name);
+                    report_forbidden(&agenda.commands.node, &command.name);
                 }
                 Some((entry.rejection)(&error))
             }
@@ -249,14 +247,4 @@ impl DueSend<'_> {
         };
         Ok(Handled { rejection, uncommitted })
     }
-}
-
-/// No caller learns of this rejection, and the one who has made the send may have had the grant.
-fn report_forbidden(agenda: &Agenda, command: &str) {
-    let message = format!(
-        "a send of `{command}` was rejected as `Forbidden`, and is dropped. Sends have no grants: check the grant in \
-         the handler that makes the send"
-    );
-    let finding = Finding::new("send-forbidden", message).with("command", command);
-    incidents::warn(&agenda.commands.node, finding);
 }

@@ -6,8 +6,8 @@ use crate::command::admission::PayloadHashes;
 use crate::command::catalog::{Handler, Handlers, JoinedError};
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::command::faults::invalid_effect;
-use crate::command::sends::SendOrigin;
 use crate::command::sends::ids::check_unused;
+use crate::command::sends::{SendOrigin, report_forbidden};
 
 /// Commits the single effect of a broker message.
 pub(crate) struct MessageEffect<'a> {
@@ -33,6 +33,9 @@ impl MessageEffect<'_> {
             if let StepResult::Rejection(error) = answer {
                 let (command, rejection) = (&*command.name, (entry.rejection)(&error));
                 tracing::info!(origin, command, rejection, "the handler rejected a message");
+                if (entry.is_forbidden)(&error) {
+                    report_forbidden(&handlers.commands.node, command);
+                }
             }
             Ok(writes.clone())
         };

@@ -2,9 +2,11 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use catga::bridges::{Inbox, MemoryBroker};
 use catga::{Builder, Context, NodeHandle};
 
 use crate::agenda::fixture::*;
+use crate::bridges::ledger::message;
 
 #[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
 enum Denied {
@@ -16,6 +18,14 @@ enum Denied {
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "refund", error = Denied)]
 struct Refund {}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "credit", error = Denied)]
+struct Credit {}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "recall", error = Denied)]
+struct Recall {}
 
 /// Sends a note with this key from within its transaction.
 #[derive(Command, Serialize, Deserialize)]
@@ -43,6 +53,14 @@ struct Shop(NodeHandle);
 impl Shop {
     async fn refund(&self, _cmd: Refund) -> Answer<(), Denied> {
         Err(Denied::Refund.into())
+    }
+
+    async fn credit(&self, _cmd: Credit, _tx: &mut Tx) -> Answer<(), Denied> {
+        Err(Denied::Refund.into())
+    }
+
+    async fn recall(&self, _cmd: Recall, saga: &Saga) -> Answer<(), Denied> {
+        saga.send(Refund {}).await
     }
 
     async fn sell(&self, cmd: Sell, tx: &mut Tx) -> Answer<(), Refused> {
@@ -97,10 +115,28 @@ fn a_call_without_a_key_that_a_rerun_repeats_is_a_finding() {
 
 #[test]
 fn a_forbidden_send_is_a_finding() {
+    let sends: [fn(&mut Tx); 3] =
+        [|tx| _ = tx.send(Refund {}), |tx| _ = tx.send(Credit {}), |tx| _ = tx.send(Recall {})];
+    for (number, send) in sends.into_iter().enumerate() {
+        run(1, async |host| {
+            let app = TestApp::start_with(&host, NO_SAGA, with_shop).await;
+            app.transact(send).await.expect("sent");
+            app.pass(SECOND).await;
+            assert!(app.finds("send-forbidden"), "{number}");
+        });
+    }
+}
+
+#[test]
+fn a_forbidden_inbox_message_is_a_finding() {
     run(1, async |host| {
-        let app = TestApp::start_with(&host, NO_SAGA, with_shop).await;
-        app.transact(|tx| _ = tx.send(Refund {})).await.expect("sent");
-        app.pass(SECOND).await;
+        let with_inbox = |builder| {
+            let queue = MemoryBroker::new().queue("credits");
+            queue.push(message("1", &Credit {}));
+            with_shop(builder).take(Inbox::new("credits", queue).command::<Credit>())
+        };
+        let app = TestApp::start_with(&host, NO_SAGA, with_inbox).await;
+        app.pass(MINUTE).await;
         assert!(app.finds("send-forbidden"));
     });
 }
