@@ -21,6 +21,8 @@ pub(crate) struct Bank {
     host: Arc<VirtualHost>,
     pub(super) oracle: Arc<Oracle>,
     payments: Mutex<BTreeMap<Uuid, Payment>>,
+    /// How often the printing of each ticket has failed.
+    jams: Mutex<BTreeMap<u64, u32>>,
 }
 
 impl Bank {
@@ -28,6 +30,7 @@ impl Bank {
         Arc::new(Self {
             host: Arc::clone(host),
             oracle: Arc::clone(oracle),
+            jams: Mutex::default(),
             payments: Mutex::default(),
         })
     }
@@ -42,6 +45,16 @@ impl Bank {
 
     pub(crate) fn draw_time(&self, ms: Range<u64>) -> Duration {
         Duration::from_millis(ms.start + self.host.random() % (ms.end - ms.start))
+    }
+
+    /// True if this attempt to print `ticket` fails. After more failures, the backoff would outlast the run.
+    pub(super) fn jams(&self, ticket: u64) -> bool {
+        const JAMS_MAX: u32 = 5;
+        let mut all = self.jams.lock();
+        let count = all.entry(ticket).or_default();
+        let jams = self.one_in(3) && *count < JAMS_MAX;
+        *count += u32::from(jams);
+        jams
     }
 
     pub(crate) fn one_in(&self, count: u64) -> bool {

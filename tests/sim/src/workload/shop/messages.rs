@@ -68,6 +68,7 @@ pub(crate) struct Refund {
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "shop.print", error = Rejected)]
 pub(crate) struct Print {
+    pub(crate) ticket: u64,
     pub(crate) label: String,
 }
 

@@ -153,8 +153,8 @@ impl Shop {
         self.bank.refund(cmd.payment, cmd.order).await
     }
 
-    async fn print(&self, _cmd: Print) -> Answer<(), Rejected> {
-        if self.bank.one_in(3) {
+    async fn print(&self, cmd: Print) -> Answer<(), Rejected> {
+        if self.bank.jams(cmd.ticket) {
             self.bank.oracle.known.lock().coverage.workload.add(Case::FailedLargeSend, 1);
             return Err(Fault::internal("the printer has jammed").into());
         }
@@ -187,7 +187,7 @@ impl Shop {
                     true => tx.send(Redeem { ticket: id }).after(wait),
                     false => tx.send(Record { id, fact: Fact::TicketPassed }).after(wait),
                 };
-                tx.send(Print { label: LABEL.repeat(50) });
+                tx.send(Print { ticket: id, label: LABEL.repeat(50) });
             }
             Fact::TicketPassed => _ = tx.send(Redeem { ticket: id }),
             Fact::Armed { token, wait_ms, is_date } => {
