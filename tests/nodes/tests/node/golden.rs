@@ -73,6 +73,7 @@ fn golden() -> Vec<PathBuf> {
         "bridges-encrypted",
         "bridges-errors",
         "receipts",
+        "renamed-subscribers",
         "restored-twice",
         "series-and-cancels",
         "tables",

@@ -1,6 +1,7 @@
 //! Subscribers get every recorded event in order, at least once, and ephemeral events in place.
 
 mod changed_events;
+mod golden;
 mod keys;
 mod rollbacks;
 
