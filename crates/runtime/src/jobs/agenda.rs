@@ -12,6 +12,7 @@ mod drain;
 pub(crate) mod failures;
 #[cfg(test)]
 mod fuzz;
+pub(crate) mod held_time;
 pub(crate) mod listing;
 mod metrics;
 pub(crate) mod owner;
@@ -25,8 +26,8 @@ pub(crate) mod workers;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use catga_core::{Offset, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
@@ -54,6 +55,8 @@ pub(crate) struct Agenda {
     pub(crate) metrics: AgendaMetrics,
     pub(crate) hook: Option<Arc<dyn SagaHook>>,
     pub(crate) handovers: Handovers,
+    /// Set when a wait for an event first needs it.
+    pub(crate) build_of_waits: OnceLock<u64>,
     /// True while a stream is scheduled to be forgotten.
     pub(crate) waits_to_forget: AtomicBool,
     /// The reading of the clocks before this process, until its first owner has counted the downtime.
@@ -67,7 +70,6 @@ pub(crate) struct Agenda {
 pub(crate) struct Warnings {
     /// None unless this node leads, and has counted the jobs.
     census: Option<Vec<Finding>>,
-    held_time: restore::HeldTime,
     /// The schedules that are due and not sent yet, with the wall time of the occurrence.
     pub(crate) due_schedules: BTreeMap<String, u64>,
     /// The schedules that are stopped, since making their command ends the process.
@@ -94,6 +96,7 @@ impl Agenda {
             hook,
             metrics: AgendaMetrics::register(metrics),
             handovers: Handovers::default(),
+            build_of_waits: OnceLock::new(),
             waits_to_forget: AtomicBool::new(false),
             last_reading: Mutex::default(),
             warnings: Mutex::default(),

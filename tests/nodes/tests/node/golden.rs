@@ -66,12 +66,13 @@ fn golden() -> Vec<PathBuf> {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden");
     let mut found: Vec<_> =
         fs::read_dir(golden).expect("they are there").map(|it| it.expect("one").path()).collect();
-    // The tests of personal data, of bridges, of receipts, of subscribers, of series and of tables open these.
+    // The tests of personal data, of bridges, of holds, of receipts, of subscribers, of series and of tables open these.
     let others = [
         "backups",
         "bridges",
         "bridges-encrypted",
         "bridges-errors",
+        "held-time",
         "receipts",
         "renamed-subscribers",
         "restored-twice",

@@ -7,6 +7,7 @@ use catga_core::Fault;
 use catga_journal::failpoints::Failpoint;
 
 use super::Agenda;
+use super::held_time::HeldTime;
 use super::listing::{RecordScan, ScannedRecord};
 use super::restore::RESUMED;
 use crate::Finding;
@@ -57,8 +58,9 @@ pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
         let estimate = commands.sends.get();
         let census = Census::take(agenda).await?;
         commands.sends.correct(estimate, census.waiting_sends + census.dead_sends);
-        agenda.note_hold(census.problems.contains_key(&HELD));
         census.publish(agenda);
+        let is_held = commands.node.supervisor.is_held() || census.problems.contains_key(&HELD);
+        HeldTime::record(commands, is_held).await?;
         let next = commands.node.host.now() + PAUSE_MIN.max(PAUSE_PER_RECORD * census.records);
         let sends = unless(sends.changed(), failures.changed());
         let jobs = unless(sagas.changed(), unless(sends, schedules.changed()));
@@ -71,7 +73,6 @@ pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
 pub(super) fn clear(agenda: &Agenda) {
     agenda.metrics.sagas.clear();
     agenda.metrics.sends.clear();
-    agenda.note_hold(false);
     agenda.warnings().census = None;
     agenda.warnings().due_schedules.clear();
     agenda.warnings().stopped_schedules.clear();

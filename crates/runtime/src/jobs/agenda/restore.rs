@@ -1,7 +1,7 @@
 //! The jobs of a restored backup are held until an operator resumes them, so that a test copy has no side effects,
 //! such as charging a customer.
 
-use catga_core::{Fault, Offset, StreamName};
+use catga_core::{Fault, StreamName};
 
 use super::Agenda;
 use super::census::HELD;
@@ -12,37 +12,7 @@ use crate::command::stored::{encode, read};
 /// The key of the record that stores the incarnation in which an operator resumed the restored jobs.
 pub(crate) const RESUMED: &str = "catga.agenda/resumed";
 
-/// The journal time for which this process has held restored jobs.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct HeldTime {
-    since_ms: Option<u64>,
-    total_ms: u64,
-    /// The last offset at the end of the hold.
-    upto: Offset,
-}
-
-impl HeldTime {
-    /// How much longer the events before `offset` are kept, so that the resumed sagas have their time to get them.
-    pub(crate) fn delay_ms(self, offset: Offset) -> u64 {
-        if offset <= self.upto { self.total_ms } else { 0 }
-    }
-}
-
 impl Agenda {
-    /// Notes whether this node holds restored jobs now.
-    pub(super) fn note_hold(&self, is_held: bool) {
-        let now_ms = self.commands.balancer.journal_time_ms();
-        let time = &mut self.warnings().held_time;
-        if let Some(since_ms) = std::mem::replace(&mut time.since_ms, is_held.then_some(now_ms)) {
-            time.total_ms += now_ms.saturating_sub(since_ms);
-            time.upto = self.commands.node.journal.applied().get();
-        }
-    }
-
-    pub(crate) fn held_time(&self) -> HeldTime {
-        self.warnings().held_time
-    }
-
     /// True if a job that was created in `incarnation` must not run.
     pub(crate) async fn holds(&self, incarnation: u64) -> Result<bool, Fault> {
         Ok(incarnation != self.commands.node.journal.incarnation() && !self.is_resumed().await?)

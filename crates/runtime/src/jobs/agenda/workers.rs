@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use catga_core::StreamName;
 use catga_journal::Journal;
@@ -27,6 +28,8 @@ pub(crate) struct Mailbox {
     pub(crate) job: String,
     /// The jobs of its command.
     pub(crate) work: Work,
+    /// True once the worker of a saga had to load it again. Its last effect may have counted.
+    pub(crate) has_failed: AtomicBool,
     pointers: Mutex<Vec<StreamName>>,
     filled: Notify,
     _slot: Slot,
@@ -79,6 +82,7 @@ impl Workers {
         let mailbox = Arc::new(Mailbox {
             job: job.to_owned(),
             work: work.clone(),
+            has_failed: AtomicBool::new(false),
             pointers,
             filled,
             _slot: slot,
@@ -116,9 +120,12 @@ impl Mailbox {
 
     pub(crate) fn put(&self, new: impl IntoIterator<Item = StreamName>) {
         let mut pointers = self.pointers.lock();
-        pointers.extend(new);
-        // A scanner may pass the same pointer several times.
-        pointers.dedup();
+        for pointer in new {
+            // A scanner may pass the same pointer several times.
+            if pointers.last() != Some(&pointer) {
+                pointers.push(pointer);
+            }
+        }
         drop(pointers);
         self.filled.notify_one();
     }

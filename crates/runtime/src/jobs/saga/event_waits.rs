@@ -15,7 +15,6 @@ use super::machine::rounds::Claims;
 use super::searched::Searched;
 use super::wait_index::WaitIndex;
 use crate::base::race::yield_now;
-use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 use crate::jobs::agenda::Agenda;
@@ -50,13 +49,13 @@ pub(super) struct WaitRecord {
 
 impl WaitRecord {
     /// True if the wait may be for the event `name`, as the `build` of this node calls it.
-    pub(super) fn may_await(&self, name: &str, build: Option<u64>) -> bool {
-        build.is_none() || self.build != build || self.names.iter().any(|it| it.as_str() == name)
+    pub(super) fn may_await(&self, name: &str, build: u64) -> bool {
+        self.build != Some(build) || self.names.iter().any(|it| it.as_str() == name)
     }
 
     /// True if the event `name` must wake the saga.
-    pub(super) fn is_woken_by(&self, name: &str, build: Option<u64>) -> bool {
-        (build.is_none() || self.idle_in != build) && self.may_await(name, build)
+    pub(super) fn is_woken_by(&self, name: &str, build: u64) -> bool {
+        self.idle_in != Some(build) && self.may_await(name, build)
     }
 
     /// The record by which `build` wakes the saga only for the events that its function waits for; none if this one,
@@ -86,8 +85,16 @@ pub(super) fn wait_key(stream: &str, step: u32, saga: &SagaId) -> StreamName {
     StreamName::from_stored(format!("{}{step}/{saga}", waits_of(stream)))
 }
 
-pub(super) fn wait_value(commands: &Commands, matcher: &EventMatcher) -> Bytes {
-    let (names, build) = (names_of(matcher), commands.node.host.build_id());
+/// The build in this node's waits. On a host that knows none, each start counts as another build.
+pub(super) fn build_of_waits(agenda: &Agenda) -> u64 {
+    let node = &agenda.commands.node;
+    // With the offset, since a simulated machine may draw the numbers of an earlier one.
+    let of_start = || node.host.random() ^ node.journal.applied().get().0;
+    *agenda.build_of_waits.get_or_init(|| node.host.build_id().unwrap_or_else(of_start))
+}
+
+pub(super) fn wait_value(agenda: &Agenda, matcher: &EventMatcher) -> Bytes {
+    let (names, build) = (names_of(matcher), Some(build_of_waits(agenda)));
     encode(&WaitRecord { names, build, ..WaitRecord::default() })
 }
 
@@ -128,7 +135,7 @@ impl EventWaits {
         let mut index = WaitIndex::default();
         while journal.applied().reach(cursor.next()).await {
             let page = commands.releases.page(journal, cursor, &Filter::All, BATCH).await?;
-            let mut writes = self.wake_ups(commands, &mut index, &page.events).await?;
+            let mut writes = self.wake_ups(agenda, &mut index, &page.events).await?;
             cursor = page.upto;
             if !writes.records.is_empty() || cursor.0 > recorded + SKIPPED_MAX {
                 writes.put(key.clone(), encode(&cursor.0));
@@ -143,12 +150,12 @@ impl EventWaits {
     /// Commits the wake-ups for `events` in batches, and returns the last batch.
     async fn wake_ups(
         &self,
-        commands: &Commands,
+        agenda: &Agenda,
         index: &mut WaitIndex,
         events: &[RecordedEvent],
     ) -> Result<Writes, Fault> {
-        let (mut writes, build) = (Writes::default(), commands.node.host.build_id());
-        let mut woken = BTreeSet::new();
+        let (commands, build) = (&*agenda.commands, build_of_waits(agenda));
+        let (mut writes, mut woken) = (Writes::default(), BTreeSet::new());
         index.add_planned(events);
         for (stream, events) in self.watched(events) {
             index.find((&*commands.node.journal, build), (stream, &events), &mut woken).await?;

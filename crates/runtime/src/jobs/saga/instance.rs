@@ -88,7 +88,19 @@ impl Instance {
     }
 
     /// Reads the current run of a saga; none if the saga does not exist.
-    pub(super) async fn load(journal: &dyn Journal, id: &SagaId) -> Result<Option<Self>, Fault> {
+    pub(super) fn load(
+        journal: &dyn Journal,
+        id: &SagaId,
+    ) -> impl Future<Output = Result<Option<Self>, Fault>> + Send {
+        Self::load_with(journal, id, true)
+    }
+
+    /// The same. Without `ended_run`, it reads only the last event of a saga that has ended.
+    pub(super) async fn load_with(
+        journal: &dyn Journal,
+        id: &SagaId,
+        ended_run: bool,
+    ) -> Result<Option<Self>, Fault> {
         let stream = id.stream();
         let stored = read::<SagaRecord>(journal, stream).await?;
         let mut saga = Self::of_record(id.clone(), stored);
@@ -103,6 +115,10 @@ impl Instance {
                 return Ok(None);
             };
             (saga.record.run_start, saga.record.version) = (run_start, last.meta.version);
+            if !ended_run {
+                saga.history.ended_at = Some(last.meta.at);
+                return Ok(Some(saga));
+            }
         }
         let events = journal.stream_after(stream, saga.record.run_start).await?.events;
         let is_forgotten =

@@ -309,11 +309,12 @@ impl Machine {
         })
     }
 
-    /// True if all is recorded, and only a wake-up or a time lets the saga continue.
+    /// True if all is recorded, and only a wake-up, a time or an operator lets the saga continue.
     pub(super) fn is_waiting(&self) -> bool {
-        let record = &self.saga.record;
-        let is_open = !self.saga.has_ended() && record.block.is_none();
-        is_open && !record.is_running() && self.is_idle() && !self.saga.has_changes()
+        !self.saga.has_ended()
+            && !self.saga.record.is_running()
+            && self.is_idle()
+            && !self.saga.has_changes()
     }
 
     fn deadline(&self) -> Option<Time> {

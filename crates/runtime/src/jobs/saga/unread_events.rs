@@ -7,10 +7,10 @@ use catga_journal::{Journal, KeptFrom};
 
 use super::SagaId;
 use super::event::EventCursor;
-use super::event_waits::{WaitRecord, waits_of};
+use super::event_waits::{WaitRecord, build_of_waits, waits_of};
 use super::instance::Instance;
 use crate::base::race::yield_now;
-use crate::command::Commands;
+use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
 
 /// The number of events in one read.
@@ -18,11 +18,11 @@ const PAGE: usize = 1000;
 
 /// The name of a saga with a recorded wait that may need an event of `stream` before `kept`.
 pub(crate) async fn saga_needing(
-    commands: &Commands,
+    agenda: &Agenda,
     stream: &StreamName,
     kept: KeptFrom,
 ) -> Result<Option<String>, Fault> {
-    let (journal, prefix) = (&*commands.node.journal, waits_of(stream.as_str()));
+    let (journal, prefix) = (&*agenda.commands.node.journal, waits_of(stream.as_str()));
     let mut waits = RecordScan::new(journal, &prefix, "");
     let mut next = waits.next::<WaitRecord>().await?;
     if next.is_none() {
@@ -34,7 +34,7 @@ pub(crate) async fn saga_needing(
     while let Some(ScannedRecord { name, record, .. }) = next {
         let event = newest
             .iter()
-            .filter(|(name, _)| record.may_await(name, commands.node.host.build_id()))
+            .filter(|(name, _)| record.may_await(name, build_of_waits(agenda)))
             .map(|(_, event)| *event)
             .max_by_key(|event| event.version);
         if let Some(event) = event

@@ -61,7 +61,7 @@ impl WaitIndex {
     /// Adds the sagas that wait for one of the `events` of `stream` to `woken`.
     pub(super) async fn find(
         &mut self,
-        (journal, build): (&dyn Journal, Option<u64>),
+        (journal, build): (&dyn Journal, u64),
         (stream, events): (&StreamName, &[&RecordedEvent]),
         woken: &mut BTreeSet<String>,
     ) -> Result<(), Fault> {
@@ -94,7 +94,7 @@ impl WaitIndex {
                         {
                             woken.insert(wait.0.clone());
                             last_step = u32::MAX;
-                        } else if names.is_empty() && build.is_some() && record.build == build {
+                        } else if names.is_empty() && record.build == Some(build) {
                             named.extend(group.take(&wait).map(|wait| (record.names, wait)));
                         }
                     }

@@ -56,7 +56,7 @@ pub(crate) async fn run(
     loop {
         let (mut machine, caller) = match agenda.handovers.take(&id, journal).await? {
             Some(handover) => (handover.machine, Some(handover.answer)),
-            None => (load(agenda, resting, &id).await?, None),
+            None => (load(agenda, resting, &id, mailbox).await?, None),
         };
         if !machine.saga.has_ended() && agenda.holds(machine.saga.record.incarnation).await? {
             // Check again after taking the pointers, so that a concurrent resume is not lost.
@@ -107,6 +107,7 @@ pub(crate) async fn run(
             }
             Err(stop) => {
                 mailbox.put(worker.pointers);
+                mailbox.has_failed.store(true, Ordering::Relaxed);
                 match stop {
                     Stop::RanAhead => may_run_ahead = false,
                     Stop::Interrupted(
@@ -126,6 +127,7 @@ async fn load(
     agenda: &Arc<Agenda>,
     resting: &RestingSagas,
     id: &SagaId,
+    mailbox: &Mailbox,
 ) -> Result<Box<Machine>, Fault> {
     let journal = &*agenda.commands.node.journal;
     if let Some(machine) = resting.take(id.job())
@@ -134,7 +136,9 @@ async fn load(
         return Ok(machine);
     }
     let missing = || unreadable(id.stream(), "it has a pointer and no record");
-    Ok(Machine::new(agenda, Instance::load(journal, id).await?.ok_or_else(missing)?))
+    // Each child may leave a wake-up for an ended saga. Only a worker that has missed its own end needs the answer.
+    let saga = Instance::load_with(journal, id, mailbox.has_failed.load(Ordering::Relaxed));
+    Ok(Machine::new(agenda, saga.await?.ok_or_else(missing)?))
 }
 
 /// Why a saga must be loaded again.

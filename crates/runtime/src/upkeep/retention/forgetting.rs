@@ -16,8 +16,8 @@ use crate::command::commit::Writes;
 use crate::command::stored::unreadable;
 use crate::command::streams::retention_queue::RetentionQueue;
 use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::held_time::HeldTime;
 use crate::jobs::agenda::listing::RecordScan;
-use crate::jobs::agenda::restore::HeldTime;
 use crate::jobs::saga::event::ANSWERED;
 use crate::jobs::saga::{receipts_before, saga_needing};
 use crate::read::subscription::{recorded_subscribers, streams_with_dead_letters};
@@ -68,7 +68,7 @@ impl Retention {
         let (mut held, mut overdue, mut example) = (0_u32, 0_u64, None);
         while let Some(entry) = entries.next().await? {
             let why = match holds.of(&entry, now_ms) {
-                None => held_by_saga(commands, &entry).await?,
+                None => held_by_saga(&self.agenda, &entry).await?,
                 why => why,
             };
             let Some(why) = why else {
@@ -122,7 +122,7 @@ impl Holds {
         Ok(Self {
             forgets_events: commands.node.has(Feature::Forgetting),
             has_held_jobs: agenda.may_hold_jobs(),
-            held_time: agenda.held_time(),
+            held_time: HeldTime::read(&*commands.node.journal).await?,
             members,
             reports_unchanged,
             dead_letters,
@@ -229,15 +229,12 @@ fn removal_of(keys: &[StreamName]) -> Writes {
 }
 
 /// Why `entry` must wait for a saga; none if it need not.
-async fn held_by_saga(
-    commands: &Commands,
-    entry: &RetentionEntry,
-) -> Result<Option<String>, Fault> {
+async fn held_by_saga(agenda: &Agenda, entry: &RetentionEntry) -> Result<Option<String>, Fault> {
     if entry.queue != RetentionQueue::Streams {
         return Ok(None);
     }
     let kept = KeptFrom { version: entry.version, offset: entry.offset };
-    let saga = saga_needing(commands, &entry.stream, kept).await?;
+    let saga = saga_needing(agenda, &entry.stream, kept).await?;
     Ok(saga.map(|saga| {
         format!("saga {saga} waits for an event that it may have; let the saga go on or cancel it")
     }))

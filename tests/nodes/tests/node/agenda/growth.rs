@@ -1,6 +1,9 @@
 //! Eight times the work allocates about eight times the bytes.
 
+use std::sync::Arc;
+
 use catga_fuzz::{CountingAllocator, allocated};
+use catga_testkit::VirtualHost;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
@@ -194,4 +197,51 @@ fn parallel_children_that_get_the_same_event() {
     assert_linear(120, function, async |app, size| {
         Box::pin(flows(app, (1, size), one_by_one(app, 2))).await
     });
+}
+
+#[test]
+fn parallel_children_that_end_at_once() {
+    let function = function!(|saga, _, size| {
+        join_all((0..size).map(|_| saga.send(Flow { number: 0 }))).await;
+        ok("")
+    });
+    // In memory, the parent ends before most wake-ups by its children have reached it.
+    let [one, eight] = [500, 4000].map(|number| {
+        let test = async |host: Arc<VirtualHost>| {
+            let office = Office { partner: Partner::new(&host), function };
+            let builder = Catga::builder().host(host.clone()).service(|_| office);
+            let node = builder.start().await.expect("it starts");
+            assert_eq!(node.send(Flow { number }).await, ok(""));
+            host.advance(SECOND).await;
+        };
+        allocated(|| run(1, test)).1.total
+    });
+    assert!(eight < 9 * one, "{one} bytes, and {eight} for eight times the children");
+}
+
+#[test]
+fn children_cost_a_paused_parent_no_more_than_a_waiting_one() {
+    let function = function!(|saga, _, number| {
+        if let Some(turn) = number.checked_sub(1000) {
+            saga.sleep(turn as u32 * 2 * SECOND).await;
+            return ok("");
+        }
+        let children = join_all((0..140).map(|it| saga.send(Flow { number: 1000 + it })));
+        let bug = async {
+            saga.sleep(SECOND).await;
+            assert_eq!(number, 0, "a bug");
+        };
+        join(children, bug).await;
+        ok("")
+    });
+    let [waiting, paused] =
+        [(0, SagaState::Ended), (1, SagaState::Paused)].map(|(number, state)| {
+            let test = async |host| {
+                let app = TestApp::start(&host, function).await;
+                _ = app.node().send(Flow { number }).key("k").deadline(5 * MINUTE).await;
+                app.reach(state).await;
+            };
+            allocated(|| run(1, test)).1.total
+        });
+    assert!(paused < waiting * 5 / 4, "{paused} bytes, and {waiting} without the pause");
 }

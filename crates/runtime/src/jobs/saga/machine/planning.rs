@@ -195,7 +195,7 @@ impl Machine {
         match &request.action {
             Action::Event(matcher) => {
                 saga.pending
-                    .put(wait_key(&plan.target, step, &saga.id), wait_value(commands, matcher));
+                    .put(wait_key(&plan.target, step, &saga.id), wait_value(&self.agenda, matcher));
                 self.signals.is_unread = true;
             }
             Action::Command(input) if plan.kind() == StepKind::Child && plan.target.is_empty() => {

@@ -15,12 +15,12 @@ use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::time::{Now, Time};
 use crate::jobs::saga::cursors::CursorRecords;
 use crate::jobs::saga::event::{Plan, SagaChange, StepKind};
-use crate::jobs::saga::event_waits::{WaitRecord, wait_key};
+use crate::jobs::saga::event_waits::{WaitRecord, build_of_waits, wait_key};
 use crate::jobs::saga::function::Function;
 use crate::jobs::saga::instance::Instance;
 use crate::jobs::saga::run_history::RunHistory;
 use crate::jobs::saga::upcast::current_result;
-use crate::jobs::saga::{EventWaits, PREFIX, SagaId};
+use crate::jobs::saga::{EventWaits, PREFIX, SagaId, SagaState};
 
 /// The number of events in one read of the changes.
 const PAGE: usize = 64;
@@ -127,7 +127,12 @@ impl Signals {
         let journal = &*agenda.commands.node.journal;
         let (now, end) = (Now::of(&agenda.commands), journal.applied().get());
         let has_renewed_waits = renew_waits(agenda, saga, function.as_deref_mut()).await?;
-        self.note_changes(journal, end).await?;
+        if saga.record.state() == SagaState::Paused {
+            // It takes no result now, and reads all waits when it goes on.
+            (self.read_upto, self.stale) = (None, BTreeSet::new());
+        } else {
+            self.note_changes(journal, end).await?;
+        }
         let (children, awaited) = self.take_stale(&saga.history, function.as_deref_mut());
         let waits = self.event_waits(&agenda.commands, saga, awaited).await?;
         waits.iter().for_each(|wait| watcher.watch(&wait.stream, journal));
@@ -287,10 +292,9 @@ async fn renew_waits(
     function: Option<&mut Function>,
 ) -> Result<bool, Fault> {
     let Instance { id, history, pending, has_former_waits, .. } = saga;
-    let is_due = std::mem::take(has_former_waits) && history.outcome.is_none();
-    let Some(build) = agenda.commands.node.host.build_id().filter(|_| is_due) else {
+    if !std::mem::take(has_former_waits) || history.outcome.is_some() {
         return Ok(false);
-    };
+    }
     let (journal, mut is_held) = (&*agenda.commands.node.journal, false);
     for (step, number) in history.steps.iter().zip(0..) {
         if step.plan.kind() != StepKind::Event || !step.is_open() {
@@ -299,7 +303,7 @@ async fn renew_waits(
         let key = wait_key(&step.plan.target, number, id);
         let Some((offset, wait)) = read::<WaitRecord>(journal, &key).await? else { continue };
         let matcher = matcher_of(function.as_deref(), number);
-        if let Some(renewed) = wait.renewed(offset, matcher, build) {
+        if let Some(renewed) = wait.renewed(offset, matcher, build_of_waits(agenda)) {
             pending.put(key, encode(&renewed));
             is_held |= matcher.is_some();
         }
