@@ -31,6 +31,7 @@ mod searched;
 mod stand_ins;
 mod status;
 mod stored_result;
+mod stranded;
 mod unawaited;
 mod unclaimed;
 mod unread_events;

@@ -22,6 +22,7 @@ mod long_lives;
 mod matching;
 mod misses;
 mod moved_events;
+mod moved_waits;
 mod namesakes;
 mod passed_causes;
 mod past_schemas;

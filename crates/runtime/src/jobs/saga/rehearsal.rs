@@ -15,9 +15,11 @@ use super::function::Function;
 use super::instance::Instance;
 use super::run_history::RunOutcome;
 use super::upcast::{current_result, fields_in_doubt, result_in_doubt};
-use super::{PREFIX, SagaId, SagaRecord};
+use super::{PREFIX, SagaId, SagaRecord, stranded};
 use crate::base::incidents;
 use crate::base::supervisor::{Interrupted, Work, WorkKind};
+use crate::command::Commands;
+use crate::command::balance::Workload;
 use crate::command::catalog::Catalog;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::RecordScan;
@@ -59,6 +61,8 @@ struct NodeRehearsal {
     sagas: Work,
     /// The jobs at which former processes have ended. The supervisor rejects each only once.
     crashed: BTreeMap<(WorkKind, String), Interrupted>,
+    /// The [`stranded`] sagas of the last rehearsal.
+    stranded: Vec<SagaId>,
 }
 
 /// Checks all sagas and sends.
@@ -92,7 +96,7 @@ async fn rehearse_on(
             None => check(),
         };
     let is_own = |command: &str| !skips_unknown || catalog.get(command).is_ok();
-    let mut doubts = BTreeMap::new();
+    let (mut doubts, mut stranded) = (BTreeMap::new(), Vec::new());
     let by_text = |it: crate::Finding| (it.to_string(), it);
     let mut scan = RecordScan::new(journal, sends::PREFIX, "");
     while goes_on(rehearsal.sends)
@@ -120,23 +124,21 @@ async fn rehearse_on(
             let mut warnings = Vec::new();
             let checked = guarded(WorkKind::Saga, &open.name, &mut || {
                 doubts.extend(fields_in_doubt(catalog, &saga.history).into_iter().map(by_text));
-                check(catalog, &saga, build, &mut warnings, &mut |it| doubts.extend([by_text(it)]))
+                let found = (&mut warnings, &mut stranded);
+                check(catalog, &saga, build, found, &mut |it| doubts.extend([by_text(it)]))
             });
             rehearsal.note("saga", &open.name, checked);
             warnings.iter().for_each(|warning| rehearsal.warn(&open.name, warning));
         }
     }
-    for (text, finding) in doubts {
-        match &commands {
-            Some(commands) => incidents::warn(&commands.node, finding),
-            None => rehearsal.warnings.push(text),
-        }
+    rehearsal.report(doubts, commands.as_deref());
+    if let Some(node) = node {
+        node.stranded = stranded;
     }
-    rehearsal.warnings.truncate(FINDINGS_MAX);
     Ok(rehearsal)
 }
 
-/// Rehearses within the startup limits. If there are findings, returns the task that keeps the warning up to date.
+/// Rehearses within the startup limits. Returns the task that [follows up](NodeRehearsal::follow_up), if one is needed.
 pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
     let supervisor = &agenda.commands.node.supervisor;
     if supervisor.is_held() {
@@ -147,20 +149,18 @@ pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
         sends: supervisor.work(WorkKind::Send, WORK),
         sagas: supervisor.work(WorkKind::Saga, WORK),
         crashed: BTreeMap::new(),
+        stranded: Vec::new(),
     };
-    let findings = update_warning(&mut node).await?;
-    for finding in findings {
+    let is_owner = node.is_owner();
+    let findings = update_warning(&mut node).await;
+    for finding in findings.iter().flatten() {
         tracing::warn!(finding, "rehearsal: this build cannot run an open saga or send");
     }
-    let repeat = async move {
-        loop {
-            node.agenda.commands.node.host.sleep(REPEAT_INTERVAL).await;
-            if update_warning(&mut node).await.is_none() {
-                return;
-            }
-        }
-    };
-    Some(agenda.commands.node.host.spawn("rehearsal", Box::pin(repeat)))
+    if is_owner && findings.is_none() && node.stranded.is_empty() {
+        return None;
+    }
+    let task = node.follow_up(is_owner, findings.is_some());
+    Some(agenda.commands.node.host.spawn("rehearsal", Box::pin(task)))
 }
 
 /// Rehearses and updates the health warning. Returns the findings, if there are any.
@@ -186,7 +186,7 @@ fn check(
     catalog: &Catalog,
     saga: &Instance,
     build: Option<u64>,
-    warnings: &mut Vec<String>,
+    (warnings, stranded): (&mut Vec<String>, &mut Vec<SagaId>),
     doubt: &mut dyn FnMut(crate::Finding),
 ) -> Result<(), String> {
     let history = &saga.history;
@@ -204,7 +204,11 @@ fn check(
     }
     let mut function = Function::start(catalog, saga, build).map_err(|block| block.reason)?;
     function.claimed = Some(Vec::new());
-    function.replay(catalog, history).map_err(|block| block.reason)?;
+    let replayed = function.replay(catalog, history);
+    if stranded::is_stranded(saga, &function, replayed.as_ref().err()) {
+        stranded.push(saga.id.clone());
+    }
+    replayed.map_err(|block| block.reason)?;
     let claimed = function.claimed.iter().flatten();
     claimed.filter_map(|(step, request)| result_in_doubt(history, *step, request)).for_each(doubt);
     *warnings = function.suspected_renames(history);
@@ -228,6 +232,29 @@ fn check(
 }
 
 impl NodeRehearsal {
+    fn is_owner(&self) -> bool {
+        self.agenda.commands.balancer.owns(Workload::Sagas)
+    }
+
+    /// Rehearses again while there are findings, and once as the owner of the sagas, to wake the stranded ones. Until
+    /// then, another release may record waits.
+    async fn follow_up(mut self, mut is_owner: bool, mut has_findings: bool) {
+        let (commands, mut has_woken) = (Arc::clone(&self.agenda.commands), false);
+        loop {
+            if is_owner && !has_woken {
+                has_woken = stranded::wake(&commands, &self.stranded).await.is_ok();
+            }
+            if has_woken && !has_findings {
+                return;
+            }
+            commands.node.host.sleep(REPEAT_INTERVAL).await;
+            is_owner = self.is_owner();
+            if is_owner || has_findings {
+                has_findings = update_warning(&mut self).await.is_some();
+            }
+        }
+    }
+
     /// Runs `check`, unless the job `name` has ended the process several times.
     fn guard(
         &mut self,
@@ -247,6 +274,17 @@ impl NodeRehearsal {
 }
 
 impl Rehearsal {
+    /// Makes `doubts` findings of the node, or warnings if there is none.
+    fn report(&mut self, doubts: BTreeMap<String, crate::Finding>, commands: Option<&Commands>) {
+        for (text, finding) in doubts {
+            match commands {
+                Some(commands) => incidents::warn(&commands.node, finding),
+                None => self.warnings.push(text),
+            }
+        }
+        self.warnings.truncate(FINDINGS_MAX);
+    }
+
     fn warn(&mut self, saga: &str, warning: &str) {
         if self.warnings.len() < FINDINGS_MAX
             && !self.warnings.iter().any(|known| known.ends_with(warning))

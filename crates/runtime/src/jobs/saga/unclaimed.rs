@@ -235,14 +235,15 @@ pub(super) fn has_same_kind(request: &StepRequest, plan: &Plan) -> bool {
     kind_of(request) == Some(operation_of_plan(plan).0)
 }
 
-/// True if `step` has sent another command than `request` does, or cannot give the event that it waits for.
+/// True if `step` has sent another command than `request` does, or has waited for another event or stream.
 pub(super) fn has_other_message(request: &StepRequest, step: &RecordedStep) -> bool {
     let plan = &step.plan;
     match &request.action {
         Action::Command(_) => plan.command().is_some_and(|name| name != request.operation),
         Action::Event(matcher) if plan.kind() == StepKind::Event => {
+            // The digest is that of the stream, or of one that an operator has accepted in its place.
             matcher.names.iter().all(|name| *name != plan.operation)
-                && (step.completion.is_some() || plan.target != matcher.stream.as_str())
+                || (plan.digest != request.digest && plan.target != matcher.stream.as_str())
         }
         _ => false,
     }

@@ -267,7 +267,7 @@ impl Function {
     }
 }
 
-/// Fails if the step `number` has the name of `request`, and another command or event.
+/// Fails if the step `number` has the name of `request`, and another command, event or stream.
 pub(super) fn check_message(
     request: &StepRequest,
     number: u32,
@@ -277,11 +277,19 @@ pub(super) fn check_message(
     let Some(name) = request.name.as_ref().filter(|_| has_other_message(request, step)) else {
         return Ok(());
     };
-    let Blocker { reason, .. } = Blocker::by_code(format!(
-        "step `{name}` is recorded as `{}`, and the function asks for `{}`; run `sagas accept` if that was renamed, \
-         or `sagas skip` to run it as a separate step",
-        step.plan.operation, request.operation
-    ));
+    let (recorded, asked) = (&step.plan.operation, request.operation);
+    let Blocker { reason, .. } = Blocker::by_code(match &request.action {
+        Action::Event(matcher) if step.plan.target != matcher.stream.as_str() => format!(
+            "step `{name}` is recorded with another stream; give each wait its former name, or run `sagas accept` to \
+             keep the recorded wait, or `sagas skip` to wait for an event that the saga has not got yet: \
+             `{recorded}` of {} is recorded, and the function asks for `{asked}` of {}",
+            step.plan.target, matcher.stream
+        ),
+        _ => format!(
+            "step `{name}` is recorded as `{recorded}`, and the function asks for `{asked}`; run `sagas accept` if \
+             that was renamed, or `sagas skip` to run it as a separate step"
+        ),
+    });
     Err(Blocker { reason, ..renamed(number, &step.plan, request) })
 }
 

@@ -1,6 +1,7 @@
 //! Finds a step that has moved to another name, as when steps are named by their index in a list that has changed.
 //!
-//! A command is known by its input, and a call by its compensation. A closure alone has nothing to compare.
+//! A command is known by its input, a timer by its time, and a call by its compensation. A closure alone has nothing to
+//! compare. A wait pauses at [any change](super::renames::check_message).
 
 use std::collections::BTreeSet;
 
@@ -9,13 +10,13 @@ use catga_core::saga::{Action, StepRequest};
 
 use super::Function;
 use crate::command::catalog::Catalog;
-use crate::jobs::saga::event::Plan;
+use crate::jobs::saga::event::{Plan, StepKind};
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::run_history::RunHistory;
 use crate::jobs::saga::unclaimed::Likeness;
 use crate::jobs::saga::upcast::may_be_same;
 
-/// The named commands that the function has asked for with another input than the recorded one, and the calls that
+/// The named commands and timers that the function has asked for with another input than the recorded one, and the calls that
 /// have another compensation.
 #[derive(Default)]
 pub(super) struct ChangedInputs {
@@ -31,7 +32,10 @@ impl ChangedInputs {
 
     /// Notes that `request` gets the step `number`, which is recorded with one of `digests`.
     pub(super) fn note(&mut self, request: &StepRequest, number: u32, digests: &[u64]) {
-        if matches!(request.action, Action::Command(_)) && !digests.contains(&request.digest) {
+        let is_named_timer = matches!(request.action, Action::Timer(_)) && request.name.is_some();
+        if (is_named_timer || matches!(request.action, Action::Command(_)))
+            && !digests.contains(&request.digest)
+        {
             self.recorded.extend(digests.iter().map(|digest| (*digest, number)));
             self.asked.push(request.clone());
         }
@@ -62,6 +66,14 @@ fn digest_of((command, payload): (&str, &[u8])) -> u64 {
     payload_hash(command.as_bytes()) ^ payload_hash(payload)
 }
 
+/// Unrelated timers often have one time. So the names must differ only in a number, and another build must have planned
+/// the `timer`.
+fn may_have_moved(request: &StepRequest, timer: &Plan, build: Option<u64>) -> bool {
+    let [asked, recorded] =
+        [request.label(), timer.label()].map(|name| name.bytes().filter(|it| !it.is_ascii_digit()));
+    asked.eq(recorded) && (build.is_none() || timer.build != build)
+}
+
 impl Function {
     /// Fails if a new or changed step is recorded under a name that now has another input.
     pub(super) fn check_shifts(
@@ -83,6 +95,7 @@ impl Function {
         let (digest, what) = match (&request.action, &request.compensation) {
             (Action::Command(_), _) => (request.digest, "the command and the input"),
             (Action::Call, Some(it)) => (digest_of((&it.name, &it.payload)), "the compensation"),
+            (Action::Timer(_), _) => (request.digest, "the time"),
             _ => return Ok(()),
         };
         let same = self.changed.recorded.range((digest, 0)..=(digest, u32::MAX));
@@ -90,6 +103,8 @@ impl Function {
             let step = history.step(*number);
             !step.is_skipped
                 && step.plan.operation == request.operation
+                && (step.plan.kind() != StepKind::Timer
+                    || may_have_moved(request, &step.plan, self.stand_ins.build()))
                 && self.unclaimed.likeness(catalog, history, *number, request) != Likeness::Other
                 && !self.changed.has_kept_compensation(catalog, &step.plan)
         });
