@@ -14,6 +14,7 @@ mod failed_message;
 mod identity;
 mod inbox;
 mod intake;
+mod offsets;
 mod partition;
 mod queue_intake;
 mod rerun;
@@ -35,6 +36,7 @@ pub(crate) use self::failed_message::{FAILED, FailedMessage};
 pub use self::inbox::Inbox;
 pub(crate) use self::intake::{InboxTarget, Intake};
 pub(crate) use self::monitor::{BridgeMonitor, Retried};
+pub(crate) use self::offsets::TakenTopic;
 pub use self::outbox::Outbox;
 pub(crate) use self::outbox_target::{OutboxTarget, Unpublishable};
 

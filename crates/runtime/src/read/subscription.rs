@@ -9,6 +9,7 @@
 //! the [retries] of failed events.
 
 mod attempt;
+mod beginning;
 mod bridges;
 mod cause;
 mod cursor;
@@ -20,8 +21,10 @@ mod delivery_target;
 mod durable_offset;
 mod ephemeral;
 mod event_names;
+mod former_names;
 mod handover;
 mod inbox;
+mod inheritance;
 mod lineage;
 mod node_cursor;
 mod node_cursors;
@@ -29,6 +32,7 @@ mod node_subscriber;
 mod other_names;
 mod outbox;
 mod outcome;
+mod overlap;
 mod owner;
 mod ownerless;
 mod ownerless_files;
@@ -57,14 +61,12 @@ pub(crate) use self::ownerless::recorded_subscribers;
 pub(crate) use self::requests::DeadLetterRequest;
 
 use std::fmt;
-use std::pin::pin;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use catga_core::{Each, Event, Layer, Offset, OnFailure, RecordedEvent, StartFrom, Subscriber};
 use catga_host::{Host, Task, timeout};
 use catga_journal::{Journal, Watermark};
-use futures_util::future::select;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -81,7 +83,6 @@ use self::ownerless_files::OwnerlessFiles;
 use self::pause::Skip;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::command::Commands;
-use crate::command::balance::Workload;
 use crate::command::views::Views;
 use crate::{Finding, SubscriberState, SubscriberStatus};
 
@@ -131,7 +132,7 @@ pub(crate) struct Subscription {
     skip: Mutex<Skip>,
     /// Signalled when the subscriber must stop.
     draining: Watermark,
-    /// Signalled once the journal has a cursor of the subscriber.
+    /// Signalled once the journal has a cursor of the subscriber, or the start need not wait for one.
     cursor_recorded: Watermark,
     /// Signalled when the subscriber has stopped.
     ended: Watermark,
@@ -290,7 +291,8 @@ impl Subscriptions {
             host.spawn("subscriber", Box::pin(run))
         };
         let mut tasks: Vec<_> = self.all.iter().map(run).collect();
-        let follow = self.foreign.clone().follow(commands.clone(), own);
+        let follow =
+            self.foreign.clone().follow(commands.clone(), self.cluster_wide().cloned().collect());
         tasks.push(host.spawn("foreign-cursors", Box::pin(follow)));
         if !self.cursors.is_empty() {
             let run = self.cursors.clone().run(host.clone());
@@ -328,33 +330,20 @@ impl Subscriptions {
         self.cluster_wide().any(|subscription| subscription.name == name)
     }
 
-    /// Waits until the journal has a cursor of each cluster-wide subscriber that this node owns. So a new
+    /// Waits until the journal has a cursor of each cluster-wide subscriber that needs one. So a new
     /// subscriber gets the events of all commands that are sent after the start, even if this node fails.
     pub(crate) async fn wait_for_cursors(&self, commands: &Commands) {
-        let changes = commands.balancer.ownership_changes().get();
         // Without a session, the journal is full and accepts no commands.
         if !commands.ids.has_session() {
             return;
         }
         let recorded = async {
-            for subscription in self
-                .cluster_wide()
-                .filter(|it| commands.balancer.owns(Workload::Subscriber(it.name)))
-            {
+            for subscription in self.cluster_wide() {
                 subscription.cursor_recorded.reach(SIGNALLED).await;
             }
         };
-        let leader_changed = commands.balancer.ownership_changes().reach(changes.next());
-        let recorded = pin!(recorded);
-        let either = select(recorded, leader_changed);
-        if timeout(
-            &*commands.node.host,
-            commands.node.limits.start_wait.min(CURSOR_TIMEOUT),
-            either,
-        )
-        .await
-        .is_err()
-        {
+        let limit = commands.node.limits.start_wait.min(CURSOR_TIMEOUT);
+        if timeout(&*commands.node.host, limit, recorded).await.is_err() {
             tracing::warn!("the cursors of new subscribers are not recorded yet");
         }
     }

@@ -8,4 +8,5 @@ pub(crate) mod ledger;
 mod outbox;
 mod privacy;
 mod real_logs;
+mod renames;
 mod stops;

@@ -3,6 +3,7 @@
 mod changed_events;
 mod golden;
 mod keys;
+mod renames;
 mod rollbacks;
 
 use std::sync::atomic::{AtomicU32, Ordering};

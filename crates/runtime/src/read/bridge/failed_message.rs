@@ -38,6 +38,8 @@ pub(crate) struct FailedMessage {
     pub(crate) partition: Option<PartitionNotice>,
     /// The person with whose key the body is encrypted.
     pub(super) person: Option<String>,
+    /// The seed for the ids of its sends. None if another message has that, or if an earlier build has kept this one.
+    pub(crate) origin: Option<String>,
 }
 
 /// Messages of a partition were removed before they were read, or the partition is another one.
@@ -59,6 +61,8 @@ struct Payload {
     error: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     partition: Option<PartitionNotice>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    origin: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -137,13 +141,14 @@ impl FailedMessage {
     }
 
     pub(super) fn into_event(self, stream: StreamName) -> NewEvent {
-        let Self { message, attempts, error, partition, person } = self;
+        let Self { message, attempts, error, partition, person, origin } = self;
         let bytes_max = if person.is_some() { BYTES_MAX / 3 * 4 } else { BYTES_MAX };
         let mut payload = Payload {
             message: message.map(|message| StoredMessage::of(message, person)),
             attempts,
             error: shortened(&error),
             partition,
+            origin,
         };
         let encode = |payload: &Payload| serde_json::to_vec(payload).expect("all keys are text");
         let mut bytes = encode(&payload);
@@ -165,10 +170,10 @@ impl FailedMessage {
         if schema > SCHEMA {
             return Err(format!("it has version {schema}, and this node supports {SCHEMA}"));
         }
-        let Payload { message, attempts, error, partition } =
+        let Payload { message, attempts, error, partition, origin } =
             serde_json::from_slice(payload).map_err(|error| error.to_string())?;
         let (message, person) = message.map(StoredMessage::open).transpose()?.unzip();
-        Ok(Self { message, attempts, error, partition, person: person.flatten() })
+        Ok(Self { message, attempts, error, partition, person: person.flatten(), origin })
     }
 }
 

@@ -28,7 +28,9 @@ fn failed_messages_round_trip_or_are_rejected() {
             halts: attempts,
         });
         let person = choices.flip().then(|| choices.text(9));
-        let failed = FailedMessage { message: Some(message), attempts, error, partition, person };
+        let origin = choices.flip().then(|| choices.text(9));
+        let failed =
+            FailedMessage { message: Some(message), attempts, error, partition, person, origin };
         let event = failed.clone().into_event(StreamName::new("catga.inbox", "a"));
         assert_eq!(FailedMessage::decode(event.schema, &event.payload), Ok(failed));
         assert!(FailedMessage::decode(event.schema + 1, &event.payload).is_err());

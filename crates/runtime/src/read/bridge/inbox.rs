@@ -155,6 +155,10 @@ impl Inbox {
         self.mappings.iter().map(|mapping| mapping.message)
     }
 
+    pub(super) fn commands(&self) -> impl Iterator<Item = &'static str> {
+        self.mappings.iter().map(|mapping| mapping.command)
+    }
+
     /// Adds the configuration errors to `faults`.
     pub(crate) fn check(&self, faults: &mut Vec<StartFault>, catalog: &Catalog) {
         let mut reasons = Vec::from_iter(self.source.check().err());

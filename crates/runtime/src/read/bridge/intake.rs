@@ -228,6 +228,7 @@ impl Intake<'_> {
             error: String::new(),
             partition: None,
             person: None,
+            origin: (error != OTHER_CONTENT).then(|| effect.origin.to_owned()),
         };
         let watch = commands.node.error_texts.watch();
         let key = failed.encrypt(commands)?;

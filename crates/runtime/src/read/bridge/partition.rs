@@ -4,8 +4,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use catga_broker::{Bookmark, Divergence, Entry, Reading, Topic, Unavailable};
-use catga_core::{NO_CONTEXT, Offset, StreamName};
+use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
 use catga_host::timeout;
+use catga_journal::Journal;
 use futures_util::StreamExt;
 use futures_util::future::{Either, select};
 
@@ -30,16 +31,26 @@ const DIVERGENCES_MAX: u32 = 8;
 
 /// The record of a partition. Earlier releases know only the offset, and drop the rest when they write it.
 #[derive(Clone, PartialEq, prost::Message)]
-struct PartitionRecord {
+pub(super) struct PartitionRecord {
     #[prost(uint64, tag = "1")]
-    offset: u64,
+    pub(super) offset: u64,
     #[prost(fixed64, tag = "2")]
     proof: u64,
     /// True if the effect that wrote this has a dead letter, which must be retried or discarded first.
     #[prost(bool, tag = "3")]
-    is_halted: bool,
+    pub(super) is_halted: bool,
     #[prost(uint32, tag = "4")]
-    halts: u32,
+    pub(super) halts: u32,
+    /// The effect that has that dead letter, if a handover has copied this record.
+    #[prost(uint64, optional, tag = "5")]
+    pub(super) notice: Option<u64>,
+}
+
+impl PartitionRecord {
+    /// The effect whose dead letter halts the partition, if this record was `written` at that offset.
+    pub(super) fn notice_at(&self, written: Offset) -> Offset {
+        self.notice.map_or(written, Offset)
+    }
 }
 
 /// Consumes a partition from its recorded bookmark. Each effect records the next bookmark, on condition that the
@@ -129,13 +140,14 @@ impl<'a> PartitionIntake<'a> {
         let mut settled = None;
         loop {
             let (written, record) = read::<PartitionRecord>(journal, &self.key).await?.unzip();
-            let PartitionRecord { offset, proof, is_halted, halts } = record.unwrap_or_default();
+            let PartitionRecord { offset, proof, is_halted, halts, notice } =
+                record.unwrap_or_default();
             (self.written, self.bookmark) = (written, Bookmark { offset, proof });
             (self.halts, self.is_unrecorded) = (halts, false);
             if !is_halted || settled == written {
                 return Ok(());
             }
-            if self.is_settled(written).await? {
+            if self.is_settled(notice.map(Offset).or(written)).await? {
                 // A retry has written the record, so read it again.
                 settled = written;
                 continue;
@@ -244,7 +256,14 @@ impl<'a> PartitionIntake<'a> {
     ) -> Result<(), Interruption> {
         let partition =
             Some(PartitionNotice { name: self.partition.clone(), retry_from, halts: self.halts });
-        let failed = FailedMessage { message: None, attempts: 1, error, partition, person: None };
+        let failed = FailedMessage {
+            message: None,
+            attempts: 1,
+            error,
+            partition,
+            person: None,
+            origin: None,
+        };
         let mut writes = self.writes(next, retry_from.is_some());
         writes.events.push(failed.into_event(self.intake.target.inbox.stream()));
         self.commit(writes, next).await
@@ -269,7 +288,7 @@ impl<'a> PartitionIntake<'a> {
         record_writes(
             self.key.clone(),
             self.written,
-            &PartitionRecord { offset, proof, is_halted, halts: self.halts },
+            &PartitionRecord { offset, proof, is_halted, halts: self.halts, notice: None },
         )
     }
 
@@ -283,15 +302,26 @@ impl<'a> PartitionIntake<'a> {
 
 impl PartitionNotice {
     /// The writes of a retry of the notice that the effect at `at` has recorded.
-    pub(crate) fn retry_writes(&self, inbox: &Inbox, at: Offset) -> Writes {
-        self.retry_from.map_or_else(Writes::default, |offset| {
-            let record = PartitionRecord { offset, proof: 0, is_halted: false, halts: self.halts };
-            record_writes(inbox.partition_key(&self.name), Some(at), &record)
-        })
+    pub(crate) async fn retry_writes(
+        &self,
+        journal: &dyn Journal,
+        inbox: &Inbox,
+        at: Offset,
+    ) -> Result<Writes, Fault> {
+        let Some(offset) = self.retry_from else { return Ok(Writes::default()) };
+        let key = inbox.partition_key(&self.name);
+        let stored = read::<PartitionRecord>(journal, &key).await?;
+        let halted = stored.filter(|(written, it)| it.notice_at(*written) == at);
+        let record = PartitionRecord { offset, halts: self.halts, ..PartitionRecord::default() };
+        Ok(record_writes(key, Some(halted.map_or(at, |(written, _)| written)), &record))
     }
 }
 
-fn record_writes(key: StreamName, written: Option<Offset>, record: &PartitionRecord) -> Writes {
+pub(super) fn record_writes(
+    key: StreamName,
+    written: Option<Offset>,
+    record: &PartitionRecord,
+) -> Writes {
     let mut writes = Writes::default();
     writes.require(key.clone(), written);
     writes.put(key, encode(record));

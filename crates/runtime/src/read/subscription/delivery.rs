@@ -148,7 +148,7 @@ pub(super) async fn handle(
     if target.records() {
         return handle_with_tx(owner, &**target, (event, attempt), rerun).await;
     }
-    let delivery = target.deliver(event, subscription.origin(event), attempt, None);
+    let delivery = target.deliver(event, owner.origin(event), attempt, None);
     Ok(subscription.attempt((commands, work), (event, attempt), delivery).await.map(|()| None))
 }
 
@@ -174,9 +174,10 @@ async fn handle_with_tx(
     let guard = subscription.views.guarded.begin(commands.node.journal.applied().get());
     let source: Arc<dyn Source> = commands.streams.clone();
     let mut original = event.meta.clone();
-    original.position.incarnation = subscription.origin(event);
-    let mut tx = Tx::for_delivery(subscription.name, &original, guard.offset, source);
-    let delivery = target.deliver(event, original.position.incarnation, attempt, Some(&mut tx));
+    let (name, incarnation) = owner.origin(event);
+    original.position.incarnation = incarnation;
+    let mut tx = Tx::for_delivery(name, &original, guard.offset, source);
+    let delivery = target.deliver(event, (name, incarnation), attempt, Some(&mut tx));
     let delivery = subscription.attempt((commands, work), (event, attempt), delivery);
     let (delivered, read) = ViewSet::read_by(delivery).await;
     if let Err(error) = delivered {
@@ -214,7 +215,7 @@ async fn handle_with_tx(
         // Wait instead of failing: a rolling upgrade must not cause dead letters.
         owner.activated(Feature::Agenda).await?;
         let meta = &event.meta;
-        let origin = format!("{}/{}/{}/{}", subscription.name, meta.stream, meta.version, meta.at);
+        let origin = format!("{name}/{}/{}/{}", meta.stream, meta.version, meta.at);
         let cause = cause.as_ref();
         let sender = SendOrigin { context, origin, id: meta.message_id, is_job: false, cause };
         check_replaced(&commands.node, context, &staged.sends, None).await;

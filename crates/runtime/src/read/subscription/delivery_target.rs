@@ -9,7 +9,7 @@ use catga_host::BoxFuture;
 use futures_util::TryFutureExt;
 
 use crate::command::sends::CurrentJob;
-use crate::read::bridge::{BridgeMonitor, InboxTarget, OutboxTarget};
+use crate::read::bridge::{BridgeMonitor, Inbox, InboxTarget, OutboxTarget};
 
 /// What a subscription delivers its events to.
 pub(super) enum SubscriptionTarget {
@@ -19,6 +19,10 @@ pub(super) enum SubscriptionTarget {
 }
 
 impl SubscriptionTarget {
+    pub(super) fn inbox(&self) -> Option<&Inbox> {
+        if let Self::Inbox(target) = self { Some(&target.inbox) } else { None }
+    }
+
     /// None for a subscriber.
     pub(super) fn monitor(&self) -> Option<&BridgeMonitor> {
         match self {
@@ -34,11 +38,11 @@ pub(super) trait DeliveryTarget: Send + Sync {
     /// True if the subscriber takes a [`Tx`].
     fn records(&self) -> bool;
 
-    /// Makes one attempt at `event`, which was recorded in the incarnation `origin`.
+    /// Makes one attempt at `event`. Its key derives from `origin`: a name of the subscriber, and an incarnation.
     fn deliver<'a>(
         &'a self,
         event: &'a RecordedEvent,
-        origin: u64,
+        origin: (&'static str, u64),
         attempt: u32,
         tx: Option<&'a mut Tx>,
     ) -> BoxFuture<'a, Result<(), DeliveryError>>;
@@ -94,7 +98,7 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
     fn deliver<'a>(
         &'a self,
         recorded: &'a RecordedEvent,
-        origin: u64,
+        (name, origin): (&'static str, u64),
         attempt: u32,
         tx: Option<&'a mut Tx>,
     ) -> BoxFuture<'a, Result<(), DeliveryError>> {
@@ -107,7 +111,7 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
                 .decode::<H::Event>()
                 .map_err(|error| DeliveryError::Unreadable(error.to_string()))?;
             let delivery =
-                Delivery::new(H::NAME, Some(recorded.meta.clone()), attempt).recorded_in(origin);
+                Delivery::new(name, Some(recorded.meta.clone()), attempt).recorded_in(origin);
             let context = recorded.meta.context();
             let scope = H::Scope::argument(tx).expect("a subscriber that takes a `Tx` gets one");
             let (subscriber, layers) = (&self.subscriber, &*self.layers);

@@ -12,6 +12,7 @@ use prost::Message;
 use super::Subscription;
 use super::records::{RecordKeys, unreadable};
 use crate::command::commit::Writes;
+use crate::read::bridge::{Inbox, TakenTopic};
 
 /// The content of the record. Earlier builds neither read nor write it.
 #[derive(Clone, PartialEq, Message)]
@@ -24,12 +25,16 @@ pub(super) struct EventNames {
     /// The subscribers that are not this one under another name, sorted.
     #[prost(string, repeated, tag = "3")]
     distinct_from: Vec<String>,
+    /// Only the inbox of a topic has it.
+    #[prost(message, optional, tag = "4")]
+    pub(super) topic: Option<TakenTopic>,
 }
 
 impl EventNames {
     pub(super) fn of(subscription: &Subscription) -> Self {
         let current = subscription.events.iter().map(|it| (*it).to_owned()).collect();
-        let mut names = Self { current, ..Self::default() };
+        let topic = subscription.target.inbox().and_then(Inbox::topic);
+        let mut names = Self { current, topic, ..Self::default() };
         let siblings = subscription.siblings.get().into_iter().flatten();
         siblings.filter(|it| *it != subscription.name).for_each(|it| names.add_distinct(it));
         names
@@ -39,6 +44,14 @@ impl EventNames {
         let key = RecordKeys::of(subscriber).events;
         let value = journal.record(&key).await?.map(|it| it.value).unwrap_or_default();
         Self::decode(value).map_err(|error| unreadable(&key, error))
+    }
+
+    /// The offset since which `subscriber` has run as recorded; none if it has had no owner.
+    pub(super) async fn recorded_at(
+        journal: &dyn Journal,
+        subscriber: &str,
+    ) -> Result<Option<Offset>, Fault> {
+        Ok(journal.record(&RecordKeys::of(subscriber).events).await?.map(|it| it.offset))
     }
 
     pub(super) fn writes(&self, subscriber: &str) -> Writes {
@@ -66,6 +79,17 @@ impl EventNames {
 
     pub(super) fn takes_any(&self, events: &[&str]) -> bool {
         self.current.iter().chain(self.former.keys()).any(|it| events.contains(&it.as_str()))
+    }
+
+    pub(super) fn takes_all_of(&self, other: &Self) -> bool {
+        other.current.iter().chain(other.former.keys()).all(|it| self.current.contains(it))
+    }
+
+    /// True if the subscriber `own`, which has these names, shares an event with `other` and may be the same one.
+    pub(super) fn may_be_renamed(&self, own: &str, (other, names): (&str, &Self)) -> bool {
+        !self.is_distinct_from(other)
+            && !names.is_distinct_from(own)
+            && self.current.iter().any(|it| names.takes_any(&[it.as_str()]))
     }
 
     pub(super) fn add_distinct(&mut self, subscriber: &str) {

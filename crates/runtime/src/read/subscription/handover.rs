@@ -7,23 +7,23 @@
 //! a link to no name. So a subscriber that returns repeats nothing.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_journal::Journal;
 
-use super::SubscriberAdmin;
-use super::dead_letter_queue::StreamEntry;
-use super::delivery_target::SubscriptionTarget;
+use super::cursor::EventPosition;
 use super::event_names::EventNames;
+use super::former_names::FormerNames;
 use super::inbox::discard_all;
+use super::inheritance::Inheritance;
 use super::outcome::StopReason;
 use super::owner::Owner;
-use super::progress::{SubscriberProgress, read_progress};
+use super::progress::read_progress;
 use super::recording::Recorder;
 use super::records::RecordKeys;
+use super::{SubscriberAdmin, Subscription};
 use crate::command::commit::Writes;
 use crate::command::forward::subscribers_of;
 
@@ -63,14 +63,9 @@ impl SubscriberAdmin<'_> {
             return files.remove(self.commands, name, Some(subscription.clone())).await;
         }
         let cursor_at = self.check_ownerless(name).await?;
-        if let Some((_, former)) = read_progress(journal, name).await?
-            && let Some(other) =
-                former.queue().failed().find(|it| !subscription.events.contains(&&*it.event_name))
-        {
-            return Err(wrong_state(format!(
-                "`{name}` has a dead letter of `{}`, and `{successor}` does not take that event",
-                other.event_name
-            )));
+        if let Some((_, progress)) = read_progress(journal, name).await? {
+            let former = Inheritance { name: name.to_owned(), cursor_at, progress };
+            Box::pin(check_events(journal, &former, subscription)).await?;
         }
         let key = RecordKeys::of(successor).predecessor;
         if journal.record(&key).await?.is_some() {
@@ -127,9 +122,48 @@ impl SubscriberAdmin<'_> {
     }
 }
 
+/// Fails if the handover would drop an event that `successor` does not take.
+async fn check_events(
+    journal: &dyn Journal,
+    former: &Inheritance,
+    successor: &Subscription,
+) -> Result<(), Fault> {
+    let (name, Subscription { name: successor, events, .. }) = (&former.name, successor);
+    if let Some(other) =
+        former.progress.queue().failed().find(|it| !events.contains(&&*it.event_name))
+    {
+        return Err(wrong_state(format!(
+            "`{name}` has a dead letter of `{}`, and `{successor}` does not take that event",
+            other.event_name
+        )));
+    }
+    let Some((_, own)) = read_progress(journal, successor).await? else { return Ok(()) };
+    // Without a common event nothing pauses the successor, whose owner is ahead of the recorded cursor.
+    let runs_on = !EventNames::read(journal, name).await?.takes_any(events);
+    let has_passed = |it: EventPosition| own.has_processed(it) || (runs_on && own.is_due(it));
+    match former.first_passed_over(journal, successor, &has_passed).await? {
+        Some(event) => Err(wrong_state(format!(
+            "`{name}` has not delivered `{}` at {}, and `{successor}` does not take that event; run `{name}` again, \
+             or drop its events with `subscribers remove`",
+            event.name, event.meta.position
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// True if `subscriber` was handed over, and will continue at the cursor of its successor.
+pub(super) async fn continues_another(
+    journal: &dyn Journal,
+    subscriber: &str,
+) -> Result<bool, Fault> {
+    let link = RecordKeys::of(subscriber).successor;
+    let found = find_predecessor(journal, (subscriber, &link), true).await?;
+    Ok(matches!(found, Some(Predecessor::Recorded(_))))
+}
+
 /// What has become of a subscriber that was handed over.
 enum Predecessor {
-    Recorded { name: String, cursor_at: Offset, former: SubscriberProgress },
+    Recorded(Inheritance),
     Removed { at: Offset },
 }
 
@@ -155,7 +189,11 @@ async fn find_predecessor(
         if let Some((cursor_at, former)) = read_progress(journal, &name).await?
             && !(has_link && former.is_at_beginning())
         {
-            return Ok(Some(Predecessor::Recorded { name, cursor_at, former }));
+            return Ok(Some(Predecessor::Recorded(Inheritance {
+                name,
+                cursor_at,
+                progress: former,
+            })));
         }
         next = journal.record(&onward).await?.filter(|_| follows);
         if has_link && next.is_none() {
@@ -172,12 +210,14 @@ pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
     for (link, follows) in [(keys.successor, is_new), (keys.predecessor, false)] {
         take_linked(recorder, link, follows).await?;
     }
+    let former_names = FormerNames::read(&*commands.node.journal, subscription.name).await?;
+    *owner.former_names.lock() = former_names;
     // A returning subscriber of this program copies the cursor, which must not move before that.
     for sibling in subscription.siblings.get().into_iter().flatten() {
         let link = RecordKeys::of(sibling).successor;
-        while let Some(Predecessor::Recorded { name, .. }) =
+        while let Some(Predecessor::Recorded(former)) =
             find_predecessor(&*commands.node.journal, (sibling, &link), true).await?
-            && name == subscription.name
+            && former.name == subscription.name
         {
             owner.sleep(POLL_INTERVAL).await?;
         }
@@ -205,22 +245,23 @@ async fn take_linked(
             }
         }
         // The program has both names, so each keeps its records.
-        Ok(Some(Predecessor::Recorded { name, former, .. })) if siblings.contains(&name) => {
+        Ok(Some(Predecessor::Recorded(former))) if siblings.contains(&former.name) => {
             if follows {
                 tracing::warn!(
                     subscriber,
-                    successor = name,
+                    successor = former.name,
                     "the subscriber was handed over earlier, and continues at the cursor of its successor"
                 );
-                next.inherit(&former);
+                writes = former.take_position(recorder.owner, &mut next).await?;
             }
         }
-        Ok(Some(Predecessor::Recorded { name, cursor_at, former })) => {
+        Ok(Some(Predecessor::Recorded(former))) => {
+            let name = former.name.as_str();
             if commands
                 .balancer
                 .balance
                 .as_ref()
-                .is_some_and(|it| it.directory.has_subscriber(&name))
+                .is_some_and(|it| it.directory.has_subscriber(name))
             {
                 let message = format!(
                     "`{subscriber}` continues the work of `{name}`, which another node still runs; start the same \
@@ -228,32 +269,20 @@ async fn take_linked(
                 );
                 return Err(wrong_state(message).into());
             }
-            tracing::info!(subscriber, predecessor = name, "taking over a subscriber");
-            // Later events are the successor's own.
-            let began = next.coverage.began.filter(|_| !is_new);
-            let names = EventNames::read(journal, &name).await?;
-            recorder.names.inherit(&names, began.unwrap_or(journal.applied().get()));
-            if next.queue().is_empty() {
-                next.requests_upto = request.offset;
+            let has_passed = |it| next.has_processed(it);
+            if former.first_passed_over(journal, subscriber, &has_passed).await?.is_some() {
+                // The predecessor stays a finding, and the next request is rejected with the event.
+                tracing::error!(subscriber, predecessor = name, "the handover would drop an event");
+                writes.delete(RecordKeys::of(name).successor);
+            } else {
+                tracing::info!(subscriber, predecessor = name, "taking over a subscriber");
+                if next.queue().is_empty() {
+                    next.requests_upto = request.offset;
+                }
+                writes = removal(journal, name, former.cursor_at).await?;
+                writes.put(RecordKeys::of(name).successor, subscriber.into());
+                writes.append(former.merge(recorder, &mut next).await?);
             }
-            // An inbox passes over the failed messages of other inboxes.
-            let is_inbox = matches!(subscription.target, SubscriptionTarget::Inbox(_));
-            let mut inherited = former.queue().clone();
-            for entry in &mut inherited.entries {
-                let StreamEntry { stream, dead_letter, parked, .. } = Arc::make_mut(entry);
-                let is_missing = |it| {
-                    (is_inbox || !next.has_processed(it)) && !next.queue().contains(stream, it)
-                };
-                dead_letter.take_if(|event| !is_missing(event.position));
-                *parked = parked.filtered(recorder, stream, is_missing).await?;
-            }
-            next.queue_mut().inherit(inherited);
-            if !is_inbox {
-                next.inherit(&former);
-            }
-            writes = removal(journal, &name, cursor_at).await?;
-            writes.put(RecordKeys::of(&name).successor, subscriber.into());
-            writes.append(recorder.names.writes(subscriber));
         }
         Ok(None) => {}
         // The predecessor stays a finding. Without its progress, a new subscriber could repeat its work.
@@ -278,7 +307,9 @@ async fn removal(
         journal.record(&keys.cursor).await?.and_then(|it| keys.decode_cursor(&it.value).ok());
     (0..cursor.map_or(0, |it| it.changes)).for_each(|number| writes.delete(keys.changes(number)));
     writes.require(keys.cursor.clone(), Some(cursor_at));
-    [keys.cursor, keys.queue, keys.events].into_iter().for_each(|key| writes.delete(key));
+    [keys.cursor, keys.queue, keys.events, keys.former_names]
+        .into_iter()
+        .for_each(|key| writes.delete(key));
     Ok(writes)
 }
 

@@ -10,7 +10,8 @@ use catga_core::{
 use catga_journal::{Journal, Watermark};
 use futures_util::future::join;
 
-use super::cursor::EventPosition;
+use super::cursor::{Cursor, EventPosition};
+use super::dead_letter_queue::{FailedEvent, QueueChange};
 use super::delivery::{failed, permanent};
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::owner::Owner;
@@ -28,17 +29,18 @@ use crate::read::bridge::{FAILED, FailedMessage, Inbox, InboxTarget, Intake, Mes
 /// The event after which the failed messages before it are forgotten.
 const SETTLED: &str = "catga.inbox.settled";
 
-/// Runs `epoch`, and consumes messages until it ends.
+/// Runs `epoch`, and consumes messages from when it has `settled` its other names until it ends.
 pub(super) async fn beside_intake(
     subscription: &Subscription,
     target: &InboxTarget,
+    settled: &Watermark,
     epoch: impl Future<Output = StopReason>,
 ) -> StopReason {
     let released = &Watermark::default();
     let intake = async {
         let started = async {
-            // Otherwise the cursor could begin after a failed message.
-            subscription.cursor_recorded.reach(SIGNALLED).await;
+            // Otherwise the cursor could begin after a failed message, or the offsets before those of another name.
+            settled.reach(SIGNALLED).await;
             target.handlers.wait().await
         };
         let Some(handlers) = unless(released.reach(SIGNALLED), started).await else { return };
@@ -64,8 +66,7 @@ pub(super) async fn dead_letter_failed_message(
         recorder.advance(next);
         return Ok(());
     }
-    let failed = FailedMessage::of(event).map(|failed| (failed.attempts, failed.error));
-    let (attempts, error) = failed.unwrap_or_else(|error| (1, error));
+    let (attempts, error) = failure_of(event);
     recorder.dead_letter(event, (attempts, &error), next).await
 }
 
@@ -93,11 +94,15 @@ pub(super) async fn retry_failed_message(
                 if let Some(command) = inbox.command_of(&commands.node, &message)? {
                     let context = &inbox.context_of(&message);
                     let effect = MessageEffect { handlers, context, origin, key: None, writes };
-                    let ran = effect.rerun(inbox, (&message, &failed.error), &command).await;
+                    let ran = effect.rerun(failed.origin.as_deref(), &command).await;
                     return ran.map_err(|error| error.to_string());
                 }
             }
-            (None, Some(notice)) => writes.append(notice.retry_writes(inbox, meta.position.offset)),
+            (None, Some(notice)) => {
+                let retry =
+                    notice.retry_writes(&*commands.node.journal, inbox, meta.position.offset);
+                writes.append(retry.await.map_err(|fault| fault.to_string())?);
+            }
             (None, None) => {
                 return Err(format!(
                     "the message was too large to keep; discard it: {}",
@@ -192,7 +197,7 @@ pub(super) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writ
         Err(fault) if fault.code() == FaultCode::Unreadable => SubscriberProgress::default(),
         read => read?.unwrap_or_default().1,
     };
-    let (mut writes, mut streams) = (Writes::default(), BTreeSet::from([own.clone()]));
+    let (mut writes, mut streams) = (Writes::default(), BTreeSet::from([own]));
     let failed = progress.queue().failed().filter(|it| it.event_name == FAILED);
     let positions: Vec<_> = failed.map(|it| it.position).collect();
     for position in positions {
@@ -201,15 +206,8 @@ pub(super) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writ
             streams.insert(event.meta.stream);
         }
     }
-    // The messages after the cursor are no dead letters yet.
-    let (mut after, head) = (progress.cursor.upto, journal.applied().get());
-    while after < head {
-        let page = journal.stream_page(&own, after, PAGE).await?;
-        for event in page.events.iter().filter(|it| !progress.cursor.is_past(EventPosition::of(it)))
-        {
-            writes.append(FailedMessage::final_erasure(event));
-        }
-        after = page.upto;
+    for event in failed_after(journal, inbox, progress.cursor).await? {
+        writes.append(FailedMessage::final_erasure(&event));
     }
     for stream in streams {
         if let Some((_, settled)) = settlement(commands, &stream).await? {
@@ -217,6 +215,42 @@ pub(super) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writ
         }
     }
     Ok(writes)
+}
+
+/// The dead letters that `inbox` would make of its failed messages after `cursor`.
+pub(super) async fn unlisted_failures(
+    journal: &dyn Journal,
+    inbox: &str,
+    cursor: Cursor,
+) -> Result<Vec<QueueChange>, Fault> {
+    let change = |message: RecordedEvent| {
+        let (attempts, error) = failure_of(&message);
+        let event = FailedEvent::new(&message, attempts, &error, message.meta.at);
+        QueueChange::Failed { stream: message.meta.stream, parks: false, event }
+    };
+    Ok(failed_after(journal, inbox, cursor).await?.into_iter().map(change).collect())
+}
+
+/// The failed messages of `inbox` after its `cursor`, which are no dead letters yet.
+async fn failed_after(
+    journal: &dyn Journal,
+    inbox: &str,
+    cursor: Cursor,
+) -> Result<Vec<RecordedEvent>, Fault> {
+    let (stream, mut failed) = (Inbox::stream_of(inbox), Vec::new());
+    let (mut after, head) = (cursor.upto, journal.applied().get());
+    while after < head {
+        let page = journal.stream_page(&stream, after, PAGE).await?;
+        let events = page.events.into_iter().filter(|it| &*it.name == FAILED);
+        failed.extend(events.filter(|it| !cursor.is_past(EventPosition::of(it))));
+        after = page.upto;
+    }
+    Ok(failed)
+}
+
+/// The attempts and the error of a failed message.
+fn failure_of(event: &RecordedEvent) -> (u32, String) {
+    FailedMessage::of(event).map_or_else(|error| (1, error), |it| (it.attempts, it.error))
 }
 
 /// True once the dead letter of the failed message at `offset` is retried or discarded.

@@ -126,7 +126,8 @@ impl<'a> NodeSubscriber<'a> {
             if subscription.draining.get() >= SIGNALLED {
                 return Err(Stopped);
             }
-            let delivery = target.deliver(event, subscription.origin(event), attempt, None);
+            let origin = (subscription.name, subscription.origin(event));
+            let delivery = target.deliver(event, origin, attempt, None);
             let delivered = match commands.node.supervisor.is_held() {
                 true => Err(DeliveryError::Permanent(SubscriberError::new(HELD))),
                 false => subscription.attempt((commands, work), (event, attempt), delivery).await,

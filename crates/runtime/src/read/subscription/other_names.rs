@@ -2,6 +2,9 @@
 //!
 //! Nothing relates the two names of a renamed subscriber until its handover. So each ownerless subscriber that has
 //! processed an event ahead of the cursor counts as such a name, unless one program has had both.
+//!
+//! Balanced nodes may run different programs, of which one may be down. There only a new subscriber pauses, and an
+//! inbox that has a command in common with the other one.
 
 use std::time::Duration;
 
@@ -9,7 +12,7 @@ use catga_core::{Fault, RecordedEvent};
 use catga_journal::Filter;
 
 use super::PAGE;
-use super::cursor::EventPosition;
+use super::cursor::{Cursor, EventPosition, ProcessedRange};
 use super::delivery_target::SubscriptionTarget;
 use super::event_names::EventNames;
 use super::handover::take_over;
@@ -19,6 +22,7 @@ use super::ownerless::recorded_subscribers;
 use super::pause::resting;
 use super::progress::read_progress;
 use super::recording::Recorder;
+use super::records::RecordKeys;
 use crate::base::race::{unless, yield_now};
 
 /// How often a paused subscriber looks for a handover or a removal.
@@ -27,17 +31,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Returns once an operator has decided about each name under which the subscriber may have run.
 pub(super) async fn settle(recorder: &mut Recorder<'_>) -> Result<(), StopReason> {
     let owner @ Owner { subscription, commands, work, .. } = recorder.owner;
-    // Balanced nodes may run different programs, and all inboxes share the names of their events.
-    if commands.balancer.balance.is_some()
-        || matches!(subscription.target, SubscriptionTarget::Inbox(_))
-    {
-        return Ok(());
-    }
     let name = subscription.name;
     for other in recorded_subscribers(&*commands.node.journal).await? {
         while other != name && would_repeat(recorder, &other).await? {
             subscription.pause_once(format!(
-                "`{other}`, which no node runs, has processed events that `{name}` would get; if the subscriber was \
+                "`{other}`, which this program lacks, has processed what `{name}` would get; if the subscriber was \
                  renamed, use `subscribers hand-over {other} {name}`; otherwise use `subscribers resume {name}`"
             ));
             let wait =
@@ -65,15 +63,41 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
         return Ok(false);
     }
     let names = EventNames::read(journal, other).await?;
-    if names.is_distinct_from(subscription.name) || !names.takes_any(subscription.events) {
+    let balance = commands.balancer.balance.as_ref();
+    let is_run = balance.is_some_and(|it| it.directory.has_subscriber(other));
+    if let Some(inbox) = subscription.target.inbox() {
+        // The offsets outlast a removal.
+        if names.is_distinct_from(subscription.name)
+            || journal.record(&RecordKeys::of(other).cursor).await?.is_none()
+        {
+            return Ok(false);
+        }
+        let ahead = inbox.offsets_ahead(journal, other, names.topic.as_ref()).await?;
+        let may_be_same = match &names.topic {
+            Some(topic) => balance.is_none() || topic.shares_command(inbox),
+            None => ahead.is_new && !is_run,
+        };
+        return Ok(may_be_same && !ahead.writes.records.is_empty());
+    }
+    if is_run
+        || (balance.is_some() && !own.is_at_beginning())
+        || !recorder.names.may_be_renamed(subscription.name, (other, &names))
+    {
         return Ok(false);
     }
     let Some((_, progress)) = read_progress(journal, other).await? else { return Ok(false) };
-    for range in progress.ranges() {
+    let mut ranges = progress.ranges();
+    // It may have attempted events after its cursor, which must keep their keys.
+    if own.is_at_beginning()
+        && matches!(subscription.target, SubscriptionTarget::Subscriber(_))
+        && let Some(since) = EventNames::recorded_at(journal, subscription.name).await?
+    {
+        ranges.push(ProcessedRange { after: progress.cursor.upto, end: Cursor::at(since) });
+    }
+    for range in ranges {
         let is_repeated = |event: &RecordedEvent| {
             let position = EventPosition::of(event);
-            let is_due = !own.cursor.is_past(position) && !own.has_processed(position);
-            is_due && range.contains(position) && names.includes(event)
+            own.is_due(position) && range.contains(position) && names.includes(event)
         };
         let mut after = range.after.max(own.cursor.upto);
         while after <= range.end.upto && after < journal.applied().get() {

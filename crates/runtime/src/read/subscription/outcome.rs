@@ -21,6 +21,8 @@ pub(super) enum StopReason {
     /// The cursor's record has changed since it was read: by another owner, or by an effect of this owner
     /// that was in doubt.
     Fenced,
+    /// Another node has just recorded the first cursor.
+    BegunElsewhere,
     JournalClosed,
     /// An effect failed, or its outcome is unknown.
     Failed(Fault),

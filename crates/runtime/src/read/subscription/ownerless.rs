@@ -7,11 +7,13 @@ use catga_core::{Each, Fault};
 use catga_journal::Journal;
 use parking_lot::Mutex;
 
+use super::overlap::Overlap;
 use super::progress::read_queue;
 use super::records::{PREFIX, RecordKeys};
-use super::{PAGE, SubscriberAdmin, Subscriptions};
+use super::{PAGE, SubscriberAdmin, Subscription, Subscriptions};
 use crate::Finding;
 use crate::command::Commands;
+use crate::command::balance::Workload;
 
 /// The minimum time between two reads of the records, which change with each delivery.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
@@ -32,7 +34,11 @@ pub struct OwnerlessSubscriber {
 
 /// The subscribers with a cursor in the journal that this node lacks, as last read.
 #[derive(Debug, Default)]
-pub(super) struct ForeignCursors(Mutex<Vec<OwnerlessSubscriber>>);
+pub(super) struct ForeignCursors {
+    all: Mutex<Vec<OwnerlessSubscriber>>,
+    /// Empty unless the node is balanced.
+    overlaps: Mutex<Vec<Overlap>>,
+}
 
 impl SubscriberAdmin<'_> {
     pub(crate) async fn ownerless_subscribers(&self) -> Result<Vec<OwnerlessSubscriber>, Fault> {
@@ -47,13 +53,19 @@ impl SubscriberAdmin<'_> {
 
 impl ForeignCursors {
     /// Reads the records after each change. `own` are the subscribers of this node.
-    pub(super) async fn follow(self: Arc<Self>, commands: Arc<Commands>, own: Vec<String>) {
+    pub(super) async fn follow(
+        self: Arc<Self>,
+        commands: Arc<Commands>,
+        own: Vec<Arc<Subscription>>,
+    ) {
         let watch = commands.node.journal.watch_records(PREFIX);
-        let is_own = |name: &str| own.iter().any(|own| own == name);
+        let is_own = |name: &str| own.iter().any(|own| own.name == name);
         loop {
             match read_others(&*commands.node.journal, &is_own).await {
                 Ok(others) => {
-                    *self.0.lock() = others;
+                    let overlaps = Box::pin(overlaps(&commands, &own, &others)).await;
+                    *self.overlaps.lock() = overlaps;
+                    *self.all.lock() = others;
                     watch.changed().await;
                 }
                 // The journal has a finding of its own.
@@ -77,7 +89,7 @@ impl Subscriptions {
 
     /// Only the leader reports the cursors in the journal: unless nodes are balanced, no other node runs a subscriber.
     pub(crate) fn ownerless_findings(&self, commands: &Commands) -> Vec<Finding> {
-        let mut ownerless = self.foreign.0.lock().clone();
+        let mut ownerless = self.foreign.all.lock().clone();
         ownerless.retain(|it| commands.node.leads() && !self.is_run(&it.name, commands));
         let finding = |OwnerlessSubscriber { name, each, dead_letters, parked }| {
             let (each, state) = match each {
@@ -90,20 +102,46 @@ impl Subscriptions {
                 _ => ("node", "a cursor on this node, which does not run it".to_owned()),
             };
             let message = format!(
-                "subscriber `{name}` has {state}: run it again with `each = \"{each}\"`, use `subscribers hand-over` to \
+                "subscriber `{name}` has {state}: run a release that has it with `each = \"{each}\"`, use `subscribers hand-over` to \
                  such a subscriber, or drop its undelivered events with `subscribers remove`"
             );
             Finding::new("subscriber-without-owner", message)
                 .with("subscriber", name)
                 .with("each", each)
         };
-        ownerless.into_iter().chain(self.ownerless_on_disk()).map(finding).collect()
+        let overlaps = self.foreign.overlaps.lock();
+        let overlaps = overlaps.iter().filter(|it| {
+            commands.balancer.owns(Workload::Subscriber(&it.own))
+                && !self.is_run(&it.other, commands)
+        });
+        let ownerless = ownerless.into_iter().chain(self.ownerless_on_disk()).map(finding);
+        ownerless.chain(overlaps.map(Overlap::finding)).collect()
     }
 
     fn ownerless_on_disk(&self) -> impl Iterator<Item = OwnerlessSubscriber> {
         let names = self.ownerless_files.iter().flat_map(|files| files.names());
         names.map(|name| OwnerlessSubscriber { name, each: Each::Node, dead_letters: 0, parked: 0 })
     }
+}
+
+async fn overlaps(
+    commands: &Commands,
+    own: &[Arc<Subscription>],
+    others: &[OwnerlessSubscriber],
+) -> Vec<Overlap> {
+    let mut overlaps = Vec::new();
+    for subscription in own {
+        // These pause instead.
+        if commands.balancer.balance.is_none() || subscription.target.inbox().is_some() {
+            continue;
+        }
+        for other in others {
+            let found = Overlap::find(&*commands.node.journal, subscription.name, &other.name);
+            // An unreadable record must not hide the other findings.
+            overlaps.extend(found.await.ok().flatten());
+        }
+    }
+    overlaps
 }
 
 /// The names of all subscribers that have a cursor in the journal.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Offset, RecordedEvent};
-use catga_journal::{Filter, RecordWatch};
+use catga_journal::{Filter, RecordWatch, Watermark};
 use futures_util::future::{Either, select};
 
 use super::cursor::EventPosition;
@@ -21,7 +21,7 @@ use super::pause::{Skippable, resting};
 use super::recording::Recorder;
 use super::records::RecordKeys;
 use super::retries::Retries;
-use super::{PAGE, WINDOW};
+use super::{PAGE, SIGNALLED, WINDOW};
 use crate::base::misses::MissCheck;
 use crate::base::race::{unless, yield_now};
 use crate::read::projector::is_retried_read;
@@ -39,8 +39,14 @@ pub(super) struct OwnershipEpoch<'o> {
 
 impl<'o> OwnershipEpoch<'o> {
     /// Delivers events until the epoch ends. `now` is the head of the journal when the node started. The epoch
-    /// `follows_fault` if the former one has ended in a fault of the journal.
-    pub(super) async fn run(owner: &'o Owner, now: Offset, follows_fault: bool) -> StopReason {
+    /// `follows_fault` if the former one has ended in a fault of the journal. It signals `settled` once it has taken
+    /// over from its other names.
+    pub(super) async fn run(
+        owner: &'o Owner,
+        now: Offset,
+        follows_fault: bool,
+        settled: &Watermark,
+    ) -> StopReason {
         let (subscriber, commands) = (owner.subscription.name, &owner.commands);
         owner.work.set_waiting(true);
         let recorder = match Recorder::acquire(owner, now).await {
@@ -59,7 +65,7 @@ impl<'o> OwnershipEpoch<'o> {
             handovers,
             miss_check: commands.node.misses.check_of("subscriber", subscriber),
         };
-        let Err(reason) = Box::pin(epoch.deliver_all(follows_fault)).await;
+        let Err(reason) = Box::pin(epoch.deliver_all(follows_fault, settled)).await;
         if matches!(reason, StopReason::Draining)
             && let Err(why) = Box::pin(epoch.drain()).await
         {
@@ -84,7 +90,11 @@ impl<'o> OwnershipEpoch<'o> {
         Ok(())
     }
 
-    async fn deliver_all(&mut self, follows_fault: bool) -> Result<Infallible, StopReason> {
+    async fn deliver_all(
+        &mut self,
+        follows_fault: bool,
+        settled: &Watermark,
+    ) -> Result<Infallible, StopReason> {
         let Owner { subscription, commands, .. } = self.owner;
         if follows_fault {
             // Otherwise each restart repeats deliveries while the journal takes no writes.
@@ -101,6 +111,7 @@ impl<'o> OwnershipEpoch<'o> {
             if self.handovers.take_lowest().is_some() {
                 Box::pin(take_over(&mut self.recorder)).await?;
                 Box::pin(other_names::settle(&mut self.recorder)).await?;
+                settled.advance(SIGNALLED);
             }
             self.serve_queue().await?;
             self.deliver_released().await?;

@@ -89,6 +89,11 @@ impl SubscriberProgress {
         self.coverage.began.is_some() && self.ranges().iter().any(|it| it.contains(position))
     }
 
+    /// True if the cursor has yet to come to this event.
+    pub(super) fn is_due(&self, position: EventPosition) -> bool {
+        !self.cursor.is_past(position) && !self.has_processed(position)
+    }
+
     /// Takes over from a predecessor: what either has processed counts as processed, and the cursor moves to the first
     /// event that neither has.
     pub(super) fn inherit(&mut self, former: &Self) {

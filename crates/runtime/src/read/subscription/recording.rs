@@ -104,7 +104,12 @@ impl<'o> Recorder<'o> {
         }
         if fence.is_none() || recorder.names != stored {
             let writes = recorder.names.writes(subscription.name);
-            recorder.record_with(writes, recorder.progress.clone()).await?;
+            match recorder.record_with(writes, recorder.progress.clone()).await {
+                Err(StopReason::Fenced) if fence.is_none() => {
+                    return Err(StopReason::BegunElsewhere);
+                }
+                recorded => recorded?,
+            }
         }
         Ok(recorder)
     }

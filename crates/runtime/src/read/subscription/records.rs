@@ -42,6 +42,8 @@ pub(super) struct RecordKeys {
     pub(super) successor: StreamName,
     /// The [names of its events](super::event_names).
     pub(super) events: StreamName,
+    /// The [names in the keys](super::former_names) of the events that it has taken over.
+    pub(super) former_names: StreamName,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -177,6 +179,7 @@ impl RecordKeys {
             predecessor: key("predecessor"),
             successor: key("successor"),
             events: key("events"),
+            former_names: key("former-names"),
         }
     }
 

@@ -1,0 +1,75 @@
+//! The name under which each event was first attempted. The keys and the ids of a delivery derive from it, so a
+//! handover changes none of them.
+
+use std::collections::BTreeSet;
+
+use catga_core::{Fault, Offset, RecordedEvent};
+use catga_journal::Journal;
+use parking_lot::Mutex;
+use prost::Message;
+
+use super::cursor::{Cursor, EventPosition, ProcessedRange};
+use super::records::{RecordKeys, unreadable};
+use crate::command::commit::Writes;
+
+/// The content of the record, which only a successor has. Earlier builds neither read nor write it.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct FormerNames {
+    /// The first one that contains an event counts.
+    #[prost(message, repeated, tag = "1")]
+    ranges: Vec<NamedRange>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct NamedRange {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(uint64, tag = "2")]
+    after: u64,
+    #[prost(uint64, tag = "3")]
+    upto: u64,
+    #[prost(uint32, tag = "4")]
+    done: u32,
+}
+
+impl FormerNames {
+    pub(super) async fn read(journal: &dyn Journal, subscriber: &str) -> Result<Self, Fault> {
+        let key = RecordKeys::of(subscriber).former_names;
+        let value = journal.record(&key).await?.map(|it| it.value).unwrap_or_default();
+        Self::decode(value).map_err(|error| unreadable(&key, error))
+    }
+
+    pub(super) fn writes(&self, subscriber: &str) -> Writes {
+        let mut writes = Writes::default();
+        writes.put(RecordKeys::of(subscriber).former_names, self.encode_to_vec().into());
+        writes
+    }
+
+    /// Gives `name` to the events in this range that have none yet.
+    pub(super) fn add(&mut self, name: &str, ProcessedRange { after, end }: ProcessedRange) {
+        let (name, after) = (name.to_owned(), after.0);
+        self.ranges.push(NamedRange { name, after, upto: end.upto.0, done: end.done });
+    }
+
+    pub(super) fn append(&mut self, other: Self) {
+        self.ranges.extend(other.ranges);
+    }
+
+    /// None for an event after the last handover.
+    pub(super) fn name_of(&self, event: &RecordedEvent) -> Option<&'static str> {
+        let contains = |it: &&NamedRange| {
+            let end = Cursor { upto: Offset(it.upto), done: it.done };
+            ProcessedRange { after: Offset(it.after), end }.contains(EventPosition::of(event))
+        };
+        self.ranges.iter().find(contains).map(|it| interned(&it.name))
+    }
+}
+
+/// A delivery has a static name. Programs have declared these names, so there are few.
+fn interned(name: &str) -> &'static str {
+    static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+    let mut names = NAMES.lock();
+    let name = names.get(name).copied().unwrap_or_else(|| name.to_owned().leak());
+    names.insert(name);
+    name
+}

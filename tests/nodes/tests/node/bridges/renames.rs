@@ -1,0 +1,152 @@
+//! A release renames the inbox of a topic.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga::bridges::{Inbox, MemoryBroker, MemoryTopic};
+use catga::prelude::*;
+use catga::{Builder, DataDir, RootKeys};
+use catga_host::Host;
+use catga_testkit::VirtualHost;
+use catga_tests::{NAMES, TestCluster, copy_dir};
+
+use crate::bridges::ledger::*;
+
+const MOMENT: Duration = Duration::from_secs(30);
+
+/// A saga that books a number which derives from its id.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "ledger.draw", error = Zero)]
+struct Draw {}
+
+struct Lottery;
+
+#[service]
+impl Lottery {
+    async fn draw(&self, _cmd: Draw, saga: &Saga) -> Answer<(), Zero> {
+        saga.send(book("a", saga.id::<Uuid>("lot").as_u64_pair().1)).await
+    }
+}
+
+fn topic_of(name: &str, numbers: &[u64]) -> MemoryTopic {
+    let topic = MemoryBroker::new().topic(name);
+    numbers.iter().for_each(|it| topic.push(message(&it.to_string(), &book("a", *it))));
+    topic
+}
+
+fn booking(name: &'static str, numbers: &[u64]) -> Builder {
+    ledger().take(Inbox::new(name, topic_of("commands", numbers)).command::<Book>())
+}
+
+fn drawing(name: &'static str, numbers: &[u64], fails: bool) -> Builder {
+    let inbox = Inbox::new(name, topic_of("commands", numbers));
+    let inbox = inbox.map(move |_| if fails { Err("a bug".into()) } else { Ok(Some(Draw {})) });
+    ledger().service(|_| Lottery).take(inbox)
+}
+
+async fn run(host: &Arc<VirtualHost>, builder: Builder) -> Node {
+    let node = builder.host(host.clone()).data_dir("/data").start().await.expect("it starts");
+    host.sleep(MOMENT).await;
+    node
+}
+
+async fn retry_letter(node: &Node, inbox: &str) {
+    retry(node, inbox, &wait_until_letters(node, inbox, 1).await[0]).await;
+}
+
+#[test]
+fn either_name_continues_at_the_offsets_of_the_other() {
+    catga_testkit::run(1, async |host| {
+        run(&host, booking(IN, &[1])).await.shutdown().await;
+        let node = run(&host, booking("new", &[1, 2])).await;
+        assert_eq!(numbers(&node).await, [1]);
+        assert!(is_degraded_by(&node, "hand-over in new"));
+        node.hand_over_subscriber(IN, "new").await.expect("recorded");
+        wait_until_counted(&node, 2).await;
+        node.shutdown().await;
+        run(&host, booking(IN, &[1, 2, 3])).await.shutdown().await;
+        let other = Inbox::new("other", topic_of("others", &[4])).command::<Book>();
+        assert_eq!(numbers(&run(&host, ledger().take(other)).await).await, [1, 2, 3, 4]);
+    });
+}
+
+#[test]
+fn new_name_waits_while_a_balanced_node_runs_the_former() {
+    catga_testkit::run(2, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
+        let on =
+            |it: usize, builder: Builder| builder.name(NAMES[it]).host(host.clone()).balanced();
+        let mut nodes = cluster
+            .start_all(|it| on(it, if it == 0 { ledger() } else { booking(IN, &[1]) }))
+            .await;
+        for it in [2, 1] {
+            host.sleep(MOMENT).await;
+            nodes[it].shutdown().await;
+            nodes[it] = cluster.start(it, on(it, booking("new", &[1, 2]))).await;
+        }
+        nodes[1].hand_over_subscriber(IN, "new").await.expect("recorded");
+        assert_eq!(wait_until_counted(&nodes[0], 2).await, [1, 2]);
+    });
+}
+
+#[test]
+fn halted_partition_stays_halted_until_the_successor_retries() {
+    catga_testkit::run(3, async |host| {
+        run(&host, booking(IN, &[1, 2])).await.shutdown().await;
+        run(&host, booking(IN, &[3])).await.shutdown().await;
+        let node = run(&host, booking("new", &[3, 4])).await;
+        node.hand_over_subscriber(IN, "new").await.expect("recorded");
+        host.sleep(MOMENT).await;
+        assert_eq!(numbers(&node).await, [1, 2]);
+        retry_letter(&node, "new").await;
+        assert_eq!(wait_until_counted(&node, 4).await, [1, 2, 3, 4]);
+    });
+}
+
+#[test]
+fn retried_message_of_a_topic_that_began_again_keeps_the_ids_of_its_saga() {
+    let [retried, at_once] = [true, false].map(|fails| {
+        catga_testkit::run(4, async move |host| {
+            run(&host, booking(IN, &[1, 2])).await.shutdown().await;
+            let node = run(&host, drawing(IN, &[3], fails)).await;
+            retry_letter(&node, IN).await;
+            host.sleep(MOMENT).await;
+            node.shutdown().await;
+            let node = run(&host, drawing(IN, &[3], false)).await;
+            if fails {
+                retry_letter(&node, IN).await;
+            }
+            wait_until_counted(&node, 3).await
+        })
+    });
+    assert_eq!(retried, at_once);
+}
+
+/// `GOLDEN_ORIGINS=DIR` writes the directory: one message is a dead letter, and another is discarded.
+#[tokio::test]
+async fn stored_inbox_keeps_its_topic_its_origins_and_its_erasures() {
+    let start = async |dir: &Path, builder: Builder| {
+        let keys = RootKeys::parse(&"01".repeat(32)).expect("a key");
+        let builder = builder.name("golden").personal_data(keys);
+        builder.data_dir(DataDir::new(dir).segment_bytes(4096)).start().await.expect("it starts")
+    };
+    if let Some(dir) = std::env::var_os("GOLDEN_ORIGINS") {
+        let node = start(Path::new(&dir), drawing(IN, &[1, 2], true)).await;
+        discard(&node, IN, &wait_until_letters(&node, IN, 2).await[1]).await;
+        wait_until_letters(&node, IN, 1).await;
+        node.shutdown().await;
+    }
+    let [dir, backups] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/bridges-origins"), dir.path());
+    let node = start(dir.path(), drawing("new", &[1, 2], false)).await;
+    node.backup(backups.path()).await.expect("a backup");
+    let erased = std::fs::read(backups.path().join("erased-people")).expect("the list");
+    assert_eq!(String::from_utf8_lossy(&erased).matches("catga.inbox.").count(), 1);
+    node.hand_over_subscriber(IN, "new").await.expect("recorded");
+    retry_letter(&node, "new").await;
+    let at_once = drawing(IN, &[1], false).start().await.expect("it starts");
+    assert_eq!(wait_until_counted(&node, 1).await, wait_until_counted(&at_once, 1).await);
+    node.shutdown().await;
+}

@@ -1,0 +1,204 @@
+//! A release adds or renames a subscriber.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga::bridges::{MemoryBroker, Outbox};
+use catga::prelude::*;
+use catga::{Builder, DataDir, Each, StartFrom, Subscriber, SubscriberError};
+use catga_host::Host;
+use catga_testkit::Wait;
+use catga_tests::shop::{DeliveryProbe, Ordered, Shipped, parcels};
+use catga_tests::{NAMES, TestCluster, copy_dir};
+use parking_lot::Mutex;
+
+const MOMENT: Duration = Duration::from_secs(5);
+
+/// The order whose delivery never ends.
+const HANGS: u64 = 0;
+
+type Keys = Arc<Mutex<Vec<String>>>;
+
+/// Notes the key and an id of each delivery, which then fails.
+struct Charge<const RELEASE: usize>(Keys);
+
+impl<const RELEASE: usize> Subscriber for Charge<RELEASE> {
+    type Event = Ordered;
+    type Scope = catga::Durable;
+    const NAME: &'static str = ["charge", "bill"][RELEASE];
+    const EACH: Each = Each::Cluster;
+    const FROM: StartFrom = StartFrom::Now;
+
+    async fn deliver(
+        &self,
+        event: &Ordered,
+        delivery: &Delivery,
+        tx: &mut Tx,
+    ) -> Result<(), SubscriberError> {
+        let id: Uuid = tx.new_id();
+        self.0.lock().push(format!("{} {id}", delivery.idempotency_key()));
+        if event.number == HANGS {
+            std::future::pending::<()>().await;
+        }
+        Err(SubscriberError::new(Fault::invalid("the bank has not answered")))
+    }
+}
+
+fn charging<const RELEASE: usize>(keys: &Keys) -> Builder {
+    Catga::builder().subscriber(Charge::<RELEASE>(keys.clone()))
+}
+
+async fn order(node: &Node, number: u64) {
+    node.publish(Ordered { parcel: number.to_string(), number }).await.expect("recorded");
+}
+
+fn has_finding(node: &Node, code: &str) -> bool {
+    node.health().findings.iter().any(|it| it.code == code)
+}
+
+#[test]
+fn new_subscriber_gets_the_events_of_a_canary_that_never_led() {
+    catga_testkit::run(1, async |host| {
+        let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
+        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
+        let start = |it, names: &[&str]| cluster.start(it, parcels(&probe, NAMES[it], names));
+        let older = start(0, &[]).await;
+        order(&older, 1).await;
+        let canary = start(1, &["late"]).await;
+        order(&canary, 2).await;
+        canary.shutdown().await;
+        let newer = start(2, &["late"]).await;
+        order(&newer, 3).await;
+        host.sleep(MOMENT).await;
+        let was_reported = has_finding(&older, "subscriber-without-owner");
+        cluster.log().elect(Some(2));
+        host.sleep(MOMENT).await;
+        assert_eq!((probe.numbers("late"), was_reported), (vec![2, 3], true));
+    });
+}
+
+#[test]
+fn event_in_flight_keeps_its_key_in_a_rolling_rename() {
+    catga_testkit::run(2, async |host| {
+        let (cluster, keys) = (TestCluster::in_memory(&host), Keys::default());
+        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
+        let start = |it: usize, builder: Builder| {
+            cluster.start(it, builder.name(NAMES[it]).host(host.clone()))
+        };
+        let older = start(0, charging::<0>(&keys)).await;
+        let newer = [start(1, charging::<1>(&keys)).await, start(2, charging::<1>(&keys)).await];
+        order(&older, HANGS).await;
+        host.sleep(MOMENT).await;
+        older.shutdown().await;
+        cluster.log().elect(Some(1));
+        let _last = start(0, charging::<1>(&keys)).await;
+        host.sleep(MOMENT).await;
+        newer[0].hand_over_subscriber("charge", "bill").await.expect("recorded");
+        host.sleep(MOMENT).await;
+        let keys = keys.lock();
+        assert_eq!(keys[..1], keys[1..]);
+    });
+}
+
+async fn start_in(dir: &Path, builder: Builder) -> Node {
+    let data = DataDir::new(dir.join("data")).segment_bytes(4096);
+    builder.name("bank").data_dir(data).start().await.expect("it starts")
+}
+
+async fn wait_until_letters(node: &Node, name: &str, count: usize) {
+    let has_all = async || node.dead_letters(name).await.expect("listed").len() == count;
+    Wait::secs(30).until_async("they are dead letters", has_all).await;
+}
+
+/// Leaves a dead letter of each name to `bill`.
+async fn write(dir: &Path) {
+    let keys = Keys::default();
+    let node = start_in(dir, charging::<0>(&keys)).await;
+    order(&node, 1).await;
+    wait_until_letters(&node, "charge", 1).await;
+    node.shutdown().await;
+    let node = start_in(dir, charging::<1>(&keys)).await;
+    order(&node, 2).await;
+    wait_until_letters(&node, "bill", 1).await;
+    node.hand_over_subscriber("charge", "bill").await.expect("recorded");
+    wait_until_letters(&node, "bill", 2).await;
+    node.shutdown().await;
+    keys.lock().sort();
+    std::fs::write(dir.join("keys.txt"), keys.lock().join("\n") + "\n").expect("written");
+}
+
+/// Retries the dead letters, also after a rollback.
+async fn check(written: &Path) {
+    let (dir, keys) = (tempfile::tempdir().expect("a directory"), Keys::default());
+    copy_dir(written, dir.path());
+    let first = std::fs::read_to_string(written.join("keys.txt")).expect("read");
+    for (name, builder) in [("bill", charging::<1>(&keys)), ("charge", charging::<0>(&keys))] {
+        let node = start_in(dir.path(), builder).await;
+        wait_until_letters(&node, name, 2).await;
+        for it in node.dead_letters(name).await.expect("listed") {
+            node.retry_dead_letter(name, it.position, it.index).await.expect("recorded");
+        }
+        let has_failed = async || {
+            let attempts = if name == "bill" { 2 } else { 3 };
+            node.dead_letters(name).await.expect("listed").iter().all(|it| it.attempts == attempts)
+        };
+        Wait::secs(30).until_async("both have failed again", has_failed).await;
+        node.shutdown().await;
+        let mut retried = std::mem::take(&mut *keys.lock());
+        retried.sort();
+        assert_eq!(retried, Vec::from_iter(first.lines()), "{name}");
+    }
+}
+
+/// `GOLDEN_KEYS=DIR` writes the directory.
+#[tokio::test]
+async fn dead_letters_keep_their_keys_in_a_handover_and_its_rollback() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = std::env::var_os("GOLDEN_KEYS").map_or(dir.path().to_owned(), Into::into);
+    write(&path).await;
+    check(&path).await;
+    check(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/handed-over-keys")).await;
+}
+
+#[test]
+fn handover_that_would_pass_over_an_event_is_rejected() {
+    catga_testkit::run(3, async |host| {
+        let broker = MemoryBroker::new();
+        let outbox = |name| Outbox::new(name, broker.topic("out")).from_start();
+        let start = async |outbox| {
+            let builder = Catga::builder().host(host.clone()).data_dir("/data");
+            builder.publish(outbox).start().await.expect("it starts")
+        };
+        broker.stop();
+        let node = start(outbox("orders").event::<Ordered>()).await;
+        order(&node, 1).await;
+        node.shutdown().await;
+        broker.resume();
+        let node = start(outbox("shipments").event::<Shipped>()).await;
+        host.sleep(MOMENT).await;
+        let fault = node.hand_over_subscriber("orders", "shipments").await.expect_err("1 is owed");
+        assert!(fault.message().contains("`parcel.ordered`"), "{fault}");
+    });
+}
+
+#[test]
+fn balanced_nodes_pause_a_new_name_and_report_a_rollback() {
+    catga_testkit::run(4, async |host| {
+        let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
+        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
+        let builder = |it: usize, names: &[&str]| parcels(&probe, NAMES[it], names).balanced();
+        let mut nodes = cluster.start_all(|it| builder(it, &[])).await;
+        let mut reported = Vec::new();
+        for (name, number) in ["ship", "late", "ship", "notify"].into_iter().zip(1..) {
+            nodes[1].shutdown().await;
+            nodes[1] = cluster.start(1, builder(1, &[name])).await;
+            host.sleep(MOMENT).await;
+            order(&nodes[0], number).await;
+            host.sleep(MOMENT).await;
+            reported.push(has_finding(&nodes[1], "subscribers-overlap"));
+        }
+        assert_eq!((&reported[..3], probe.numbers("notify")), (&[false, false, true][..], vec![]));
+        assert!(has_finding(&nodes[1], "subscriber-paused"));
+    });
+}
