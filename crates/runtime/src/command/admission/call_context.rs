@@ -34,22 +34,30 @@ pub(crate) fn tenant_beside_key(context: &Context) -> Option<&str> {
 
 /// Refuses a call whose key is `recorded` for another tenant. The scope of keys cannot get the tenant
 /// instead: the retry of a command that an earlier build has recorded would then run again.
+///
+/// A key without a recorded tenant is only reported, since the first builds recorded none.
 pub(crate) fn check_tenant(
     node: &NodeContext,
     command: &str,
     context: &Context,
     recorded: Option<&str>,
 ) -> Result<(), Fault> {
-    if tenant_beside_key(context).zip(recorded).is_none_or(|(own, other)| own == other) {
+    if tenant_beside_key(context).is_none_or(|own| recorded == Some(own)) {
         return Ok(());
     }
-    if context.owner_of_key().is_none() {
-        // Only the program can correct its key, and the fault may reach only its caller.
+    // Only the program can correct its key, and a fault may reach only its caller.
+    if recorded.is_none() || context.owner_of_key().is_none() {
+        let what = match recorded {
+            Some(_) => "by two tenants, so the second was refused",
+            None => "without a tenant and then by one, which got the first answer",
+        };
         let message = format!(
-            "two tenants have sent `{command}` with one key, so the second was refused; put the tenant into the \
-             key, or if it is one command for all, send it with `.context(Context::default())`"
+            "`{command}` was sent with one key {what}; put the tenant into the key, or if it is one command for \
+             all, send it with `.context(Context::default())`"
         );
         incidents::warn(node, Finding::new("key-shared", message).with("command", command));
     }
-    Err(Fault::invalid("the key was used in another tenant; put the tenant into the key"))
+    recorded.map_or(Ok(()), |_| {
+        Err(Fault::invalid("the key was used in another tenant; put the tenant into the key"))
+    })
 }

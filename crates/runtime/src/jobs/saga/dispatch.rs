@@ -210,7 +210,8 @@ impl<'a> Caller<'a> {
     async fn check_tenant(&self, id: &SagaId) -> Result<(), Fault> {
         let saga = Instance::load(&*self.agenda.commands.node.journal, id).await;
         let saga = saga.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
-        let tenant = saga.as_ref().and_then(|saga| saga.history.began.context.tenant.as_deref());
+        let Some(saga) = saga else { return Ok(()) };
+        let tenant = saga.history.began.context.tenant.as_deref();
         check_tenant(&self.agenda.commands.node, &id.parts().0, self.context, tenant)
     }
 

@@ -73,3 +73,19 @@ fn the_key_of_a_forgotten_saga_is_refused_in_another_tenant() {
         assert_eq!(call("acme").await, ok("1"));
     });
 }
+
+#[test]
+fn a_tenant_that_gets_the_answer_of_a_call_without_one_is_reported() {
+    run(1, async |host| {
+        let app = TestApp::start(&host, function!(|_, _, _| ok(""))).await;
+        let node = app.node();
+        for _ in 0..2 {
+            assert_eq!(node.send(note("a")).key("k").await, ok("1"));
+            assert_eq!(node.send(Flow { number: 0 }).key("k").await, ok(""));
+        }
+        assert_eq!(findings(&app), [""; 0]);
+        assert_eq!(node.send(note("a")).tenant("acme").key("k").await, ok("1"));
+        assert_eq!(node.send(Flow { number: 0 }).tenant("acme").key("k").await, ok(""));
+        assert_eq!(findings(&app), ["key-shared"; 2]);
+    });
+}
