@@ -161,10 +161,7 @@ pub(crate) fn first_seed<T: Send>(
 }
 
 fn jobs(options: &Options) -> Result<usize> {
-    match options.jobs {
-        Some(jobs) => Ok(jobs.max(1)),
-        None => Ok(std::thread::available_parallelism()?.get()),
-    }
+    Ok(options.jobs.map_or_else(std::thread::available_parallelism, Ok)?.get())
 }
 
 pub(crate) fn run_seed(seed: u64, options: &Options) -> Result<SeedResult> {

@@ -34,7 +34,7 @@ pub(crate) use self::conflicts::{
     BusyStreamReplies, check_busy_stream, check_guard, check_next_version, check_one_cancellation,
 };
 pub(crate) use self::cost::check_labels_recorded_once;
-pub(crate) use self::deliveries::{check_delivery_order, missing_delivery};
+pub(crate) use self::deliveries::{check_delivery_order, missing_delivery, missing_receipt};
 pub(crate) use self::durability::{check_durable, check_not_behind};
 pub(crate) use self::exactly_once::{
     DeduplicationModel, check_created_once, check_key_retention, check_no_duplicates,

@@ -41,7 +41,7 @@ pub(crate) struct Options {
     ticks: u64,
     /// Number of parallel runs; default: one per core
     #[arg(long)]
-    jobs: Option<usize>,
+    jobs: Option<std::num::NonZeroUsize>,
     /// Failpoint to activate, such as ack-before-quorum; an unknown name lists all
     #[arg(long, value_parser = bug)]
     bug: Option<Failpoint>,

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Invariant;
-use crate::workload::history::History;
+use crate::workload::history::{Happened, History};
 use crate::{Coverage, Violation};
 
 /// Returns the token of a change that is not among the `delivered` ones, unless it `is_excused`.
@@ -19,6 +19,15 @@ pub(crate) fn missing_delivery(
     let delivered: BTreeSet<_> = delivered.iter().collect();
     let mut tokens = history.changes().map(|changed| changed.token);
     tokens.find(|token| !delivered.contains(token) && !is_excused(*token))
+}
+
+/// Returns the token of a payment that the second release has recorded, and that is not among the `receipts` of its
+/// new subscriber.
+pub(crate) fn missing_receipt(history: &History, receipts: &BTreeSet<u64>) -> Option<u64> {
+    history.events().find_map(|what| match what {
+        Happened::Paid { token, is_upcast: false, .. } if !receipts.contains(token) => Some(*token),
+        _ => None,
+    })
 }
 
 /// Checks that each delivery to `reader` has an event. The first ones are in the order of each stream if it

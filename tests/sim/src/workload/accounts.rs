@@ -169,7 +169,7 @@ impl Accounts {
 #[derive(Clone, Debug, Event, Serialize, Deserialize)]
 #[event(name = "tally.tallied", stream = Tally, key = account)]
 pub(crate) struct Tallied {
-    account: u64,
+    pub(crate) account: u64,
     pub(crate) token: u64,
 }
 
@@ -181,20 +181,14 @@ impl Tally {
     fn tallied(&mut self, _event: &Tallied) {}
 }
 
-/// The subscribers that no release changes.
-pub(super) struct Observers {
+/// The subscriber that no release changes.
+pub(super) struct Cache {
     pub(super) world: Arc<World>,
     pub(super) machine: usize,
 }
 
 #[service]
-impl Observers {
-    #[subscriber(name = "tally", each = "cluster", from = "start")]
-    async fn tally(&self, event: &Changed, tx: &mut Tx) -> Result<(), Fault> {
-        tx.append(Tallied { account: event.account, token: event.token });
-        Ok(())
-    }
-
+impl Cache {
     #[subscriber(name = "cache", each = "node", from = "start")]
     async fn cache(&self, event: &Changed) -> Result<(), Fault> {
         self.world.caches.lock().entry(self.machine).or_default().push(event.token);

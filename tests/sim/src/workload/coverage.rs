@@ -59,6 +59,7 @@ cases! {
     UpcastEvent: "upcast events", Some(Releases);
     PausedSaga: "paused sagas", Some(Releases);
     HandOver: "renamed subscribers", Some(Releases);
+    Receipt: "events of new subscribers", Some(Releases);
     PagedEvent: "events read in pages", Some(History);
     LiveEvent: "events read live", Some(History);
     FormerState: "former states", Some(History);

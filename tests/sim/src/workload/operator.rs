@@ -32,8 +32,10 @@ async fn act(node: &Node, finding: &Finding, world: &World) -> Result<(), Fault>
         "subscriber-without-owner" => {
             let successor = match parameter("subscriber") {
                 "mail" => "letters",
+                "tally" => "counts",
                 // After a rollback.
                 "letters" => "mail",
+                "counts" => "tally",
                 _ => return Ok(()),
             };
             node.hand_over_subscriber(parameter("subscriber"), successor).await?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use catga::bridges::{Inbox, Outbox};
 use catga::{Builder, Limits, RootKeys};
 
-use super::accounts::{Accounts, ChangeAccount, Changed, Observers};
+use super::accounts::{Accounts, Cache, ChangeAccount, Changed};
 use super::database::Database;
 use super::features::Feature;
 use super::names::{Names, Register};
@@ -51,12 +51,11 @@ pub(crate) fn add_to(
         builder = builder.service(|wiring| Names(wiring.client()));
     }
     if world.has(Feature::Subscribers) {
-        let (observers, world) =
-            (Observers { world: Arc::clone(world), machine }, Arc::clone(world));
-        builder = builder.service(|_| observers);
+        let (cache, world) = (Cache { world: Arc::clone(world), machine }, Arc::clone(world));
+        builder = builder.service(|_| cache);
         builder = match release {
-            Release::First => builder.service(|_| first::Mailer(world)),
-            Release::Second => builder.service(|_| second::Mailer(world)),
+            Release::First => builder.service(|_| first::Subscribers(world)),
+            Release::Second => builder.service(|_| second::Subscribers(world)),
         };
     }
     if world.has(Feature::Erasure) {

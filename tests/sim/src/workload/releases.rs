@@ -5,6 +5,8 @@
 //! | the amount of a payment, in its command and its event | euros | cents, in version 2 |
 //! | the projection and the table | version 1 | version 2 |
 //! | the subscriber that mails | `mail` | `letters` |
+//! | the subscriber with a `Tx` | `tally` | `counts` |
+//! | the subscriber of payments | none | `receipts` |
 //! | the steps of an [order](super::shop::service) | `quote`, `label`, `stamp`, `fax` | `price`, `stamp`, `label`, `survey` |
 
 pub(crate) mod first;

@@ -1,6 +1,6 @@
 //! What exists outside of the nodes, and survives their crashes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -31,6 +31,8 @@ pub(crate) struct World {
     pub(crate) mails: Mutex<Vec<u64>>,
     /// The same for the subscriber of each node, by the number of its machine.
     pub(crate) caches: Mutex<BTreeMap<usize, Vec<u64>>>,
+    /// The tokens of the payments that the new subscriber of the second release has got.
+    pub(crate) receipts: Mutex<BTreeSet<u64>>,
     /// For each request with a token, the end of the history when it was sent and when it was answered.
     pub(crate) spans: Mutex<BTreeMap<u64, RangeInclusive<Offset>>>,
     /// Whether the operator has retried a dead letter of a table.
@@ -50,6 +52,7 @@ impl World {
             broker: MemoryBroker::new(),
             mails: Mutex::default(),
             caches: Mutex::default(),
+            receipts: Mutex::default(),
             spans: Mutex::default(),
             has_retried_rows: AtomicBool::new(false),
             is_picky: AtomicBool::new(host.random().is_multiple_of(2)),

@@ -18,8 +18,8 @@ use crate::cluster::machine::Machine;
 use crate::invariants::{
     Excuses, Forgettable, SERVE_WAIT, check_delivery_order, check_history_of, check_model,
     check_no_secret, check_order, check_people, check_refusals, check_repeated, check_steps,
-    check_tickets, check_timers, check_views, missing_delivery, missing_effect, open_work,
-    unexplained_finding,
+    check_tickets, check_timers, check_views, missing_delivery, missing_effect, missing_receipt,
+    open_work, unexplained_finding,
 };
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
@@ -129,6 +129,11 @@ impl Inspection<'_> {
         if world.has(Feature::Schedules) && !history.facts().iter().any(|it| is_due(it.fact)) {
             return Err("the schedule does not fire".to_owned());
         }
+        if world.has(Feature::Subscribers)
+            && let Some(token) = missing_receipt(&history, &world.receipts.lock())
+        {
+            return Err(format!("the new subscriber has not got {token}"));
+        }
         drop(history);
         for Reader { name, tokens, may_miss, .. } in self.readers() {
             let history = world.history.lock();
@@ -161,6 +166,8 @@ impl Inspection<'_> {
     fn readers(&self) -> Vec<Reader> {
         let (world, mut readers) = (self.run.world(), Vec::new());
         let is_first_journal = self.restored_ms().is_none();
+        // A hand-over brings earlier events.
+        let is_ordered = !world.has(Feature::Releases);
         let reader = |name: &str, tokens| Reader::new(name.to_owned(), tokens);
         if world.has(Feature::Subscribers) {
             let history = world.history.lock();
@@ -168,7 +175,8 @@ impl Inspection<'_> {
                 Happened::Tallied(tallied) => Some(tallied.token),
                 _ => None,
             });
-            readers.push(Reader { may_repeat: false, ..reader("the tally", tallied.collect()) });
+            let tally = reader("the tally", tallied.collect());
+            readers.push(Reader { may_repeat: false, is_ordered, ..tally });
             for machine in self.run.simulation.machines_in_use() {
                 let cached = world.caches.lock().get(&machine.number).cloned().unwrap_or_default();
                 let may_miss = began_empty(self.run, machine, self.phase);
@@ -177,10 +185,8 @@ impl Inspection<'_> {
             }
         }
         if world.has(Feature::Subscribers) && is_first_journal {
-            // Between its two names, the subscriber delays no forgetting. The hand-over brings earlier events.
-            let is_renamed = world.has(Feature::Releases);
             let mails = reader("the mailer", world.mails.lock().clone());
-            readers.push(Reader { may_miss: is_renamed, is_ordered: !is_renamed, ..mails });
+            readers.push(Reader { is_ordered, ..mails });
         }
         if world.has(Feature::Bridges) && is_first_journal {
             #[derive(Deserialize)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 use catga::prelude::*;
 
 use super::{Sums, SumsOfProjection, SumsOfTable, insert, sums_of};
-use crate::workload::accounts::Changed;
+use crate::workload::accounts::{Changed, Tallied};
 use crate::workload::world::World;
 
 /// Pays euros, at once or by a send.
@@ -84,12 +84,18 @@ impl Wallets {
     }
 }
 
-pub(crate) struct Mailer(pub(crate) Arc<World>);
+pub(crate) struct Subscribers(pub(crate) Arc<World>);
 
 #[service]
-impl Mailer {
+impl Subscribers {
     #[subscriber(name = "mail", each = "cluster", from = "start")]
     async fn mail(&self, event: &Changed) -> Result<(), String> {
         self.0.mail(event.token).await
+    }
+
+    #[subscriber(name = "tally", each = "cluster", from = "start")]
+    async fn tally(&self, event: &Changed, tx: &mut Tx) -> Result<(), Fault> {
+        tx.append(Tallied { account: event.account, token: event.token });
+        Ok(())
     }
 }

@@ -5,7 +5,8 @@ use catga::Past;
 use catga::prelude::*;
 
 use super::{Sums, SumsOfProjection, SumsOfTable, insert, sums_of};
-use crate::workload::accounts::Changed;
+use crate::workload::accounts::{Changed, Tallied};
+use crate::workload::coverage::Case;
 use crate::workload::world::World;
 
 /// Pays cents, at once or by a send.
@@ -108,12 +109,25 @@ impl Wallets {
     }
 }
 
-pub(crate) struct Mailer(pub(crate) Arc<World>);
+pub(crate) struct Subscribers(pub(crate) Arc<World>);
 
 #[service]
-impl Mailer {
+impl Subscribers {
     #[subscriber(name = "letters", each = "cluster", from = "now")]
     async fn mail(&self, event: &Changed) -> Result<(), String> {
         self.0.mail(event.token).await
+    }
+
+    #[subscriber(name = "counts", each = "cluster", from = "start")]
+    async fn tally(&self, event: &Changed, tx: &mut Tx) -> Result<(), Fault> {
+        tx.append(Tallied { account: event.account, token: event.token });
+        Ok(())
+    }
+
+    #[subscriber(name = "receipts", each = "cluster", from = "now")]
+    async fn receipt(&self, event: &Paid) -> Result<(), Fault> {
+        self.0.receipts.lock().insert(event.token);
+        self.0.count(Case::Receipt, 1);
+        Ok(())
     }
 }
