@@ -166,6 +166,12 @@ impl Workload {
         let before = nodes.compactions();
         let mut outcome = faults::inject(self, nodes, servers, customers).await?;
         outcome.happened.insert("compactions".into(), nodes.compactions() - before);
+        if self.backend != Backend::Raft {
+            let cuts = nodes.logged("cut the log").zip(nodes.logged("cannot cut the log"));
+            outcome
+                .happened
+                .insert("cuts of the log".into(), cuts.map(|(all, failed)| all - failed).sum());
+        }
         Ok(outcome)
     }
 }

@@ -60,6 +60,7 @@ pub struct Servers {
     data: Option<DataDir>,
     start_wait: Duration,
     cuts_log: bool,
+    retained_bytes: Option<usize>,
     #[cfg(feature = "postgres")]
     links: LinkOptions,
 }
@@ -82,6 +83,7 @@ impl Servers {
             data: None,
             start_wait: Limits::default().start_wait,
             cuts_log: false,
+            retained_bytes: None,
             #[cfg(feature = "postgres")]
             links: LinkOptions::default(),
         }
@@ -129,6 +131,14 @@ impl Servers {
     #[must_use]
     pub fn cut_log(mut self) -> Self {
         self.cuts_log = true;
+        self
+    }
+
+    /// Sets how many bytes of the last records a node keeps and never trims, so that a short test trims the log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn retained_bytes(mut self, bytes: usize) -> Self {
+        self.retained_bytes = Some(bytes);
         self
     }
 

@@ -13,6 +13,9 @@ use super::{Backend, Trial};
 /// The variable with the path of the bank's file.
 pub(super) const BANK: &str = "BANK_FILE";
 
+/// What the nodes keep of the log on a server: more than a failover loses, and less than a minute of orders.
+const RETAINED_BYTES: usize = 2 << 20;
+
 /// Runs a node of a [`Workload`](crate::Workload) until a signal stops it. The environment has its addresses.
 ///
 /// # Errors
@@ -47,7 +50,10 @@ pub async fn serve_node(backend: Backend, trial: Trial, segment_bytes: u64) -> c
     };
     let node = match servers {
         None => builder.cluster(Cluster::from_env()?.data_dir(data)).start().await?,
-        Some(servers) => builder.servers(servers.cut_log()).data_dir(data).start().await?,
+        Some(servers) => {
+            let servers = servers.cut_log().retained_bytes(RETAINED_BYTES);
+            builder.servers(servers).data_dir(data).start().await?
+        }
     };
     Ok(catga::serve(node, routes(trial)).await?)
 }

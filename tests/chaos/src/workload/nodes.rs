@@ -48,7 +48,7 @@ impl Nodes {
                 .node(&name)
                 .log(plan.dir.join(format!("{name}.log")))
                 .arguments(&arguments)
-                .variable("RUST_LOG", "warn,catga_journal=info")
+                .variable("RUST_LOG", "warn,catga_journal=info,catga_tape::cuts=debug")
                 .variable("ADMIN_TOKEN", OPERATOR_TOKEN)
                 .variable(node::BANK, bank(plan).to_string_lossy());
             if plan.trial != Trial::Faults {

@@ -109,6 +109,7 @@ impl Servers {
         let application = self.application().map_err(|error| Fault::invalid(error.to_string()))?;
         let mut options = Options::new(application, node.clone());
         (options.start_wait, options.cuts_tape) = (self.start_wait, self.cuts_log);
+        options.retained_bytes = self.retained_bytes.unwrap_or(options.retained_bytes);
         if let Some(data) = self.data.clone() {
             options.data_dir = Some(MachineNeeds::from(&data).data_dir);
             let data = data.options(node);

@@ -19,6 +19,9 @@ use crate::workload::world::World;
 /// The data directory after a restore.
 pub(super) const RESTORED: &str = "/restored";
 
+/// What the nodes keep of a log that they trim.
+const RETAINED_BYTES: usize = 32 << 10;
+
 /// How far the second release is rolled out.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rollout {
@@ -68,7 +71,18 @@ impl Deployment {
     pub(in crate::cluster) fn servers(&self, host: &Arc<dyn Host>, name: &str) -> Servers {
         let (store, courier) = self.server.connect(host, NodeName::new(name));
         let servers = Servers::connected(store, courier);
-        if self.cuts_log { servers.cut_log() } else { servers }
+        if self.cuts_log { servers.cut_log().retained_bytes(RETAINED_BYTES) } else { servers }
+    }
+
+    /// How many of the last `records` of the server the nodes can certainly write again.
+    pub(super) fn repairable(&self, records: usize) -> usize {
+        let mut sizes = Vec::new();
+        self.server.edit(|all| sizes.extend(all.iter().rev().take(records).map(bytes::Bytes::len)));
+        // A node may hold an entry twice, and always holds the last record.
+        while self.cuts_log && sizes.len() > 1 && sizes.iter().sum::<usize>() > RETAINED_BYTES / 3 {
+            sizes.pop();
+        }
+        sizes.len()
     }
 
     /// Chooses the release for a machine that last ran the `former` one.

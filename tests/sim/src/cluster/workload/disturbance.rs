@@ -179,7 +179,7 @@ impl<'a> Disturbance<'a> {
             simulation.host.sleep(CALM).await;
             let Ends { first, last, .. } = deployment.server.ends();
             let lost = self.rng.usize(1..=8).min((last - first) as usize);
-            deployment.server.lose_tail(lost);
+            deployment.server.lose_tail(deployment.repairable(lost));
             let repaired = async {
                 while deployment.server.ends().last < last {
                     simulation.host.sleep(Duration::from_millis(10)).await;
