@@ -52,7 +52,7 @@ struct Options {
     #[arg(long, default_value_t = 16, default_value_if("soak", "true", "160"))]
     #[arg(value_parser = value_parser!(u16).range(1..=1000))]
     clients: u16,
-    /// Directory for runs, each in a directory of its own, and their total counts
+    /// Directory for runs, each in a directory of its own, and for the total counts of the order cluster
     #[arg(long, default_value = "target/chaos")]
     dir: PathBuf,
     /// Adds the counts of the run to those of its commit in this file

@@ -50,7 +50,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let next = AtomicU64::new(options.from);
     let end = options.from.checked_add(options.seeds).context("the last seed is too large")?;
     let scenario = format!("{} --ticks {}", options.scenario(), options.ticks);
-    let open = |path| CountsFile::open(path, catga_check::current_commit(), scenario);
+    let open =
+        |path| CountsFile::open(path, catga_check::current_commit(), scenario, options.from..end);
     let file = options.counts.as_deref().map(open).transpose()?;
     let total = Mutex::new(Coverage::default());
     let failed = Mutex::new(Vec::new());
@@ -117,6 +118,7 @@ fn check_coverage(total: Coverage, options: &Options) -> Result<()> {
     if options.seeds >= MANY && !missing.is_empty() {
         bail!("not covered by any run: {}", missing.join(", "));
     }
+    println!("\nall {} seeds passed", options.seeds);
     Ok(())
 }
 

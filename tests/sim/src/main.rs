@@ -11,17 +11,21 @@ mod process;
 
 use anyhow::Result;
 use catga_sim::{Failpoint, Log, Nodes, Plan, run};
-use clap::{Parser, value_parser};
+use clap::error::ErrorKind;
+use clap::{CommandFactory, Parser, value_parser};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
 /// Runs simulated nodes.
+///
+/// Exit code: 0 if all seeds pass, 2 for wrong options, and otherwise 1. With --bug and without --seed, 0 means that a
+/// seed has detected the bug.
 #[derive(Clone, Debug, Parser)]
 pub(crate) struct Options {
     /// Number of seeds to run
     #[arg(long, default_value_t = 100, value_parser = value_parser!(u64).range(1..))]
     seeds: u64,
-    /// Number of nodes: 1, or 3 that form a cluster
+    /// Number of nodes: 1, or 3 that form a cluster; --workload has --log instead
     #[arg(long, default_value_t = 3, value_parser = nodes)]
     nodes: u8,
     /// Runs every durable feature in place of the order service; each seed draws some of them, and a log
@@ -50,7 +54,8 @@ pub(crate) struct Options {
     #[arg(long, alias = "planted", value_name = "FILE")]
     #[arg(conflicts_with_all = ["seed", "seeds", "from", "bug"])]
     failpoints: Option<std::path::PathBuf>,
-    /// Adds the coverage of the runs to the counts in this file, which must be of the same commit and scenario
+    /// Adds the coverage of the runs to this file, which may have other seeds of the same commit and scenario; not
+    /// with --bug
     #[arg(long, conflicts_with_all = ["seed", "bug", "failpoints"])]
     counts: Option<std::path::PathBuf>,
     /// Runs one seed in this process and prints its result
@@ -98,7 +103,8 @@ fn main() -> Result<()> {
         let needs_sagas = detection::of_sagas(bug).is_some() && !options.sagas;
         if needs_sagas || detection::of_workload(bug).is_some() {
             let option = if needs_sagas { "--sagas" } else { "--workload" };
-            anyhow::bail!("the failpoint {} has no effect without {option}", bug.name());
+            let why = format!("the failpoint {} has no effect without {option}", bug.name());
+            Options::command().error(ErrorKind::MissingRequiredArgument, why).exit();
         }
     }
     if let Some(out) = &options.failpoints {
