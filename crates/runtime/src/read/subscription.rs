@@ -46,6 +46,7 @@ mod records;
 mod requests;
 mod retries;
 mod shutdown;
+mod turns;
 
 #[cfg(test)]
 mod fuzz;

@@ -2,11 +2,15 @@
 //!
 //! After a restore the source may deliver that message again, and external systems must then get the same keys.
 
+use catga_broker::{BrokerMessage, Source};
 use catga_core::{EncodedCommand, Offset};
 
-use super::MessageEffect;
+use super::{Inbox, MessageEffect};
 use crate::command::catalog::JoinedError;
-use crate::command::sends::ids::IN_USE;
+use crate::command::sends::ids::{IN_USE, OF_MESSAGE};
+
+/// Part of the error that every build records for a message with the id of another one.
+const FOREIGN_ID: &str = "an earlier message had its id";
 
 impl MessageEffect<'_> {
     /// Makes one attempt at the `command` of a failed message with this `origin`. The origin of this effect is used
@@ -25,5 +29,23 @@ impl MessageEffect<'_> {
             }
         }
         self.run(command).await
+    }
+
+    /// The origin of a message that has failed with `error` in an earlier build, which stored none.
+    pub(crate) fn derived_origin(
+        &self,
+        inbox: &Inbox,
+        (message, error): (&BrokerMessage, &str),
+        command: &EncodedCommand,
+    ) -> Option<String> {
+        let key = inbox.key_of(message, Some(command), &self.handlers.catalog);
+        let name = match (&key, &inbox.source) {
+            _ if error.contains(FOREIGN_ID) => None,
+            (Some(key), _) => Some(key.as_str()),
+            // The error begins with the name of the message, which has its partition and offset.
+            (None, Source::Topic(_)) => error.find("`: ").map(|end| &error[..=end]),
+            (None, Source::Queue(_)) => None,
+        };
+        name.map(|name| format!("{OF_MESSAGE}{}/{name}", inbox.name))
     }
 }

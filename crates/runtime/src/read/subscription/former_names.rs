@@ -12,7 +12,7 @@ use super::cursor::{Cursor, EventPosition, ProcessedRange};
 use super::records::{RecordKeys, unreadable};
 use crate::command::commit::Writes;
 
-/// The content of the record, which only a successor has. Earlier builds neither read nor write it.
+/// The content of the record, which a handover or a [turn](super::turns) writes. Earlier builds neither read nor write it.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct FormerNames {
     /// The first one that contains an event counts.

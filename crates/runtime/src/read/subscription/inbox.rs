@@ -94,7 +94,10 @@ pub(super) async fn retry_failed_message(
                 if let Some(command) = inbox.command_of(&commands.node, &message)? {
                     let context = &inbox.context_of(&message);
                     let effect = MessageEffect { handlers, context, origin, key: None, writes };
-                    let ran = effect.rerun(failed.origin.as_deref(), &command).await;
+                    let first = failed.origin.or_else(|| {
+                        effect.derived_origin(inbox, (&message, &failed.error), &command)
+                    });
+                    let ran = effect.rerun(first.as_deref(), &command).await;
                     return ran.map_err(|error| error.to_string());
                 }
             }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal};
 
-use super::PAGE;
 use super::cursor::{Cursor, EventPosition, ProcessedRange};
 use super::dead_letter_queue::StreamEntry;
 use super::event_names::EventNames;
@@ -15,6 +14,7 @@ use super::outcome::StopReason;
 use super::owner::Owner;
 use super::progress::SubscriberProgress;
 use super::recording::Recorder;
+use super::{PAGE, turns};
 use crate::base::race::yield_now;
 use crate::command::commit::Writes;
 
@@ -91,8 +91,7 @@ impl Inheritance {
         let names = EventNames::read(journal, &self.name).await?;
         recorder.names.inherit(&names, self.ran_until(journal, since));
         let mut writes = recorder.names.writes(successor);
-        writes
-            .append(self.former_names(journal, (successor, next), since).await?.writes(successor));
+        writes.append(self.former_names(recorder).await?.writes(successor));
         // An inbox passes over the failed messages of other inboxes.
         let is_inbox = subscription.target.inbox().is_some();
         let mut inherited = self.progress.queue().clone();
@@ -113,19 +112,19 @@ impl Inheritance {
     }
 
     /// The failed events of the successor keep its name. What the predecessor may have attempted keeps that one's.
-    async fn former_names(
-        &self,
-        journal: &dyn Journal,
-        (successor, own): (&str, &SubscriberProgress),
-        since: Offset,
-    ) -> Result<FormerNames, Fault> {
+    async fn former_names(&self, recorder: &Recorder<'_>) -> Result<FormerNames, Fault> {
+        let Owner { subscription, commands, .. } = recorder.owner;
+        let (journal, successor, own) =
+            (&*commands.node.journal, subscription.name, &recorder.progress);
         let mut names = FormerNames::read(journal, successor).await?;
         for end in own.queue().failed().map(|it| Cursor::after(it.position)) {
             names.add(successor, ProcessedRange { after: end.upto, end });
         }
         names.append(FormerNames::read(journal, &self.name).await?);
         let after = self.progress.coverage.began.unwrap_or_default();
-        let end = Cursor::at(self.ran_until(journal, since.max(own.cursor.upto)));
+        let attempted = turns::attempted_until(recorder, (&self.name, &self.progress)).await?;
+        let end = Cursor::at(attempted.max(own.coverage.began).unwrap_or_default());
+        let end = self.progress.ranges().iter().fold(end, |end, it| end.max(it.end));
         names.add(&self.name, ProcessedRange { after, end });
         Ok(names)
     }

@@ -11,9 +11,7 @@ use std::time::Duration;
 use catga_core::{Fault, RecordedEvent};
 use catga_journal::Filter;
 
-use super::PAGE;
 use super::cursor::{Cursor, EventPosition, ProcessedRange};
-use super::delivery_target::SubscriptionTarget;
 use super::event_names::EventNames;
 use super::handover::take_over;
 use super::outcome::StopReason;
@@ -23,6 +21,7 @@ use super::pause::resting;
 use super::progress::read_progress;
 use super::recording::Recorder;
 use super::records::RecordKeys;
+use super::{PAGE, turns};
 use crate::base::race::{unless, yield_now};
 
 /// How often a paused subscriber looks for a handover or a removal.
@@ -32,16 +31,17 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) async fn settle(recorder: &mut Recorder<'_>) -> Result<(), StopReason> {
     let owner @ Owner { subscription, commands, work, .. } = recorder.owner;
     let name = subscription.name;
-    for other in recorded_subscribers(&*commands.node.journal).await? {
-        while other != name && would_repeat(recorder, &other).await? {
+    let recorded = recorded_subscribers(&*commands.node.journal).await?;
+    for other in &recorded {
+        while other != name && would_repeat(recorder, other).await? {
             subscription.pause_once(format!(
-                "`{other}`, which this program lacks, has processed what `{name}` would get; if the subscriber was \
+                "`{other}`, which this program lacks, may have processed what `{name}` would get; if the subscriber was \
                  renamed, use `subscribers hand-over {other} {name}`; otherwise use `subscribers resume {name}`"
             ));
             let wait =
                 unless(subscription.resumed.notified(), commands.node.host.sleep(POLL_INTERVAL));
             if owner.unless_stopped(resting(work, wait)).await?.is_none() {
-                recorder.names.add_distinct(&other);
+                recorder.names.add_distinct(other);
                 recorder
                     .record_with(recorder.names.writes(name), recorder.progress.clone())
                     .await?;
@@ -52,7 +52,7 @@ pub(super) async fn settle(recorder: &mut Recorder<'_>) -> Result<(), StopReason
             subscription.running();
         }
     }
-    Ok(())
+    turns::take(recorder, &recorded).await
 }
 
 /// True if `other` may be the subscriber of `recorder`, and has processed an event that this one would get.
@@ -77,7 +77,9 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
             Some(topic) => balance.is_none() || topic.shares_command(inbox),
             None => ahead.is_new && !is_run,
         };
-        return Ok(may_be_same && !ahead.writes.records.is_empty());
+        // Another node may wait for the first message too, before the directory shows that.
+        let may_compete = balance.is_some() && names.topic.is_some() && ahead.is_new;
+        return Ok(may_be_same && (may_compete || !ahead.writes.records.is_empty()));
     }
     if is_run
         || (balance.is_some() && !own.is_at_beginning())
@@ -88,11 +90,8 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
     let Some((_, progress)) = read_progress(journal, other).await? else { return Ok(false) };
     let mut ranges = progress.ranges();
     // It may have attempted events after its cursor, which must keep their keys.
-    if own.is_at_beginning()
-        && matches!(subscription.target, SubscriptionTarget::Subscriber(_))
-        && let Some(since) = EventNames::recorded_at(journal, subscription.name).await?
-    {
-        ranges.push(ProcessedRange { after: progress.cursor.upto, end: Cursor::at(since) });
+    if let Some(until) = turns::attempted_until(recorder, (other, &progress)).await? {
+        ranges.push(ProcessedRange { after: progress.cursor.upto, end: Cursor::at(until) });
     }
     for range in ranges {
         let is_repeated = |event: &RecordedEvent| {

@@ -92,6 +92,26 @@ fn new_name_waits_while_a_balanced_node_runs_the_former() {
 }
 
 #[test]
+fn two_names_that_begin_at_an_empty_topic_run_a_message_once() {
+    catga_testkit::run(5, async |host| {
+        let (cluster, topic) = (TestCluster::in_memory(&host), topic_of("commands", &[]));
+        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
+        let on = |it: usize| ledger().name(NAMES[it]).host(host.clone()).balanced();
+        let mut nodes = cluster.start_all(on).await;
+        for (it, name) in [(1, IN), (2, "new")] {
+            nodes[it].shutdown().await;
+            let inbox = Inbox::new(name, topic.clone()).command::<Book>();
+            nodes[it] = cluster.start(it, on(it).take(inbox)).await;
+            host.sleep(MOMENT).await;
+        }
+        topic.push(message("1", &book("a", 1)));
+        host.sleep(MOMENT).await;
+        assert_eq!(numbers(&nodes[0]).await, [1]);
+        assert!(is_degraded_by(&nodes[2], "hand-over in new"));
+    });
+}
+
+#[test]
 fn halted_partition_stays_halted_until_the_successor_retries() {
     catga_testkit::run(3, async |host| {
         run(&host, booking(IN, &[1, 2])).await.shutdown().await;
@@ -122,6 +142,26 @@ fn retried_message_of_a_topic_that_began_again_keeps_the_ids_of_its_saga() {
         })
     });
     assert_eq!(retried, at_once);
+}
+
+#[tokio::test]
+async fn dead_letter_without_a_stored_origin_keeps_the_ids_of_its_saga() {
+    let builder = || {
+        let topic = topic_of("commands", &[]);
+        topic.push(message("a", &book("a", 1)));
+        topic.push(message("b", &Book { note: "fail".to_owned(), ..book("a", 2) }));
+        let inbox =
+            Inbox::new(IN, topic).map(|it| Ok((it.id.as_deref() == Some("b")).then_some(Draw {})));
+        ledger().name("golden").service(|_| Lottery).take(inbox)
+    };
+    let dir = tempfile::tempdir().expect("a directory");
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/bridges/data"), dir.path());
+    let data = DataDir::new(dir.path()).segment_bytes(4096);
+    let node = builder().data_dir(data).start().await.expect("it starts");
+    retry_letter(&node, IN).await;
+    let at_once = builder().start().await.expect("it starts");
+    assert_eq!(wait_until_counted(&node, 3).await[2..], wait_until_counted(&at_once, 1).await);
+    node.shutdown().await;
 }
 
 /// `GOLDEN_ORIGINS=DIR` writes the directory: one message is a dead letter, and another is discarded.

@@ -8,7 +8,7 @@ use catga::bridges::{MemoryBroker, Outbox};
 use catga::prelude::*;
 use catga::{Builder, DataDir, Each, StartFrom, Subscriber, SubscriberError};
 use catga_host::Host;
-use catga_testkit::Wait;
+use catga_testkit::{VirtualHost, Wait};
 use catga_tests::shop::{DeliveryProbe, Ordered, Shipped, parcels};
 use catga_tests::{NAMES, TestCluster, copy_dir};
 use parking_lot::Mutex;
@@ -98,6 +98,81 @@ fn event_in_flight_keeps_its_key_in_a_rolling_rename() {
         host.sleep(MOMENT).await;
         let keys = keys.lock();
         assert_eq!(keys[..1], keys[1..]);
+    });
+}
+
+#[test]
+fn handover_of_a_canary_that_never_delivered_changes_no_key() {
+    for has_led in [false, true] {
+        catga_testkit::run(5, async move |host| {
+            let (cluster, keys) = (TestCluster::in_memory(&host), Keys::default());
+            cluster.peers().set_engine_version(catga::ENGINE_VERSION);
+            let on = |it: usize, builder: Builder| builder.name(NAMES[it]).host(host.clone());
+            let nodes = cluster.start_all(|it| on(it, charging::<0>(&keys))).await;
+            nodes[1].shutdown().await;
+            let canary = cluster.start(1, on(1, charging::<1>(&keys))).await;
+            order(&nodes[0], HANGS).await;
+            host.sleep(MOMENT).await;
+            if has_led {
+                cluster.log().elect(Some(1));
+                host.sleep(MOMENT).await;
+                cluster.log().elect(Some(2));
+            }
+            canary.shutdown().await;
+            let node = cluster.start(1, on(1, charging::<0>(&keys))).await;
+            node.hand_over_subscriber("bill", "charge").await.expect("recorded");
+            cluster.log().elect(Some(1));
+            host.sleep(MOMENT).await;
+            assert_repeated(&keys.lock());
+        });
+    }
+}
+
+fn assert_repeated(keys: &[String]) {
+    assert!(keys.len() > 1 && keys.iter().all(|it| *it == keys[0]), "{keys:?}");
+}
+
+async fn run(host: &Arc<VirtualHost>, builder: Builder) -> Node {
+    let node = builder.host(host.clone()).data_dir("/data").start().await.expect("it starts");
+    host.sleep(MOMENT).await;
+    node
+}
+
+/// `charge` has processed an event, and `bill` is attempting the next.
+async fn renamed(host: &Arc<VirtualHost>, keys: &Keys) -> Node {
+    let node = run(host, charging::<0>(&Keys::default())).await;
+    order(&node, 1).await;
+    host.sleep(MOMENT).await;
+    node.shutdown().await;
+    let node = run(host, charging::<1>(keys)).await;
+    order(&node, HANGS).await;
+    host.sleep(MOMENT).await;
+    node
+}
+
+#[test]
+fn successor_keeps_its_key_if_a_release_with_a_new_sibling_ends_the_handover() {
+    catga_testkit::run(6, async |host| {
+        let keys = Keys::default();
+        let node = renamed(&host, &keys).await;
+        node.hand_over_subscriber("charge", "bill").await.expect("recorded");
+        node.shutdown().await;
+        let sibling = Outbox::new("out", MemoryBroker::new().topic("out")).event::<Shipped>();
+        let _node = run(&host, charging::<1>(&keys).publish(sibling)).await;
+        assert_repeated(&keys.lock());
+    });
+}
+
+#[test]
+fn rollback_pauses_at_the_event_in_flight_and_keeps_its_key() {
+    catga_testkit::run(7, async |host| {
+        let keys = Keys::default();
+        renamed(&host, &keys).await.shutdown().await;
+        let node = run(&host, charging::<0>(&keys)).await;
+        assert!(has_finding(&node, "subscriber-paused"));
+        node.hand_over_subscriber("bill", "charge").await.expect("recorded");
+        host.sleep(MOMENT).await;
+        assert_repeated(&keys.lock());
     });
 }
 
