@@ -61,8 +61,8 @@ struct NodeRehearsal {
     sagas: Work,
     /// The jobs at which former processes have ended. The supervisor rejects each only once.
     crashed: BTreeMap<(WorkKind, String), Interrupted>,
-    /// The [`stranded`] sagas of the last rehearsal.
-    stranded: Vec<SagaId>,
+    /// The [`stranded`] sagas of the last rehearsal; none if it could not read them.
+    stranded: Option<Vec<SagaId>>,
 }
 
 /// Checks all sagas and sends.
@@ -133,7 +133,7 @@ async fn rehearse_on(
     }
     rehearsal.report(doubts, commands.as_deref());
     if let Some(node) = node {
-        node.stranded = stranded;
+        node.stranded = Some(stranded);
     }
     Ok(rehearsal)
 }
@@ -149,14 +149,14 @@ pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
         sends: supervisor.work(WorkKind::Send, WORK),
         sagas: supervisor.work(WorkKind::Saga, WORK),
         crashed: BTreeMap::new(),
-        stranded: Vec::new(),
+        stranded: None,
     };
     let is_owner = node.is_owner();
     let findings = update_warning(&mut node).await;
     for finding in findings.iter().flatten() {
         tracing::warn!(finding, "rehearsal: this build cannot run an open saga or send");
     }
-    if is_owner && findings.is_none() && node.stranded.is_empty() {
+    if is_owner && findings.is_none() && node.stranded.as_ref().is_none_or(Vec::is_empty) {
         return None;
     }
     let task = node.follow_up(is_owner, findings.is_some());
@@ -241,8 +241,8 @@ impl NodeRehearsal {
     async fn follow_up(mut self, mut is_owner: bool, mut has_findings: bool) {
         let (commands, mut has_woken) = (Arc::clone(&self.agenda.commands), false);
         loop {
-            if is_owner && !has_woken {
-                has_woken = stranded::wake(&commands, &self.stranded).await.is_ok();
+            if let Some(sagas) = self.stranded.take().filter(|_| is_owner && !has_woken) {
+                has_woken = stranded::wake(&commands, &sagas).await.is_ok();
             }
             if has_woken && !has_findings {
                 return;
