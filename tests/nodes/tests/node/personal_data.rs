@@ -275,3 +275,22 @@ fn the_backup_of_a_stopped_node_lists_the_erased_people() {
         assert_eq!(restored.expect("restored").erased_people, ["17"]);
     });
 }
+
+#[test]
+fn the_backup_of_a_node_without_root_keys_lists_the_erased_people() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        let builder = Catga::builder().personal_data(RootKeys::parse(OLD).expect("a key"));
+        let builder = builder.service(|n| Customers { names: n.projection(), people: n.people() });
+        let node = cluster.start(0, builder).await;
+        rename(&node, 17, NAME).await.expect("renamed");
+        let first = Which::Number(node.backup("/backups").await.expect("a backup").number);
+        node.people().erase(&17_u64, "a letter").await.expect("erased");
+        cluster.power_cycle(0).await;
+
+        cluster.start(0, Catga::builder()).await.backup("/backups").await.expect("a backup");
+        let host: std::sync::Arc<dyn catga_host::Host> = cluster.host(0).clone();
+        let restored = catga::tools::restore_on(&host, "/backups", first, "/new", "node1").await;
+        assert_eq!(restored.expect("restored").erased_people, ["17"]);
+    });
+}

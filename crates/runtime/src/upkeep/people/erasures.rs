@@ -3,10 +3,10 @@
 
 use std::path::Path;
 
-use catga_core::{Fault, FaultCode};
+use catga_core::{Fault, FaultCode, person_record};
 use catga_host::Files;
 use catga_journal::segment::SegmentError;
-use catga_journal::{BackupError, Backups, ErasedPeople};
+use catga_journal::{BackupError, Backups, ErasedPeople, Journal, RecordPage};
 
 use crate::command::Commands;
 use crate::command::people::keys::{RecordedPerson, person_erased};
@@ -16,12 +16,20 @@ pub(crate) async fn with_erased(
     commands: &Commands,
     into: Backups,
 ) -> Result<Backups, BackupError> {
-    if commands.people.person_cipher().is_err() {
+    let (files, journal) = (commands.node.host.files(), &*commands.node.journal);
+    // Other members, or an earlier release, may have had the root keys that this node lacks.
+    if commands.people.person_cipher().is_err() && !has_people(journal).await? {
         return Ok(into);
     }
-    let (files, journal) = (commands.node.host.files(), &*commands.node.journal);
     let list = ErasedPeople::updated(&*files, into.dir(), journal).await?;
     Ok(into.with_erased(list))
+}
+
+async fn has_people(journal: &dyn Journal) -> Result<bool, Fault> {
+    let prefix = person_record("");
+    // A journal without a time reads no ranges of records.
+    Ok(journal.time_ms().is_some()
+        && journal.records(prefix.as_str(), prefix.as_str(), 1).await? != RecordPage::default())
 }
 
 /// Erases the people whom the restore of a backup has brought back into the data directory `dir`.
