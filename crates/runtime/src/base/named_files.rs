@@ -72,6 +72,12 @@ impl NamedFiles {
         self.files.list(&self.dir).is_ok_and(|names| !names.is_empty())
     }
 
+    /// All files of the directory, also unfinished ones. Blocks.
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
+        let names = self.files.list(&self.dir).unwrap_or_default();
+        names.into_iter().map(|name| self.dir.join(name)).collect()
+    }
+
     /// Creates the directory if it is missing. Called before each new file, since the directory may have
     /// been removed.
     pub(crate) async fn create_dir(&self) -> Result<(), WriteError> {

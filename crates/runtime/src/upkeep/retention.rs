@@ -71,6 +71,9 @@ impl Retention {
         let (entries, reports) = (journal.watch_records(QUEUES), journal.watch_records(REPORTS));
         let (mut queues, interval) =
             (RetentionQueues::new(&**journal), commands.node.limits.forget_interval);
+        if let Some(snapshots) = commands.streams.snapshots.get() {
+            snapshots.sweep(&commands.node).await?;
+        }
         loop {
             let wait = queues.next_due(commands).await?;
             self.agenda.waits_to_forget.store(wait.is_some(), Ordering::Relaxed);

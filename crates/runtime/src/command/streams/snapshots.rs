@@ -10,19 +10,23 @@ mod fuzz;
 use std::fmt;
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{AggregateState, Offset, SnapshotCodec, StreamName, panic_message, payload_hash};
+use catga_core::{
+    AggregateState, Fault, Offset, SnapshotCodec, StreamName, panic_message, payload_hash,
+};
 use catga_host::{Host, Task};
-use catga_journal::Journal;
 use catga_journal::segment::{FileKind, write_whole};
+use catga_journal::{Journal, KeptFrom};
 use quick_cache::UnitWeighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use tokio::sync::Semaphore;
 
 use self::file::SnapshotFile;
+use crate::base::context::NodeContext;
 use crate::base::named_files::NamedFiles;
+use crate::base::race::yield_now;
 use crate::base::stamp::stamp;
 
 /// The number of events between two snapshots of a stream.
@@ -187,9 +191,42 @@ impl Snapshots {
             |(at, file): (u64, SnapshotFile)| at >= version || file.stream != stream.as_str();
         if !SnapshotFile::read(files, &path).is_ok_and(|file| file.is_none_or(stays)) {
             self.versions.remove(stream);
-            if let Err(error) = files.remove(&path) {
-                tracing::warn!(%stream, path = %path.display(), %error, "cannot remove a snapshot; delete the file");
+            self.remove(&path);
+        }
+    }
+
+    /// Removes the snapshots of forgotten events, and unfinished files. A power failure may have undone a removal, or
+    /// the node was no member when the events were due.
+    pub(crate) async fn sweep(&self, node: &NodeContext) -> Result<(), Fault> {
+        if !self.files.has_files() {
+            return Ok(());
+        }
+        let journal = node.current_journal().await?;
+        for path in self.files.paths() {
+            // A file that is being written looks unfinished.
+            let permit = self.writer.acquire().await;
+            let stays = match SnapshotFile::read(&*self.files.files, &path) {
+                Ok(Some((version, file))) => {
+                    let stream = StreamName::from_stored(file.stream);
+                    let mark = journal.record(&KeptFrom::key(&stream)).await?;
+                    let kept = mark.and_then(|mark| KeptFrom::decode(&mark.value));
+                    path == self.path(&stream) && version >= kept.unwrap_or_default().version
+                }
+                Ok(None) => true,
+                Err(_) => false,
+            };
+            if !stays {
+                self.remove(&path);
             }
+            drop(permit);
+            yield_now().await;
+        }
+        Ok(())
+    }
+
+    fn remove(&self, path: &Path) {
+        if let Err(error) = self.files.files.remove(path) {
+            tracing::warn!(path = %path.display(), %error, "cannot remove a snapshot; delete the file");
         }
     }
 

@@ -87,7 +87,7 @@ fn a_snapshot_of_another_journal_or_ahead_of_its_stream_is_not_used() {
 }
 
 #[test]
-fn a_snapshot_goes_with_the_events_and_is_harmless_if_it_comes_back() {
+fn a_snapshot_goes_with_the_events_and_again_if_it_comes_back() {
     run(1, async |host| {
         let mut app = app_on_disk(&host).await;
         change(app.node(), 1, &[Create, Append(1100), Fill(5), BeginAgain, Fill(2)])
@@ -100,6 +100,13 @@ fn a_snapshot_goes_with_the_events_and_is_harmless_if_it_comes_back() {
         assert_eq!((versions(app.node(), 1).await.len(), files(&app).len()), (3, 0));
         replace(&app, &path, &snapshot).await;
         assert_eq!(cold_load(&mut app).await, (1107, 2));
+        app.pass(SECOND).await;
+        let unfinished = path.with_extension("new");
+        replace(&app, &path, &snapshot).await;
+        replace(&app, &unfinished, &snapshot[..snapshot.len() - 9]).await;
+        app.restart().await;
+        app.pass(SECOND).await;
+        assert!(!host.disk().paths().iter().any(|it| [&path, &unfinished].contains(&it)));
         change(app.node(), 1, &[End]).await.expect("ended");
         app.restart().await;
         assert_eq!(change(app.node(), 1, &[Load]).await, Err(FaultCode::StreamEnded));
