@@ -22,6 +22,13 @@ pub(crate) struct Announcement {
 }
 
 impl Announcement {
+    /// True if both have a command, a schedule or a subscriber of one name, as two releases of a program do.
+    pub(super) fn shares_work(&self, other: &Self) -> bool {
+        self.commands().any(|it| other.has_command(it))
+            || self.schedules.iter().any(|it| contains(&other.schedules, it))
+            || self.subscribers.iter().any(|it| contains(&other.subscribers, it))
+    }
+
     /// The commands of all kinds.
     pub(super) fn commands(&self) -> impl Iterator<Item = &String> {
         self.durable.iter().chain(&self.plain).chain(&self.sagas)

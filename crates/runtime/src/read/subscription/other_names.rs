@@ -3,8 +3,8 @@
 //! Nothing relates the two names of a renamed subscriber until its handover. So each ownerless subscriber that has
 //! processed an event ahead of the cursor counts as such a name, unless one program has had both.
 //!
-//! Balanced nodes may run different programs, of which one may be down. There only a new subscriber pauses, and an
-//! inbox that has a command in common with the other one.
+//! On balanced nodes both names can run at once, so the newer one pauses before its first event, unless the other one
+//! belongs to another program. An inbox pauses if it has a command in common with the other one.
 
 use std::time::Duration;
 
@@ -81,13 +81,17 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
         let may_compete = balance.is_some() && names.topic.is_some() && ahead.is_new;
         return Ok(may_be_same && (may_compete || !ahead.writes.records.is_empty()));
     }
-    if is_run
-        || (balance.is_some() && !own.is_at_beginning())
+    if balance.is_some_and(|it| !own.is_at_beginning() || it.directory.is_of_another_program(other))
         || !recorder.names.may_be_renamed(subscription.name, (other, &names))
     {
         return Ok(false);
     }
     let Some((_, progress)) = read_progress(journal, other).await? else { return Ok(false) };
+    if balance.is_some() {
+        return Ok(!progress.is_at_beginning()
+            || EventNames::recorded_at(journal, other).await?
+                < EventNames::recorded_at(journal, subscription.name).await?);
+    }
     let mut ranges = progress.ranges();
     // It may have attempted events after its cursor, which must keep their keys.
     if let Some(until) = turns::attempted_until(recorder, (other, &progress)).await? {

@@ -17,7 +17,7 @@ pub(super) struct Overlap {
 }
 
 impl Overlap {
-    /// None unless `other` has advanced after the beginning of `own`.
+    /// None unless both have advanced after the later beginning.
     pub(super) async fn find(
         journal: &dyn Journal,
         own: &str,
@@ -29,7 +29,8 @@ impl Overlap {
         }
         let (ours, theirs) = (cursor(journal, own).await?, cursor(journal, other).await?);
         let began = ours.coverage.began.max(theirs.coverage.began).unwrap_or_default();
-        let overlaps = (theirs.cursor.upto, theirs.cursor.done) > (began, 0);
+        let overlaps =
+            [ours, theirs].iter().all(|it| (it.cursor.upto, it.cursor.done) > (began, 0));
         Ok(overlaps.then(|| Self { own: own.to_owned(), other: other.to_owned() }))
     }
 

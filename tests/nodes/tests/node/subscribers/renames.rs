@@ -258,22 +258,26 @@ fn handover_that_would_pass_over_an_event_is_rejected() {
 }
 
 #[test]
-fn balanced_nodes_pause_a_new_name_and_report_a_rollback() {
-    catga_testkit::run(4, async |host| {
-        let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
-        let builder = |it: usize, names: &[&str]| parcels(&probe, NAMES[it], names).balanced();
-        let mut nodes = cluster.start_all(|it| builder(it, &[])).await;
-        let mut reported = Vec::new();
-        for (name, number) in ["ship", "late", "ship", "notify"].into_iter().zip(1..) {
-            nodes[1].shutdown().await;
-            nodes[1] = cluster.start(1, builder(1, &[name])).await;
+fn balanced_nodes_pause_a_new_name_unless_the_programs_have_nothing_in_common() {
+    for is_same in [true, false] {
+        catga_testkit::run(4, async |host| {
+            let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
+            cluster.peers().set_engine_version(catga::ENGINE_VERSION);
+            let program = |it: usize, names: &[&str]| parcels(&probe, NAMES[it], names).balanced();
+            let leader = cluster.start(0, program(0, &[])).await;
+            let older = cluster.start(1, program(1, &["ship"])).await;
             host.sleep(MOMENT).await;
-            order(&nodes[0], number).await;
+            let keys = Keys::default();
+            let newer = if is_same { program(2, &[]) } else { Catga::builder().balanced() };
+            let newer = cluster.start(2, newer.subscriber(Charge::<0>(keys.clone()))).await;
             host.sleep(MOMENT).await;
-            reported.push(has_finding(&nodes[1], "subscribers-overlap"));
-        }
-        assert_eq!((&reported[..3], probe.numbers("notify")), (&[false, false, true][..], vec![]));
-        assert!(has_finding(&nodes[1], "subscriber-paused"));
-    });
+            order(&leader, 1).await;
+            host.sleep(MOMENT).await;
+            assert_eq!((probe.numbers("ship"), keys.lock().is_empty()), (vec![1], is_same));
+            assert_eq!(has_finding(&newer, "subscriber-paused"), is_same);
+            older.shutdown().await;
+            host.sleep(20 * MOMENT).await;
+            assert_eq!(has_finding(&newer, "subscribers-overlap"), !is_same);
+        });
+    }
 }
