@@ -123,7 +123,11 @@ pub fn back_up_stopped<'a>(
             |applier| std::future::ready(Ok(MemoryLog::open(node, applier, LogLimits::default())));
         let replica = Replica::open(Arc::clone(host), replica, log).await?;
         let backup = async {
-            let erased = ErasedPeople::updated(&*host.files(), into.dir(), &*replica).await?;
+            let mut erased = ErasedPeople::updated(&*host.files(), into.dir(), &*replica).await?;
+            // A restored node records these erasures only at its first start.
+            let pending = ErasedPeople::read(&*host.files(), dir.path())?;
+            let position = (identity.incarnation, erased.upto(identity.incarnation));
+            erased.extend(pending.ids().map(str::to_owned), position);
             let into = if erased.ids().next().is_some() { into.with_erased(erased) } else { into };
             replica.backup(into, Offset::ZERO).await
         };

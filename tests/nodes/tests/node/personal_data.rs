@@ -273,6 +273,18 @@ fn the_backup_of_a_stopped_node_lists_the_erased_people() {
         catga_tape::back_up_stopped(&host, &options, into).await.expect("a backup");
         let restored = catga::tools::restore_on(&host, "/backups", first, "/new", "node1").await;
         assert_eq!(restored.expect("restored").erased_people, ["17"]);
+
+        // A restored node that has never started.
+        let server = catga_tape::simulated::Server::new(host.clone(), 1);
+        let (store, courier) = server.connect(&host, catga::NodeName::new("node1"));
+        let servers = catga::Servers::connected(store, courier).app(&options.application);
+        let restore =
+            catga::tools::restore_to_on(&host, servers, "/backups", first, "/idle", "node1");
+        restore.await.expect("restored");
+        let (options, into) = (options.with_data_dir("/idle"), catga::Backups::new("/second"));
+        catga_tape::back_up_stopped(&host, &options, into).await.expect("a backup");
+        let list = catga_journal::ErasedPeople::read(&*host.files(), Path::new("/second"));
+        assert!(list.expect("readable").ids().eq(["17"]));
     });
 }
 
