@@ -242,6 +242,10 @@ async fn take_linked(
             if next.cursor.upto < at {
                 tracing::warn!(subscriber, offset = %at, "the subscriber was removed earlier, and continues after its removal");
                 next.reach(at);
+                if is_new {
+                    // It has processed nothing, so it still pauses for another name.
+                    next.coverage.began = Some(at);
+                }
             }
         }
         // The program has both names, so each keeps its records.

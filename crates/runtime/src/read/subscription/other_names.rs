@@ -46,6 +46,8 @@ pub(super) async fn settle(recorder: &mut Recorder<'_>) -> Result<(), StopReason
                     .record_with(recorder.names.writes(name), recorder.progress.clone())
                     .await?;
             }
+            // On balanced nodes the other name runs during the pause.
+            recorder.idle_until = commands.node.journal.applied().get();
             take_over(recorder).await?;
         }
         if subscription.is_paused() {
@@ -65,6 +67,8 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
     let names = EventNames::read(journal, other).await?;
     let balance = commands.balancer.balance.as_ref();
     let is_run = balance.is_some_and(|it| it.directory.has_subscriber(other));
+    let is_newer = EventNames::recorded_at(journal, other).await?
+        < EventNames::recorded_at(journal, subscription.name).await?;
     if let Some(inbox) = subscription.target.inbox() {
         // The offsets outlast a removal.
         if names.is_distinct_from(subscription.name)
@@ -78,7 +82,7 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
             None => ahead.is_new && !is_run,
         };
         // Another node may wait for the first message too, before the directory shows that.
-        let may_compete = balance.is_some() && names.topic.is_some() && ahead.is_new;
+        let may_compete = balance.is_some() && names.topic.is_some() && ahead.is_new && is_newer;
         return Ok(may_be_same && (may_compete || !ahead.writes.records.is_empty()));
     }
     if balance.is_some_and(|it| !own.is_at_beginning() || it.directory.is_of_another_program(other))
@@ -88,9 +92,7 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
     }
     let Some((_, progress)) = read_progress(journal, other).await? else { return Ok(false) };
     if balance.is_some() {
-        return Ok(!progress.is_at_beginning()
-            || EventNames::recorded_at(journal, other).await?
-                < EventNames::recorded_at(journal, subscription.name).await?);
+        return Ok(!progress.is_at_beginning() || is_newer);
     }
     let mut ranges = progress.ranges();
     // It may have attempted events after its cursor, which must keep their keys.

@@ -42,8 +42,8 @@ pub(super) struct Recorder<'o> {
     pub(super) owner: &'o Owner,
     pub(super) progress: SubscriberProgress,
     pub(super) names: EventNames,
-    /// The head of the journal when this owner began.
-    pub(super) acquired_at: Offset,
+    /// The head of the journal when this owner began, or last paused for another name.
+    pub(super) idle_until: Offset,
     keys: RecordKeys,
     /// The offset at which the cursor's record was last written; none if it does not exist.
     fence: Option<Offset>,
@@ -93,7 +93,7 @@ impl<'o> Recorder<'o> {
             progress,
             names: EventNames::of(subscription),
             keys: RecordKeys::of(subscription.name),
-            acquired_at: head.offset,
+            idle_until: head.offset,
             fence,
             unrecorded: 0,
             record_at: None,

@@ -57,7 +57,7 @@ pub(super) async fn attempted_until(
             own.is_at_beginning() && (is_older || !progress.is_at_beginning())
         }
     };
-    Ok(was_last.then_some(recorder.acquired_at))
+    Ok(was_last.then_some(recorder.idle_until))
 }
 
 /// True if an owner of `other` has taken an event for which `owner` has another key.

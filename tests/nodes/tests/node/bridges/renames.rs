@@ -98,7 +98,7 @@ fn two_names_that_begin_at_an_empty_topic_run_a_message_once() {
         cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let on = |it: usize| ledger().name(NAMES[it]).host(host.clone()).balanced();
         let mut nodes = cluster.start_all(on).await;
-        for (it, name) in [(1, IN), (2, "new")] {
+        for (it, name) in [(1, IN), (2, "new"), (1, IN)] {
             nodes[it].shutdown().await;
             let inbox = Inbox::new(name, topic.clone()).command::<Book>();
             nodes[it] = cluster.start(it, on(it).take(inbox)).await;

@@ -281,3 +281,46 @@ fn balanced_nodes_pause_a_new_name_unless_the_programs_have_nothing_in_common() 
         });
     }
 }
+
+#[test]
+fn event_that_a_balanced_node_attempts_during_the_pause_keeps_its_key() {
+    catga_testkit::run(4, async |host| {
+        let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
+        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
+        let (on, keys) = (|it: usize| parcels(&probe, NAMES[it], &[]).balanced(), Keys::default());
+        let leader = cluster.start(0, on(0)).await;
+        let older = cluster.start(1, on(1).subscriber(Charge::<0>(keys.clone()))).await;
+        host.sleep(MOMENT).await;
+        let newer = cluster.start(2, on(2).subscriber(Charge::<1>(keys.clone()))).await;
+        host.sleep(MOMENT).await;
+        order(&leader, HANGS).await;
+        host.sleep(MOMENT).await;
+        older.shutdown().await;
+        let _upgraded = cluster.start(1, on(1)).await;
+        host.sleep(MOMENT).await;
+        newer.hand_over_subscriber("charge", "bill").await.expect("recorded");
+        host.sleep(MOMENT).await;
+        let keys = keys.lock();
+        assert_eq!(keys[..1], keys[1..]);
+    });
+}
+
+#[test]
+fn removed_canary_pauses_again_on_a_balanced_node() {
+    catga_testkit::run(4, async |host| {
+        let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
+        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
+        let on = |it: usize, names: &[&str]| parcels(&probe, NAMES[it], names).balanced();
+        let mut nodes = cluster.start_all(|it| on(it, &["ship"])).await;
+        for number in [1, 2] {
+            for name in ["notify", "ship"] {
+                order(&nodes[0], number).await;
+                nodes[2].shutdown().await;
+                nodes[2] = cluster.start(2, on(2, &[name])).await;
+                host.sleep(MOMENT).await;
+            }
+            nodes[0].remove_subscriber("notify").await.expect("removed");
+        }
+        assert_eq!((probe.numbers("ship").len(), probe.numbers("notify")), (4, vec![]));
+    });
+}
