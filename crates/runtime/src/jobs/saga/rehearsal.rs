@@ -156,7 +156,8 @@ pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
     for finding in findings.iter().flatten() {
         tracing::warn!(finding, "rehearsal: this build cannot run an open saga or send");
     }
-    if is_owner && findings.is_none() && node.stranded.as_ref().is_none_or(Vec::is_empty) {
+    let may_own_later = !is_owner && agenda.catalog.sagas().next().is_some();
+    if !may_own_later && findings.is_none() && node.stranded.as_ref().is_none_or(Vec::is_empty) {
         return None;
     }
     let task = node.follow_up(is_owner, findings.is_some());
