@@ -18,18 +18,19 @@ pub(crate) async fn with_erased(
 ) -> Result<Backups, BackupError> {
     let (files, journal) = (commands.node.host.files(), &*commands.node.journal);
     // Other members, or an earlier release, may have had the root keys that this node lacks.
-    if commands.people.person_cipher().is_err() && !has_people(journal).await? {
+    if commands.people.person_cipher().is_err() && !may_have_people(journal).await {
         return Ok(into);
     }
     let list = ErasedPeople::updated(&*files, into.dir(), journal).await?;
     Ok(into.with_erased(list))
 }
 
-async fn has_people(journal: &dyn Journal) -> Result<bool, Fault> {
+/// True also if the index cannot be read: the list comes from the history, and the backup waits for a repair.
+async fn may_have_people(journal: &dyn Journal) -> bool {
     let prefix = person_record("");
     // A journal without a time reads no ranges of records.
-    Ok(journal.time_ms().is_some()
-        && journal.records(prefix.as_str(), prefix.as_str(), 1).await? != RecordPage::default())
+    journal.time_ms().is_some()
+        && journal.records(prefix.as_str(), prefix.as_str(), 1).await != Ok(RecordPage::default())
 }
 
 /// Erases the people whom the restore of a backup has brought back into the data directory `dir`.
