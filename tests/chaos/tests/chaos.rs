@@ -173,14 +173,14 @@ fn soak_measures_each_resource_of_each_node() {
     let (code, said, counts) = shop("--soak --minutes 0", &json!({}));
     assert_eq!(code, Some(0), "{said}");
     let rows = counts["soaks"]["raft"][0]["growth"].as_array().expect("rows");
-    assert_eq!(rows.len(), 3 * 8, "{counts}");
+    assert_eq!(rows.len(), 3 * 9, "{counts}");
 }
 
 #[test]
 fn planted_leaks_fail_the_soak() {
     let (code, said, _) = shop("--soak --minutes 0 --leak", &json!({}));
     assert_eq!(code, Some(1), "{said}");
-    for resource in ["memory bytes", "threads", "descriptors", "other files", "other bytes"] {
+    for resource in ["memory", "heap", "threads", "descriptors", "other files", "other bytes"] {
         assert!(said.lines().any(|it| it.contains(resource) && it.ends_with("LEAKS")), "{said}");
     }
 }

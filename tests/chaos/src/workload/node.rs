@@ -7,6 +7,7 @@ use catga::prelude::*;
 use catga::{Cluster, DataDir, Environment, Limits, Nats, Postgres, Redis, Servers};
 
 use super::shop::{Shop, routes};
+use super::soak::heap::Heap;
 use super::soak::leak::Leak;
 use super::{Backend, Trial};
 
@@ -37,7 +38,7 @@ pub async fn serve_node(backend: Backend, trial: Trial, segment_bytes: u64) -> c
     limits.ended_sagas = Duration::from_secs(1);
     limits.forget_interval = Duration::from_millis(500);
     limits.compaction_interval = Duration::from_secs(1);
-    let builder = Catga::builder().limits(limits);
+    let builder = Catga::builder().limits(limits).service(|_| Heap);
     let builder = builder.service(|n| Shop { bank, view: n.projection(), table: n.table(), leak });
     let nats = || Nats::from_env().map(Nats::open_port);
     let (builder, servers) = match backend {

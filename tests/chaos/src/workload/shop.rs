@@ -17,6 +17,7 @@ use catga::utoipa::{self, ToSchema};
 use self::records::{
     Carried, Closed, Counted, Ledger, LedgerTable, Opened, Order, Paid, Stage, Till, Totals,
 };
+use super::soak::heap::GetHeapBytes;
 use super::soak::leak::Leak;
 use super::{PATIENCE, Trial};
 
@@ -199,4 +200,5 @@ pub(super) fn routes(trial: Trial) -> Routes {
         .route("/ratings", rate)
         .route("/sums", post::<SumTills>())
         .route("/ledgers", get::<GetLedgers>())
+        .route("/heap", get::<GetHeapBytes>())
 }

@@ -4,6 +4,7 @@
 //! hide a leak among few orders, so a soak on a slow machine has no verdict.
 
 pub(crate) mod growth;
+pub(super) mod heap;
 pub(super) mod leak;
 mod sample;
 
@@ -12,10 +13,11 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use catga_cli::client::{Call, Client};
 
 use self::growth::Growth;
 use self::sample::{Resource, Sample};
-use super::customers::{Customers, SOAK_INTERVAL};
+use super::customers::{Customers, SOAK_INTERVAL, read};
 use super::nodes::{NODES, Nodes};
 use super::{Workload, wait_until};
 
@@ -46,7 +48,8 @@ pub(super) async fn measure(
         for (node, samples) in nodes.processes.all().iter().zip(&mut samples) {
             let (name, seconds) = (&node.options().node, began.elapsed().as_secs());
             let pid = node.pid().with_context(|| format!("{name} does not run"))?;
-            let sample = Sample::take(pid, &node.options().dir, orders);
+            let heap = read(&mut Client::new(vec![node.address()]), &Call::get("/heap")).await?;
+            let sample = Sample::take(pid, &node.options().dir, heap, orders);
             let sample = sample.with_context(|| format!("measure {name}"))?;
             let used = sample.used.map(|used| used.to_string()).join(",");
             writeln!(file, "{name},{seconds},{orders},{used}")?;

@@ -24,6 +24,8 @@ impl Bound {
     fn of(resource: Resource, segment_bytes: u64) -> Self {
         let (per_order, once) = match resource {
             // The filters of the index; once the ids of the sessions, and caches.
+            Resource::HeapBytes => (32.0, 4 * MIB + 2 * segment_bytes),
+            // The heap, and what the allocator keeps of its peaks.
             Resource::MemoryBytes => (32.0, 16 * MIB),
             Resource::Threads => (0.0, 8),
             // Up to 64 segments stay open, and customers move between the nodes.

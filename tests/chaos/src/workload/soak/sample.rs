@@ -11,6 +11,8 @@ use anyhow::{Context, Result};
 pub(super) enum Resource {
     /// Resident or swapped, without mapped files.
     MemoryBytes,
+    /// Allocated by Rust code, and not freed.
+    HeapBytes,
     Threads,
     Descriptors,
     /// Segments, and their summaries.
@@ -23,8 +25,9 @@ pub(super) enum Resource {
 }
 
 impl Resource {
-    pub(super) const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::MemoryBytes,
+        Self::HeapBytes,
         Self::Threads,
         Self::Descriptors,
         Self::HistoryFiles,
@@ -37,6 +40,7 @@ impl Resource {
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::MemoryBytes => "memory bytes",
+            Self::HeapBytes => "heap bytes",
             Self::Threads => "threads",
             Self::Descriptors => "descriptors",
             Self::HistoryFiles => "history files",
@@ -58,7 +62,7 @@ pub(super) struct Sample {
 
 impl Sample {
     /// Measures the process `pid`, whose data directory is `dir`.
-    pub(super) fn take(pid: u32, dir: &Path, orders: u32) -> Result<Self> {
+    pub(super) fn take(pid: u32, dir: &Path, heap_bytes: u64, orders: u32) -> Result<Self> {
         let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
         let field = |name: &str| {
             let rest = status.lines().find_map(|line| line.strip_prefix(name));
@@ -67,6 +71,7 @@ impl Sample {
         };
         let mut sample = Self { orders, ..Self::default() };
         sample.add(Resource::MemoryBytes, (field("RssAnon:")? + field("VmSwap:")?) << 10);
+        sample.add(Resource::HeapBytes, heap_bytes);
         sample.add(Resource::Threads, field("Threads:")?);
         sample.add(Resource::Descriptors, fs::read_dir(format!("/proc/{pid}/fd"))?.count() as u64);
         sample.add_files(dir, Resource::OtherFiles, Resource::OtherBytes)?;
