@@ -65,25 +65,30 @@ impl MissCheck {
         }
     }
 
-    /// As [`selected_page`](Self::selected_page). A certain miss is also a finding, since no state of a subscriber
-    /// shows it. The names of compacted events are gone, so those prove nothing.
+    /// As [`selected_page`](Self::selected_page). A miss is also a finding, since no state of a subscriber shows it.
+    /// The names of compacted events are gone, so those count only if they `may_be_own`.
     pub(crate) async fn subscribed_page(
         &mut self,
         node: &NodeContext,
         range: (Offset, Offset),
         wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
+        may_be_own: impl Future<Output = bool>,
     ) {
-        if self.selected_page(&*node.journal, range, None, wants).await
-            && matches!(node.journal.has_forgotten(range, &|_| false).await, Ok(false))
-        {
-            let name = self.reader.name;
-            let text = format!(
-                "subscriber `{name}` has missed events that were forgotten before it read them; check its work for \
-                 the ended streams, and choose a longer `ended`"
-            );
-            let finding = Finding::new("subscriber-missed-events", text).with("subscriber", name);
-            node.incidents.report(finding, node.host.now());
+        if !self.selected_page(&*node.journal, range, None, wants).await {
+            return;
         }
+        let has = match node.journal.has_forgotten(range, &|_| false).await {
+            Ok(false) => "has",
+            Ok(true) if may_be_own.await => "may have",
+            _ => return,
+        };
+        let name = self.reader.name;
+        let text = format!(
+            "subscriber `{name}` {has} missed events that were forgotten before it read them; check its work for the \
+             ended streams, and choose a longer `ended`"
+        );
+        let finding = Finding::new("subscriber-missed-events", text).with("subscriber", name);
+        node.incidents.report(finding, node.host.now());
     }
 
     /// Reports a miss if the page `(after, upto]` lacks a forgotten event for which `wants` is true. All such events

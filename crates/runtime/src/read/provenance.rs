@@ -22,7 +22,7 @@ use catga_journal::failpoints::Failpoint;
 use catga_journal::{Filter, Journal};
 use parking_lot::Mutex;
 
-use self::forgotten::ForgottenEvents;
+pub(crate) use self::forgotten::ForgottenEvents;
 pub(crate) use self::proof::Proof;
 use self::samples::{Reader, Samples};
 pub(crate) use self::statements::StatementDigest;

@@ -8,6 +8,7 @@
 //! [recorder](recording) for the cursor and the [dead letters](dead_letter_queue), which are records of the journal, and
 //! the [retries] of failed events.
 
+mod added_events;
 mod attempt;
 mod beginning;
 mod bridges;
@@ -82,6 +83,7 @@ use self::owner::Owner;
 use self::ownerless::ForeignCursors;
 use self::ownerless_files::OwnerlessFiles;
 use self::pause::Skip;
+use crate::base::race::unless;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::command::Commands;
 use crate::command::views::Views;
@@ -113,6 +115,8 @@ pub(crate) struct Subscriptions {
 pub(crate) struct Subscription {
     name: &'static str,
     events: &'static [&'static str],
+    /// The categories of their streams; empty if they are unknown.
+    categories: &'static [&'static str],
     each: Each,
     from: StartFrom,
     on_failure: OnFailure,
@@ -150,6 +154,7 @@ impl Subscription {
         let events = <H::Event as Event>::NAMES;
         let (from, on_failure, attempt_timeout) = (H::FROM, H::ON_FAILURE, H::ATTEMPT_TIMEOUT);
         Self {
+            categories: <H::Event as Event>::CATEGORIES,
             from,
             on_failure,
             attempt_timeout,
@@ -167,6 +172,7 @@ impl Subscription {
         Self {
             name,
             events,
+            categories: &[],
             each,
             from: StartFrom::Now,
             on_failure: OnFailure::Park,
@@ -191,7 +197,10 @@ impl Subscription {
     async fn run(self: Arc<Self>, commands: Arc<Commands>, now: Offset) {
         let _ended = EndedGuard(&self);
         match self.each {
-            Each::Cluster => Owner::run(self.clone(), commands, now).await,
+            Each::Cluster => {
+                let watch = Box::pin(added_events::watch(&self, &commands.node, now));
+                unless(watch, Owner::run(self.clone(), commands.clone(), now)).await;
+            }
             // `Each` is non-exhaustive, but core and runtime have the same version.
             _ => NodeSubscriber::run(&self, &commands, now).await,
         }

@@ -3,6 +3,7 @@
 mod changed_events;
 mod golden;
 mod keys;
+mod node_handovers;
 mod renames;
 mod rollbacks;
 

@@ -7,12 +7,12 @@ use crate::base::race::yield_now;
 /// The number of marks per read.
 const PAGE: usize = 256;
 
-/// Finds out whether events of a view are forgotten.
+/// Finds out whether events of a view or a subscriber are forgotten.
 ///
 /// The journal counts each compacted event as wanted, since its name is gone, and each ended saga leaves such events.
-/// So a stream in one of the view's categories must have a mark too.
+/// So a stream in one of the reader's categories must have a mark too.
 #[derive(Debug)]
-pub(super) struct ForgottenEvents {
+pub(crate) struct ForgottenEvents {
     /// The key of the marks of each category, up to the key of the stream. Empty if the categories are unknown.
     prefixes: Vec<String>,
     /// A range without a mark, which ends at the journal's `forgotten_upto` of that time. Its pages need no search.
@@ -20,7 +20,7 @@ pub(super) struct ForgottenEvents {
 }
 
 impl ForgottenEvents {
-    pub(super) fn of(categories: &[&str]) -> Self {
+    pub(crate) fn of(categories: &[&str]) -> Self {
         let prefix = |category: &&str| {
             let stream = StreamName::from_stored(StreamName::new(category, "").category());
             KeptFrom::key(&stream).as_str().to_owned()
@@ -35,7 +35,7 @@ impl ForgottenEvents {
     }
 
     /// True if `wants` accepts a forgotten event in `range`.
-    pub(super) async fn any(
+    pub(crate) async fn any(
         &self,
         journal: &dyn Journal,
         range: (Offset, Offset),

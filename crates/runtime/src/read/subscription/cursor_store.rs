@@ -13,8 +13,10 @@ use bytes::{Buf, BufMut, Bytes};
 use catga_core::{Offset, payload_hash};
 use catga_host::Files;
 use catga_journal::segment::{FileKind, SlotFile, read_whole, write_whole};
+use prost::Message;
 
 use super::cursor::Cursor;
+use super::former_names::FormerNames;
 use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout};
 
 const EXTENSION: &str = ".cursor";
@@ -30,7 +32,10 @@ const LAYOUT: u32 = 1;
 pub struct CursorStore {
     cursors: NamedFiles,
     /// The incarnation in which each subscriber has had a cursor, which tells a lost file from a new subscriber.
+    /// The position of the file is the offset after which the subscriber began.
     known: NamedFiles,
+    /// The former names of each successor. The position of the file is the incarnation.
+    former: NamedFiles,
 }
 
 /// Identifies the subscriber and the journal of a cursor.
@@ -54,23 +59,48 @@ impl CursorStore {
     pub fn new(files: Arc<dyn Files>, dir: impl Into<PathBuf>) -> Self {
         let dir: PathBuf = dir.into();
         let known = NamedFiles::new(files.clone(), dir.with_extension("known"), ".known");
-        Self { cursors: NamedFiles::new(files, dir, EXTENSION), known }
+        let former = NamedFiles::new(files.clone(), dir.with_extension("known"), ".former");
+        Self { cursors: NamedFiles::new(files, dir, EXTENSION), known, former }
     }
 
-    /// True if `key` has had a cursor. Blocks.
-    pub(super) fn knows(&self, key: CursorKey) -> bool {
-        let found =
-            read_whole(&*self.known.files, &self.known.path(key.subscriber), FileKind::Cursor);
-        matches!(found, Ok(Some((_, it))) if *it == key.incarnation.to_le_bytes())
+    /// The offset after which `key` began, or zero if that is unknown. None if it has had no cursor. Blocks.
+    pub(super) fn began(&self, key: CursorKey) -> Option<Offset> {
+        let path = self.known.path(key.subscriber);
+        let (began, incarnation) =
+            read_whole(&*self.known.files, &path, FileKind::Cursor).ok()??;
+        (*incarnation == key.incarnation.to_le_bytes()).then_some(Offset(began))
     }
 
     /// Notes that `key` has a durable cursor. Blocks.
-    pub(super) async fn remember(&self, key: CursorKey) -> Result<(), WriteError> {
-        if !self.knows(key) {
+    pub(super) async fn remember(&self, key: CursorKey, began: Offset) -> Result<(), WriteError> {
+        if self.began(key).is_none() {
             self.known.create_dir().await?;
             let (path, content) = (self.known.path(key.subscriber), key.incarnation.to_le_bytes());
-            write_whole(&*self.known.files, &path, FileKind::Cursor, 0, &content).await?;
+            write_whole(&*self.known.files, &path, FileKind::Cursor, began.0, &content).await?;
         }
+        Ok(())
+    }
+
+    /// Empty unless a cursor was handed over to `subscriber` in this `incarnation`. Blocks.
+    pub(super) fn former_names(&self, subscriber: &str, incarnation: u64) -> FormerNames {
+        let read = read_whole(&*self.former.files, &self.former.path(subscriber), FileKind::Cursor);
+        let found = read.unwrap_or_else(|error| {
+            tracing::warn!(subscriber, %error, "events that were handed over get the keys of the new name");
+            None
+        });
+        let own = found.filter(|(of, _)| *of == incarnation);
+        own.and_then(|(_, names)| FormerNames::decode(names).ok()).unwrap_or_default()
+    }
+
+    /// The `names` are durable when this returns. Blocks.
+    pub(super) async fn write_former_names(
+        &self,
+        key: CursorKey,
+        names: &FormerNames,
+    ) -> Result<(), WriteError> {
+        self.former.create_dir().await?;
+        let (path, names) = (self.former.path(key.subscriber), names.encode_to_vec());
+        write_whole(&*self.former.files, &path, FileKind::Cursor, key.incarnation, &names).await?;
         Ok(())
     }
 
@@ -132,6 +162,7 @@ impl CursorStore {
         if !is_handed_over {
             remove(&self.known.path(subscriber))?;
         }
+        remove(&self.former.path(subscriber))?;
         remove(path)
     }
 

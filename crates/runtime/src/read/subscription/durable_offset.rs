@@ -28,7 +28,7 @@ impl Subscription {
             })
         } else {
             match self.node_cursor.get() {
-                Some(stored) => stored.synced().await,
+                Some(stored) => stored.synced(needed).await,
                 None => Some(Cursor::at(self.status.lock().cursor)),
             }
         };

@@ -77,6 +77,15 @@ impl EventNames {
             || self.former.get(name).is_some_and(|upto| event.meta.position.offset.0 <= *upto)
     }
 
+    /// True if the subscriber is known not to take the event `name` now.
+    pub(super) fn lacks(&self, name: &str) -> bool {
+        !self.current.is_empty() && !self.current.iter().any(|it| it == name)
+    }
+
+    pub(super) fn has_dropped(&self, name: &str) -> bool {
+        self.former.contains_key(name)
+    }
+
     pub(super) fn takes_any(&self, events: &[&str]) -> bool {
         self.current.iter().chain(self.former.keys()).any(|it| events.contains(&it.as_str()))
     }

@@ -13,6 +13,7 @@ use super::records::{RecordKeys, unreadable};
 use crate::command::commit::Writes;
 
 /// The content of the record, which a handover or a [turn](super::turns) writes. Earlier builds neither read nor write it.
+/// With `each = "node"` it is in a [file](super::cursor_store).
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct FormerNames {
     /// The first one that contains an event counts.

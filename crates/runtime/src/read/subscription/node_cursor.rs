@@ -1,15 +1,16 @@
 use std::mem;
 use std::sync::Arc;
 
-use catga_core::Offset;
+use catga_core::{Offset, RecordedEvent};
 use catga_journal::Journal;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, Notify};
 
-use super::cursor::Cursor;
+use super::cursor::{Cursor, ProcessedRange};
 use super::cursor_store::{CursorFile, CursorKey, CursorStore};
+use super::former_names::FormerNames;
 use crate::Finding;
-use crate::base::named_files::ReadError;
+use crate::base::named_files::{ReadError, WriteError};
 use crate::base::stamp::{has_history, stamp};
 
 /// The maximum number of effects without a matching event before the cursor is written. The next start rereads them.
@@ -37,6 +38,7 @@ struct CursorState {
     error: Option<String>,
     /// True if a handover has set the cursor, until the subscriber continues there.
     is_inherited: bool,
+    former_names: FormerNames,
 }
 
 #[derive(Debug, Default)]
@@ -69,7 +71,7 @@ impl NodeCursor {
                 state = FileState { file: Some(file), written: Some(cursor), synced: Some(cursor) };
                 Some(cursor)
             }
-            Ok(None) if store.knows(key) => {
+            Ok(None) if store.began(key).is_some() => {
                 error = Some(format!(
                     "{} is missing; if it was handed over, hand the successor back",
                     store.path(key).display()
@@ -94,11 +96,13 @@ impl NodeCursor {
             notified: cursor.unwrap_or_default().upto,
             error,
             is_inherited: false,
+            former_names: store.former_names(subscriber, key.incarnation),
         };
+        let began = cursor.filter(|_| state.file.is_none()).unwrap_or_default().upto;
         let (current, file) = (Mutex::new(current), AsyncMutex::new(state));
         let this = Self { store, journal, key, current, file, moved };
         if this.save(true).await
-            && let Err(error) = this.store.remember(key).await
+            && let Err(error) = this.store.remember(key, began).await
         {
             tracing::warn!(subscriber, %error, "cannot note that the subscriber has a cursor; the next start tries again");
         }
@@ -113,8 +117,15 @@ impl NodeCursor {
     }
 
     /// The cursor with which the next start begins; none if it is not on disk.
-    pub(super) async fn synced(&self) -> Option<Cursor> {
-        self.file.lock().await.synced
+    ///
+    /// It is written again if it is before the offset up to which events are `to_forget`. Otherwise the next start could
+    /// not tell whether the subscriber has missed them.
+    pub(super) async fn synced(&self, to_forget: Offset) -> Option<Cursor> {
+        let synced = self.file.lock().await.synced;
+        if synced.is_some_and(|it| it.upto < to_forget) {
+            self.moved.notify_one();
+        }
+        synced
     }
 
     /// Moves the cursor past a processed event. False if a handover has set it meanwhile.
@@ -129,11 +140,31 @@ impl NodeCursor {
         true
     }
 
-    /// Sets the cursor to that of a predecessor.
-    pub(super) fn inherit(&self, cursor: Cursor) {
+    /// Sets the cursor to that of `predecessor`, whose name stays in the keys of the events that only it may have
+    /// attempted. Blocks.
+    pub(super) async fn inherit(
+        &self,
+        predecessor: &str,
+        cursor: Cursor,
+    ) -> Result<(), WriteError> {
+        let until = match self.get() {
+            Ok(_) => self.store.began(self.key).unwrap_or_default(),
+            // It has paused since a rollback.
+            Err(_) => self.journal.applied().get(),
+        };
+        let mut names = self.current.lock().former_names.clone();
+        names.append(self.store.former_names(predecessor, self.key.incarnation));
+        names.add(predecessor, ProcessedRange { after: cursor.upto, end: Cursor::at(until) });
+        self.store.write_former_names(self.key, &names).await?;
         let mut current = self.current.lock();
-        (current.cursor, current.notified, current.is_inherited) =
-            (Some(cursor), cursor.upto, true);
+        (current.cursor, current.notified) = (Some(cursor), cursor.upto);
+        (current.is_inherited, current.former_names) = (true, names);
+        Ok(())
+    }
+
+    /// None unless a handover has brought `event`.
+    pub(super) fn former_name_of(&self, event: &RecordedEvent) -> Option<&'static str> {
+        self.current.lock().former_names.name_of(event)
     }
 
     /// The cursor that a handover has set since the last call.

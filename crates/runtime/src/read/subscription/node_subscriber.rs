@@ -14,6 +14,7 @@ use crate::base::retry_after;
 use crate::base::supervisor::{BACKOFF, Outage, Work};
 use crate::command::Commands;
 use crate::read::projector::is_retried_read;
+use crate::read::provenance::ForgottenEvents;
 
 /// The node drains, or the journal has closed.
 struct Stopped;
@@ -39,6 +40,7 @@ impl<'a> NodeSubscriber<'a> {
         let mut cursor = self.first_cursor(now).await?;
         let filter = Filter::Names(subscription.events);
         let mut check = commands.node.misses.check_of("subscriber", subscription.name);
+        let forgotten = ForgottenEvents::of(subscription.categories);
         'pages: loop {
             cursor = stored.and_then(|stored| stored.take_inherited()).unwrap_or(cursor);
             subscription.set(|status| status.cursor = cursor.upto);
@@ -60,11 +62,19 @@ impl<'a> NodeSubscriber<'a> {
                     let wants = |event: &RecordedEvent| {
                         filter.wants(&event.name) && !cursor.is_past(EventPosition::of(event))
                     };
-                    check.subscribed_page(&commands.node, (cursor.upto, page.upto), &wants).await;
+                    let range = (cursor.upto, page.upto);
+                    let may_be_own =
+                        async { forgotten.any(journal, range, &wants).await.unwrap_or(false) };
+                    check.subscribed_page(&commands.node, range, &wants, may_be_own).await;
                     for event in &page.events {
                         let position = EventPosition::of(event);
                         if cursor.is_past(position) {
                             continue;
+                        }
+                        // The effects before it may be forgotten during a pause.
+                        let before = Cursor::after(position).upto;
+                        if let Some(stored) = stored.filter(|_| before > cursor.upto) {
+                            stored.skip_to(before);
                         }
                         self.deliver_or_pause(event).await?;
                         work.advanced();
@@ -121,12 +131,13 @@ impl<'a> NodeSubscriber<'a> {
         let SubscriptionTarget::Subscriber(target) = &subscription.target else {
             unreachable!("a bridge has one owner in the cluster")
         };
+        let name = subscription.node_cursor.get().and_then(|it| it.former_name_of(event));
+        let origin = (name.unwrap_or(subscription.name), subscription.origin(event));
         let mut attempt = 1;
         loop {
             if subscription.draining.get() >= SIGNALLED {
                 return Err(Stopped);
             }
-            let origin = (subscription.name, subscription.origin(event));
             let delivery = target.deliver(event, origin, attempt, None);
             let delivered = match commands.node.supervisor.is_held() {
                 true => Err(DeliveryError::Permanent(SubscriberError::new(HELD))),

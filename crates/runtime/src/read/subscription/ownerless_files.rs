@@ -63,7 +63,8 @@ impl OwnerlessFiles {
         {
             let read = self.store.read(&path, name, incarnation);
             let cursor = read.map_err(|why| format!("cannot use {}: {why}", path.display()))?;
-            stored.inherit(cursor.ok_or_else(|| format!("{} is missing", path.display()))?);
+            let cursor = cursor.ok_or_else(|| format!("{} is missing", path.display()))?;
+            stored.inherit(name, cursor).await.map_err(|why| why.to_string())?;
             successor.resumed.notify_one();
             if !stored.save(true).await {
                 return Err(format!(

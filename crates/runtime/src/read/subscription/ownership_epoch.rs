@@ -213,7 +213,9 @@ impl<'o> OwnershipEpoch<'o> {
         let wants = |event: &RecordedEvent| {
             filter.wants(&event.name) && !cursor.is_past(EventPosition::of(event))
         };
-        self.miss_check.subscribed_page(&commands.node, (cursor.upto, page.upto), &wants).await;
+        // A cursor in the journal holds forgetting up, but may stay behind the compacted events of others.
+        let range = (cursor.upto, page.upto);
+        self.miss_check.subscribed_page(&commands.node, range, &wants, async { false }).await;
         if let SubscriptionTarget::Outbox(outbox) = target
             && !Box::pin(self.publishing.publish_page(&mut self.recorder, outbox, &page.events))
                 .await?

@@ -149,3 +149,45 @@ fn a_projection_is_not_counted_for_compacted_events_of_other_categories() {
         assert!(!counted.contains("projection"), "{counted}");
     });
 }
+
+#[test]
+fn compacted_events_are_a_finding_only_for_a_subscriber_that_was_left_out() {
+    struct Display;
+
+    #[service]
+    impl Display {
+        #[subscriber(name = "display", each = "node", from = "now")]
+        async fn display(&self, _event: &Carried) -> Result<(), String> {
+            Ok(())
+        }
+    }
+
+    for is_left_out in [false, true] {
+        run(1, async move |host| {
+            let mut app = app(&host).await;
+            app.power_cut().await;
+            let start = async |has_display: bool| {
+                let builder = app.builder().limits(compacting_often()).data_dir(small_segments());
+                let builder = if has_display { builder.service(|_| Display) } else { builder };
+                builder.start().await.expect("it starts")
+            };
+            let node = start(true).await;
+            change(&node, 2, &[Create]).await.expect("created");
+            host.sleep(MINUTE).await;
+            host.power_cut().await;
+            let node = start(!is_left_out).await;
+            change(&node, 1, &[Create, Fill(100), Fill(100), Fill(100), End]).await.expect("ended");
+            change(&node, 2, &[Fill(100), Fill(100)]).await.expect("filled");
+            host.sleep(10 * MINUTE).await;
+            assert!(has_compacted_segment(&host));
+            host.power_cut().await;
+            let node = start(true).await;
+            host.sleep(SECOND).await;
+            let findings = node.health().findings;
+            assert_eq!(
+                findings.iter().any(|it| it.code == "subscriber-missed-events"),
+                is_left_out
+            );
+        });
+    }
+}

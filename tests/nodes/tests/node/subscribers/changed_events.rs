@@ -6,6 +6,7 @@ use catga::bridges::{MemoryBroker, Outbox};
 use catga::prelude::*;
 use catga::{Builder, Limits};
 use catga_tests::shop::{DeliveryProbe, OrderItem, Ordered, Shipped, parcels};
+use catga_tests::{NAMES, TestCluster};
 
 const MOMENT: Duration = Duration::from_secs(5);
 
@@ -68,4 +69,35 @@ fn unpublished_events_of_the_former_type_become_dead_letters() {
         let letters = run(with(outbox()), &[4]).await.dead_letters("ship").await.expect("listed");
         assert_eq!(Vec::from_iter(letters.iter().map(|it| it.parked)), [1]);
     });
+}
+
+#[test]
+fn event_that_an_owner_of_the_former_release_passes_over_is_a_finding() {
+    // An order follows each election. Only the node 1 publishes orders.
+    let cases: [(&[usize], bool); 4] =
+        [(&[1], false), (&[1, 0], false), (&[0], true), (&[1, 0, 1], true)];
+    for (leaders, is_reported) in cases {
+        catga_testkit::run(3, async move |host| {
+            let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
+            let outbox = || Outbox::new("out", MemoryBroker::new().topic("out")).event::<Shipped>();
+            let start = |it, outbox| {
+                cluster.start(it, parcels(&probe, NAMES[it], &["ship"]).publish(outbox))
+            };
+            let older = start(0, outbox()).await;
+            let order = async |number| {
+                older.send(OrderItem { parcel: "a".to_owned(), number }).await.expect("ordered");
+                older.host().sleep(MOMENT).await;
+            };
+            order(1).await;
+            let newer = start(1, outbox().event::<Ordered>()).await;
+            for (&leader, number) in leaders.iter().zip(2..) {
+                cluster.log().elect(Some(leader));
+                newer.host().sleep(MOMENT).await;
+                order(number).await;
+            }
+            let findings = newer.health().findings;
+            let is_found = findings.iter().any(|it| it.code == "events-passed-over");
+            assert_eq!(is_found, is_reported, "{leaders:?}: {findings:?}");
+        });
+    }
 }
