@@ -8,3 +8,4 @@ pub(crate) mod forwarded_prefix;
 pub(crate) mod invalid;
 pub(crate) mod message;
 pub(crate) mod params;
+pub(crate) mod query_string;

@@ -12,6 +12,7 @@ use super::AdminState;
 use super::request::AdminRequest;
 use crate::openapi::document::{BuiltIn, QueryParam};
 use crate::openapi::schema::named;
+use crate::request::query_string::not_utf8;
 use crate::response::problem::Problem;
 
 /// The OpenAPI description and the handler of each route.
@@ -61,6 +62,9 @@ async fn erase(Path(person): Path<String>, uri: Uri, request: AdminRequest) -> R
     let mut params = form_urlencoded::parse(query.as_bytes());
     let reason = params.find(|(name, _)| name == "reason").map(|(_, reason)| reason);
     let erased = match reason.filter(|reason| !reason.trim().is_empty()) {
+        Some(_) if not_utf8(query).any(|name| name == "reason") => {
+            Err(Fault::invalid("the reason is not percent-encoded UTF-8"))
+        }
         Some(reason) => request.node.erase_person(&person, &reason).await,
         None => Err(Fault::invalid("give the reason for the journal: `?reason=…`")),
     };

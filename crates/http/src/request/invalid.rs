@@ -31,6 +31,12 @@ impl Invalid {
         Self::field(field, "is taken from the credential; leave it out")
     }
 
+    /// The error for a parameter of the query string in another encoding.
+    #[cold]
+    pub(crate) fn not_utf8(field: &str) -> Self {
+        Self::field(field, "is not percent-encoded UTF-8")
+    }
+
     #[cold]
     pub(crate) fn body(detail: impl Into<String>) -> Self {
         Self { header: None, field: None, detail: detail.into() }

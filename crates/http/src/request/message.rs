@@ -51,7 +51,9 @@ pub(crate) fn read<M: Message>(
     match attempt::<M>(body, params, &found, None) {
         Ok(message) => {
             // Libraries and advertisers add parameters to a URL: unknown ones are no error.
-            if !params.is_query {
+            if params.is_query {
+                params.reject_not_utf8(&found.into_inner(), invalid);
+            } else {
                 invalid.append(&mut found.into_inner());
             }
             if invalid.is_empty() {

@@ -5,6 +5,7 @@ mod fuzz;
 pub(crate) mod param_value;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use catga_host::without_mark;
 use serde_json::Value;
@@ -12,6 +13,7 @@ use serde_json::Value;
 use self::param_value::{Param, ParamValue};
 use crate::request::invalid::Invalid;
 use crate::request::message::json_with_params::is_same;
+use crate::request::query_string::not_utf8;
 use crate::routes::fields::Fields;
 
 /// The parameters of a request, from the path and the query string.
@@ -23,6 +25,8 @@ pub(crate) struct Params<'a> {
     pub(crate) is_query: bool,
     /// The names of the fields that the server filled from the credential.
     filled: Vec<&'a str>,
+    /// The query string, if it may have a parameter that is not UTF-8.
+    doubtful: Option<&'a str>,
 }
 
 impl<'a> Params<'a> {
@@ -38,6 +42,8 @@ impl<'a> Params<'a> {
         for (name, text) in form_urlencoded::parse(query.as_bytes()) {
             given.push((fields.list_name(&name).map_or(name, Cow::Borrowed), text));
         }
+        let is_replaced = |text: &str| text.contains(char::REPLACEMENT_CHARACTER);
+        let is_doubtful = given.iter().any(|(name, text)| is_replaced(name) || is_replaced(text));
         given.sort_by(|(name, _), (other, _)| name.cmp(other));
         given.dedup_by(|(name, text), (known, first)| {
             if name != known || !fields.is_single(name) {
@@ -49,12 +55,18 @@ impl<'a> Params<'a> {
             }
             true
         });
-        Self { fields, given, is_query: true, filled: Vec::new() }
+        Self {
+            fields,
+            given,
+            is_query: true,
+            filled: Vec::new(),
+            doubtful: is_doubtful.then_some(query),
+        }
     }
 
     /// The parameters of a command, which are all in the path.
     pub(crate) fn of_command(fields: &'a Fields, given: Vec<Param<'a>>) -> Self {
-        Self { fields, given, is_query: false, filled: Vec::new() }
+        Self { fields, given, is_query: false, filled: Vec::new(), doubtful: None }
     }
 
     /// Adds an error for each field of a command in `query`, unless the path or the body has the same value.
@@ -79,6 +91,19 @@ impl<'a> Params<'a> {
             true => Invalid::filled(name),
             false => Invalid::field(name, why),
         }));
+    }
+
+    /// Adds an error for each parameter that is not UTF-8 and that the message has read. `ignored` names those that
+    /// serde has skipped, since the schema lacks aliases.
+    pub(crate) fn reject_not_utf8(&self, ignored: &[Invalid], invalid: &mut Vec<Invalid>) {
+        let Some(query) = self.doubtful else { return };
+        let ignored: BTreeSet<_> = ignored.iter().filter_map(|it| it.field.as_deref()).collect();
+        for name in not_utf8(query).collect::<BTreeSet<_>>() {
+            let name = self.fields.list_name(&name).unwrap_or(&name);
+            if self.fields.takes(name) || !(self.has_flattened() || ignored.contains(name)) {
+                invalid.push(Invalid::not_utf8(name));
+            }
+        }
     }
 
     /// Sets a server-filled field. Adds an error to `invalid` if the client also sent it.

@@ -168,6 +168,7 @@ async fn an_aggregate_is_shown_as_it_was() {
         ("/streams/order/7".to_owned(), 404, "there is no stream `order/7`"),
         ("/streams/cart/7/state".to_owned(), 404, "has named order"),
         ("/events?nam=a".to_owned(), 400, "nam: is unknown: the parameters here are stream, name"),
+        ("/events?tag=sku/%FC".to_owned(), 400, "tag: is not percent-encoded UTF-8"),
         ("/events?limit=1001".to_owned(), 400, "limit: expected a number from 1 to 1000"),
         ("/events?limit=5&limit=6".to_owned(), 400, "limit: is given twice"),
         ("/events?since=monday".to_owned(), 400, "since: `monday` is not a time"),

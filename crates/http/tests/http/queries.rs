@@ -209,6 +209,20 @@ async fn a_list_has_a_parameter_for_each_item() {
 }
 
 #[tokio::test]
+async fn a_parameter_that_is_read_must_be_utf8() {
+    let wares = wares().await;
+    for (path, status) in [
+        ("wares?tag=M%FCller", 400),
+        ("wares?tag[]=a&tag[]=%F6", 400),
+        ("sorted?by=name&prefix=%FC", 400),
+        ("wares?tag=M%C3%BCller&tag=%EF%BF%BD&utm=%FC&%FC", 200),
+        ("sorted?utm=%FC", 200),
+    ] {
+        assert_eq!(wares.send(&format!("GET /{path}"), &[], "").await.status, status, "{path}");
+    }
+}
+
+#[tokio::test]
 async fn a_list_has_items_of_any_type() {
     let wares = wares().await;
     let id = "01a29fef-4d1e-70c3-93b9-d2b986acb2a6";

@@ -4,6 +4,7 @@ use catga_runtime::{At, HistoryCursor};
 
 use super::{NextPage, Rejection};
 use crate::request::invalid::Invalid;
+use crate::request::query_string::not_utf8;
 
 /// The query string of a request. Unknown parameters are rejected, since ignoring a misspelled filter would silently
 /// change the result.
@@ -11,6 +12,8 @@ use crate::request::invalid::Invalid;
 pub(crate) struct Parameters {
     /// An empty value counts as absent, since forms send empty values.
     given: Vec<(String, String)>,
+    /// The names of the parameters that are not UTF-8.
+    not_utf8: Vec<String>,
     /// The parameter names that the route accepts.
     known: Vec<&'static str>,
     invalid: Vec<Invalid>,
@@ -30,7 +33,8 @@ impl Parameters {
         let query = request.uri.query().unwrap_or_default();
         let given = form_urlencoded::parse(query.as_bytes());
         let given = given.map(|(name, value)| (name.into_owned(), trim(&value).to_owned()));
-        Self { given: given.collect(), known: Vec::new(), invalid: Vec::new() }
+        let not_utf8 = not_utf8(query).map(String::from).collect();
+        Self { given: given.collect(), not_utf8, known: Vec::new(), invalid: Vec::new() }
     }
 
     /// Returns the invalid values. Ignores unknown parameters, as query routes do.
@@ -41,6 +45,9 @@ impl Parameters {
     /// All values of a parameter.
     pub(super) fn texts(&mut self, name: &'static str) -> Vec<String> {
         self.known.push(name);
+        if self.not_utf8.iter().any(|given| given == name) {
+            self.invalid.push(Invalid::not_utf8(name));
+        }
         let given = self.given.iter().filter(|(given, value)| given == name && !value.is_empty());
         given.map(|(_, value)| value.clone()).collect()
     }

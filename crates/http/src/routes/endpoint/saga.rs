@@ -11,6 +11,7 @@ use super::{AnswerRoute, CallError, Endpoint};
 use crate::request::call_headers::CallHeaders;
 use crate::request::dispatch::{Dispatch, SendCommand};
 use crate::request::invalid::Invalid;
+use crate::request::query_string::not_utf8;
 use crate::response::saga_accepted::accepted;
 
 impl<M: Command> Endpoint<M> {
@@ -68,7 +69,9 @@ impl<M: Command> Endpoint<M> {
 /// Returns the key in the query string, or all errors of the request.
 fn read_key(parts: &Parts, headers: &mut CallHeaders) -> Result<String, Vec<Invalid>> {
     let mut invalid = std::mem::take(&mut headers.invalid);
-    let mut params = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
+    let query = parts.uri.query().unwrap_or_default();
+    invalid.extend(not_utf8(query).find(|name| name == "key").map(|name| Invalid::not_utf8(&name)));
+    let mut params = form_urlencoded::parse(query.as_bytes());
     let key = params.find(|(name, key)| name == "key" && !key.is_empty());
     if key.is_none() {
         invalid.push(Invalid::field("key", "is required; use the whole `Location` of the saga"));
