@@ -3,5 +3,6 @@
 pub(crate) mod access;
 pub(crate) mod callers;
 pub(crate) mod layer_probe;
+pub(crate) mod layer_recheck;
 pub(crate) mod principal;
 pub(crate) mod rates;

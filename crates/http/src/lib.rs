@@ -51,6 +51,7 @@ pub use auth::callers::Tokens;
 pub use auth::callers::{
     ApiKeys, ApiKeysError, Authentication, AuthenticationError, Authenticator, Principal,
 };
+pub use auth::layer_recheck::Recheck;
 pub use auth::rates::Rate;
 pub use response::location::path_segment;
 pub use response::page::{Page, Paged};

@@ -203,6 +203,9 @@ impl Routes {
     /// If the layers refuse a request without a credential, only operators see the reasons of `/health`. To find that
     /// out, an unhealthy server without callers sends such a request through them for each route. It reaches no handler.
     ///
+    /// The request of an open stream or a long poll passes the layers again, as a [`Recheck`](crate::Recheck). If they
+    /// refuse it, the response ends.
+    ///
     /// As in axum, a layer must not fail, runs after routing, and has one instance for each route.
     ///
     /// ```

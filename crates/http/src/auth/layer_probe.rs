@@ -16,10 +16,10 @@ use catga_host::{Host, timeout};
 use tower::ServiceExt;
 
 /// The response behind the layers. No layer takes it for a success, and none refuses with it.
-const REACHED: StatusCode = StatusCode::MISDIRECTED_REQUEST;
+pub(super) const REACHED: StatusCode = StatusCode::MISDIRECTED_REQUEST;
 
 /// The sender that layers see. It is reserved for documentation, since a layer may trust local addresses.
-const STRANGER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 1);
+pub(super) const STRANGER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 1);
 
 /// Less than the second that an orchestrator gives its own probe.
 const WAIT: Duration = Duration::from_millis(500);

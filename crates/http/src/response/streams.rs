@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use self::changes::ChangeNotifier;
 use crate::Principal;
 use crate::auth::access::{AccessError, AdmittedClient, Guard, RECHECK_INTERVAL};
+use crate::auth::layer_recheck::Admission;
 use crate::response::sse;
 use crate::server::drain::DrainState;
 
@@ -60,6 +61,8 @@ pub(crate) struct OpenStream {
     client: Option<Client>,
     host: Arc<dyn Host>,
     credential: Option<Arc<(Arc<Guard>, Principal, Parts)>>,
+    /// The request, if it has no caller and has passed layers.
+    behind_layers: Option<Box<Parts>>,
     /// Ready when the server drains or the credential has ended.
     ended: BoxFuture<'static, ()>,
 }
@@ -92,6 +95,8 @@ impl StreamLimiter {
         self.open.lock().add(client.as_ref()).map_err(AccessError::TooManyStreams)?;
         let (drain, host) = (self.drain.clone(), Arc::clone(&guard.access.host));
         let credential = caller.map(|it| Arc::new((Arc::clone(guard), it, request.clone())));
+        let is_behind_layers = credential.is_none() && Admission::of(request).is_some();
+        let behind_layers = is_behind_layers.then(|| Box::new(request.clone()));
         let watched = credential.clone();
         let ended = Box::pin(async move {
             let Some((guard, caller, request)) = watched.as_deref() else {
@@ -102,7 +107,7 @@ impl StreamLimiter {
                 () = Box::pin(guard.credential_ended(caller.clone(), request, RECHECK_INTERVAL)) => {}
             }
         });
-        Ok(OpenStream { streams: Arc::clone(self), client, host, credential, ended })
+        Ok(OpenStream { streams: Arc::clone(self), client, host, credential, behind_layers, ended })
     }
 }
 
@@ -159,6 +164,12 @@ impl OpenStream {
         if let Some((guard, caller, request)) = credential {
             // It may have been revoked during the wait.
             Box::pin(guard.recheck(caller, request)).await?;
+        }
+        if let Some(request) = self.behind_layers.as_deref()
+            && let Some(admission) = Admission::of(request)
+            && !admission.holds_for(request).await
+        {
+            return None;
         }
         Some(output)
     }

@@ -16,6 +16,7 @@ use super::{ErasedRoute, RouteSettings, Routes, fallback, metrics_page, swagger}
 use crate::admin::{cluster_status, health};
 use crate::auth::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
 use crate::auth::layer_probe::LayerProbe;
+use crate::auth::layer_recheck::LayerRecheck;
 use crate::auth::principal::private_for_principals;
 use crate::openapi::document;
 use crate::openapi::document::BuiltIn;
@@ -177,7 +178,10 @@ impl Assembly {
             let layered = |router: Router| {
                 layers.iter().fold(router.with_state(()), |router, layer| layer(router))
             };
-            regular = layered(regular).layer(from_fn_with_state(outer.clone(), observe_layers));
+            let recheck =
+                LayerRecheck::new(node.host().clone(), settings.principal.clone(), layered);
+            regular = layered(regular)
+                .layer(from_fn_with_state((outer.clone(), recheck), observe_layers));
             probe = (!access.knows_callers).then(|| LayerProbe::new(paths, layered));
         }
         let (health, peers) = (health::router(node, version, settings, access, probe), peers(node));

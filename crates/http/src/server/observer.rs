@@ -19,6 +19,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Unit;
 
 use self::conventions::ServerDurations;
+use crate::auth::layer_recheck::LayerRecheck;
 use crate::response::problem::FAULT_TEXTS;
 use crate::response::reply::{POSITION, is_private, keep_private, set_position};
 
@@ -194,9 +195,9 @@ pub(crate) async fn observe(
 }
 
 /// Records the responses of the program's layers, and keeps those to a caller, and those that a layer may have
-/// authorized, out of shared caches.
+/// authorized, out of shared caches. A lasting response stays subject to the layers.
 pub(crate) async fn observe_layers(
-    State(observer): State<Arc<Observer>>,
+    State((observer, recheck)): State<(Arc<Observer>, Arc<LayerRecheck>)>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -206,6 +207,7 @@ pub(crate) async fn observe_layers(
     let has_credential = ["cookie", "authorization", "x-api-key"]
         .into_iter()
         .any(|it| request.headers().contains_key(it));
+    let (request, admission) = recheck.remember(request);
     let mut response = FAULT_TEXTS.scope(observer.node.fault_texts(), next.run(request)).await;
     let status = response.status();
     let DeferredRecord { metrics, trace, message, was_private } =
@@ -218,7 +220,10 @@ pub(crate) async fn observe_layers(
         keep_private(&mut response);
     }
     metrics.record_status(status, started, trace, message);
-    response
+    match admission {
+        Some(admission) => admission.guard(response),
+        None => response,
+    }
 }
 
 /// A random trace id.

@@ -11,6 +11,7 @@ mod fuzz;
 mod history;
 mod https;
 mod key_times;
+mod layer_sessions;
 mod layers;
 mod logging;
 mod names;

@@ -7,6 +7,7 @@ use catga_core::Fault;
 
 use super::{Access, AccessError, cross_site};
 use crate::auth::callers::Throttle;
+use crate::auth::layer_recheck::Admission;
 use crate::auth::rates::Limit;
 use crate::response::problem::FAULT_TEXTS;
 use crate::{Principal, Problem, Rate};
@@ -162,6 +163,11 @@ impl Guard {
 
     /// What the credential in `request` says now; none unless that is `caller` with all its grants.
     pub(crate) async fn recheck(&self, caller: &Principal, request: &Parts) -> Option<Principal> {
+        let passed = match Admission::of(request) {
+            Some(admission) if !admission.holds_for(request).await => return None,
+            admission => admission.and_then(Admission::passed),
+        };
+        let request = passed.as_deref().unwrap_or(request);
         let now = self.access.callers.as_ref()?.identify(request, &|| Ok(())).await.ok()??;
         let has_grants = caller.grants.iter().all(|grant| now.grants.contains(grant));
         (now.id == caller.id && now.tenant == caller.tenant && has_grants).then_some(now)

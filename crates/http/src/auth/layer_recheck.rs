@@ -1,0 +1,202 @@
+//! Asks the program's tower layers whether they still admit the request of a lasting response.
+//!
+//! A rate limit counts each of these requests, so they are paced by time, not sent for each message.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{ConnectInfo, Request};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HOST, UPGRADE};
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
+use axum::response::Response;
+use axum::{Extension, Router};
+use catga_core::CatchPanic;
+use catga_host::{Host, timeout};
+use futures_util::StreamExt;
+use parking_lot::Mutex;
+use tower::ServiceExt;
+
+use super::access::RECHECK_INTERVAL;
+use super::layer_probe::{REACHED, STRANGER};
+use super::principal::PrincipalReader;
+use crate::response::sse;
+use crate::response::streams::detached;
+
+/// How long the admission by layers lasts if they refuse strangers. Otherwise it lasts for [`RECHECK_INTERVAL`].
+const LEASE: Duration = Duration::from_secs(5);
+
+const WAIT: Duration = Duration::from_secs(5);
+
+/// An extension of the requests by which the server asks the [layers](crate::Routes::layer) whether an open stream may
+/// go on. They reach no handler, and no client can set it.
+///
+/// A layer that counts requests, or that accepts a ticket only once, can let them pass.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Recheck;
+
+/// The layers of a server, with no handler behind them.
+pub(crate) struct LayerRecheck {
+    layers: Router,
+    host: Arc<dyn Host>,
+    principal: Option<PrincipalReader>,
+}
+
+/// The admission of one request by the layers, and an extension of that request.
+pub(crate) struct Admission {
+    server: Arc<LayerRecheck>,
+    /// As it was outside of the layers.
+    request: Parts,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// None until the layers have decided on a stranger.
+    refuses_strangers: Option<bool>,
+    asked_at: Duration,
+    passed_at: Duration,
+    /// The request as the layers last passed it on.
+    passed: Option<Arc<Parts>>,
+    has_ended: bool,
+}
+
+enum Verdict {
+    Passed(Option<Arc<Parts>>),
+    Refused,
+    /// A rate limit, an overload or a failure.
+    Undecided,
+}
+
+impl LayerRecheck {
+    /// `layered` puts the layers around a router.
+    pub(crate) fn new(
+        host: Arc<dyn Host>,
+        principal: Option<PrincipalReader>,
+        layered: impl Fn(Router) -> Router,
+    ) -> Arc<Self> {
+        let reached = async |request: Parts| {
+            (REACHED, [(CACHE_CONTROL, "no-store")], Extension(Arc::new(request)))
+        };
+        // A fallback keeps the matched path and the parameters that the request has.
+        Arc::new(Self { layers: layered(Router::new().fallback(reached)), host, principal })
+    }
+
+    /// Adds an admission to a request whose response may last: a stream, a long poll or a WebSocket.
+    pub(crate) fn remember(self: Arc<Self>, request: Request) -> (Request, Option<Arc<Admission>>) {
+        let headers = request.headers();
+        let may_last = request.method() == Method::GET
+            && (sse::is_accepted(headers)
+                || headers.contains_key("prefer")
+                || headers.contains_key(UPGRADE));
+        if !may_last {
+            return (request, None);
+        }
+        let ((mut parts, body), now) = (request.into_parts(), self.host.now());
+        let state = Mutex::new(State { asked_at: now, passed_at: now, ..State::default() });
+        let admission =
+            Arc::new(Admission { server: self, request: detached(parts.clone()), state });
+        parts.extensions.insert(Arc::clone(&admission));
+        (Request::from_parts(parts, body), Some(admission))
+    }
+
+    async fn ask(&self, mut request: Parts) -> Verdict {
+        request.extensions.insert(Recheck);
+        let call = self.layers.clone().oneshot(Request::from_parts(request, Body::empty()));
+        let Ok(Ok(Ok(mut response))) = timeout(&*self.host, WAIT, CatchPanic::new(call)).await
+        else {
+            return Verdict::Undecided;
+        };
+        match response.status() {
+            REACHED => Verdict::Passed(response.extensions_mut().remove()),
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT => Verdict::Undecided,
+            status if status.is_server_error() => Verdict::Undecided,
+            _ => Verdict::Refused,
+        }
+    }
+}
+
+impl Admission {
+    /// None without layers, or if the response does not last.
+    pub(crate) fn of(request: &Parts) -> Option<&Self> {
+        request.extensions.get::<Arc<Self>>().map(Arc::as_ref)
+    }
+
+    /// The request as the layers last passed it on. They may add the caller to it.
+    pub(crate) fn passed(&self) -> Option<Arc<Parts>> {
+        self.state.lock().passed.clone()
+    }
+
+    /// True if the layers still admit the request, with the principal that it had in `first`.
+    pub(crate) async fn holds_for(&self, first: &Parts) -> bool {
+        self.holds().await
+            && self.server.principal.as_ref().zip(self.passed()).is_none_or(|(principal, now)| {
+                principal.read(&now.headers) == principal.read(&first.headers)
+            })
+    }
+
+    /// Ends server-sent events, whichever route sends them, once the layers refuse the request.
+    pub(crate) fn guard(self: Arc<Self>, response: Response) -> Response {
+        let media_type = response.headers().get(CONTENT_TYPE);
+        if !media_type.is_some_and(|it| it.as_bytes().starts_with(sse::MEDIA_TYPE.as_bytes())) {
+            return response;
+        }
+        response.map(|body| {
+            Body::from_stream(body.into_data_stream().take_while(move |_| {
+                let admission = Arc::clone(&self);
+                async move { admission.holds().await }
+            }))
+        })
+    }
+
+    async fn holds(&self) -> bool {
+        let now = self.server.host.now();
+        let is_due = {
+            let state = self.state.lock();
+            let lease =
+                if state.refuses_strangers == Some(false) { RECHECK_INTERVAL } else { LEASE };
+            !state.has_ended && now >= state.asked_at + lease
+        };
+        if is_due {
+            // Boxed, so that a waiting stream does not hold the memory of a call.
+            Box::pin(self.renew(now)).await;
+        }
+        !self.state.lock().has_ended
+    }
+
+    async fn renew(&self, now: Duration) {
+        let verdict = self.server.ask(self.request.clone()).await;
+        let mut refuses_strangers = self.state.lock().refuses_strangers;
+        if refuses_strangers.is_none() && !matches!(verdict, Verdict::Refused) {
+            refuses_strangers = match self.server.ask(self.as_stranger()).await {
+                Verdict::Refused => Some(true),
+                // The layers are overloaded, so the stranger is tried again.
+                Verdict::Undecided if matches!(verdict, Verdict::Undecided) => None,
+                _ => Some(false),
+            };
+        }
+        let mut state = self.state.lock();
+        (state.asked_at, state.refuses_strangers) = (now, refuses_strangers);
+        match verdict {
+            Verdict::Passed(request) => (state.passed_at, state.passed) = (now, request),
+            Verdict::Refused => state.has_ended = true,
+            // A client must not keep its stream by using up a rate limit in front of the authentication.
+            Verdict::Undecided => {
+                let is_overdue = now >= state.passed_at + RECHECK_INTERVAL;
+                state.has_ended |= is_overdue && refuses_strangers == Some(true);
+            }
+        }
+    }
+
+    /// The request without what may be a credential.
+    fn as_stranger(&self) -> Parts {
+        let mut request = self.request.clone();
+        request.uri = request.uri.path().parse().unwrap_or_default();
+        request.headers =
+            request.headers.remove(HOST).map(|host| (HOST, host)).into_iter().collect();
+        request.extensions.insert(ConnectInfo(STRANGER));
+        request
+    }
+}
