@@ -93,6 +93,9 @@ impl Cluster {
 
     /// Sets the name of this node (`NODE_ID`), which overrides that of the builder. The default is its
     /// position among the members: `node1` and so on.
+    ///
+    /// A name selects a member only if it is that member's host. Otherwise set the port or the
+    /// [`address`](Self::address) too.
     #[must_use]
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = Some(name.into());
@@ -230,13 +233,21 @@ impl Cluster {
         if own.is_none() {
             let own = match (&self.name, self.listen) {
                 (None, None) => "neither its name nor its port is set".to_owned(),
-                (Some(name), None) => format!("its name is {name}"),
-                (None, Some(at)) => format!("it listens on {at}"),
-                (Some(name), Some(at)) => format!("its name is {name}, and it listens on {at}"),
+                (Some(name), None) => {
+                    format!("its name {name} is not the host of a member, and its port is not set")
+                }
+                (None, Some(at)) => {
+                    format!("its port {} is not that of exactly one member", at.port())
+                }
+                (Some(name), Some(at)) => format!(
+                    "its name {name} is not the host of a member, and its port {} is not that of exactly one",
+                    at.port()
+                ),
             };
             let why = format!(
-                "cannot identify this node in the member list: {own}; set NODE_ID to a member's name, or PORT to a \
-                 port that only one member has"
+                "cannot identify this node in the member list: {own}; set `Cluster::address` (CLUSTER_ADDRESS) to its \
+                 entry in the list, `listen` (PORT) to a port that only it has, or `name` (NODE_ID) to a host that \
+                 only it has"
             );
             faults.push(invalid_option("members", &self.members.join(", "), &why));
         }

@@ -317,6 +317,10 @@ fn all_invalid_options_are_reported_together() {
         let other_members = Cluster::new("c", [endpoint(1), endpoint(2)]).data_dir("/data");
         let why = refusal(cluster.start_with(0, shop(), other_members.trust_network()).await);
         assert!(why.contains("cannot identify this node in the member list"), "{why}");
+        let local =
+            Cluster::new("c", ["localhost:5001", "localhost:5002"]).name("node1").data_dir("/data");
+        let why = refusal(cluster.start_with(0, shop(), local.trust_network()).await);
+        assert!(why.contains("is not the host of a member, and its port is not set"), "{why}");
     });
 }
 
