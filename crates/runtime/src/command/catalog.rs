@@ -54,7 +54,13 @@ pub(crate) enum Handler {
     /// Runs through a [`JoinedHandler`], which is registered once the journal is open.
     Durable,
     Plain(Box<RunPlain>),
-    Saga(Box<StartSaga>),
+    Saga(SagaHandler),
+}
+
+pub(crate) struct SagaHandler {
+    pub(crate) start: Box<StartSaga>,
+    /// The views of its service, which `saga.run` may read.
+    pub(crate) views: Views,
 }
 
 pub(crate) struct CatalogEntry {
@@ -107,14 +113,16 @@ impl Catalog {
     pub(crate) fn add_saga<M: Request, F: Format, S: Handle<M, Scope = Journalled<F>>>(
         &mut self,
         service: Arc<S>,
+        views: Views,
     ) {
-        self.add::<M>(Handler::Saga(Box::new(move |payload, info| {
+        let start: Box<StartSaga> = Box::new(move |payload, info| {
             let service = Arc::clone(&service);
             Driver::new(info, move |saga| async move {
                 let answer = service.handle(decode::<M>(&payload)?, &saga).await;
                 StepResult::of::<M::Format, _, _>(answer)
             })
-        })));
+        });
+        self.add::<M>(Handler::Saga(SagaHandler { start, views }));
     }
 
     fn add<M: Request>(&mut self, handler: Handler) {

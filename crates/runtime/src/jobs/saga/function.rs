@@ -21,7 +21,7 @@ use super::run_history::RunHistory;
 use super::stand_ins::{Batch, Place, StandIns, batch_of};
 use super::unclaimed::{Likeness, UnclaimedSteps, has_same_kind};
 use super::upcast::current_result;
-use crate::command::catalog::{Catalog, Handler};
+use crate::command::catalog::{Catalog, Handler, SagaHandler};
 use crate::command::sends::CurrentJob;
 
 /// The running function of a saga, with the recorded step of each of its requests.
@@ -86,7 +86,7 @@ impl Function {
     ) -> Result<Self, Blocker> {
         let began = &history.began;
         let entry = catalog.get(&began.input.name).map_err(Blocker::by_code)?;
-        let Handler::Saga(start) = &entry.handler else {
+        let Handler::Saga(SagaHandler { start, .. }) = &entry.handler else {
             return Err(Blocker::by_code(format!(
                 "the handler of `{}` is no saga any more",
                 began.input.name

@@ -383,7 +383,7 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
             return;
         }
         self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
-        self.assembly.catalog.add_saga::<M, F, S>(self.service.clone());
+        self.assembly.catalog.add_saga::<M, F, S>(self.service.clone(), self.views.clone());
         let (layers, views) = (self.layers.clone(), self.views.clone());
         self.assembly.sagas.push(Box::new(move |registry, agenda, metrics| {
             let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use catga_core::{RecordedEvent, SubscriberError};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent, SubscriberError};
 use catga_telemetry::SpanKind;
 
 use super::Subscription;
@@ -23,6 +23,10 @@ impl Subscription {
         (event, attempt): (&RecordedEvent, u32),
         delivery: impl Future<Output = Result<(), DeliveryError>>,
     ) -> Result<(), DeliveryError> {
+        let offset = event.meta.position.offset;
+        if !self.views.are_at(offset) {
+            Box::pin(self.catch_up((commands, work), offset, false)).await?;
+        }
         let tracer = commands.node.tracer.as_deref().filter(|tracer| tracer.is_exporting());
         let started = tracer.map_or(Duration::ZERO, |tracer| tracer.host().now());
         let item = (event.meta.position.offset.0, event.meta.index);
@@ -44,6 +48,36 @@ impl Subscription {
             tracer.export(vec![span]);
         }
         delivered
+    }
+
+    /// Waits a bounded time until the views of the subscriber's service have folded `wanted`. After a conflict of a
+    /// delivery that `has_tags`, it waits for all views that their conditions cover.
+    pub(super) async fn catch_up(
+        &self,
+        (commands, work): (&Commands, &Work),
+        wanted: Offset,
+        has_tags: bool,
+    ) -> Result<(), DeliveryError> {
+        let reached = async {
+            commands.node.journal.applied().reach(wanted).await;
+            self.views.reach(wanted).await;
+            if has_tags {
+                self.views.guarded.reach(wanted).await;
+            }
+        };
+        let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
+        commands.node.deadlines.by(until, reached).await.map_err(|_| {
+            let message = format!("the views of its service did not reach offset {wanted} in time");
+            let fault = Fault::new(FaultCode::PositionNotReached, message);
+            let error = SubscriberError::new(&fault);
+            // Every other event would wait for the views of the service too, but not for those of a guard.
+            match has_tags {
+                true => DeliveryError::Failed(error),
+                false => {
+                    DeliveryError::Postponed { wait: work.failed(&fault), error, has_called: false }
+                }
+            }
+        })
     }
 
     fn interrupted(&self, why: &Interrupted) -> DeliveryError {

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{
-    Fault, FaultCode, FaultKind, Offset, RecordedEvent, Source, SubscriberError, Tx, ViewSet,
-};
+use catga_core::{Fault, FaultKind, Offset, RecordedEvent, Source, SubscriberError, Tx, ViewSet};
 
 use super::delivery_target::{DeliveryError, DeliveryTarget, SubscriptionTarget};
 use super::inbox::retry_failed_message;
@@ -160,16 +158,8 @@ async fn handle_with_tx(
 ) -> Result<Handled, StopReason> {
     let Owner { subscription, commands, work, .. } = owner;
     let wanted = event.meta.position.offset.max(rerun.last_conflict.unwrap_or_default());
-    if let Err(fault) = catch_up(owner, wanted, rerun.had_tags).await {
-        // Every other event would wait for the views of the service too, but not for those of a guard.
-        return Ok(Err(match rerun.had_tags {
-            true => failed(fault),
-            false => DeliveryError::Postponed {
-                wait: work.failed(&fault),
-                error: SubscriberError::new(fault),
-                has_called: false,
-            },
-        }));
+    if let Err(error) = subscription.catch_up((commands, work), wanted, rerun.had_tags).await {
+        return Ok(Err(error));
     }
     let guard = subscription.views.guarded.begin(commands.node.journal.applied().get());
     let source: Arc<dyn Source> = commands.streams.clone();
@@ -256,24 +246,6 @@ async fn handle_with_tx(
     let events = staged.events.into_iter().chain(added).collect();
     let writes = Writes { events, records, conditions: staged.conditions };
     Ok(Ok(Some(Staged { writes, cause: cause.filter(|_| has_events), has_tags, rerun })))
-}
-
-/// Waits a bounded time until the views of the subscriber's service have folded `wanted`. After a conflict of a
-/// delivery that `has_tags`, it waits for all views that their conditions cover.
-async fn catch_up(owner: &Owner, wanted: Offset, has_tags: bool) -> Result<(), Fault> {
-    let commands = &owner.commands;
-    let reached = async {
-        commands.node.journal.applied().reach(wanted).await;
-        owner.subscription.views.reach(wanted).await;
-        if has_tags {
-            owner.subscription.views.guarded.reach(wanted).await;
-        }
-    };
-    let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
-    commands.node.deadlines.by(until, reached).await.map_err(|_| {
-        let message = format!("the views of its service did not reach offset {wanted} in time");
-        Fault::new(FaultCode::PositionNotReached, message)
-    })
 }
 
 /// The error of a transaction that cannot be recorded.

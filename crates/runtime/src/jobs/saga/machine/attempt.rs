@@ -8,7 +8,7 @@ use tracing::Span;
 
 use crate::base::supervisor;
 use crate::base::telemetry::job_span;
-use crate::command::catalog::AttemptResult;
+use crate::command::catalog::{AttemptResult, Handler};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::time::Time;
 use crate::jobs::saga::instance::Instance;
@@ -18,6 +18,8 @@ pub(super) struct Attempt {
     pub(super) timeout: Option<Time>,
     /// None for a call, which runs within the function.
     pub(super) handler: Option<BoxFuture<'static, AttemptResult>>,
+    /// What a call waits for before it starts; see [`lagging_views`].
+    pub(super) views: Option<BoxFuture<'static, ()>>,
     pub(super) span: Span,
     /// The start time on the host's clock; none without telemetry.
     pub(super) started: Option<Duration>,
@@ -56,5 +58,18 @@ impl Attempt {
             span.set_number("catga.attempt", failures.map_or(0, |it| it.attempts) + 1);
             tracer.export(vec![span]);
         }
+    }
+}
+
+/// Waits until the views of the saga's service have all that the node has applied, and so the earlier steps of `saga`.
+/// None if they have it already.
+pub(super) fn lagging_views(agenda: &Agenda, saga: &Instance) -> Option<BoxFuture<'static, ()>> {
+    let applied = agenda.commands.node.journal.applied().get();
+    match &agenda.catalog.get(&saga.history.began.input.name).ok()?.handler {
+        Handler::Saga(handler) if !handler.views.are_at(applied) => {
+            let views = handler.views.clone();
+            Some(Box::pin(async move { views.reach(applied).await }))
+        }
+        _ => None,
     }
 }

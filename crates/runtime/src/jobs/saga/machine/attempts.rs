@@ -8,7 +8,7 @@ use catga_core::{Fault, FaultCode};
 use tracing::Span;
 
 use super::Machine;
-use super::attempt::Attempt;
+use super::attempt::{Attempt, lagging_views};
 use super::injection::injected;
 use crate::base::error_texts::shortened;
 use crate::base::supervisor::{Interrupted, Work};
@@ -39,6 +39,7 @@ impl Machine {
             let inject = |hook| injected((agenda, hook), (&self.saga, step), command.as_ref());
             let injected = agenda.hook.as_deref().and_then(inject);
             let journal = &*agenda.commands.node.journal;
+            let mut views = None;
             let handler = match command {
                 _ if injected.is_some() => injected,
                 Some(command) => {
@@ -58,7 +59,10 @@ impl Machine {
                 None => {
                     let function = self.function.as_mut().expect("a call has a function");
                     self.saga.pass_cause(journal, function);
-                    function.driver.start_call(function.open[&step].0);
+                    views = lagging_views(agenda, &self.saga);
+                    if views.is_none() {
+                        function.driver.start_call(function.open[&step].0);
+                    }
                     None
                 }
             };
@@ -66,7 +70,8 @@ impl Machine {
                 .then(|| self.now.after(agenda.commands.node.limits.attempt_timeout));
             let started = agenda.commands.node.tracer.as_ref().map(|tracer| tracer.host().now());
             let span = self.span(step);
-            self.attempts.insert(step, Attempt { timeout, handler, span, started, watched: None });
+            let attempt = Attempt { timeout, handler, views, span, started, watched: None };
+            self.attempts.insert(step, attempt);
             self.dequeue(step);
         }
 
@@ -89,6 +94,12 @@ impl Machine {
             {
                 attempt.handler = None;
                 self.results.push_back((*step, attempted));
+            }
+            if attempt.views.take_if(|views| views.as_mut().poll(cx).is_ready()).is_some()
+                && let Some(function) = &mut self.function
+                && let Some((id, _)) = function.open.get(step)
+            {
+                function.driver.start_call(*id);
             }
         }
         if let Some(function) = &mut self.function
