@@ -272,7 +272,11 @@ impl Inbox {
 
     /// The record of its bookmark in `partition`.
     pub(super) fn partition_key(&self, partition: &str) -> StreamName {
-        StreamName::new(CATEGORY, &(self.name, partition))
+        Self::partition_key_of(self.name, partition)
+    }
+
+    pub(super) fn partition_key_of(name: &str, partition: &str) -> StreamName {
+        StreamName::new(CATEGORY, &(name, partition))
     }
 }
 

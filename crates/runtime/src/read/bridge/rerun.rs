@@ -3,11 +3,14 @@
 //! After a restore the source may deliver that message again, and external systems must then get the same keys.
 
 use catga_broker::{BrokerMessage, Source};
-use catga_core::{EncodedCommand, Offset};
+use catga_core::{EncodedCommand, Fault, Offset, RecordedEvent};
+use catga_journal::Journal;
 
-use super::{Inbox, MessageEffect};
+use super::partition::PartitionRecord;
+use super::{FailedMessage, Inbox, MessageEffect};
 use crate::command::catalog::JoinedError;
 use crate::command::sends::ids::{IN_USE, OF_MESSAGE};
+use crate::command::stored::read;
 
 /// Part of the error that every build records for a message with the id of another one.
 const FOREIGN_ID: &str = "an earlier message had its id";
@@ -31,21 +34,49 @@ impl MessageEffect<'_> {
         self.run(command).await
     }
 
-    /// The origin of a message that has failed with `error` in an earlier build, which stored none.
-    pub(crate) fn derived_origin(
+    /// The origin of a message that has failed with `error` in an earlier build, which stored none in `event`.
+    pub(crate) async fn derived_origin(
         &self,
         inbox: &Inbox,
-        (message, error): (&BrokerMessage, &str),
+        (event, message, error): (&RecordedEvent, &BrokerMessage, &str),
         command: &EncodedCommand,
-    ) -> Option<String> {
+    ) -> Result<Option<String>, Fault> {
+        // The inbox may have had another name.
+        let origin = |name: &str| format!("{OF_MESSAGE}{}/{name}", event.meta.stream.key());
         let key = inbox.key_of(message, Some(command), &self.handlers.catalog);
-        let name = match (&key, &inbox.source) {
+        Ok(match (&key, &inbox.source, name_in(error)) {
             _ if error.contains(FOREIGN_ID) => None,
-            (Some(key), _) => Some(key.as_str()),
-            // The error begins with the name of the message, which has its partition and offset.
-            (None, Source::Topic(_)) => error.find("`: ").map(|end| &error[..=end]),
-            (None, Source::Queue(_)) => None,
-        };
-        name.map(|name| format!("{OF_MESSAGE}{}/{name}", inbox.name))
+            (Some(key), ..) => Some(origin(key.as_str())),
+            (None, Source::Topic(_), Some((name, partition))) => {
+                match halts_before(&*self.handlers.commands.node.journal, event, partition).await? {
+                    0 => Some(origin(name)),
+                    halts => Some(origin(&format!("{name}/{halts}"))),
+                }
+            }
+            (None, ..) => None,
+        })
     }
+}
+
+/// The name of a topic's message, with which its `error` begins, and the partition in that name.
+fn name_in(error: &str) -> Option<(&str, &str)> {
+    let name = &error[..=error.find("`: ")?];
+    Some((name, name.split_once('`')?.1.rsplit_once('@')?.0))
+}
+
+/// How often `partition` was halted before the failed message `event`. Earlier notices may be forgotten, later ones not.
+async fn halts_before(
+    journal: &dyn Journal,
+    event: &RecordedEvent,
+    partition: &str,
+) -> Result<u32, Fault> {
+    let key = Inbox::partition_key_of(&event.meta.stream.key(), partition);
+    let halts = read::<PartitionRecord>(journal, &key).await?.map_or(0, |(_, it)| it.halts);
+    if halts == 0 {
+        return Ok(0);
+    }
+    let later = journal.stream_after(&event.meta.stream, event.meta.version).await?.events;
+    let mut notices = later.iter().filter_map(|it| FailedMessage::of(it).ok()?.partition);
+    let next = notices.find(|it| it.name == partition && it.retry_from.is_some());
+    Ok(next.map_or(halts, |it| it.halts.saturating_sub(1)))
 }

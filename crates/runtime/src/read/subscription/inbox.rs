@@ -94,9 +94,15 @@ pub(super) async fn retry_failed_message(
                 if let Some(command) = inbox.command_of(&commands.node, &message)? {
                     let context = &inbox.context_of(&message);
                     let effect = MessageEffect { handlers, context, origin, key: None, writes };
-                    let first = failed.origin.or_else(|| {
-                        effect.derived_origin(inbox, (&message, &failed.error), &command)
-                    });
+                    let mut first = failed.origin;
+                    if first.is_none() {
+                        let derived = effect.derived_origin(
+                            inbox,
+                            (event, &message, &failed.error),
+                            &command,
+                        );
+                        first = derived.await.map_err(|fault| fault.to_string())?;
+                    }
                     let ran = effect.rerun(first.as_deref(), &command).await;
                     return ran.map_err(|error| error.to_string());
                 }

@@ -8,7 +8,7 @@ use catga::bridges::{Inbox, MemoryBroker, MemoryTopic};
 use catga::prelude::*;
 use catga::{Builder, DataDir, RootKeys};
 use catga_host::Host;
-use catga_testkit::VirtualHost;
+use catga_testkit::{SkippingHost, VirtualHost, Wait};
 use catga_tests::{NAMES, TestCluster, copy_dir};
 
 use crate::bridges::ledger::*;
@@ -144,23 +144,71 @@ fn retried_message_of_a_topic_that_began_again_keeps_the_ids_of_its_saga() {
     assert_eq!(retried, at_once);
 }
 
+async fn start_in(dir: &Path, builder: Builder) -> Node {
+    let data = DataDir::new(dir).segment_bytes(4096);
+    builder.name("golden").data_dir(data).start().await.expect("it starts")
+}
+
+fn copy_of(golden: &str) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().expect("a directory");
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden").join(golden), dir.path());
+    dir
+}
+
 #[tokio::test]
 async fn dead_letter_without_a_stored_origin_keeps_the_ids_of_its_saga() {
-    let builder = || {
+    let builder = |name| {
         let topic = topic_of("commands", &[]);
         topic.push(message("a", &book("a", 1)));
         topic.push(message("b", &Book { note: "fail".to_owned(), ..book("a", 2) }));
-        let inbox =
-            Inbox::new(IN, topic).map(|it| Ok((it.id.as_deref() == Some("b")).then_some(Draw {})));
+        let inbox = Inbox::new(name, topic)
+            .map(|it| Ok((it.id.as_deref() == Some("b")).then_some(Draw {})));
         ledger().name("golden").service(|_| Lottery).take(inbox)
     };
-    let dir = tempfile::tempdir().expect("a directory");
-    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/bridges/data"), dir.path());
-    let data = DataDir::new(dir.path()).segment_bytes(4096);
-    let node = builder().data_dir(data).start().await.expect("it starts");
-    retry_letter(&node, IN).await;
-    let at_once = builder().start().await.expect("it starts");
-    assert_eq!(wait_until_counted(&node, 3).await[2..], wait_until_counted(&at_once, 1).await);
+    let at_once = builder(IN).start().await.expect("it starts");
+    for name in [IN, "new"] {
+        let dir = copy_of("bridges/data");
+        let node = start_in(dir.path(), builder(name)).await;
+        if name != IN {
+            node.hand_over_subscriber(IN, name).await.expect("recorded");
+        }
+        retry_letter(&node, name).await;
+        assert_eq!(wait_until_counted(&node, 3).await[2..], wait_until_counted(&at_once, 1).await);
+        node.shutdown().await;
+    }
+
+    // A later halt of the partition changes no id.
+    let (dir, host) = (copy_of("bridges/data"), SkippingHost::current());
+    let node = start_in(dir.path(), drawing(IN, &[], false).host(Arc::new(host.clone()))).await;
+    let has_halted = async || {
+        host.skip(Duration::from_millis(200));
+        node.dead_letters(IN).await.is_ok_and(|it| it.len() == 2)
+    };
+    Wait::secs(60).until_async("the partition is halted", has_halted).await;
+    retry(&node, IN, &wait_until_letters(&node, IN, 2).await[0]).await;
+    assert_eq!(wait_until_counted(&node, 3).await[2..], numbers(&at_once).await);
+    node.shutdown().await;
+}
+
+/// `GOLDEN_HALTED=DIR` writes the directory: a halted partition was handed over.
+#[tokio::test]
+async fn stored_partition_of_a_successor_knows_the_dead_letter_that_halts_it() {
+    if let Some(dir) = std::env::var_os("GOLDEN_HALTED") {
+        let node = start_in(dir.as_ref(), booking(IN, &[1, 2])).await;
+        wait_until_counted(&node, 2).await;
+        node.shutdown().await;
+        let node = start_in(dir.as_ref(), booking(IN, &[3])).await;
+        wait_until_letters(&node, IN, 1).await;
+        node.shutdown().await;
+        let node = start_in(dir.as_ref(), booking("new", &[3])).await;
+        node.hand_over_subscriber(IN, "new").await.expect("recorded");
+        wait_until_letters(&node, "new", 1).await;
+        node.shutdown().await;
+    }
+    let dir = copy_of("bridges-halted");
+    let node = start_in(dir.path(), booking("new", &[3, 4])).await;
+    retry_letter(&node, "new").await;
+    assert_eq!(wait_until_counted(&node, 4).await, [1, 2, 3, 4]);
     node.shutdown().await;
 }
 
