@@ -32,7 +32,7 @@ const WAIT: Duration = Duration::from_secs(5);
 /// An extension of the requests by which the server asks the [layers](crate::Routes::layer) whether an open stream may
 /// go on. They reach no handler, and no client can set it.
 ///
-/// A layer that counts requests, or that accepts a ticket only once, can let them pass.
+/// A layer that counts requests can let them pass.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Recheck;
@@ -60,6 +60,8 @@ struct State {
     passed_at: Duration,
     /// The request as the layers last passed it on.
     passed: Option<Arc<Parts>>,
+    /// True if the layers refuse even a repetition at once. They take a ticket only once, so no answer means anything.
+    is_single_use: bool,
     has_ended: bool,
 }
 
@@ -138,9 +140,15 @@ impl Admission {
     }
 
     /// Ends server-sent events, whichever route sends them, once the layers refuse the request.
-    pub(crate) fn guard(self: Arc<Self>, response: Response) -> Response {
+    pub(crate) async fn guard(self: Arc<Self>, response: Response) -> Response {
         let media_type = response.headers().get(CONTENT_TYPE);
-        if !media_type.is_some_and(|it| it.as_bytes().starts_with(sse::MEDIA_TYPE.as_bytes())) {
+        let has_events =
+            media_type.is_some_and(|it| it.as_bytes().starts_with(sse::MEDIA_TYPE.as_bytes()));
+        if has_events || response.status() == StatusCode::SWITCHING_PROTOCOLS {
+            let repeated = self.server.ask(self.request.clone()).await;
+            self.state.lock().is_single_use = matches!(repeated, Verdict::Refused);
+        }
+        if !has_events {
             return response;
         }
         response.map(|body| {
@@ -157,7 +165,7 @@ impl Admission {
             let state = self.state.lock();
             let lease =
                 if state.refuses_strangers == Some(false) { RECHECK_INTERVAL } else { LEASE };
-            !state.has_ended && now >= state.asked_at + lease
+            !state.has_ended && !state.is_single_use && now >= state.asked_at + lease
         };
         if is_due {
             // Boxed, so that a waiting stream does not hold the memory of a call.

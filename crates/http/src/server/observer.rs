@@ -221,7 +221,7 @@ pub(crate) async fn observe_layers(
     }
     metrics.record_status(status, started, trace, message);
     match admission {
-        Some(admission) => admission.guard(response),
+        Some(admission) => Box::pin(admission.guard(response)).await,
         None => response,
     }
 }

@@ -189,5 +189,17 @@ async fn a_layer_that_admits_strangers_is_not_asked_for_each_message() {
     for _ in 0..3 {
         assert!(site.delivers(&mut stream, 0, 5).await);
     }
-    assert!(site.shared.requests.load(SeqCst) <= 3);
+    assert!(site.shared.requests.load(SeqCst) <= 4);
+}
+
+#[tokio::test]
+async fn a_ticket_that_counts_once_keeps_its_stream() {
+    let uses = Arc::new(AtomicU64::new(0));
+    let ticket = from_fn(move |request: Request, next: Next| {
+        let is_first = uses.fetch_add(1, SeqCst) == 0;
+        async move { if is_first { Ok(next.run(request).await) } else { Err(StatusCode::FORBIDDEN) } }
+    });
+    let site = Site::start(Routes::new("News").layer(ticket), 1).await;
+    let mut stream = site.open("/news", STREAM).await;
+    assert!(site.delivers(&mut stream, 0, 60).await);
 }
