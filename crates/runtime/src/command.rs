@@ -42,6 +42,7 @@ use self::clock_check::ClockCheck;
 use self::commit::{Committer, Writes};
 use self::forward::Forwarder;
 use self::ids::MessageIds;
+use self::people::comparing_cipher::ComparingCipher;
 use self::people::keys::PersonKeys;
 use self::releases::{Release, ReleaseGate, Releases};
 use self::sends::{SendCount, SendOrigin, StageSends};
@@ -92,6 +93,8 @@ impl Commands {
             releases.clone(),
             cipher.is_some(),
         ));
+        people::unknown_reads::count_here();
+        let cipher = cipher.map(|it| ComparingCipher::around(it, &node));
         let people = Arc::new(PersonKeys { node: node.clone(), cipher });
         Ok(Arc::new(Self {
             clock: ClockCheck::new(node.clone()),

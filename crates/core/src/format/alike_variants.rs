@@ -45,7 +45,9 @@ impl AlikeVariants {
         if cfg!(panic = "abort") {
             return None;
         }
-        Search { read: read::<T>, seen: BTreeSet::new(), places: 0 }.explore(Sample::HOLE, 0)
+        let mut search = Search { read: read::<T>, seen: BTreeSet::new(), places: 0 };
+        // A made-up `Personal` comes from no caller.
+        crate::Decryption::allow_stored_in(|| search.explore(Sample::HOLE, 0))
     }
 }
 

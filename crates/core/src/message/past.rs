@@ -105,7 +105,7 @@ pub const fn check_command_shapes(name: &str, version: u32, shapes: &[(&str, u32
         let (past, written) = shapes[at];
         assert!(
             is_same(past, name),
-            "a past schema has another name than its command: to rename a command, keep the former one and its handler"
+            "a past schema has another name than its command: keep the `name`, since idempotency keys and sagas belong to it"
         );
         assert!(
             written < version,

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{PersonId, Personal};
+use super::{PersonId, Personal, decryption};
 use crate::format::encoded::with_buffer;
-use crate::{Fault, FaultCode, Format, Wire};
+use crate::{Fault, FaultCode, Format, Reread, Wire};
 
 /// Encrypts personal data. Each person has a key, which is stored encrypted with a root key.
 ///
@@ -39,6 +39,16 @@ pub trait PersonCipher: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// When the root key of `key` is missing, or `key` or `encrypted` is damaged.
     fn decrypt(&self, person: &str, key: &[u8], encrypted: &[u8]) -> Result<Vec<u8>, CipherError>;
+
+    /// Lets a node compare a decrypted text with the type that reads it.
+    #[doc(hidden)]
+    fn compare(
+        &self,
+        _type_name: &'static str,
+        _reader: fn(&[u8]) -> Result<Reread, String>,
+        _text: &[u8],
+    ) {
+    }
 }
 
 /// Why personal data cannot be encrypted or decrypted.
@@ -125,6 +135,7 @@ impl Person {
     pub fn decrypt<T: Wire, F: Format>(&self, data: &Personal<T, F>) -> Result<T, Fault> {
         let text = self.cipher.decrypt(&self.id.stored, &self.key, &data.encrypted);
         let text = text.map_err(|error| self.fault(&error))?;
+        decryption::suspended(|| self.cipher.compare(type_name::<T>(), Reread::of::<F, T>, &text));
         F::decode_stored(&text).map_err(|_| {
             let (id, expected) = (self.id(), type_name::<T>());
             let message = format!("cannot decode data of person `{id}` as `{expected}`");

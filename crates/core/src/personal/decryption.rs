@@ -1,7 +1,6 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use super::Personal;
 use crate::{CurrentCall, Fault, Format, Person, Wire};
@@ -12,8 +11,13 @@ thread_local! {
     static ORIGIN: Cell<Origin> = const { Cell::new(Origin::Unknown) };
 }
 
-/// The values of an unknown origin that this process has deserialized.
-static UNKNOWN_READS: AtomicU64 = AtomicU64::new(0);
+/// Counts the deserialized values of an unknown origin.
+static UNKNOWN_READS: OnceLock<Counter> = OnceLock::new();
+
+struct Counter {
+    add: fn(),
+    get: fn() -> u64,
+}
 
 /// Where the values come from that a thread deserializes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,7 +54,9 @@ pub(super) fn note_read() {
     match ORIGIN.get() {
         Origin::Watched => ORIGIN.set(Origin::Seen),
         Origin::Unknown if !CurrentCall::is_set() => {
-            UNKNOWN_READS.fetch_add(1, Ordering::Relaxed);
+            if let Some(counter) = UNKNOWN_READS.get() {
+                (counter.add)();
+            }
         }
         _ => {}
     }
@@ -115,10 +121,16 @@ impl Decryption {
         (read(), ORIGIN.get() == Origin::Seen)
     }
 
-    /// How often this process has deserialized personal data that is neither stored data nor read within a call.
+    /// How often the program has deserialized personal data that is neither stored data nor read within a call.
     #[doc(hidden)]
     pub fn unknown_reads() -> u64 {
-        UNKNOWN_READS.load(Ordering::Relaxed)
+        UNKNOWN_READS.get().map_or(0, |counter| (counter.get)())
+    }
+
+    /// Sets the counter of [`unknown_reads`](Self::unknown_reads), once.
+    #[doc(hidden)]
+    pub fn count_unknown_reads(add: fn(), get: fn() -> u64) {
+        UNKNOWN_READS.get_or_init(|| Counter { add, get });
     }
 
     /// Takes the ids of the people whose data was serialized, but who have not been added yet.
@@ -146,4 +158,11 @@ pub(super) fn decrypt<T: Wire, F: Format>(
         Some(known.flatten())
     })?;
     Some(person.map(|person| person.decrypt(data)).transpose())
+}
+
+/// Calls `run`, in which personal data is serialized as it is stored, also within a response.
+pub(super) fn suspended(run: impl FnOnce()) {
+    let current = CURRENT.take();
+    run();
+    CURRENT.set(current);
 }

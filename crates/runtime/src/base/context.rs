@@ -16,6 +16,7 @@ use catga_telemetry::NodeTracer;
 pub(crate) use self::engine::Feature;
 use crate::base::error_texts::ErrorTexts;
 use crate::base::followers::Followers;
+use crate::base::guarded_tags::GuardedTags;
 use crate::base::incidents::Incidents;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::misses::Misses;
@@ -39,6 +40,7 @@ pub(crate) struct NodeContext {
     pub(crate) supervisor: Arc<Supervisor>,
     pub(crate) misses: Misses,
     pub(crate) incidents: Incidents,
+    pub(crate) guarded_tags: GuardedTags,
     pub(crate) followers: Followers,
     pub(crate) error_texts: ErrorTexts,
     /// None without telemetry.

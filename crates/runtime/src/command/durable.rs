@@ -44,6 +44,7 @@ use crate::command::Commands;
 use crate::command::admission::call_context::check_tenant;
 use crate::command::admission::{AdmittedCommand, CommandLookup};
 use crate::command::forward::is_retried_at_leader;
+use crate::command::releases::peer_fields;
 use crate::command::releases::renamed_fields::check_answer;
 use crate::command::views::Views;
 
@@ -370,6 +371,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         self.wait_visible(offset, report).await;
         if self.commands.releases.is_before_start(offset) {
             check_answer::<M>(&self.commands.node, outcome);
+        } else if self.commands.node.peers.is_some() {
+            peer_fields::check_answer::<M>(&self.commands.node, outcome);
         }
         self.versions.decode::<M>(payload, outcome, Some(offset))
     }

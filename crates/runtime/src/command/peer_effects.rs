@@ -71,6 +71,7 @@ impl PeerEffects {
         let attempt = commands.committer.next_attempt(effect.id);
         let mut effect = effect;
         effect.attempt = attempt;
+        commands.releases.add_tags(&mut effect.events);
         let proposal = match commands.committer.propose(&mut call, effect) {
             Ok(proposal) => proposal,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
@@ -112,7 +113,8 @@ impl PeerEffects {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
-        let effect = commands.committer.restamped(&effect);
+        let mut effect = commands.committer.restamped(&effect);
+        commands.releases.add_tags(&mut effect.events);
         match commands.committer.append_locally(&mut call, effect).await {
             Ok(offset) => {
                 let (refused, payload) = (false, Bytes::new());
@@ -127,6 +129,7 @@ impl PeerEffects {
                     outcome,
                     offset: Some(offset),
                     stages: None,
+                    build: 0,
                 })
             }
             Err(fault) => journal_fault_response(&*commands.node.journal, fault),

@@ -1,6 +1,8 @@
 //! The people whose data is encrypted: their keys in the journal, decryption and erasure.
 
+pub(super) mod comparing_cipher;
 pub(crate) mod keys;
+pub(super) mod unknown_reads;
 
 use std::fmt;
 use std::sync::Arc;

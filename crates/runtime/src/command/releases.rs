@@ -2,13 +2,15 @@
 //!
 //! `docs/internals/releases.md` describes the rules.
 
+mod added_tags;
 pub(crate) mod alike_variants;
 mod assessment;
-mod field_probe;
+pub(super) mod field_probe;
 mod gate;
 mod moved_events;
 mod namesakes;
 mod oldest_events;
+pub(crate) mod peer_fields;
 mod registrations;
 pub(crate) mod renamed_fields;
 mod schema;
@@ -27,7 +29,7 @@ pub(crate) use self::schema::{EventSchemas, Release};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{Fault, FaultCode, Offset};
+use catga_core::{Fault, FaultCode, NewEvent, Offset};
 use catga_journal::{Filter, Journal, Page, Watermark};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
@@ -101,6 +103,13 @@ impl Releases {
         self.namesakes.get_or_init(|| namesakes);
     }
 
+    /// Gives the events of a peer the tags that only this release has.
+    pub(crate) fn add_tags(&self, events: &mut [NewEvent]) {
+        if let Some(types) = self.namesakes.get() {
+            added_tags::add_missing(&self.node, types, events);
+        }
+    }
+
     /// True if `offset` was recorded before this node started, so possibly by another release.
     pub(crate) fn is_before_start(&self, offset: Offset) -> bool {
         self.namesakes.get().is_some_and(|it| offset <= it.renamed_fields.started)
@@ -139,6 +148,9 @@ impl Releases {
         let page = journal.page(after, filter, limit).await?;
         if let (Filter::Names(_), Some(namesakes)) = (filter, self.namesakes.get()) {
             namesakes.check(&page.events);
+            if self.node.peers.is_some() {
+                added_tags::note_missing(&self.node, namesakes, &page.events);
+            }
         }
         // A registration is in an earlier entry than its events, so its watch has been notified.
         self.read_registrations(journal).await?;

@@ -16,6 +16,7 @@ use crate::base::telemetry::{Stage, Stopwatch};
 use crate::command::durable::CommandVersions;
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::payload;
+use crate::command::releases::peer_fields;
 use crate::command::views::Views;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::saga::call_saga;
@@ -106,11 +107,15 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
         let report = report.insert(Report::new(call.id));
         call.stopwatch = stopwatch;
         call.enter(Stage::Forward);
-        let command = (M::NAME, versions.sent::<M>(&payload), &payload, context);
+        let build = versions.build::<M>(&commands.node);
+        let command = (M::NAME, versions.sent::<M>(&payload, build), &payload, context);
         let answer = Box::pin(commands.forwarder.pass_on(&mut call, command)).await;
         call.enter(Stage::Show);
         let answer = answer.inspect_err(|fault| commands.ids.check_expired(call.id, fault))?;
         commands.forwarder.report_answer(&answer, views, report).await;
+        if !versions.is_own_build::<M>(&commands.node, answer.build) {
+            peer_fields::check_answer::<M>(&commands.node, &answer.outcome);
+        }
         versions
             .decode::<M>(&payload, &answer.outcome, answer.offset)
             .map_err(|failure| call.mark_if_in_doubt(failure))

@@ -35,6 +35,7 @@ mod subscriber_tx;
 mod subscribers;
 mod table_statements;
 mod tables;
+mod undeclared_changes;
 mod views_of_jobs;
 mod void_guards;
 

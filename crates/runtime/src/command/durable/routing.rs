@@ -16,6 +16,7 @@ use crate::command::forward::{
     CommandParts, EncodedAnswer, NextStep, OnConflict, Orderer, Placement, Resolution, Target,
     is_retried_at_leader,
 };
+use crate::command::releases::peer_fields;
 
 /// The result of a command, by the node that ran it.
 pub(super) enum Routed<R, E> {
@@ -74,6 +75,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             Routed::Here(Execution::Failed(fault)) => Err(Failure::Fault(fault)),
             Routed::Elsewhere(answer) => {
                 self.commands.forwarder.report_answer(&answer, &self.views, report).await;
+                if !self.versions.is_own_build::<M>(&self.commands.node, answer.build) {
+                    peer_fields::check_answer::<M>(&self.commands.node, &answer.outcome);
+                }
                 let answer = self.versions.decode::<M>(payload, &answer.outcome, answer.offset);
                 answer.map_err(|failure| call.mark_if_in_doubt(failure))
             }
@@ -96,7 +100,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         H: Layer,
     {
         let mut handler = TypedHandler { dispatch: self, message, payload, context, answer: None };
-        let command = (M::NAME, self.versions.sent::<M>(payload), payload, context);
+        let build = self.versions.build::<M>(&self.commands.node);
+        let command = (M::NAME, self.versions.sent::<M>(payload, build), payload, context);
         match Router(&self.commands).route(command, call, route, &mut handler).await {
             Routed::Here(Execution::Completed(_, offset)) => {
                 let answer = handler.answer.expect("a completed handler has left its answer");

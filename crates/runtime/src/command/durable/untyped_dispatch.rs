@@ -19,6 +19,7 @@ use crate::command::forward::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, RemoteHandler,
     journal_fault_response,
 };
+use crate::command::releases::peer_fields;
 use crate::command::sends::CurrentJob;
 
 /// Runs the handler of `M` for encoded commands from peers, sends and sagas.
@@ -105,6 +106,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
         call.stopwatch = stopwatch;
+        if !self.versions.is_own_build::<M>(&commands.node, command.build) {
+            peer_fields::check_command::<M>(&commands.node, payload);
+        }
         self.versions.infer_caller::<M>(&mut call, &command.payload);
         let mut message = None;
         // The peer may have sent it before, to this leader or an earlier one.
@@ -124,13 +128,15 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         match execution {
             Execution::Completed(answer, offset) => {
                 let version = self.versions.of_answer::<M>(&call);
-                response::<M>(&mut call, answer, offset, version)
+                let build = self.versions.build::<M>(&commands.node);
+                response::<M>(&mut call, answer, offset, version, build)
                     .unwrap_or_else(ForwardResponse::failed)
             }
             Execution::Recorded(offset, outcome) => ForwardResponse::Completed(EncodedAnswer {
                 outcome,
                 offset: Some(offset),
                 stages: None,
+                build: 0,
             }),
             // Another node with the handler may not lag, or may reach the log.
             Execution::Failed(fault)
@@ -153,11 +159,12 @@ fn response<M: Request>(
     answer: Answer<M::Reply, M::Error>,
     offset: Option<Offset>,
     version: Option<AnswerVersion>,
+    build: u64,
 ) -> Result<ForwardResponse, Fault> {
     let proposed = call.forwarded.as_mut().map(|it| std::mem::take(&mut it.proposed));
     let answered = |refused: bool, payload: Bytes, message_id: MessageId| {
         let outcome = RecordedOutcome { message_id, refused, payload, version, tenant: None };
-        ForwardResponse::Completed(EncodedAnswer { outcome, offset, stages: None })
+        ForwardResponse::Completed(EncodedAnswer { outcome, offset, stages: None, build })
     };
     match (offset, proposed) {
         (Some(_), Some(RecordedAnswer::Reply(payload))) => Ok(answered(false, payload, call.id)),

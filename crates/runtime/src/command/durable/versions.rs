@@ -6,7 +6,7 @@
 mod added_fields;
 
 use std::panic::catch_unwind;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use bytes::Bytes;
 use catga_core::{Answer, Failure, Fault, FaultCode, Format, Offset, Outcome, ReadPast, Request};
@@ -15,13 +15,15 @@ use catga_journal::{AnswerVersion, RecordedOutcome};
 
 use self::added_fields::has_added_field;
 use super::outcome::unreadable_outcome;
+use crate::base::context::NodeContext;
 use crate::command::Commands;
 use crate::command::admission::AdmittedCommand;
 use crate::command::forward::SentVersion;
+use crate::command::releases::peer_fields::build_of;
 use crate::command::schemas::{unversioned, upcast};
 
-/// The past schemas of one command. All methods take that command as `M`.
-pub(crate) struct CommandVersions(LazyLock<PastVersions>);
+/// The past schemas of one command, and its [build](build_of). All methods take that command as `M`.
+pub(crate) struct CommandVersions(LazyLock<PastVersions>, OnceLock<u64>);
 
 /// The versions that have a past schema, ascending. Finding them takes long if a version is a date.
 struct PastVersions {
@@ -31,16 +33,28 @@ struct PastVersions {
 
 impl CommandVersions {
     pub(crate) fn of<M: Request>() -> Self {
-        Self(LazyLock::new(|| PastVersions {
-            commands: (1..M::VERSION).filter(|it| M::past_command(*it).is_some()).collect(),
-            replies: (1..M::VERSION).filter(|it| M::past_reply(*it).is_some()).collect(),
-        }))
+        Self(
+            LazyLock::new(|| PastVersions {
+                commands: (1..M::VERSION).filter(|it| M::past_command(*it).is_some()).collect(),
+                replies: (1..M::VERSION).filter(|it| M::past_reply(*it).is_some()).collect(),
+            }),
+            OnceLock::new(),
+        )
+    }
+
+    pub(crate) fn build<M: Request>(&self, node: &NodeContext) -> u64 {
+        *self.1.get_or_init(|| build_of::<M>(node))
+    }
+
+    /// True if a peer with `build` certainly has the types of this node.
+    pub(crate) fn is_own_build<M: Request>(&self, node: &NodeContext, build: u64) -> bool {
+        build != 0 && build == self.build::<M>(node)
     }
 
     /// The version with which `payload` is sent to a peer.
-    pub(crate) fn sent<M: Request>(&self, payload: &Bytes) -> SentVersion {
+    pub(crate) fn sent<M: Request>(&self, payload: &Bytes, build: u64) -> SentVersion {
         let is_ambiguous = self.has_past::<M>() && self.unversioned_command::<M>(payload).is_err();
-        SentVersion { version: M::VERSION, is_ambiguous }
+        SentVersion { version: M::VERSION, is_ambiguous, build }
     }
 
     /// The `payload` that a peer has sent with `version`, in the current schema.
@@ -300,7 +314,7 @@ mod tests {
         assert_eq!(received::<Pay<3>>(0, "500"), Ok("500".into()));
         assert_eq!(received::<Pay<3>>(0, "5"), Err(FaultCode::UpgradePending));
         let sent = |payload: &'static str| {
-            CommandVersions::of::<Pay<3>>().sent::<Pay<3>>(&payload.into()).is_ambiguous
+            CommandVersions::of::<Pay<3>>().sent::<Pay<3>>(&payload.into(), 0).is_ambiguous
         };
         assert_eq!((sent("500"), sent("5")), (false, true));
     }

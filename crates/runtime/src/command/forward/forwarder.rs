@@ -167,7 +167,7 @@ impl Forwarder {
         call.set_in_doubt(false);
         let outcome = self.node.outcome(offset).await?;
         check_tenant(&self.node, name, command.3, outcome.tenant.as_deref())?;
-        Ok(EncodedAnswer { outcome, offset: Some(offset), stages: None })
+        Ok(EncodedAnswer { outcome, offset: Some(offset), stages: None, build: 0 })
     }
 
     /// Waits a bounded time until the effect of a peer's answer is visible on this node, and reports its position.

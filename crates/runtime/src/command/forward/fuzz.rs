@@ -78,6 +78,7 @@ fn command(choices: &mut Choices<'_>) -> PeerRequest {
         placement: *choices.one_of(&[Placement::Leader, Placement::Any, Placement::Queue]),
         is_rejectable: choices.flip(),
         version: choices.number() as u32,
+        build: 7,
     };
     PeerRequest { body: RequestBody::Command(Box::new(command)), remaining }
 }
@@ -132,10 +133,11 @@ fn encoded(request: &PeerRequest) -> Bytes {
                 placement,
                 is_rejectable,
                 version,
+                build,
             } = &**command;
             let (payload, command) = ((payload, *hashes), (*id, *at));
             command_request(
-                (name, SentVersion { version: *version, is_ambiguous: false }),
+                (name, SentVersion { version: *version, build: *build, is_ambiguous: false }),
                 payload,
                 command,
                 acks.clone(),
@@ -270,6 +272,7 @@ fn answer(choices: &mut Choices<'_>) -> ForwardResponse {
             leader: choices.flip().then(|| NodeName::new(choices.text(9))),
         },
         _ => ForwardResponse::Completed(EncodedAnswer {
+            build: 7,
             outcome: RecordedOutcome {
                 message_id: id(choices),
                 refused: choices.flip(),

@@ -66,6 +66,8 @@ pub(crate) struct ForwardedCommand {
     pub(crate) payload: Bytes,
     /// The version of the command's schema; zero from an earlier build.
     pub(crate) version: u32,
+    /// The build of the sender; zero if unknown.
+    pub(crate) build: u64,
     /// None from older releases: hash the payload then.
     pub(crate) hashes: Option<PayloadHashes>,
     pub(crate) id: MessageId,
@@ -86,6 +88,8 @@ pub(crate) struct ForwardedCommand {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SentVersion {
     pub(crate) version: u32,
+    /// The build of the sender; zero if unknown.
+    pub(crate) build: u64,
     /// True if a past schema reads the payload as another value. A build that ignores versions must refuse it.
     pub(crate) is_ambiguous: bool,
 }
@@ -140,6 +144,7 @@ pub(crate) fn command_request(
         placement: placement.into(),
         is_rejectable,
         version: sent.version,
+        build: sent.build,
         cause,
     };
     let protocol = if sent.is_ambiguous { CHECKS_COMMAND_VERSIONS } else { VERSION };
@@ -310,6 +315,7 @@ impl ForwardedCommand {
             name: command.name,
             payload: command.payload,
             version: command.version,
+            build: command.build,
             hashes: command
                 .payload_hash
                 .zip(command.digest)

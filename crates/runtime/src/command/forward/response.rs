@@ -47,6 +47,8 @@ pub(crate) struct EncodedAnswer {
     pub(crate) offset: Option<Offset>,
     /// None from a node without telemetry.
     pub(crate) stages: Option<Box<PeerStages>>,
+    /// The build that has written the answer; zero if unknown.
+    pub(crate) build: u64,
 }
 
 impl ForwardResponse {
@@ -66,8 +68,9 @@ impl ForwardResponse {
 
     pub(crate) fn encode(self) -> Bytes {
         let body = match self {
-            Self::Completed(EncodedAnswer { outcome, offset, stages }) => {
+            Self::Completed(EncodedAnswer { outcome, offset, stages, build }) => {
                 ResponseBody::Completed(wire::Completed {
+                    build,
                     refused: outcome.refused,
                     payload: outcome.payload,
                     version: outcome.version.map(Into::into),
@@ -114,6 +117,7 @@ impl ForwardResponse {
                     version: completed.version.map(Into::into),
                     tenant: None,
                 },
+                build: completed.build,
                 offset: completed.offset.map(Offset),
                 stages: PeerStages::read(&completed.stages, completed.stages_exported),
             }),

@@ -45,6 +45,7 @@ fn command() -> (ForwardedCommand, Bytes) {
         is_rejectable: true,
         name: "order.create".to_owned(),
         version: 3,
+        build: 7,
         cause: Some(Box::default()),
         payload: Bytes::from_static(b"payload"),
         hashes: Some(PayloadHashes { exact: 3, digest: u64::MAX }),
@@ -65,9 +66,10 @@ fn command() -> (ForwardedCommand, Bytes) {
         placement,
         is_rejectable,
         version,
+        build,
     } = command.clone();
     let bytes = command_request(
-        (&name, SentVersion { version, is_ambiguous: true }),
+        (&name, SentVersion { version, build, is_ambiguous: true }),
         (&payload, hashes),
         (id, at),
         acks,
@@ -103,7 +105,7 @@ fn a_leader_of_an_earlier_release_scopes_the_key_as_this_one_does() {
 #[test]
 fn only_an_ambiguous_command_needs_a_peer_that_checks_versions() {
     for (is_ambiguous, protocol) in [(false, 1), (true, 2)] {
-        let name = ("n", SentVersion { version: 2, is_ambiguous });
+        let name = ("n", SentVersion { version: 2, build: 0, is_ambiguous });
         let (payload, id) = ((&Bytes::new(), None), (ID, Timestamp::default()));
         let (acks, handling) = (SessionAcks::default(), (Placement::Leader, false));
         let bytes =
@@ -143,6 +145,7 @@ fn responses_round_trip() {
     let fault = Fault::new(FaultCode::StorageFull, "full").with_fields(fields);
     for answer in [
         ForwardResponse::Completed(EncodedAnswer {
+            build: 7,
             outcome: outcome(false),
             offset: Some(Offset(7)),
             stages: crate::base::telemetry::PeerStages::read(
@@ -151,6 +154,7 @@ fn responses_round_trip() {
             ),
         }),
         ForwardResponse::Completed(EncodedAnswer {
+            build: 7,
             outcome: outcome(true),
             offset: None,
             stages: None,

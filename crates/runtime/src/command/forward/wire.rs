@@ -206,6 +206,9 @@ pub(super) struct Command {
     /// The cause of the command's sends, if a job has called it.
     #[prost(message, optional, boxed, tag = "25")]
     pub(super) cause: Option<Box<Cause>>,
+    /// Identifies the executable and the type that have written the payload; zero if unknown.
+    #[prost(fixed64, tag = "26")]
+    pub(super) build: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -298,6 +301,9 @@ pub(super) struct Completed {
     /// None if the command has no past schemas, and from an earlier build.
     #[prost(message, optional, tag = "7")]
     pub(super) version: Option<AnswerVersion>,
+    /// Identifies the executable and the type that have written the payload; zero if unknown.
+    #[prost(fixed64, tag = "8")]
+    pub(super) build: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]

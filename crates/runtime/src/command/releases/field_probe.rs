@@ -31,6 +31,16 @@ pub(crate) fn renamed_field(reader: Reader, payload: &[u8]) -> Option<String> {
     ))
 }
 
+/// The ignored and the missing field of such a struct in `payload`, which `reader` has made `reread`.
+pub(super) fn ignored_and_missing(
+    reader: Reader,
+    payload: &[u8],
+    reread: &Reread,
+) -> Option<(String, String)> {
+    let ((stored, is_json), (read, _)) = (parse(payload)?, parse(&reread.bytes)?);
+    search(reader, (&stored, is_json), &read, &reread.omitted)
+}
+
 /// Also returns the stored name.
 fn problem_of(reader: Reader, payload: &[u8]) -> Option<(String, String)> {
     let Reread { bytes, omitted } = reader(payload).ok().filter(|it| it.bytes != payload)?;

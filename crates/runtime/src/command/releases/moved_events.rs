@@ -175,7 +175,7 @@ fn belongs_in(shape: &EventShape, event: &RecordedEvent, stream: &StreamName) ->
     place_of(shape, event).is_some_and(|(own, _)| own == *stream)
 }
 
-fn name_of(tag: &Tag) -> &str {
+pub(super) fn name_of(tag: &Tag) -> &str {
     tag.as_str().split('/').next().unwrap_or_default()
 }
 

@@ -22,6 +22,8 @@ const DOUBTS_MAX: usize = 16;
 pub(crate) struct Namesakes {
     /// By each current and former name.
     events: BTreeMap<&'static str, Vec<EventType>>,
+    /// Those of them that declare tags.
+    pub(super) tagged: BTreeMap<&'static str, Vec<EventShape>>,
     aggregates: Mutex<Aggregates>,
     pub(super) renamed_fields: RenamedFields,
     pub(super) moved: MovedEvents,
@@ -57,6 +59,9 @@ impl Namesakes {
             let types = self.events.entry(name).or_default();
             if types.iter().all(|known| known.id != id) {
                 types.push(EventType { id, rust_name, categories, has_name, is });
+                if !E::TAG_NAMES.is_empty() {
+                    self.tagged.entry(name).or_default().push(EventShape::of::<E>());
+                }
             }
         }
     }

@@ -19,6 +19,12 @@ use crate::command::schemas::reply_since;
 const COMPARED_MAX: u64 = 1000;
 const SAMPLED: u64 = 64;
 
+/// Counts a value of a type. True if it is to be compared.
+pub(crate) fn is_sampled(count: &mut u64) -> bool {
+    *count += 1;
+    *count <= COMPARED_MAX || count.is_multiple_of(SAMPLED)
+}
+
 /// Compares recorded events with their types.
 #[derive(Debug, Default)]
 pub(super) struct RenamedFields {
@@ -68,8 +74,7 @@ impl RenamedFields {
                 it.schema < shape.version || (it.schema == shape.version && is_old(it))
             });
             for event in earlier.filter(|it| *it.name == *shape.name) {
-                *count += 1;
-                if *count <= COMPARED_MAX || count.is_multiple_of(SAMPLED) {
+                if is_sampled(count) {
                     compared.push((*shape, event));
                 }
             }

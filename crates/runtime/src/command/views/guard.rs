@@ -20,6 +20,7 @@ use super::tags::{self, DeclaredTags};
 use super::void_guards::{Decider, VoidGuards};
 use crate::Finding;
 use crate::base::context::NodeContext;
+use crate::base::guarded_tags;
 
 /// The views from this number on share a bit.
 const LAST_BIT: usize = 62;
@@ -157,6 +158,14 @@ impl GuardedViews {
     ) {
         if staged.events.is_empty() && staged.sends.is_empty() {
             return;
+        }
+        for condition in staged.conditions.iter().filter(|_| node.peers.is_some()) {
+            // Zero does not say when the handler has read.
+            if let Condition::TagQuiet { tag, after } = condition
+                && *after > Offset::ZERO
+            {
+                guarded_tags::note_guard(node, tags::split(tag).0, *after);
+            }
         }
         let covered = self.set.load(Ordering::Relaxed);
         let is_covered = |view: ViewSet| covered == 0 || view.0 & covered != 0;

@@ -213,6 +213,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             lifecycle: Lifecycle::running(),
             supervisor,
             incidents: Default::default(),
+            guarded_tags: Default::default(),
             misses: Misses::default(),
             followers: Default::default(),
             error_texts: ErrorTexts::new(journal.clone(), person_cipher.clone()),

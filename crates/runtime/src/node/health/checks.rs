@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use catga_core::{Timestamp, panic_message};
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 
 use crate::Finding;
 
@@ -27,8 +28,13 @@ fn panicked(panic: &(dyn Any + Send)) -> Finding {
 }
 
 impl Checks {
+    /// The check runs in the context of the current tokio runtime, whichever thread asks for the health.
     pub(crate) fn add(&self, check: Check) {
-        self.added.lock().push(check);
+        let runtime = Handle::try_current().ok();
+        self.added.lock().push(Arc::new(move || {
+            let _entered = runtime.as_ref().map(Handle::enter);
+            check()
+        }));
     }
 
     /// Runs the added checks.

@@ -1,0 +1,65 @@
+//! Reports a field that may have been renamed within a `Personal`, which shows only once it is decrypted.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use catga_core::{CipherError, PersonCipher};
+use parking_lot::Mutex;
+
+use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::incidents;
+use crate::command::releases::field_probe::{Reader, renamed_field};
+use crate::command::releases::renamed_fields::is_sampled;
+
+/// The cipher of the program, for one node.
+#[derive(Debug)]
+pub(crate) struct ComparingCipher {
+    cipher: Arc<dyn PersonCipher>,
+    node: Weak<NodeContext>,
+    /// How many values of each type were decrypted.
+    counts: Mutex<BTreeMap<&'static str, u64>>,
+}
+
+impl ComparingCipher {
+    pub(crate) fn around(
+        cipher: Arc<dyn PersonCipher>,
+        node: &Arc<NodeContext>,
+    ) -> Arc<dyn PersonCipher> {
+        Arc::new(Self { cipher, node: Arc::downgrade(node), counts: Mutex::default() })
+    }
+}
+
+impl PersonCipher for ComparingCipher {
+    fn create_key(&self, person: &str) -> Result<Bytes, CipherError> {
+        self.cipher.create_key(person)
+    }
+
+    fn rotate_key(&self, person: &str, key: &[u8]) -> Result<Option<Bytes>, CipherError> {
+        self.cipher.rotate_key(person, key)
+    }
+
+    fn encrypt(&self, person: &str, key: &[u8], text: &[u8]) -> Result<Bytes, CipherError> {
+        self.cipher.encrypt(person, key, text)
+    }
+
+    fn decrypt(&self, person: &str, key: &[u8], encrypted: &[u8]) -> Result<Vec<u8>, CipherError> {
+        self.cipher.decrypt(person, key, encrypted)
+    }
+
+    fn compare(&self, type_name: &'static str, reader: Reader, text: &[u8]) {
+        let is_due = is_sampled(self.counts.lock().entry(type_name).or_default());
+        if is_due
+            && renamed_field(reader, text).is_some()
+            && let Some(node) = self.node.upgrade()
+        {
+            // The stored name may be personal itself, such as that of a variant.
+            let message = format!(
+                "a `Personal<{type_name}>` has a field or a variant that this release ignores; if it was renamed, add \
+                 `#[serde(alias = …)]`; otherwise keep it in the type"
+            );
+            incidents::warn(&node, Finding::new("field-in-doubt", message).with("type", type_name));
+        }
+    }
+}
