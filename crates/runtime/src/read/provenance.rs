@@ -3,6 +3,7 @@
 //! In go the [`Proof`] that was stored with a view, and the events that the view folds. Out come its [`Origin`], its next
 //! proof, and the findings `view-incomplete` and `view-unproven`. The view's projector decides whether it is rebuilt.
 
+mod findings;
 mod forgotten;
 #[cfg(test)]
 mod fuzz;
@@ -12,13 +13,13 @@ mod statements;
 mod trials;
 
 use std::panic::catch_unwind;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use catga_core::{
     EventVisitor, Fault, Offset, Projection, RecordedEvent, Stream, StreamEvent, StreamPlace,
-    TableProjection, payload_hash,
+    TableProjection,
 };
-use catga_journal::failpoints::Failpoint;
 use catga_journal::{Filter, Journal};
 use parking_lot::Mutex;
 
@@ -26,10 +27,8 @@ pub(crate) use self::forgotten::ForgottenEvents;
 pub(crate) use self::proof::Proof;
 use self::samples::{Reader, Samples};
 pub(crate) use self::statements::StatementDigest;
-use crate::Finding;
 use crate::base::race::yield_now;
 use crate::base::stamp::stamp;
-use crate::command::releases::Namesakes;
 use crate::read::read_upto::read_upto;
 
 /// The most events of one read from the journal.
@@ -37,6 +36,9 @@ const PAGE: usize = 1024;
 
 /// How many of its first events a projection folds again, to compare the result.
 const FIRST_EVENTS: usize = 32;
+
+/// The digest of an encoded state. The order within its lists and maps does not count.
+pub(crate) type StateDigest = fn(&[u8]) -> u64;
 
 /// The provenance of one view on this node.
 #[derive(Debug)]
@@ -49,6 +51,7 @@ pub(crate) struct Provenance {
     folds_hash: u64,
     fold_hashes: &'static [u64],
     default_digest: Option<u64>,
+    state_digest: Option<StateDigest>,
     samples: Samples,
     /// The ids of the doubts that the program accepts. Nodes with different samples may need one each.
     accept: &'static str,
@@ -60,6 +63,10 @@ pub(crate) struct Provenance {
     /// Why a rebuild might give another state than the stored one. It is stored too, and lasts until the view is
     /// rebuilt or the program accepts it.
     doubt: Mutex<Option<String>>,
+    /// What the view lacks and declares not to need. It is stored as `lacks`, for a release that withdraws that.
+    waived: OnceLock<String>,
+    /// True if a rebuild gives another state. It is not stored: each start compares until the two agree.
+    differs: AtomicBool,
 }
 
 /// Where a stored view came from.
@@ -93,7 +100,7 @@ impl EventVisitor for EventTypes {
 
 /// The provenance of `$view`. `Projection` and `TableProjection` have the same items, and no common trait.
 macro_rules! provenance {
-    ($kind:literal, $view:ident, $trial:expr, $default_digest:expr) => {{
+    ($kind:literal, $view:ident, $trial:expr, $state_digest:expr, $default_digest:expr) => {{
         let mut types = EventTypes::default();
         $view::visit_events(&mut types);
         Provenance {
@@ -104,12 +111,15 @@ macro_rules! provenance {
             folds_hash: $view::FOLDS_HASH,
             fold_hashes: $view::FOLD_HASHES,
             default_digest: $default_digest,
+            state_digest: $state_digest,
             samples: Samples::new(types.readers, $trial),
             accept: $view::ACCEPT,
             forgotten: ForgottenEvents::of(&types.categories),
             needs_forgotten: $view::NEEDS_FORGOTTEN,
             lacks: Arc::default(),
             doubt: Mutex::default(),
+            waived: OnceLock::new(),
+            differs: AtomicBool::new(false),
         }
     }};
 }
@@ -121,12 +131,13 @@ impl Provenance {
             "projection",
             P,
             (trials::of_projection::<P>, false),
+            P::STATE_DIGEST,
             P::STATE_DIGEST.and_then(|digest| Some(digest(&saved()?)))
         )
     }
 
     pub(crate) fn of_table<T: TableProjection>() -> Self {
-        provenance!("table", T, (trials::of_table::<T>, true), None)
+        provenance!("table", T, (trials::of_table::<T>, true), None, None)
     }
 
     /// Notes that the view has folded `event`.
@@ -145,7 +156,7 @@ impl Provenance {
             version: self.version,
             events: self.events.iter().map(|&name| name.to_owned()).collect(),
             folds_hash: self.folds_hash,
-            lacks: self.lacks.get().cloned(),
+            lacks: self.lacks.get().or(self.waived.get()).cloned(),
             doubt: self.doubt.lock().clone(),
             fold_hashes: self.fold_hashes.to_vec(),
             default_digest: self.default_digest,
@@ -204,16 +215,6 @@ impl Provenance {
         Origin::OtherCode(format!("{what}, and its version has not"))
     }
 
-    /// Takes over what the stored view is known to lack, and its doubt.
-    pub(crate) fn adopt(&self, proof: &Proof) {
-        if let (Some(lacks), true) = (&proof.lacks, self.needs_forgotten) {
-            self.set_lacks(lacks.clone());
-        }
-        if let Some(why) = &proof.doubt {
-            self.set_doubt(why.clone());
-        }
-    }
-
     /// The offset up to which a view that is stored up to `stored` loses nothing if events are forgotten. The search
     /// stops at `needed`.
     ///
@@ -224,10 +225,6 @@ impl Provenance {
         journal: &dyn Journal,
         (stored, needed): (Offset, Offset),
     ) -> Result<Offset, Fault> {
-        if !self.needs_forgotten {
-            return read_upto(journal, (stored, needed), &Filter::Names(self.events), |_| false)
-                .await;
-        }
         let is_foreign = |event: &RecordedEvent| {
             !self.events.contains(&&*event.name) && !self.forgotten.watches(&event.meta.stream)
         };
@@ -268,69 +265,6 @@ impl Provenance {
         wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
     ) -> Result<bool, Fault> {
         self.forgotten.any(journal, range, wants).await
-    }
-
-    /// Notes if the page `range`, which was just read, lacks a forgotten event.
-    pub(crate) async fn check_page(
-        &self,
-        journal: &dyn Journal,
-        range: (Offset, Offset),
-        wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
-    ) -> Result<(), Fault> {
-        if self.lacks.get().is_none() && self.needs_forgotten(journal, range, wants).await? {
-            self.set_lacks(
-                "events that were forgotten before it folded them; copy its files from a node that has it complete, or \
-                 write `needs_forgotten = false` if `events check --without-ended` finds no difference"
-                    .to_owned(),
-            );
-        }
-        Ok(())
-    }
-
-    /// Notes if one of `events` is in doubt. The node's own finding about it ends at a restart.
-    pub(crate) fn check_names(&self, namesakes: Option<&Namesakes>, events: &[RecordedEvent]) {
-        if namesakes.is_some_and(|it| it.doubts_any(events)) && self.doubt.lock().is_none() {
-            self.set_doubt("it has met an event that was `event-in-doubt`".to_owned());
-        }
-    }
-
-    pub(crate) fn set_lacks(&self, what: String) {
-        if self.lacks.get().is_none() {
-            tracing::warn!(kind = self.kind, name = self.name, "the view lacks {what}");
-        }
-        // The first reason is kept.
-        let _ = self.lacks.set(what);
-    }
-
-    /// Replaces the doubt, unless the program accepts this one.
-    pub(crate) fn set_doubt(&self, why: String) {
-        let mut doubt = self.doubt.lock();
-        if doubt.as_ref() != Some(&why) && !self.accept.contains(&self.id_of(&why)) {
-            tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {why}");
-            *doubt = Some(why);
-        }
-    }
-
-    /// The id depends on the code, so that accepting one change accepts no later one.
-    fn id_of(&self, doubt: &str) -> String {
-        let code = self.folds_hash ^ self.default_digest.unwrap_or(0);
-        format!("{:08x}", (payload_hash(doubt.as_bytes()) ^ code) >> 32)
-    }
-
-    pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> {
-        let Self { kind, name, .. } = *self;
-        let lacks = self.lacks.get().map(|what| ("view-incomplete", format!("lacks {what}")));
-        let lacks = lacks.filter(|_| !Failpoint::IncompleteViewUnreported.is_active());
-        let doubt = self.doubt.lock().as_ref().map(|why| {
-            let id = self.id_of(why);
-            let text = format!(
-                "may be wrong: {why}; rebuild it, or write `accept = \"{id}\"` in its attribute if it is right"
-            );
-            ("view-unproven", text)
-        });
-        lacks.into_iter().chain(doubt).map(move |(code, text)| {
-            Finding::new(code, format!("{kind} `{name}` {text}")).with(kind, name)
-        })
     }
 
     /// The events with which a rebuild up to `upto` would begin, if all of them can be read. None for a table.

@@ -190,7 +190,7 @@ impl Checkpointer {
     async fn save_copy(self: Arc<Self>, lock: OwnedMutexGuard<()>) {
         let upto = self.cell.offset();
         let copy = match self.checkpointed() {
-            Some(_) => restored_copy(&*self.cell, &self.store, &self.key),
+            Some(_) => self.restored(),
             None => Ok(Some(self.cell.empty())),
         };
         let state = match copy {
@@ -215,8 +215,22 @@ impl Checkpointer {
         self.write(self.encode(copy), false).await;
     }
 
+    /// Notes that this executable folds to the state of the view. The caller holds the lock.
+    pub(super) fn adopt(&self) {
+        self.is_view_inherited.store(false, Ordering::Relaxed);
+        self.is_inherited.store(false, Ordering::Relaxed);
+    }
+
+    /// A copy with the state of the last checkpoint. Blocks.
+    pub(super) fn restored(&self) -> Result<Option<Box<dyn ErasedProjection>>, String> {
+        restored_copy(&*self.cell, &self.store, &self.key)
+    }
+
     /// Encodes the state of `cell`; none if the projection has no checkpoints.
-    fn encode(&self, cell: &dyn ErasedProjection) -> Result<Option<(Offset, Vec<u8>)>, String> {
+    pub(super) fn encode(
+        &self,
+        cell: &dyn ErasedProjection,
+    ) -> Result<Option<(Offset, Vec<u8>)>, String> {
         let state = match catch_unwind(AssertUnwindSafe(|| cell.save())) {
             Ok(state) => state.map_err(|error| error.to_string()),
             Err(panic) => Err(format!("its `save` panicked: {}", panic_message(&*panic))),

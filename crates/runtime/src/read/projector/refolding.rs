@@ -1,7 +1,7 @@
 //! Folds a view again that another executable has folded, since no proof shows each change of the code.
 //!
-//! A copy folds the history in the background, and then replaces the view. The two are not compared: equal states may
-//! have different encodings.
+//! A copy folds the history in the background, and then replaces the view. A copy that lacks forgotten events never
+//! does, since the view may be their last trace. If the view declares that it needs none, the two are compared.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -30,6 +30,13 @@ enum Replaced {
     Done,
     /// The projector has stopped meanwhile.
     Stopped,
+}
+
+/// What a copy does at a forgotten event.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Forgotten {
+    Skip,
+    Stop,
 }
 
 impl Projector {
@@ -82,7 +89,13 @@ impl Projector {
         let (host, projection) = (&*commands.node.host, self.name());
         let (sender, mut receiver) = oneshot::channel();
         let (this, files, shared) = (self.clone(), checkpointer.clone(), commands.clone());
-        let refold = async move { drop(sender.send(this.refold(&files, &shared).await)) };
+        let refold = async move {
+            let refolded = match this.refold(&files, &shared).await {
+                Ok(None) => this.compare(&files, &shared).await.map(|()| None),
+                refolded => refolded,
+            };
+            drop(sender.send(refolded));
+        };
         let _task = AbortOnDrop(host.spawn_behind("refold", Box::pin(refold)));
         let refolded = match timeout(host, start_wait, &mut receiver).await {
             Ok(refolded) => Some(refolded),
@@ -122,20 +135,66 @@ impl Projector {
         Ok(self.catch_up(&*copy, commands).await?.then_some((copy, lock)))
     }
 
+    /// Checks that the checkpoint leads to the same state as the events that are left, if it must. Blocks.
+    async fn compare(&self, checkpointer: &Checkpointer, commands: &Commands) -> Result<(), Fault> {
+        let Some(digest) = self.provenance.digest_to_compare() else { return Ok(()) };
+        let digest_of = |copy: Box<dyn ErasedProjection>| {
+            checkpointer
+                .encode(&*copy)
+                .map(|it| it.map(|(_, state)| digest(&state)))
+                .map_err(unreadable)
+        };
+        let (copy, applied) = (self.cell.empty(), commands.node.journal.applied());
+        self.fold_upto(&*copy, applied.get(), commands).await?;
+        // Without a new checkpoint, no stream that ends after `end` is forgotten.
+        let _lock = checkpointer.write_lock.lock().await;
+        let end = applied.get();
+        self.fold_upto(&*copy, end, commands).await?;
+        let rebuilt = digest_of(copy)?;
+        let Some(kept) = checkpointer.restored().map_err(Fault::internal)? else { return Ok(()) };
+        self.fold_upto(&*kept, end, commands).await?;
+        if digest_of(kept)? == rebuilt {
+            checkpointer.adopt();
+        } else {
+            self.provenance.set_differs();
+        }
+        Ok(())
+    }
+
+    /// Folds the events that are left up to `end` into `copy`.
+    async fn fold_upto(
+        &self,
+        copy: &dyn ErasedProjection,
+        end: Offset,
+        commands: &Commands,
+    ) -> Result<(), Fault> {
+        self.fold_pages(copy, (end, Forgotten::Skip), commands).await.map(drop)
+    }
+
     /// Folds `copy` up to the offset that the view has now. False if one of those events was forgotten meanwhile.
     async fn catch_up(
         &self,
         copy: &dyn ErasedProjection,
         commands: &Commands,
     ) -> Result<bool, Fault> {
-        let (node, end) = (&commands.node, self.cell.offset());
+        self.fold_pages(copy, (self.cell.offset(), Forgotten::Stop), commands).await
+    }
+
+    /// False if it has stopped before `end`.
+    async fn fold_pages(
+        &self,
+        copy: &dyn ErasedProjection,
+        (end, forgotten): (Offset, Forgotten),
+        commands: &Commands,
+    ) -> Result<bool, Fault> {
+        let node = &commands.node;
         let work = node.supervisor.work(WorkKind::Task, &format!("refolding {}", self.name()));
         while copy.offset() < end {
             let (after, filter) = (copy.offset(), copy.filter());
             let mut page = commands.releases.page(&*node.journal, after, &filter, PAGE).await?;
             page.events.retain(|event| event.meta.position.offset <= end);
             let upto = page.upto.min(end);
-            if self.lacks((after, upto), commands).await? {
+            if forgotten == Forgotten::Stop && self.lacks((after, upto), commands).await? {
                 return Ok(false);
             }
             let attempt = work.begin(after.0).map_err(|why| unreadable(why.to_string()))?;

@@ -6,6 +6,7 @@ mod other_behaviour;
 mod other_code;
 mod other_journal;
 mod unsaved_fields;
+mod without_forgotten;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

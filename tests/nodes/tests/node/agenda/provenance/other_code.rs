@@ -211,23 +211,3 @@ fn the_checkpoint_of_a_rebuild_does_not_inherit_the_former_proof() {
         assert_eq!(release::<Once>(&host, &[], |it| it.0).await, (3, vec![]));
     });
 }
-
-#[derive(Default, Serialize, Deserialize)]
-struct Total(u64);
-
-#[projection(name = "total", needs_forgotten = false)]
-impl Total {
-    fn filled(&mut self, _event: &Filled) {
-        self.0 += 1;
-    }
-}
-
-#[test]
-fn another_executable_keeps_what_a_view_has_of_forgotten_events() {
-    run(1, async |host| {
-        host.set_build_id(1);
-        release::<Total>(&host, &[Create, Fill(3), BeginAgain, Fill(2)], |it| it.0).await;
-        host.set_build_id(2);
-        assert_eq!(release::<Total>(&host, &[], |it| it.0).await, (5, vec![]));
-    });
-}

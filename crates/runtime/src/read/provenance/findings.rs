@@ -1,0 +1,109 @@
+//! Notes what a view lacks and why it may be wrong, and makes its findings.
+
+use std::sync::atomic::Ordering;
+
+use catga_core::{Fault, Offset, RecordedEvent, payload_hash};
+use catga_journal::Journal;
+use catga_journal::failpoints::Failpoint;
+
+use super::{Proof, Provenance, StateDigest};
+use crate::Finding;
+use crate::command::releases::Namesakes;
+
+/// Begins the only lack that `needs_forgotten = false` excuses. Stored proofs have this text.
+const FORGOTTEN: &str = "events that were forgotten before it folded them";
+
+const DIFFERS: &str = "the events that are left fold to another state, so its code has changed or \
+                       `needs_forgotten = false` is a mistake";
+
+impl Provenance {
+    /// Takes over what the stored view is known to lack, and its doubt.
+    pub(crate) fn adopt(&self, proof: &Proof) {
+        if let Some(lacks) = &proof.lacks {
+            self.set_lacks(lacks.clone());
+        }
+        if let Some(why) = &proof.doubt {
+            self.set_doubt(why.clone());
+        }
+    }
+
+    /// Notes if the page `range`, which was just read, lacks a forgotten event.
+    pub(crate) async fn check_page(
+        &self,
+        journal: &dyn Journal,
+        range: (Offset, Offset),
+        wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
+    ) -> Result<(), Fault> {
+        let is_known = self.lacks.get().or(self.waived.get()).is_some();
+        if !is_known && self.has_forgotten(journal, range, wants).await? {
+            self.set_lacks(format!(
+                "{FORGOTTEN}; copy its files from a node that has it complete, or write `needs_forgotten = false` if \
+                 `events check --without-ended` finds no difference"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Notes if one of `events` is in doubt. The node's own finding about it ends at a restart.
+    pub(crate) fn check_names(&self, namesakes: Option<&Namesakes>, events: &[RecordedEvent]) {
+        if namesakes.is_some_and(|it| it.doubts_any(events)) && self.doubt.lock().is_none() {
+            self.set_doubt("it has met an event that was `event-in-doubt`".to_owned());
+        }
+    }
+
+    pub(crate) fn set_lacks(&self, what: String) {
+        if !self.needs_forgotten && what.starts_with(FORGOTTEN) {
+            self.waived.get_or_init(|| what);
+            return;
+        }
+        if self.lacks.get().is_none() {
+            tracing::warn!(kind = self.kind, name = self.name, "the view lacks {what}");
+        }
+        // The first reason is kept.
+        let _ = self.lacks.set(what);
+    }
+
+    /// Replaces the doubt, unless the program accepts this one.
+    pub(crate) fn set_doubt(&self, why: String) {
+        let mut doubt = self.doubt.lock();
+        if doubt.as_ref() != Some(&why) && !self.accept.contains(&self.id_of(&why)) {
+            tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {why}");
+            *doubt = Some(why);
+        }
+    }
+
+    /// The digest by which the view must equal a rebuild without forgotten events; none if the two may differ.
+    pub(crate) fn digest_to_compare(&self) -> Option<StateDigest> {
+        let may_differ = self.needs_forgotten || self.accept.contains(&self.id_of(DIFFERS));
+        self.state_digest.filter(|_| !may_differ)
+    }
+
+    /// Notes that such a rebuild has another state.
+    pub(crate) fn set_differs(&self) {
+        tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {DIFFERS}");
+        self.differs.store(true, Ordering::Relaxed);
+    }
+
+    /// The id depends on the code, so that accepting one change accepts no later one.
+    fn id_of(&self, doubt: &str) -> String {
+        let code = self.folds_hash ^ self.default_digest.unwrap_or(0);
+        format!("{:08x}", (payload_hash(doubt.as_bytes()) ^ code) >> 32)
+    }
+
+    pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> {
+        let Self { kind, name, .. } = *self;
+        let lacks = self.lacks.get().map(|what| ("view-incomplete", format!("lacks {what}")));
+        let lacks = lacks.filter(|_| !Failpoint::IncompleteViewUnreported.is_active());
+        let differs = self.differs.load(Ordering::Relaxed).then_some(DIFFERS);
+        let doubt = self.doubt.lock().as_deref().or(differs).map(|why| {
+            let id = self.id_of(why);
+            let text = format!(
+                "may be wrong: {why}; rebuild it, or write `accept = \"{id}\"` in its attribute if it is right"
+            );
+            ("view-unproven", text)
+        });
+        lacks.into_iter().chain(doubt).map(move |(code, text)| {
+            Finding::new(code, format!("{kind} `{name}` {text}")).with(kind, name)
+        })
+    }
+}
