@@ -5,6 +5,7 @@
 
 mod backend;
 mod checksum;
+mod definitions;
 mod error;
 mod files;
 mod location;

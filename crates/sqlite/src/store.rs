@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use rusqlite::{Connection, OptionalExtension, Result};
 
 use crate::checksum::{self, RunningSum};
+use crate::definitions::Definitions;
 use crate::error::{reason, statement_error, store_error};
 use crate::location::Location;
 use crate::log_limit::LogLimit;
@@ -26,6 +27,8 @@ pub(crate) struct SqliteStore {
     location: Location,
     scrub: Scrub,
     sum: Option<RunningSum>,
+    /// What the schema creates.
+    declared: Definitions,
     /// Connections for queries that are not in use. Closed before the writer, which then removes the log.
     readers: Mutex<Vec<Connection>>,
     writer: Mutex<Connection>,
@@ -53,9 +56,13 @@ impl SqliteStore {
         let select = "select schema from catga_progress where name = ?1";
         let found: Option<String> =
             create.query_row(select, [place.name], |row| row.get(0)).optional().map_err(failed)?;
-        match found {
+        let declared = match found {
             Some(found) if found != schema => return Err(TableError::OtherSchema),
-            Some(_) => restore_temporary(&create, place.schema).map_err(failed)?,
+            Some(_) => {
+                let fresh = fresh_database(place.schema).map_err(failed)?;
+                restore_temporary(&create, &fresh).map_err(failed)?;
+                Definitions::of(&fresh).map_err(failed)?
+            }
             None => {
                 create.execute_batch(place.schema).map_err(|error| {
                     match store_error(&error, &location) {
@@ -67,8 +74,9 @@ impl SqliteStore {
                 create
                     .execute(insert, (place.name, &schema, place.now_ms as i64))
                     .map_err(failed)?;
+                Definitions::of(&create).map_err(failed)?
             }
-        }
+        };
         create.commit().map_err(failed)?;
         let sum = match location {
             Location::File(_) => checksum::seal(&mut writer)
@@ -79,7 +87,17 @@ impl SqliteStore {
         let (readers, writer) = (Mutex::default(), Mutex::new(writer));
         let log_limit = LogLimit::new(&location);
         let TablePlace { name, statement_timeout, .. } = *place;
-        Ok(Self { name, location, scrub, sum, readers, writer, log_limit, statement_timeout })
+        Ok(Self {
+            name,
+            location,
+            scrub,
+            sum,
+            declared,
+            readers,
+            writer,
+            log_limit,
+            statement_timeout,
+        })
     }
 
     /// When the table was created, in milliseconds since the Unix epoch.
@@ -219,6 +237,16 @@ impl TableStore for SqliteStore {
         Box::pin(ready(value.map_err(|error| store_error(&error, &self.location))))
     }
 
+    fn foreign_change(&self) -> TableFuture<'_, Result<Option<String>, TableError>> {
+        let change = match self.location {
+            Location::File(_) => {
+                Definitions::of(&self.writer.lock()).map(|found| self.declared.change(&found))
+            }
+            Location::Memory(_) => Ok(None),
+        };
+        Box::pin(ready(change.map_err(|error| store_error(&error, &self.location))))
+    }
+
     fn prepare(&self, sql: &'static str) -> TableFuture<'_, Result<(), TableError>> {
         let prepared = self.writer.lock().prepare_cached(sql).map(drop);
         Box::pin(ready(prepared.map_err(|error| store_error(&error, &self.location))))
@@ -257,16 +285,18 @@ impl fmt::Debug for SqliteStore {
     }
 }
 
-/// Creates the temporary views and triggers of `schema` again. A temporary table has lost its rows, so it stays missing,
+/// A database in memory that has only what `schema` creates.
+fn fresh_database(schema: &str) -> Result<Connection> {
+    let fresh = Connection::open_in_memory()?;
+    fresh.execute_batch(&format!("begin; {CREATE_PROGRESS}; {schema}"))?;
+    Ok(fresh)
+}
+
+/// Creates the temporary views and triggers of `fresh` again. A temporary table has lost its rows, so it stays missing,
 /// and its statements are refused.
-fn restore_temporary(writer: &Connection, schema: &str) -> Result<()> {
-    if !schema.to_ascii_lowercase().contains("temp") {
-        return Ok(());
-    }
-    let empty = Connection::open_in_memory()?;
-    empty.execute_batch(&format!("begin; {CREATE_PROGRESS}; {schema}"))?;
+fn restore_temporary(writer: &Connection, fresh: &Connection) -> Result<()> {
     let select = "select 'create temp' || substr(sql, 7) from sqlite_temp_schema where type in ('view', 'trigger')";
-    let mut select = empty.prepare(select)?;
+    let mut select = fresh.prepare(select)?;
     select
         .query_map([], |row| row.get::<_, String>(0))?
         .try_for_each(|sql| writer.execute_batch(&sql?))

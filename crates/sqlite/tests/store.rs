@@ -288,3 +288,34 @@ fn the_checksum_fails_no_replacement_that_cascades_into_its_own_table() {
     );
     write(&*store, 0, 1, &rows).expect("written");
 }
+
+#[test]
+fn a_change_of_the_schema_by_another_program_is_known_if_it_can_change_rows() {
+    let schema =
+        "create table sales (sku text, cents integer); create unique index one on sales (sku);
+        create index plain on sales (cents); create view skus as select sku from sales;
+        create virtual table words using fts5(sku);
+        create trigger noted after insert on sales begin insert into words values (new.sku); end";
+    let reformatted: &str = schema.replace(' ', " /* it's */ -- a \"comment\r\n ").leak();
+    for (sql, is_change) in [
+        ("analyze; vacuum; drop index plain; create index other on sales (cents)", false),
+        ("create table own (a); create view report as select 1", false),
+        ("drop index one; create unique index one on sales(sku)", false),
+        ("drop index one", true),
+        ("drop trigger noted", true),
+        ("drop view skus; create view skus as select 1", true),
+        ("alter table sales add column note", true),
+        ("create unique index two on sales (cents)", true),
+        ("create trigger none before insert on sales begin select raise(ignore); end", true),
+    ] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let open = |schema| done(Sqlite.open(place(Some(dir.path()), 1, schema))).expect("opened");
+        let running = open(schema);
+        let other = rusqlite::Connection::open(dir.path().join("sales.1-abc.db")).expect("opened");
+        other.execute_batch(sql).expect("changed");
+        let change = done(running.foreign_change()).expect("read");
+        assert_eq!(change.is_some(), is_change, "{sql}: {change:?}");
+        drop(running);
+        assert_eq!(done(open(reformatted).foreign_change()).expect("read"), change, "{sql}");
+    }
+}

@@ -50,3 +50,29 @@ pub(crate) const SELECT_FOREIGN_CHANGE: &str = r"
     where change is not null or is_dropped
         or is_replaced and not exists (select from tables where is_replaced and name like 'catga\_%')
     order by name limit 1";
+
+/// Notes the shape of each table that has none: it is new or of an earlier release, or an operator has accepted it.
+pub(crate) const NOTE_SHAPES: &str = concat!(
+    include_str!("schema/shapes.sql"),
+    "insert into catga_notes select 'shape ' || name, convert_to(parts::text, 'UTF8') from shapes
+    where 'shape ' || name not in (select name from catga_notes) on conflict do nothing"
+);
+
+/// Finds a table whose shape is not the noted one.
+pub(crate) const SELECT_OTHER_SHAPE: &str = concat!(
+    include_str!("schema/shapes.sql"),
+    "select format(
+        'another program has altered `%s` (%s); if the rows are right, undo that or run '
+        '`delete from %I.catga_notes where name = %L`',
+        name, string_agg(case when part = any (parts) then 'new: ' else 'gone: ' end || part, '; ' order by part),
+        current_schema(), 'shape ' || name
+    )
+    from (
+        select name, parts, (
+            select convert_from(value, 'UTF8')::text[] from catga_notes where name = 'shape ' || shapes.name
+        ) as noted
+        from shapes offset 0
+    ) tables, unnest(parts || noted) part
+    where (part = any (parts)) <> (part = any (noted))
+    group by name order by name limit 1"
+);

@@ -20,8 +20,9 @@ use crate::session::Session;
 use crate::tables::query;
 use crate::tables::readers::Readers;
 use crate::tables::schema::{
-    ADD_TRIGGERS, SELECT_FINAL_POSITION, SELECT_FOREIGN_CHANGE, SELECT_IS_WATCHED, SELECT_NOTE,
-    SELECT_POSITION, TOUCH, open, remove_former, schema_name, search_path,
+    ADD_TRIGGERS, NOTE_SHAPES, SELECT_FINAL_POSITION, SELECT_FOREIGN_CHANGE, SELECT_IS_WATCHED,
+    SELECT_NOTE, SELECT_OTHER_SHAPE, SELECT_POSITION, TOUCH, open, remove_former, schema_name,
+    search_path,
 };
 use crate::tables::writer::{self, TransactionError};
 
@@ -332,7 +333,11 @@ impl TableStore for PostgresTableStore {
             }
             // A table was locked at the start, or an operator has accepted another one. The next call tries again.
             let _ = self.read_value::<bool>(ADD_TRIGGERS, &[]).await;
-            self.read_value(SELECT_FOREIGN_CHANGE, &[]).await
+            let _ = self.read_value::<bool>(NOTE_SHAPES, &[]).await;
+            match self.read_value(SELECT_FOREIGN_CHANGE, &[]).await? {
+                None => self.read_value(SELECT_OTHER_SHAPE, &[]).await,
+                change => Ok(change),
+            }
         })
     }
 

@@ -1,4 +1,7 @@
-//! A table knows when another program has changed its rows.
+//! A table knows when another program has changed its rows or its schema.
+
+use catga_core::TableBackend;
+use catga_postgres::Postgres;
 
 use crate::table::*;
 
@@ -89,4 +92,48 @@ async fn a_missing_table_is_not_accepted_with_the_other_changes() {
         let change = running.foreign_change().await.expect("read");
         assert_eq!(change.is_some(), is_change, "{sql}: {change:?}");
     }
+}
+
+#[tokio::test]
+async fn an_altered_table_is_known_until_an_operator_accepts_it() {
+    let schema = "create table skus (sku text primary key);
+        create table sales (sku text references skus on delete cascade, cents numeric(9, 2) default 0 check (cents > 0));
+        create unique index one on sales (sku);
+        create function pass() returns trigger language plpgsql as 'begin return new; end';
+        create trigger pass before insert on sales for each row execute procedure pass()";
+    let server = server(&[]);
+    let open = async || Postgres::new(server.url()).open(place(1, schema)).await.expect("opened");
+    let running = open().await;
+    let noted = running.note("shape sales").await.expect("read").unwrap_or_default();
+    for (sql, is_change) in [
+        ("create index on sales (cents); reindex table sales; create table own (a int)", false),
+        ("drop index one; create unique index two on sales (sku)", false),
+        ("drop index two", true),
+        ("alter table sales alter cents type numeric(9, 0)", true),
+        ("alter table sales alter cents drop default", true),
+        ("alter table sales drop constraint sales_sku_fkey", true),
+        ("alter table sales drop constraint sales_cents_check", true),
+        (
+            "create or replace function pass() returns trigger language plpgsql as 'begin return null; end'",
+            true,
+        ),
+        ("drop trigger pass on sales", true),
+        ("alter table sales disable trigger user", true),
+        ("create rule nothing as on insert to sales do instead nothing", true),
+    ] {
+        execute(&server, &format!("set search_path = sales_1_7; {sql}")).await;
+        let change = running.foreign_change().await.expect("read");
+        assert_eq!(change.is_some(), is_change, "{sql}: {change:?}");
+        assert_eq!(open().await.foreign_change().await.expect("read"), change, "{sql}");
+        if let Some(change) = change {
+            execute(&server, change.rsplit('`').nth(1).expect("a statement")).await;
+            assert_eq!(running.foreign_change().await.expect("read"), None);
+        }
+    }
+    let golden =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/golden/tables/postgres-shape.txt");
+    assert_eq!(
+        String::from_utf8_lossy(&noted),
+        std::fs::read_to_string(golden).expect("read").trim()
+    );
 }

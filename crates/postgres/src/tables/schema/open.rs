@@ -2,7 +2,7 @@ use catga_core::{TableError, TablePlace};
 use tokio_postgres::Error;
 
 use super::name::{quoted, schema_name};
-use super::{ADD_TRIGGERS, TOUCH};
+use super::{ADD_TRIGGERS, NOTE_SHAPES, TOUCH};
 use crate::error::{statement_error, store_error};
 use crate::location::Location;
 use crate::session::Session;
@@ -73,7 +73,7 @@ async fn add_notes(session: &Session, schema: &str) -> Result<(), Error> {
 /// Lets the database note the writes of other programs. A table also works without that: its user may not be allowed
 /// to create triggers, or another program may hold a lock.
 async fn watch(session: &Session, schema: &str) -> Result<(), Error> {
-    for sql in [include_str!("watch.sql"), ADD_TRIGGERS] {
+    for sql in [include_str!("watch.sql"), NOTE_SHAPES, ADD_TRIGGERS] {
         let sql = format!("savepoint watch; set local lock_timeout = '5s'; {sql}");
         if let Err(error) = session.client.batch_execute(&sql).await {
             let reason = session.reason(&error);

@@ -71,9 +71,11 @@ async fn a_retry_stores_the_effect_and_then_those_behind_it() {
     let file = std::fs::read_dir(dir.path().join("tables")).expect("a directory");
     let file = file.map(|it| it.expect("listed").path()).min().expect("the database");
     let database = rusqlite::Connection::open(file).expect("a database");
+    // The table has then checked its schema.
+    sell(&node, "milk", &[1]).await;
     database.execute_batch("create unique index prices on sales (cents)").expect("created");
-    for (sku, cents) in [("milk", 1), ("tea", 1), ("tea", 2)] {
-        sell(&node, sku, &[cents]).await;
+    for cents in [1, 2] {
+        sell(&node, "tea", &[cents]).await;
     }
     let letter = node.dead_letters("sales").await.expect("listed").remove(0);
     database.execute_batch("drop index prices").expect("dropped");
