@@ -110,7 +110,7 @@ impl ScheduleRecord {
     }
 }
 
-fn key(name: &str) -> StreamName {
+pub(crate) fn key(name: &str) -> StreamName {
     StreamName::from_stored(format!("{PREFIX}{name}"))
 }
 

@@ -4,6 +4,7 @@
 pub(crate) mod checks;
 pub(crate) mod disk_space;
 pub(crate) mod nearly_full;
+mod unstarted;
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -15,6 +16,7 @@ use catga_telemetry::NodeTracer;
 use prometheus_client::registry::Registry;
 
 use self::disk_space::disk_space_warning;
+use self::unstarted::Unstarted;
 use crate::node::NodeInner;
 use crate::node::modules::module_warnings;
 use crate::{CertificateStatus, Finding, ModuleStatus, Node, NodeState, ProjectionStatus};
@@ -186,6 +188,9 @@ fn balance_warnings(node: &Node) -> Vec<Finding> {
 
 /// Checks the health of `node` now and then, until it is dropped.
 pub(crate) async fn keep_checking(host: Arc<dyn Host>, node: Weak<NodeInner>) {
+    let Some(mut unstarted) = node.upgrade().map(|it| Unstarted::register(&Node(it))) else {
+        return;
+    };
     let (mut applied, mut idle) = (0, 0);
     loop {
         host.sleep(if idle < IDLE_CHECKS { CHECK_INTERVAL } else { IDLE_INTERVAL }).await;
@@ -193,6 +198,8 @@ pub(crate) async fn keep_checking(host: Arc<dyn Host>, node: Weak<NodeInner>) {
         let before = std::mem::replace(&mut applied, node.context.journal.applied().get().0);
         // While timers wait, an idle leader records the time once a minute.
         idle = if applied > before + 1 { 0 } else { idle + 1 };
+        let context = node.context.clone();
         Node(node).health();
+        unstarted.check(&context).await;
     }
 }

@@ -8,6 +8,7 @@ mod full_disks;
 mod history_repair;
 mod index_repair;
 mod membership;
+mod partial_releases;
 mod quorum;
 mod restored_disks;
 mod shared_log_conformance;

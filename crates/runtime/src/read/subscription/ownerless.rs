@@ -3,15 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Each, Fault};
+use catga_core::{Each, Fault, StreamName};
 use catga_journal::Journal;
 use parking_lot::Mutex;
 
+use super::delivery_target::SubscriptionTarget;
 use super::overlap::Overlap;
 use super::progress::read_queue;
 use super::records::{PREFIX, RecordKeys};
 use super::{PAGE, SubscriberAdmin, Subscription, Subscriptions};
 use crate::Finding;
+use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::command::balance::Workload;
 
@@ -85,6 +87,18 @@ impl Subscriptions {
                 .balance
                 .as_ref()
                 .is_some_and(|it| it.directory.has_subscriber(name))
+    }
+
+    /// The kind, the name and the key of the cursor of each subscriber with `each = "cluster"`.
+    pub(crate) fn cursor_keys(&self) -> impl Iterator<Item = (WorkKind, &str, StreamName)> {
+        self.cluster_wide().map(|it| {
+            let kind = match it.target {
+                SubscriptionTarget::Subscriber(_) => WorkKind::Subscriber,
+                SubscriptionTarget::Inbox(_) => WorkKind::Inbox,
+                SubscriptionTarget::Outbox(_) => WorkKind::Outbox,
+            };
+            (kind, it.name, RecordKeys::of(it.name).cursor)
+        })
     }
 
     /// Only the leader reports the cursors in the journal: unless nodes are balanced, no other node runs a subscriber.

@@ -1,0 +1,71 @@
+//! Finds the schedules, subscribers and bridges of a follower that no node has started, as when the release that adds
+//! them has not reached the leader.
+//!
+//! The first owner of such work writes its record. From then on, a leader that lacks the work reports it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::StreamName;
+use parking_lot::Mutex;
+
+use crate::base::context::NodeContext;
+use crate::base::supervisor::WorkKind;
+use crate::jobs::schedule;
+use crate::{Finding, Node};
+
+/// How long a rolling release may take to reach the leader.
+const RELEASE_WAIT: Duration = Duration::from_mins(2);
+
+/// Watches the records of the work that runs on one node of a cluster.
+pub(super) struct Unstarted {
+    works: Vec<Expected>,
+    findings: Arc<Mutex<Vec<Finding>>>,
+}
+
+struct Expected {
+    kind: WorkKind,
+    name: String,
+    record: StreamName,
+    missing_since: Option<Duration>,
+}
+
+impl Unstarted {
+    /// Adds the findings of each later [`check`](Self::check) to the health of `node`.
+    pub(super) fn register(node: &Node) -> Self {
+        let schedules = node.0.agenda.schedules.iter();
+        let schedules =
+            schedules.map(|it| (WorkKind::Schedule, &*it.name, schedule::key(&it.name)));
+        let works = node.0.subscriptions.cursor_keys().chain(schedules);
+        let works = works.map(|(kind, name, record)| Expected {
+            kind,
+            name: name.to_owned(),
+            record,
+            missing_since: None,
+        });
+        let findings = Arc::<Mutex<Vec<Finding>>>::default();
+        let shown = Arc::downgrade(&findings);
+        node.register_check(move || shown.upgrade().map(|it| it.lock().clone()));
+        Self { works: works.collect(), findings }
+    }
+
+    pub(super) async fn check(&mut self, node: &NodeContext) {
+        let relies_on_leader = !node.runs_here() && !node.supervisor.is_held();
+        let (now, mut findings) = (node.host.now(), Vec::new());
+        for Expected { kind, name, record, missing_since } in &mut self.works {
+            // A journal that cannot be read has a finding of its own.
+            if !relies_on_leader || !matches!(node.journal.record(record).await, Ok(None)) {
+                *missing_since = None;
+            } else if now >= *missing_since.get_or_insert(now) + RELEASE_WAIT {
+                let kind = kind.word();
+                let message = format!(
+                    "this node has the {kind} `{name}`, but the leader has not started it: run the same release on all nodes"
+                );
+                findings.push(
+                    Finding::new("work-not-started", message).with("kind", kind).with("name", name),
+                );
+            }
+        }
+        *self.findings.lock() = findings;
+    }
+}
