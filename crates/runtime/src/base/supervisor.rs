@@ -11,6 +11,7 @@ mod attempt;
 mod hold;
 mod metrics;
 mod outage;
+mod streaks;
 mod suspects;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,8 @@ pub(crate) use self::attempt::{Attempt, Interrupted};
 pub(crate) use self::hold::is_hold_requested;
 pub(crate) use self::metrics::WorkMetrics;
 pub(crate) use self::outage::Outage;
+use self::streaks::Streaks;
+pub(crate) use self::streaks::{Setback, Subject};
 use self::suspects::Suspects;
 use self::work::WorkState;
 pub(crate) use self::work::{Work, WorkKind};
@@ -40,6 +43,7 @@ pub(crate) const BACKOFF: Backoff =
 /// The supervisor of one node.
 #[derive(Debug)]
 pub(crate) struct Supervisor {
+    pub(crate) streaks: Streaks,
     host: Arc<dyn Host>,
     stall_wait: Duration,
     is_held: bool,
@@ -56,7 +60,8 @@ impl Supervisor {
         is_held: bool,
     ) -> Arc<Self> {
         let suspects = Suspects::open(host.files(), data_dir);
-        Arc::new(Self { host, stall_wait, is_held, suspects, works: Mutex::default() })
+        let (streaks, works) = Default::default();
+        Arc::new(Self { streaks, host, stall_wait, is_held, suspects, works })
     }
 
     /// Returns the handle of a piece of work. It is watched until the last clone is dropped.
@@ -76,7 +81,8 @@ impl Supervisor {
     /// The work that fails or stalls.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let held = self.is_held.then(hold::finding);
-        held.into_iter().chain(self.all().iter().filter_map(Work::finding)).collect()
+        let streaks = self.streaks.findings(self.host.now());
+        held.into_iter().chain(self.all().iter().filter_map(Work::finding)).chain(streaks).collect()
     }
 
     /// Notes that the node stops in order, so that the next start suspects no attempt.

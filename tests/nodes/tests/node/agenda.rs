@@ -39,6 +39,7 @@ mod schedules;
 mod sends;
 mod snapshots;
 mod steps;
+mod streaks;
 mod supervision;
 mod tenants;
 mod untold;

@@ -76,6 +76,7 @@ pub(super) fn clear(agenda: &Agenda) {
     agenda.warnings().census = None;
     agenda.warnings().due_schedules.clear();
     agenda.warnings().stopped_schedules.clear();
+    agenda.commands.node.supervisor.streaks.clear();
     agenda.commands.sends.correct(agenda.commands.sends.get(), 0);
 }
 

@@ -6,7 +6,7 @@ use prost::Message;
 use super::time::{Now, Time};
 use crate::base::error_texts::shortened;
 use crate::base::retry_after;
-use crate::base::supervisor::{BACKOFF, Interrupted, Outage};
+use crate::base::supervisor::{BACKOFF, Interrupted, Outage, Setback};
 use crate::command::Commands;
 
 /// The number of failed attempts at which the leader's health warns about a send or a step.
@@ -50,6 +50,13 @@ impl Failures {
         self.next_attempt = Now::of(commands).after(wait);
         // This wait is no failure, and the dependency has its own finding.
         self.last_error = shortened(&retry_after::without(error));
+    }
+
+    /// The last attempt, for the streak of its send or step. The census sees these failures only if `are_recorded`.
+    pub(crate) fn setback(&self, postponed_for: Duration, are_recorded: bool) -> Setback<'_> {
+        let error = &self.last_error;
+        let is_reported = (are_recorded && self.are_many()) || Outage::is_awaited(error);
+        Setback { error, postponed_for, is_reported }
     }
 
     pub(crate) fn are_many(&self) -> bool {

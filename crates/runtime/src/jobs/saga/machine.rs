@@ -13,6 +13,7 @@ mod planning;
 pub(super) mod rounds;
 mod runnable;
 mod signals;
+mod streaks;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

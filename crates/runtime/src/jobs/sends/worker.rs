@@ -1,4 +1,5 @@
 use std::pin::pin;
+use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::saga::{AttemptError, StepResult};
@@ -7,7 +8,7 @@ use parking_lot::Mutex;
 use tracing::Instrument;
 
 use super::stored::{StoredSend, failures_key};
-use crate::base::supervisor::{Interrupted, Work};
+use crate::base::supervisor::{Interrupted, Setback, Subject, Work};
 use crate::command::balance::Workload;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
@@ -113,6 +114,10 @@ impl DueSend<'_> {
         let (agenda, send, command) =
             (self.agenda, self.name, self.send.record.command.name.clone());
         let (commands, failures) = (&agenda.commands, &mut self.send.record.failures);
+        let extend_streak = |setback: Setback<'_>| {
+            let subject = Subject { command: &command, step: None };
+            commands.node.supervisor.streaks.extend(subject, setback, commands.node.host.now());
+        };
         let (error, is_retried) = match attempted {
             Ok(rejection) => {
                 commands.sends.add(-1);
@@ -133,6 +138,7 @@ impl DueSend<'_> {
             }
             Err(AttemptError::Postponed { error, wait }) => {
                 failures.postpone(&error, wait, commands);
+                extend_streak(failures.setback(wait, true));
                 agenda.metrics.count_send("postponed");
                 let writes = self.send.retry_later(commands);
                 return commands.committer.commit_writes(writes, &self.context).await.map(drop);
@@ -142,12 +148,17 @@ impl DueSend<'_> {
         };
         let (is_retried, attempts) =
             (failures.add(&error, commands) && is_retried, failures.attempts);
+        let failures = failures.clone();
         let writes = match is_retried {
             true => self.send.retry_later(commands),
             false => self.send.rewrite(commands, None),
         };
         // A conflict means that the attempt did commit, or that the send was replaced or removed.
-        if commands.committer.commit_writes(writes, &self.context).await?.is_some() {
+        let is_recorded = commands.committer.commit_writes(writes, &self.context).await?.is_some();
+        let mut setback = failures.setback(Duration::ZERO, is_recorded);
+        setback.is_reported |= is_recorded && !is_retried;
+        extend_streak(setback);
+        if is_recorded {
             agenda.metrics.count_send("failed");
             if is_retried {
                 tracing::warn!(send, command, attempts, error, "a send failed; trying again");
@@ -181,6 +192,13 @@ impl DueSend<'_> {
                 true => AttemptError::Permanent(why.to_string()),
                 false => AttemptError::Transient(why.to_string()),
             })??;
+        // Before the commit, which fails if the send was replaced meanwhile.
+        agenda
+            .commands
+            .node
+            .supervisor
+            .streaks
+            .end(Subject { command: &record.command.name, step: None });
         if let Some(writes) = uncommitted {
             // Only the commit is retried, so that a full disk does not rerun the handler.
             let commit = || agenda.commands.committer.commit_writes(writes.clone(), &self.context);

@@ -199,3 +199,41 @@ fn an_operator_skips_an_event_that_keeps_the_breaker_open() {
         );
     }
 }
+
+#[test]
+fn a_job_that_other_calls_keep_from_its_turn_is_a_finding() {
+    for job in JOBS {
+        with(
+            |bank| bank.concurrency(1, 0),
+            async |app| {
+                app.bank.state().latency = 1777 * MS;
+                let callers = async {
+                    for _ in 0..50 {
+                        app.charge().await.expect("it is first");
+                    }
+                };
+                join(callers, begin(app, job, 1)).await;
+                let findings = app.node.health().findings;
+                assert!(findings.iter().any(|it| it.code.starts_with("work-")), "{job:?}");
+                app.host.advance(MINUTE).await;
+                assert_eq!(app.node.health().degraded, [""; 0], "{job:?}");
+            },
+        );
+    }
+}
+
+#[test]
+fn a_backlog_at_a_low_rate_is_no_finding() {
+    for job in [Job::Send, Job::SagaCall] {
+        with(
+            |bank| bank.rate(Rate::per_hour(20).burst(1)),
+            async |app| {
+                for order in 0..40 {
+                    begin(app, job, order).await;
+                    app.host.advance(10 * SECOND).await;
+                    assert_eq!(app.node.health().degraded, [""; 0], "{job:?}");
+                }
+            },
+        );
+    }
+}

@@ -198,7 +198,9 @@ impl Machine {
             }
             function.driver.abort_call(id);
         }
-        self.attempts.remove(&step);
+        if let (Some(_), Ok(StepResult::Fault(fault))) = (self.attempts.remove(&step), &attempted) {
+            self.note_if_timeout(step, fault);
+        }
         if attempted.is_err() {
             self.dequeue(step);
         }
@@ -213,6 +215,7 @@ impl Machine {
                 self.saga
                     .failures
                     .change(step, |it| it.postpone(&error, wait, &self.agenda.commands));
+                self.note_failure(step, Some(wait));
                 Ok(())
             }
             Err(AttemptError::Permanent(error)) => Err(self.unrecordable(step, &error)),
@@ -226,6 +229,7 @@ impl Machine {
     /// Records an answer. The effect of a command with a `Tx` applies even if the function has dropped the step
     /// meanwhile, for example by panicking.
     pub(in crate::jobs::saga) fn finish_command(&mut self, step: u32, answer: StepResult) {
+        self.note_result(step, &answer);
         match self.change_for(step, answer) {
             Ok(change) => self.complete(step, change),
             Err(block) => self.block_at_answer(step, block),
@@ -346,6 +350,7 @@ impl Machine {
             .saga
             .failures
             .change(step, |it| (it.add(error, &self.agenda.commands), it.attempts));
+        self.note_failure(step, None);
         if !is_retried && !self.has_own_time(step) {
             return Err(Blocker::by_step(
                 step,
