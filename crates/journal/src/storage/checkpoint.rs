@@ -358,7 +358,10 @@ pub(crate) fn storage_fault(error: SegmentError) -> Fault {
         error if error.is_full() => FaultCode::StorageFull,
         error if error.is_temporary() => FaultCode::Overloaded,
         // The index is rebuilt, so a retry succeeds.
-        error if error.is_loss() && is_table_path(error.path()) => FaultCode::HistoryDamaged,
+        error if error.is_loss() && is_table_path(error.path()) => {
+            let advice = "the node rebuilds its index by itself; if it has stopped, start it again";
+            return Fault::new(FaultCode::HistoryDamaged, format!("{error}; {advice}"));
+        }
         SegmentError::Io { .. } => FaultCode::Internal,
         _ => FaultCode::Unreadable,
     };

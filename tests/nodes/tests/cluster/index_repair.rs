@@ -113,3 +113,29 @@ fn node_starts_with_a_lost_index_beside_corrupt_segments() {
         assert_eq!(count(&node, "ann").await as usize, ORDERS + 1);
     });
 }
+
+#[test]
+fn start_that_fails_at_a_corrupt_table_says_to_start_again() {
+    for is_clean in [false, true] {
+        catga_testkit::run(1, async |test| {
+            let cluster = TestCluster::on_raft(&test, 1, 1);
+            let node = cluster.start_alone(0, shop()).await.expect("it starts");
+            order(&node, "ann").await;
+            node.backup("/backups").await.expect("a checkpoint");
+            order(&node, "ann").await;
+            if is_clean {
+                node.shutdown().await;
+            }
+            cluster.power_cycle(0).await;
+            for table in files(&cluster, 0, "index") {
+                // In the first block, which is not read when the table is opened.
+                cluster.host(0).disk().flip_bit(table, 128).expect("it is there");
+            }
+            let error = cluster.start_alone(0, shop()).await.expect_err("it needs the block");
+            assert!(error.to_string().contains("start it again"), "{error}");
+            cluster.kill(0).await;
+            let node = cluster.start_alone(0, shop()).await.expect("it rebuilds the index");
+            assert_eq!(count(&node, "ann").await, 2);
+        });
+    }
+}
