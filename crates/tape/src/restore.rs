@@ -5,7 +5,8 @@ use std::sync::Arc;
 use catga_core::{Fault, FaultCode, Offset};
 use catga_host::{BoxFuture, Host};
 use catga_journal::{
-    Backup, BackupError, Backups, ErasedPeople, Journal, LogLimits, MemoryLog, Replica, WholeBackup,
+    Backup, BackupError, Backups, ErasedPeople, Journal, LogLimits, MemoryLog, Replica,
+    RestorePoint, WholeBackup,
 };
 use futures_util::future::join_all;
 
@@ -129,6 +130,10 @@ pub fn back_up_stopped<'a>(
             let position = (identity.incarnation, erased.upto(identity.incarnation));
             erased.extend(pending.ids().map(str::to_owned), position);
             let into = if erased.ids().next().is_some() { into.with_erased(erased) } else { into };
+            let into = match RestorePoint::read(&*host.files(), dir.path())? {
+                Some(point) => into.with_restore_point(point),
+                None => into,
+            };
             replica.backup(into, Offset::ZERO).await
         };
         let backup = backup.await;

@@ -62,7 +62,12 @@ impl<L: Log> BackupSource<L> {
         let mut attempts_left = ATTEMPTS;
         loop {
             attempts_left -= 1;
-            let (manifest, mut pieces, origin) = self.checkpoint(from, at).await?;
+            let (mut manifest, mut pieces, origin) = self.checkpoint(from, at).await?;
+            if let Some(point) = into.restore_point
+                && (point.to, point.upto) == (manifest.incarnation, manifest.offset().0)
+            {
+                manifest.incarnation = point.from;
+            }
             match store.add(&mut pieces, &manifest, &origin, &check_cancelled).await {
                 Ok(backup_manifest) => {
                     let (backup, node) = (backup_manifest.backup(), &origin.node);

@@ -1,15 +1,16 @@
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Context, Timestamp};
 use catga_engine::{Directive, Verdict};
-use catga_journal::EngineVersions;
 use catga_journal::failpoints::Failpoint;
+use catga_journal::{EngineVersions, RestorePoint};
 
-use crate::MemberStatus;
 use crate::command::Commands;
 use crate::command::commit::InternalEffect;
+use crate::{MemberState, MemberStatus};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -46,6 +47,23 @@ impl EngineUpgrade {
             {
                 tracing::info!(%node, "the node is no longer a member: closing its session");
                 self.commit(Directive::CloseSession { node: node.to_string() }).await;
+            }
+        }
+    }
+
+    /// Closes the sessions of the backup's nodes, if this is the first start after a restore into `dir`. On servers
+    /// they would count as members, although none of them can return with its data.
+    pub(crate) async fn close_restored_sessions(&self, dir: Option<&Path>) {
+        let node = &self.0.node;
+        let (Some(peers), Some(dir)) = (&node.peers, dir) else { return };
+        // The start reports an unreadable file when it records the restore.
+        let is_restored = matches!(RestorePoint::read(&*node.host.files(), dir), Ok(Some(_)));
+        if !is_restored || node.journal.engine().active < CLOSES_SESSIONS {
+            return;
+        }
+        for member in peers.members() {
+            if member.state == MemberState::Unreachable && member.name != node.name {
+                self.commit(Directive::CloseSession { node: member.name.to_string() }).await;
             }
         }
     }
@@ -112,7 +130,6 @@ mod tests {
     use catga_core::NodeName;
 
     use super::*;
-    use crate::MemberState;
 
     fn member(name: &str, version: u32) -> MemberStatus {
         let name = NodeName::new(name);

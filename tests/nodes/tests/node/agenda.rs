@@ -33,6 +33,7 @@ mod releases;
 mod renamed_fields;
 mod renames;
 mod repeated_messages;
+mod restored_on_servers;
 mod rounds;
 mod rules;
 mod schedules;

@@ -56,12 +56,13 @@ pub struct Backups {
     dir: PathBuf,
     keep: Option<usize>,
     erased: ErasedPeople,
+    pub(crate) restore_point: Option<RestorePoint>,
 }
 
 impl Backups {
     /// The backups in `dir`, which the first backup creates.
     pub fn new(dir: impl Into<PathBuf>) -> Self {
-        Self { dir: dir.into(), keep: None, erased: ErasedPeople::default() }
+        Self { dir: dir.into(), keep: None, erased: ErasedPeople::default(), restore_point: None }
     }
 
     /// Keeps only the newest `newest` readable backups, at least one. Older ones are removed after
@@ -88,6 +89,14 @@ impl Backups {
     pub fn with_erased(mut self, erased: ErasedPeople) -> Self {
         self.erased = erased;
         self
+    }
+
+    /// Gives a backup that ends at `point` the incarnation from before that restore, which its journal has not
+    /// recorded yet. It removes no backups, since earlier ones of that incarnation may have later effects.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_restore_point(self, point: RestorePoint) -> Self {
+        Self { restore_point: Some(point), keep: None, ..self }
     }
 
     /// The directory.

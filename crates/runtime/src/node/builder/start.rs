@@ -24,6 +24,7 @@ use crate::jobs::sends::stage;
 use crate::node::health::keep_checking;
 use crate::read::projector::resume;
 use crate::read::tables::open as open_tables;
+use crate::upkeep::engine_upgrade::EngineUpgrade;
 use crate::upkeep::new_journal::activate_version;
 use crate::upkeep::people::{check_root_keys, erase_again};
 use crate::upkeep::retention::{Readers, Retention, withdraw_report};
@@ -231,6 +232,9 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         let prepared = async {
             Box::pin(activate_version(&commands)).await?;
             check_root_keys(&commands).await?;
+            // Before the lineage, which removes the restore point.
+            let upgrade = EngineUpgrade(commands.clone());
+            Box::pin(upgrade.close_restored_sessions(data_dir.as_deref())).await;
             Box::pin(subscriptions.resume_lineage(&commands, data_dir.as_deref())).await?;
             match &data_dir {
                 Some(dir) => erase_again(&commands, &*host.files(), dir).await,
