@@ -41,6 +41,7 @@ mod sends;
 mod snapshots;
 mod steps;
 mod streaks;
+mod stranded;
 mod supervision;
 mod tenants;
 mod untold;

@@ -126,6 +126,10 @@ impl Owner {
             let run = || owner.event_waits.run(agenda);
             tasks.push(Box::pin(agenda.supervise((Task, "waits for events"), run)));
         }
+        if owns_sagas && agenda.catalog.sagas().next().is_some() {
+            let run = || saga::wake_stranded(agenda);
+            tasks.push(Box::pin(agenda.supervise((Task, "changed waits"), run)));
+        }
         if commands.node.runs_here() {
             tasks.push(Box::pin(agenda.supervise((Task, "count of jobs"), || census::run(agenda))));
         } else if owns_sagas {

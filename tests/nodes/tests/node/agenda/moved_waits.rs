@@ -157,6 +157,8 @@ fn other_events_wake_no_saga_on_a_host_without_a_build_id() {
             }
             assert_eq!(app.partner.calls().len() - before, replays);
             app.restart().await;
+            // The search for changed waits replays it too.
+            app.pass(SECOND).await;
         }
         app.node().publish(Lost { purse: 1 }).await.expect("published");
         assert_eq!(app.answer().await, ok(""));

@@ -257,14 +257,14 @@ fn a_release_that_does_not_match_the_recorded_steps_keeps_nothing() {
 #[test]
 fn a_saga_whose_rehearsal_ends_the_process_at_each_start_is_left_out() {
     thread_local! {
-        /// What a crash during the last replay would have left in the file of attempts.
+        /// What a crash during the first replay of a start would have left in the file of attempts.
         static LEFT: RefCell<Option<Vec<u8>>> = const { RefCell::new(None) };
     }
     let function = function!(|saga, partner, _| {
         if let Ok(file) = partner.host.files().open("/data/attempts".as_ref(), Open::Write) {
             let mut bytes = vec![0; file.len().expect("a length") as usize];
             file.read_at(&mut bytes, 0).expect("readable");
-            LEFT.set(Some(bytes));
+            LEFT.set(LEFT.take().or(Some(bytes)));
         }
         Ok(saga.next::<Noted>("in").await?.text)
     });
@@ -280,6 +280,7 @@ fn a_saga_whose_rehearsal_ends_the_process_at_each_start_is_left_out() {
             file.sync().await.expect("synced");
             host.files().sync_dir("/data".as_ref()).await.expect("synced");
             app.restart().await;
+            app.pass(SECOND).await;
             starts += 1;
             assert!(starts < 10, "each start replays the saga");
         }
