@@ -120,11 +120,22 @@ impl DepositRows {
     }
 }
 
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "deposit-rows.list", reply = Vec<u32>)]
+struct ListDeposits {}
+
+/// Has no subscriber, which would wait for the table and keep its events too.
+struct Reports(Table<DepositRows>);
+
+#[service]
+impl Reports {
+    async fn list(&self, _query: ListDeposits) -> Answer<Vec<u32>> {
+        Ok(self.0.rows("select purse from deposits", ()).await?)
+    }
+}
+
 fn with_table(database: &Database) -> Builder {
-    with_ledger(Catga::builder()).tables(database.clone()).service(|n| {
-        let _: Table<DepositRows> = n.table();
-        Auditors::default()
-    })
+    with_ledger(Catga::builder()).tables(database.clone()).service(|n| Reports(n.table()))
 }
 
 #[test]
