@@ -31,18 +31,20 @@ pub(crate) mod stored;
 pub(crate) mod streams;
 pub(crate) mod views;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
-use catga_core::{Fault, PersonCipher, StagedSend};
+use catga_core::{EncodedCommand, Fault, PersonCipher, StagedSend};
 use catga_journal::FillLevel;
 
 use self::admission::Admission;
 use self::balance::{Announcement, Balancer};
+use self::catalog::Catalog;
 use self::clock_check::ClockCheck;
 use self::commit::{Committer, Writes};
 use self::forward::Forwarder;
 use self::ids::MessageIds;
 use self::people::comparing_cipher::ComparingCipher;
+use self::people::id_types::IdTypes;
 use self::people::keys::PersonKeys;
 use self::releases::{Release, ReleaseGate, Releases};
 use self::sends::{SendCount, SendOrigin, StageSends};
@@ -64,6 +66,8 @@ pub(crate) struct Commands {
     pub(crate) releases: Arc<Releases>,
     pub(crate) committer: Arc<Committer>,
     pub(crate) gate: Arc<ReleaseGate>,
+    /// Set once the handlers are registered.
+    pub(crate) catalog: OnceLock<Weak<Catalog>>,
     stage_sends: StageSends,
 }
 
@@ -95,7 +99,8 @@ impl Commands {
         ));
         people::unknown_reads::count_here();
         let cipher = cipher.map(|it| ComparingCipher::around(it, &node));
-        let people = Arc::new(PersonKeys { node: node.clone(), cipher });
+        let people =
+            Arc::new(PersonKeys { node: node.clone(), cipher, id_types: IdTypes::default() });
         Ok(Arc::new(Self {
             clock: ClockCheck::new(node.clone()),
             streams: Arc::new(Streams::new(node.clone(), people.clone(), releases.clone())),
@@ -115,6 +120,7 @@ impl Commands {
             people,
             releases,
             committer,
+            catalog: OnceLock::new(),
             stage_sends,
         }))
     }
@@ -126,6 +132,15 @@ impl Commands {
         sender: &SendOrigin<'_>,
     ) -> Result<Writes, Fault> {
         (self.stage_sends)(self, sends, sender)
+    }
+
+    /// Reports a command that is about to be stored, if this node has a handler of another type for its name.
+    pub(crate) fn check_type(&self, command: &EncodedCommand) {
+        if let Some(catalog) = self.catalog.get().and_then(Weak::upgrade)
+            && let Ok(entry) = catalog.get(&command.name)
+        {
+            entry.check_type(&self.node, command);
+        }
     }
 
     pub(crate) fn held(&self) -> Vec<FillLevel> {

@@ -1,3 +1,4 @@
+use std::any::type_name;
 use std::borrow::Cow;
 
 use bytes::Bytes;
@@ -13,6 +14,8 @@ pub struct EncodedCommand {
     pub schema: u32,
     /// The payload in the command's format.
     pub payload: Bytes,
+    /// The name of its Rust type, which is not stored.
+    pub rust_name: &'static str,
 }
 
 impl EncodedCommand {
@@ -27,6 +30,7 @@ impl EncodedCommand {
         })?;
         let read = read_back::<C::Format, C>(command);
         let read = read.map_err(|error| error.fault(format_args!("command `{}`", C::NAME)))?;
-        Ok(Self { name: C::NAME.into(), schema: C::VERSION, payload: read.bytes })
+        let rust_name = type_name::<C>();
+        Ok(Self { name: C::NAME.into(), schema: C::VERSION, payload: read.bytes, rust_name })
     }
 }

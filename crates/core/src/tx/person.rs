@@ -21,6 +21,9 @@ impl Tx {
     /// # }
     /// ```
     ///
+    /// Ids with the same text are one person, whatever their type and tenant. Give a number its kind, as in
+    /// `("customer", 17)`.
+    ///
     /// The id is stored unencrypted for ever, so it must reveal nothing about the person. A person's key is recorded
     /// in the same effect as the first data. The effect conflicts if the person is erased before it is applied.
     ///
@@ -31,10 +34,11 @@ impl Tx {
     /// # Cancel safety
     /// Dropping the future leaves the transaction unchanged.
     pub async fn person(&mut self, id: &(impl StreamKey + Sync + ?Sized)) -> Result<Person, Fault> {
-        let id = person_id(id);
+        let (id, rust_name) = (person_id(id), std::any::type_name_of_val(id));
         if id.is_empty() {
             return Err(Fault::invalid("the id of a person is empty"));
         }
+        self.shared.source.note_person(&id, rust_name);
         let known = self.shared.staged().person_indexes.get(&id).copied();
         if let Some(index) = known {
             return Ok(self.shared.staged().people[index].person.clone());

@@ -60,6 +60,12 @@ pub trait Source: Send + Sync + 'static {
         let _ = event;
     }
 
+    /// Notes the Rust type in which the program has given the `id` of a person.
+    #[doc(hidden)]
+    fn note_person(&self, id: &str, rust_name: &'static str) {
+        let (_, _) = (id, rust_name);
+    }
+
     /// Returns the person `id`. A person without a recorded key gets a new one.
     fn person<'a>(
         &'a self,

@@ -15,3 +15,8 @@ impl MessageType {
         Self { name: M::NAME, id: TypeId::of::<M>(), rust_name: type_name::<M>() }
     }
 }
+
+/// The part of a Rust name that the copies of a type in several modules have in common.
+pub(crate) fn without_path(rust_name: &str) -> Option<&str> {
+    rust_name.split('<').next()?.rsplit("::").next()
+}

@@ -1,5 +1,6 @@
 //! The handlers of commands by name, for commands that come from the journal.
 
+use std::any::type_name;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,6 +19,9 @@ use catga_host::BoxFuture;
 use super::schemas::{CommandSchemas, reply_since};
 use super::stored::StoredCommand;
 use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::incidents;
+use crate::base::message_type::without_path;
 use crate::command::Commands;
 use crate::command::admission::PayloadHashes;
 use crate::command::commit::JoinedJob;
@@ -65,6 +69,7 @@ pub(crate) struct SagaHandler {
 
 pub(crate) struct CatalogEntry {
     pub(crate) handler: Handler,
+    rust_name: &'static str,
     pub(crate) schemas: CommandSchemas,
     /// Caches [`reply_since`], which iterates over all past versions.
     pub(crate) reply_since: LazyLock<u32>,
@@ -77,6 +82,26 @@ pub(crate) struct CatalogEntry {
     pub(crate) is_forbidden: fn(&[u8]) -> bool,
     /// Encodes a command from the JSON of an operator.
     pub(crate) from_json: fn(&str) -> Result<EncodedCommand, Fault>,
+}
+
+impl CatalogEntry {
+    /// Reports a `command` that is neither the type of the handler, nor a copy or another version of it.
+    pub(crate) fn check_type(&self, node: &NodeContext, command: &EncodedCommand) {
+        let (name, sent, handled) = (&*command.name, command.rust_name, self.rust_name);
+        if sent != handled
+            && command.schema == self.schemas.version
+            && without_path(sent) != without_path(handled)
+        {
+            let message = format!(
+                "`{sent}` is sent as `{name}`, so the handler of `{handled}` runs it; give each its own `name`, or if \
+                 they are one command, give both types the same name"
+            );
+            incidents::warn(
+                node,
+                Finding::new("command-name-shared", message).with("command", name),
+            );
+        }
+    }
 }
 
 #[derive(Default)]
@@ -128,6 +153,7 @@ impl Catalog {
     fn add<M: Request>(&mut self, handler: Handler) {
         let entry = CatalogEntry {
             handler,
+            rust_name: type_name::<M>(),
             schemas: CommandSchemas::of::<M>(),
             reply_since: LazyLock::new(reply_since::<M>),
             check: |payload| decode::<M>(payload).map(drop),
@@ -186,12 +212,21 @@ impl Catalog {
 
     /// Rejects a compensation that this build cannot run.
     pub(crate) fn check_compensation(&self, command: &StoredCommand) -> Result<(), String> {
-        match self.entry_of(command)?.0.handler {
+        self.entry_of_compensation(command).map(drop)
+    }
+
+    /// The entry of a compensation that this build can run.
+    pub(crate) fn entry_of_compensation(
+        &self,
+        command: &StoredCommand,
+    ) -> Result<&CatalogEntry, String> {
+        let (entry, _) = self.entry_of(command)?;
+        match entry.handler {
             Handler::Saga(_) => Err(format!(
                 "the compensation `{}` is a saga; begin it with `tx.send` in another command",
                 command.name
             )),
-            Handler::Durable | Handler::Plain(_) => Ok(()),
+            Handler::Durable | Handler::Plain(_) => Ok(entry),
         }
     }
 

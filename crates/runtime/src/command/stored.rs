@@ -63,7 +63,7 @@ pub(crate) struct StoredCommand {
 
 impl From<&EncodedCommand> for StoredCommand {
     fn from(command: &EncodedCommand) -> Self {
-        let EncodedCommand { name, schema, payload } = command;
+        let EncodedCommand { name, schema, payload, .. } = command;
         Self { name: name.to_string(), schema: *schema, payload: payload.clone() }
     }
 }

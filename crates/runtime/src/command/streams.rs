@@ -235,6 +235,10 @@ impl Source for Streams {
         self.aggregates.insert(stream, state);
     }
 
+    fn note_person(&self, id: &str, rust_name: &'static str) {
+        self.people.id_types.note(&self.people.node, id, rust_name);
+    }
+
     fn person<'a>(&'a self, id: &'a Arc<str>) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
         Box::pin(self.people.person_to_encrypt(id))
     }

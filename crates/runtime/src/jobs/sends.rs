@@ -11,5 +11,5 @@ mod worker;
 
 pub use self::handle::{SendStatus, Sends};
 pub(crate) use self::record::{PREFIX, SendRecord, key};
-pub(crate) use self::staging::{check_size, stage};
+pub(crate) use self::staging::{check_size, stage, to_stored};
 pub(crate) use self::worker::run;

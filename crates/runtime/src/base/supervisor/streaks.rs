@@ -1,8 +1,10 @@
 //! Counts the attempts since the last success, over all sends of a command, or over one step of all sagas of a command.
 //!
 //! The failures that an item records miss two cases: items that end early, such as a send that is replaced or a step
-//! with `within`, and items that are postponed without end.
+//! with `within`, and items that are postponed without end. The sends of one name also have a streak of their own,
+//! which a success under another name does not end.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -20,7 +22,8 @@ const LENGTH_MIN: Duration = Duration::from_mins(1);
 const SHOWN_FOR: Duration = Duration::from_mins(15);
 const KEPT_FOR: Duration = Duration::from_hours(48);
 
-/// The names of steps may contain ids. With more streaks, the one that has rested longest is dropped.
+/// The names of steps and sends may contain ids. With more streaks, the weakest of a named send is dropped, or else the
+/// one that has rested longest.
 const STREAKS_MAX: usize = 256;
 
 /// The sends of a command, or a step of its sagas.
@@ -28,6 +31,8 @@ const STREAKS_MAX: usize = 256;
 pub(crate) struct Subject<'a> {
     pub(crate) command: &'a str,
     pub(crate) step: Option<&'a str>,
+    /// Selects the sends of one name.
+    pub(crate) send: Option<&'a str>,
 }
 
 /// An attempt that has failed, or was postponed.
@@ -53,6 +58,7 @@ pub(crate) struct Streaks {
 struct Streak {
     command: String,
     step: Option<String>,
+    send: Option<String>,
     attempts: u32,
     began: Duration,
     length: Duration,
@@ -73,6 +79,7 @@ impl Streaks {
         let mut streak = known.unwrap_or_else(|| Streak {
             command: subject.command.to_owned(),
             step: subject.step.map(str::to_owned),
+            send: subject.send.map(str::to_owned),
             began: now,
             ..Streak::default()
         });
@@ -83,7 +90,10 @@ impl Streaks {
         streak.length = now.saturating_sub(streak.began);
         streak.error = (!setback.is_reported).then(|| setback.error.to_owned());
         if all.len() >= STREAKS_MAX {
-            all.remove(0);
+            let named = all.iter().enumerate().filter(|(_, it)| it.send.is_some());
+            let weakest = named.min_by_key(|(_, it)| it.is_recent(now).then_some(it.attempts));
+            let at = weakest.map_or(0, |(at, _)| at);
+            all.remove(at);
         }
         all.push(streak);
         self.has_any.store(true, Relaxed);
@@ -101,7 +111,13 @@ impl Streaks {
 
     pub(super) fn findings(&self, now: Duration) -> Vec<Finding> {
         self.retain(|it| now.saturating_sub(it.next_turn) < KEPT_FOR);
-        self.all.lock().iter().filter_map(|it| it.finding(now)).collect()
+        let all = self.all.lock();
+        let mut found: Vec<_> = all.iter().filter_map(|it| Some((it, it.finding(now)?))).collect();
+        // The sends of a command have one finding, about all of them if possible.
+        found.sort_by_key(|&(it, _)| &it.send);
+        let mut shown = BTreeSet::new();
+        found.retain(|&(it, _)| shown.insert((&it.command, &it.step)));
+        found.into_iter().map(|(_, finding)| finding).collect()
     }
 
     fn retain(&self, keeps: impl Fn(&Streak) -> bool) {
@@ -115,13 +131,16 @@ impl Streaks {
 
 impl Streak {
     fn subject(&self) -> Subject<'_> {
-        Subject { command: &self.command, step: self.step.as_deref() }
+        Subject { command: &self.command, step: self.step.as_deref(), send: self.send.as_deref() }
+    }
+
+    fn is_recent(&self, now: Duration) -> bool {
+        now.saturating_sub(self.next_turn) < SHOWN_FOR
     }
 
     fn finding(&self, now: Duration) -> Option<Finding> {
-        let is_shown = self.attempts >= ATTEMPTS_MIN
-            && self.length >= LENGTH_MIN
-            && now.saturating_sub(self.next_turn) < SHOWN_FOR;
+        let is_shown =
+            self.attempts >= ATTEMPTS_MIN && self.length >= LENGTH_MIN && self.is_recent(now);
         let error = self.error.as_ref().filter(|_| is_shown)?;
         let (subject, seconds) = (self.subject(), self.length.as_secs());
         let message =
@@ -137,9 +156,10 @@ impl Streak {
 
 impl fmt::Display for Subject<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.step {
-            Some(step) => write!(f, "step `{step}` of saga `{}`", self.command),
-            None => write!(f, "send `{}`", self.command),
+        match (self.step, self.send) {
+            (Some(step), _) => write!(f, "step `{step}` of saga `{}`", self.command),
+            (None, Some(name)) => write!(f, "send `{}` named `{name}`", self.command),
+            (None, None) => write!(f, "send `{}`", self.command),
         }
     }
 }

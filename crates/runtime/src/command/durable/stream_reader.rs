@@ -210,6 +210,10 @@ impl Source for StreamReader {
         self.streams.cache_state(stream, state);
     }
 
+    fn note_person(&self, id: &str, rust_name: &'static str) {
+        self.streams.note_person(id, rust_name);
+    }
+
     fn person<'a>(
         &'a self,
         id: &'a Arc<str>,

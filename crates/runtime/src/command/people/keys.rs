@@ -9,6 +9,7 @@ use catga_core::{
 use catga_engine::RecordWrite;
 use prost::Message;
 
+use super::id_types::IdTypes;
 use crate::base::context::NodeContext;
 use crate::base::error_texts::ANY_PERSON;
 
@@ -42,6 +43,7 @@ pub(crate) struct PersonKeys {
     pub(crate) node: Arc<NodeContext>,
     /// None if the program has no root keys.
     pub(crate) cipher: Option<Arc<dyn PersonCipher>>,
+    pub(crate) id_types: IdTypes,
 }
 
 impl PersonKeys {

@@ -6,6 +6,7 @@ use catga_core::EventIdentity;
 use parking_lot::Mutex;
 
 use crate::Finding;
+use crate::base::message_type::without_path;
 
 /// The event types that a node reads or has recorded.
 #[derive(Debug, Default)]
@@ -32,8 +33,4 @@ impl TwinEvents {
         };
         all.chunk_by(|one, next| one.stored == next.stored).filter_map(finding).collect()
     }
-}
-
-fn without_path(rust_name: &str) -> Option<&str> {
-    rust_name.split('<').next()?.rsplit("::").next()
 }

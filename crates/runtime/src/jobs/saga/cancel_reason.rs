@@ -1,8 +1,14 @@
-//! Keeps the reason of a cancel from the caller of the saga.
+//! The reason of a cancel in the answer of a saga, and the part of it that the caller gets.
 //!
 //! A private reason is a text with a mark at its end. So a leader of an earlier build copies the mark into the answer.
 
 use crate::base::error_texts::shortened;
+
+pub(super) const BY_DEADLINE: &str = "its deadline has passed";
+pub(super) const BY_PARENT: &str = "its parent does not wait for it any more";
+
+/// Follows one of those two if the saga was retrying a step, or was paused.
+pub(super) const WHILE_FAILING: &str = ", and it was failing";
 
 const CANCELLED: &str = " was cancelled";
 const PRIVATE: &str = " [not shown to its caller]";

@@ -25,6 +25,7 @@ use self::attempt::Attempt;
 use self::open_steps::OpenSteps;
 use self::signals::Signals;
 use super::EventWaits;
+use super::cancel_reason::BY_DEADLINE;
 use super::event::{SagaChange, StepKind};
 use super::function::Function;
 use super::instance::Instance;
@@ -155,7 +156,7 @@ impl Machine {
             && self.results.is_empty()
             && self.deadline().is_some_and(|due| self.has_fired(due))
         {
-            self.cancel = Some("its deadline has passed".to_owned());
+            self.cancel = Some(BY_DEADLINE.to_owned());
         }
         if self.cancel.is_some() && !has_outcome {
             self.has_lost_function |= self.saga.record.block.take().is_some();

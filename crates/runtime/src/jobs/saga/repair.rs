@@ -12,7 +12,7 @@ use super::{PREFIX, SagaHandle, SagaId, SagaRecord};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
 use crate::jobs::agenda::time::Now;
-use crate::jobs::sends::check_size;
+use crate::jobs::sends::to_stored;
 
 /// The sagas that a new owner unblocks at once.
 const BATCH: usize = 256;
@@ -84,10 +84,10 @@ impl SagaHandle<'_> {
     }
 
     async fn replace_by(&self, command: Result<EncodedCommand, Fault>) -> Result<(), Fault> {
-        let command = (&command.map_err(|fault| Fault::invalid(fault.message()))?).into();
+        let command = command.map_err(|fault| Fault::invalid(fault.message()))?;
         let agenda = self.agenda;
-        let checked = agenda.catalog.check_compensation(&command);
-        checked.and(check_size(&agenda.commands, &command)).map_err(Fault::invalid)?;
+        let command = to_stored(&agenda.commands, &command).map_err(Fault::invalid)?;
+        agenda.catalog.check_compensation(&command).map_err(Fault::invalid)?;
         let change = |_: &Blocker, is_stuck: bool| {
             is_stuck.then_some(SagaChange::CompensationReplaced(command)).ok_or("it is not stuck")
         };

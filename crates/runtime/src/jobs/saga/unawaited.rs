@@ -2,8 +2,10 @@
 
 use catga_core::{Fault, FaultCode, Offset};
 
-use super::event::{ResultKind, SagaChange, SagaEvent};
+use super::cancel_reason::{BY_DEADLINE, WHILE_FAILING};
+use super::event::{ResultKind, SagaChange, SagaEvent, StepKind};
 use super::id::SagaId;
+use super::instance::Instance;
 use super::run_history::RunHistory;
 use crate::Finding;
 use crate::base::context::NodeContext;
@@ -11,11 +13,14 @@ use crate::command::catalog::Catalog;
 use crate::command::sends::report_forbidden;
 use crate::command::stored::decode;
 
-/// A failure of a saga. A cancel and any other rejection are decisions of an operator or the program.
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// A failure of a saga. Other cancels and rejections are decisions of an operator or the program.
 pub(super) enum Failed {
     ByFault,
     Forbidden,
+    /// It was failing when its deadline passed.
+    UntilDeadline,
+    /// Its deadline has cancelled these children. That is a failure only if one of them was failing.
+    IfChildren(Vec<SagaId>),
 }
 
 impl Failed {
@@ -23,7 +28,15 @@ impl Failed {
         let answer = history.answer()?;
         match answer.kind() {
             ResultKind::Fault => {
-                (answer.whole_fault().code() != FaultCode::SagaCancelled).then_some(Self::ByFault)
+                let fault = answer.whole_fault();
+                if fault.code() != FaultCode::SagaCancelled {
+                    Some(Self::ByFault)
+                } else if fault.message().ends_with(BY_DEADLINE) {
+                    let children: Vec<_> = open_children(history).collect();
+                    (!children.is_empty()).then_some(Self::IfChildren(children))
+                } else {
+                    was_failing(history).then_some(Self::UntilDeadline)
+                }
             }
             ResultKind::Rejection => {
                 let entry = catalog.get(&history.began.input.name).ok()?;
@@ -43,16 +56,49 @@ pub(super) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
             decode::<SagaEvent>(id.stream(), &first.payload)?.change
         && began.events_from.is_some()
     {
-        if failed == Failed::Forbidden {
-            report_forbidden(node, &began.input.name);
-            return Ok(());
-        }
+        let how = match failed {
+            Failed::Forbidden => {
+                report_forbidden(node, &began.input.name);
+                return Ok(());
+            }
+            Failed::ByFault => "by a fault",
+            Failed::UntilDeadline => "until its deadline",
+            Failed::IfChildren(children) => {
+                if !was_any_failing(node, children).await? {
+                    return Ok(());
+                }
+                "in a child until its deadline"
+            }
+        };
         let message =
-            format!("saga {id}, which a send has begun, has failed by a fault; see `sagas status`");
+            format!("saga {id}, which a send has begun, has failed {how}; see `sagas status`");
         // The finding names only the last saga of each command.
         tracing::warn!("{message}");
         let finding = Finding::new("sent-saga-failed", message).with("command", &began.input.name);
         node.incidents.report(finding, node.host.now());
     }
     Ok(())
+}
+
+/// True if one of the `sagas` or of their descendants was failing when it was cancelled.
+async fn was_any_failing(node: &NodeContext, mut sagas: Vec<SagaId>) -> Result<bool, Fault> {
+    while let Some(id) = sagas.pop() {
+        if let Some(saga) = Instance::load(&*node.journal, &id).await? {
+            if was_failing(&saga.history) {
+                return Ok(true);
+            }
+            sagas.extend(open_children(&saga.history));
+        }
+    }
+    Ok(false)
+}
+
+fn was_failing(history: &RunHistory) -> bool {
+    let fault = history.answer().filter(|it| it.kind() == ResultKind::Fault);
+    fault.is_some_and(|it| it.whole_fault().message().ends_with(WHILE_FAILING))
+}
+
+fn open_children(history: &RunHistory) -> impl Iterator<Item = SagaId> {
+    let steps = history.steps.iter().filter(|it| it.plan.kind() == StepKind::Child && it.is_open());
+    steps.map(|it| SagaId::of_job(&it.plan.target))
 }

@@ -17,7 +17,7 @@ use crate::jobs::agenda::restore::RESUMED;
 use crate::jobs::agenda::time::{Clock, Now, Time};
 use crate::jobs::saga::SagaId;
 use crate::jobs::sends;
-use crate::jobs::sends::{SendRecord, check_size};
+use crate::jobs::sends::{SendRecord, to_stored};
 
 const MISSED_MAX: usize = 100;
 
@@ -173,8 +173,6 @@ impl CheckedSchedule {
         let made = catch_unwind(AssertUnwindSafe(|| (self.make)(at))).map_err(|panic| {
             Fault::internal(format!("making its command panicked: {}", panic_message(&*panic)))
         });
-        let command = (&made??).into();
-        check_size(commands, &command).map_err(Fault::internal)?;
-        Ok(command)
+        to_stored(commands, &made??).map_err(Fault::internal)
     }
 }

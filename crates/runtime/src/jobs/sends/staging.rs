@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Due, Fault, FaultCode, StagedSend};
+use catga_core::{Due, EncodedCommand, Fault, FaultCode, StagedSend};
 
 use super::{SendRecord, key};
 use crate::command::Commands;
@@ -40,8 +40,7 @@ pub(crate) fn stage(
             StagedSend::Send { command, due, name } => {
                 let origin = origin_of_send(&sender.origin, index, command);
                 let is_of_series = series.contains(&*command.name);
-                let command = command.into();
-                check_size(commands, &command)
+                let command = to_stored(commands, command)
                     .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
                 let mut record = SendRecord::new(commands, &origin, command, context.clone());
                 let cause = sender.cause.cloned().unwrap_or_default();
@@ -56,8 +55,17 @@ pub(crate) fn stage(
     Ok(writes)
 }
 
+/// Checks the type and the size of a command that the program has made, and converts it for a record.
+pub(crate) fn to_stored(
+    commands: &Commands,
+    command: &EncodedCommand,
+) -> Result<StoredCommand, String> {
+    commands.check_type(command);
+    check_size(commands, command).map(|()| command.into())
+}
+
 /// Rejects a command that would be too large to run.
-pub(crate) fn check_size(commands: &Commands, command: &StoredCommand) -> Result<(), String> {
+pub(crate) fn check_size(commands: &Commands, command: &EncodedCommand) -> Result<(), String> {
     let (name, bytes, limit) =
         (&command.name, command.payload.len(), commands.node.limits.command_bytes);
     if bytes <= limit {

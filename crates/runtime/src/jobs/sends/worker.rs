@@ -79,6 +79,12 @@ async fn remove_stale(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> R
     Ok(())
 }
 
+/// The streaks in which a send counts: that of its command, and that of its name.
+fn subjects<'a>(command: &'a str, name: Option<&'a str>) -> impl Iterator<Item = Subject<'a>> {
+    let all = Subject { command, step: None, send: None };
+    std::iter::once(all).chain(name.is_some().then_some(Subject { send: name, ..all }))
+}
+
 struct DueSend<'a> {
     agenda: &'a Agenda,
     work: &'a Work,
@@ -102,6 +108,7 @@ impl DueSend<'_> {
             Occurrence::find(self.agenda, &self.send.record.command.name, self.name).await?;
         let texts = &self.agenda.commands.node.error_texts;
         let watch = texts.watch();
+        let given_name = (self.name != self.send.record.id).then_some(self.name);
         let mut is_by_crash = false;
         let attempted = self.attempt(&mut is_by_crash).await;
         if matches!(&attempted, Err(AttemptError::Permanent(error)) if error == SAGA_EXISTS) {
@@ -115,8 +122,9 @@ impl DueSend<'_> {
             (self.agenda, self.name, self.send.record.command.name.clone());
         let (commands, failures) = (&agenda.commands, &mut self.send.record.failures);
         let extend_streak = |setback: Setback<'_>| {
-            let subject = Subject { command: &command, step: None };
-            commands.node.supervisor.streaks.extend(subject, setback, commands.node.host.now());
+            for subject in subjects(&command, given_name) {
+                commands.node.supervisor.streaks.extend(subject, setback, commands.node.host.now());
+            }
         };
         let (error, is_retried) = match attempted {
             Ok(rejection) => {
@@ -193,12 +201,9 @@ impl DueSend<'_> {
                 false => AttemptError::Transient(why.to_string()),
             })??;
         // Before the commit, which fails if the send was replaced meanwhile.
-        agenda
-            .commands
-            .node
-            .supervisor
-            .streaks
-            .end(Subject { command: &record.command.name, step: None });
+        for subject in subjects(&record.command.name, Some(self.name)) {
+            agenda.commands.node.supervisor.streaks.end(subject);
+        }
         if let Some(writes) = uncommitted {
             // Only the commit is retried, so that a full disk does not rerun the handler.
             let commit = || agenda.commands.committer.commit_writes(writes.clone(), &self.context);

@@ -233,6 +233,7 @@ impl Assembly {
             self.saga_hook,
             &metrics,
         );
+        commands.catalog.get_or_init(|| Arc::downgrade(&agenda.catalog));
         for register in self.sagas {
             register(&mut registry, &agenda, &metrics);
         }

@@ -57,3 +57,49 @@ fn many_failures_in_a_short_outage_are_no_finding() {
         assert_eq!(app.node().health().degraded, [""; 0]);
     });
 }
+
+#[test]
+fn successes_under_other_names_hide_no_failing_send() {
+    run(1, async |host| {
+        let app = TestApp::start(&host, TRY_BRIEFLY).await;
+        for (failing, count) in [(&["ann", "bob"][..], 1), (&[], 0)] {
+            app.partner.fail_only(failing);
+            for name in ["ann", "bob", "cy"].repeat(30) {
+                app.transact(move |tx| _ = tx.send(tell(name)).named(name)).await.expect("sent");
+                app.pass(SECOND).await;
+            }
+            let found = app.node().health().degraded;
+            assert_eq!(found.len(), count, "{found:?}");
+            assert!(found.iter().all(|it| it.contains("send `tell` named `ann`")), "{found:?}");
+        }
+    });
+}
+
+#[test]
+fn the_deadline_of_a_sent_saga_is_a_finding_only_if_it_ends_failures() {
+    let function = function!(|saga, partner, number| {
+        if number < 10 {
+            saga.deadline(20 * SECOND);
+        }
+        match number % 10 {
+            0 => saga.run("ask", || partner.call("down")).await,
+            1 => {
+                let _ = saga.send(tell("down")).within(SECOND).await;
+                saga.sleep(HOUR).await;
+                REFUSED
+            }
+            6 => panic!("a bug"),
+            // A child without a deadline.
+            kind => saga.send(Flow { number: 10 + kind - 2 }).await,
+        }
+    });
+    for number in 0..7 {
+        run(1, async |host| {
+            let app = TestApp::start(&host, function).await;
+            app.partner.fail_only(&["down"]);
+            app.transact(move |tx| _ = tx.send(Flow { number })).await.expect("sent");
+            app.pass(MINUTE).await;
+            assert_eq!(app.finds("sent-saga-failed"), number % 2 == 0, "{number}");
+        });
+    }
+}

@@ -45,11 +45,23 @@ impl Machine {
         if self.is_calling() || self.next_deferred().is_some() {
             return false;
         }
-        let message =
-            cancel_reason::message(&self.saga.id, self.cancel.as_deref().unwrap_or_default());
+        let reason = self.cancel.as_deref().unwrap_or_default();
+        let mut message = cancel_reason::message(&self.saga.id, reason);
+        if matches!(reason, cancel_reason::BY_DEADLINE | cancel_reason::BY_PARENT)
+            && self.is_failing()
+        {
+            message.push_str(cancel_reason::WHILE_FAILING);
+        }
         let fault = Fault::new(FaultCode::SagaCancelled, message);
         self.close(SagaChange::Answered(StepResult::Fault(fault).into()));
         true
+    }
+
+    /// True if a cancelled saga was paused, or awaits a step whose attempts have had no result.
+    fn is_failing(&self) -> bool {
+        let Some(function) = &self.function else { return self.has_lost_function };
+        let mut steps = function.open.keys().copied();
+        steps.any(|step| function.awaits(step) && self.saga.failures.get(step).is_some())
     }
 
     /// Drops the function and records the `outcome` of the run.

@@ -1,19 +1,19 @@
-use catga_core::Due;
 use catga_core::saga::{Action, RequestId, StepRequest};
+use catga_core::{Due, EncodedCommand};
 use catga_journal::failpoints::Failpoint;
 
 use super::Machine;
 use crate::command::catalog::Handler;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::time::{Clock, Time};
-use crate::jobs::saga::SagaId;
 use crate::jobs::saga::event::{Plan, RunStart, SagaChange, StepKind};
 use crate::jobs::saga::event_waits::{wait_key, wait_value};
 use crate::jobs::saga::function::Function;
 use crate::jobs::saga::instance::{Instance, RUN_BYTES_MAX, STEPS_MAX};
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::unclaimed::kind_of;
-use crate::jobs::sends::check_size;
+use crate::jobs::saga::{SagaId, cancel_reason};
+use crate::jobs::sends::{check_size, to_stored};
 
 /// The maximum size of a command that its plan keeps for operators.
 const INPUT_BYTES_MAX: usize = 512;
@@ -50,7 +50,7 @@ impl Machine {
                 for wait in self.saga.history.dropped_events.in_doubt() {
                     self.report_dropped(function, wait);
                 }
-                return self.next_input(input.into()).map(Some).map_err(Blocker::by_code);
+                return self.next_input(input).map(Some).map_err(Blocker::by_code);
             }
             self.plan_request(function, id, request).map_err(Blocker::by_code)?;
         }
@@ -110,7 +110,7 @@ impl Machine {
         if plan.kind() == StepKind::Event {
             pending.delete(wait_key(&plan.target, step, id));
         } else if history.children.contains(&step) && !Failpoint::ChildOutlivesParent.is_active() {
-            let reason = "its parent does not wait for it any more";
+            let reason = cancel_reason::BY_PARENT;
             SagaId::of_job(&plan.target).cancel(reason, &self.agenda.commands, pending);
         }
     }
@@ -131,11 +131,11 @@ impl Machine {
             operation: request.operation.to_owned(),
             digest: request.digest,
             name: request.name.clone(),
-            compensation: request.compensation.as_ref().map(Into::into),
             due: request.within.map(|within| self.now.time_of(Due::After(within))),
             ..Plan::default()
         };
         plan.is_queued = request.within.is_some() && self.may_be_queued(plan.kind());
+        let mut compensation = request.compensation.as_ref();
         match &request.action {
             Action::Command(command) => {
                 plan.schema = command.schema;
@@ -150,7 +150,7 @@ impl Machine {
             Action::Timer(Due::At(at)) => plan.due = Some(Time::new(Clock::Wall, at.as_millis())),
             Action::Timer(due) | Action::Deadline(due) => plan.due = Some(self.now.time_of(*due)),
             Action::Event(matcher) => plan.target = matcher.stream.to_string(),
-            Action::Compensation(command) => plan.compensation = Some(command.into()),
+            Action::Compensation(command) => compensation = Some(command),
             Action::Keep(kept) => {
                 plan.kept.extend(kept.iter().filter_map(|id| function.numbers.get(id)))
             }
@@ -159,9 +159,11 @@ impl Machine {
         if matches!(plan.kind(), StepKind::Timer | StepKind::Deadline | StepKind::Compensation) {
             plan.build = Some(self.agenda.commands.node.host.build_id().unwrap_or_default());
         }
-        if let Some(command) = &plan.compensation {
+        if let Some(command) = compensation {
+            let stored = plan.compensation.insert(command.into());
             // Checked before the step runs, since it could not be compensated otherwise.
-            self.agenda.catalog.check_compensation(command)?;
+            let entry = self.agenda.catalog.entry_of_compensation(stored)?;
+            entry.check_type(&self.agenda.commands.node, command);
             check_size(&self.agenda.commands, command)?;
         }
         Ok(plan)
@@ -223,15 +225,17 @@ impl Machine {
         let Action::Command(command) = &request.action else {
             return Ok(kind_of(request).expect("`again` is no step"));
         };
-        check_size(&self.agenda.commands, &command.into())?;
-        Ok(match self.agenda.catalog.get(&command.name)?.handler {
+        check_size(&self.agenda.commands, command)?;
+        let entry = self.agenda.catalog.get(&command.name)?;
+        entry.check_type(&self.agenda.commands.node, command);
+        Ok(match entry.handler {
             Handler::Durable => StepKind::Command,
             Handler::Plain(_) => StepKind::PlainCommand,
             Handler::Saga(_) => StepKind::Child,
         })
     }
 
-    fn next_input(&self, input: StoredCommand) -> Result<StoredCommand, String> {
+    fn next_input(&self, input: &EncodedCommand) -> Result<StoredCommand, String> {
         let own = &self.saga.history.began.input.name;
         if input.name != *own {
             return Err(format!(
@@ -239,7 +243,7 @@ impl Machine {
                 input.name
             ));
         }
-        check_size(&self.agenda.commands, &input).map(|()| input)
+        to_stored(&self.agenda.commands, input)
     }
 
     fn check_room(&self) -> Result<(), String> {

@@ -51,6 +51,6 @@ impl Machine {
             Some(compensation) => Some(compensation.name.as_str()),
             None => plan.command().or_else(|| plan.label().split('/').next()),
         };
-        Subject { command: &history.began.input.name, step }
+        Subject { command: &history.began.input.name, step, send: None }
     }
 }
