@@ -5,6 +5,7 @@
 
 mod backend;
 mod checksum;
+mod connection_state;
 mod definitions;
 mod error;
 mod files;

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use rusqlite::{Connection, OptionalExtension, Result};
 
 use crate::checksum::{self, RunningSum};
+use crate::connection_state;
 use crate::definitions::Definitions;
 use crate::error::{reason, statement_error, store_error};
 use crate::location::Location;
@@ -60,7 +61,13 @@ impl SqliteStore {
             Some(found) if found != schema => return Err(TableError::OtherSchema),
             Some(_) => {
                 let fresh = fresh_database(place.schema).map_err(failed)?;
-                restore_temporary(&create, &fresh).map_err(failed)?;
+                if let Some(name) = connection_state::hidden_table(&fresh).map_err(failed)? {
+                    return Err(TableError::Schema(format!(
+                        "the temporary table `{name}` has lost its rows, and folds would now use the stored `{name}`; \
+                         remove it, and raise `version`"
+                    )));
+                }
+                connection_state::restore(&create, &fresh).map_err(failed)?;
                 Definitions::of(&fresh).map_err(failed)?
             }
             None => {
@@ -290,16 +297,6 @@ fn fresh_database(schema: &str) -> Result<Connection> {
     let fresh = Connection::open_in_memory()?;
     fresh.execute_batch(&format!("begin; {CREATE_PROGRESS}; {schema}"))?;
     Ok(fresh)
-}
-
-/// Creates the temporary views and triggers of `fresh` again. A temporary table has lost its rows, so it stays missing,
-/// and its statements are refused.
-fn restore_temporary(writer: &Connection, fresh: &Connection) -> Result<()> {
-    let select = "select 'create temp' || substr(sql, 7) from sqlite_temp_schema where type in ('view', 'trigger')";
-    let mut select = fresh.prepare(select)?;
-    select
-        .query_map([], |row| row.get::<_, String>(0))?
-        .try_for_each(|sql| writer.execute_batch(&sql?))
 }
 
 /// Ends the transaction, if there is one.

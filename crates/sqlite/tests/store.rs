@@ -277,6 +277,36 @@ fn temporary_views_and_triggers_work_after_each_start() {
 }
 
 #[test]
+fn the_pragmas_of_a_schema_hold_after_a_restart() {
+    let schema = "pragma recursive_triggers = on; pragma case_sensitive_like = on;
+        pragma ignore_check_constraints = on; create table sales (sku text, cents integer check (cents > 0));
+        create trigger more after insert on sales when new.sku not like 'T%' and length(new.sku) < 3
+        begin insert into sales values (new.sku || '+', 0); end";
+    let dir = tempfile::tempdir().expect("a directory");
+    for from in 0..2 {
+        let store = done(Sqlite.open(place(Some(dir.path()), 1, schema))).expect("opened");
+        write(&*store, from, from + 1, &rows!("delete from sales").and(sold("t")))
+            .expect("written");
+        assert_eq!(skus(&*store), ["t", "t+", "t++"]);
+    }
+}
+
+#[test]
+fn a_temporary_table_is_an_error_after_a_restart() {
+    for schema in [
+        "create temp table sales (sku, cents)",
+        "create table sales (sku, cents); create temp table sales (sku, cents)",
+    ] {
+        let dir = tempfile::tempdir().expect("a directory");
+        for from in 0..2 {
+            let written = done(Sqlite.open(place(Some(dir.path()), 1, schema)))
+                .and_then(|store| write(&*store, from, from + 1, &sold("tea")));
+            assert_eq!(written.is_ok(), from == 0, "{schema}: {written:?}");
+        }
+    }
+}
+
+#[test]
 fn the_checksum_fails_no_replacement_that_cascades_into_its_own_table() {
     let schema = "create table t (k numeric primary key, a integer unique,
         b integer references t on delete cascade on update cascade) without rowid";
