@@ -2,7 +2,9 @@
 
 pub(crate) mod access;
 pub(crate) mod callers;
+pub(crate) mod exposures;
 pub(crate) mod layer_probe;
 pub(crate) mod layer_recheck;
 pub(crate) mod principal;
 pub(crate) mod rates;
+pub(crate) mod shared_keys;

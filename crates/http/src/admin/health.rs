@@ -108,7 +108,7 @@ fn register_checks(node: &Node, access: &Arc<Access>, tls: Option<&Arc<dyn Encry
         let unreadable = warnings.map(|why| Finding::new("credentials-unreadable", why));
         let unverified = (Decryption::unknown_reads() > reads)
             .then(|| Finding::new("personal-unverified", UNKNOWN_READ));
-        Some(unreadable.chain(unverified).collect())
+        Some(unreadable.chain(unverified).chain(access.exposures.findings(&*access.host)).collect())
     });
     if let Some(tls) = tls.map(Arc::downgrade) {
         node.register_check(move || {

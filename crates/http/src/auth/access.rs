@@ -15,13 +15,16 @@ use catga_telemetry::{FaultTexts, NodeTracer};
 
 pub use self::caller::Caller;
 pub(crate) use self::caller_fields::{CallerFields, FilledField};
+pub(crate) use self::cross_site::may_be_forged;
 pub(crate) use self::error::AccessError;
 pub(crate) use self::guard::{AdmittedClient, Audience, Guard, METRICS_GRANT, RECHECK_INTERVAL};
 pub(crate) use self::middleware::guarded;
 pub(crate) use self::policy::{NEEDS_CALLERS, Policy};
 use crate::AdminToken;
 use crate::auth::callers::Callers;
+use crate::auth::exposures::{Exposure, Exposures};
 use crate::auth::rates::RateLimiter;
+use crate::auth::shared_keys::GuestKeys;
 
 /// The state shared by the guards of one server.
 pub(crate) struct Access {
@@ -44,9 +47,16 @@ pub(crate) struct Access {
     pub(crate) api_page: Audience,
     /// Who may read the metrics and the status.
     pub(crate) metrics: Audience,
+    pub(crate) exposures: Exposures,
+    pub(crate) guest_keys: GuestKeys,
 }
 
 impl Access {
+    /// Makes `exposure` a finding of the node.
+    pub(crate) fn report(&self, exposure: Exposure) {
+        self.exposures.report(exposure, &*self.host);
+    }
+
     /// False if the routes for operators do not exist.
     pub(crate) fn has_operators(&self) -> bool {
         self.admin_token.is_some() || self.operator_grant.is_some()

@@ -11,7 +11,9 @@ use super::{RouteSettings, Routes};
 use crate::auth::access::{Access, Audience, NEEDS_CALLERS};
 use crate::auth::callers;
 use crate::auth::callers::Callers;
+use crate::auth::exposures::Exposures;
 use crate::auth::rates::{RateLimiter, RateOptions};
+use crate::auth::shared_keys::GuestKeys;
 use crate::{Authentication, Rate, ServeError, setting_faults};
 
 const FAILURES_WITHOUT_CALLERS: &str = "`http.failed_authentications` has no effect without callers; set \
@@ -184,6 +186,12 @@ impl AccessOptions {
         faults.extend(
             [self.rates.all, self.rates.failures].into_iter().flatten().filter_map(Rate::fault),
         );
+        if settings.principal.is_some() && node.cluster().trusts_network() {
+            tracing::warn!(
+                "with `trust_network`, any client can join the cluster, also through a proxy, and act as any \
+                 principal; set CLUSTER_SECRET or TLS"
+            );
+        }
         let callers = has_callers.then(|| Callers::start(self.callers, node.host(), faults));
         let reads_certificates = callers.as_ref().is_some_and(Callers::reads_certificates);
         if reads_certificates != settings.tls.as_ref().is_some_and(|tls| tls.verifies_clients()) {
@@ -210,6 +218,8 @@ impl AccessOptions {
             has_layers,
             api_page: unless(self.has_open_api_page, Audience::CallersAndOperators),
             metrics: unless(self.has_open_metrics, Audience::Monitors),
+            exposures: Exposures::default(),
+            guest_keys: GuestKeys::default(),
         })
     }
 }

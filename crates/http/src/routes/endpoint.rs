@@ -1,5 +1,6 @@
 //! Serves one route: admits the caller, builds the message, calls the node, and writes the response.
 
+mod guest;
 mod live;
 mod reading;
 mod saga;
@@ -17,7 +18,8 @@ use axum::response::Response;
 use catga_core::{Answer, CatchPanic, Decryption, Failure, Fault, FaultCode, Outcome, Report};
 
 pub(crate) use self::stream_check::{Doubt, ReplyCheck, StreamCheck};
-use crate::auth::access::{AccessError, AdmittedClient, CallerFields, Guard};
+use crate::auth::access::{AccessError, AdmittedClient, CallerFields, Guard, may_be_forged};
+use crate::auth::exposures::Exposure;
 use crate::auth::principal::PrincipalReader;
 use crate::request::body;
 use crate::request::body::BodyError;
@@ -208,7 +210,15 @@ impl<M: catga_core::Request> Endpoint<M> {
         let invalid = std::mem::take(&mut headers.invalid);
         let message = self.message::<D>(parts, &body, &admitted, invalid).await?;
         headers.set_key_retention(self.key_retention);
-        let replied = D::call(node, message, headers).await;
+        let is_named = headers.context().principal.is_some();
+        let replied = if self.has_guests() && !is_named && headers.has_key() {
+            Box::pin(self.call_as_guest::<D>(message, headers)).await.map_err(CallError::Fault)?
+        } else {
+            D::call(node, message, headers).await
+        };
+        if self.has_guests() && is_named && may_be_forged(parts, || false) {
+            self.guard.access.report(Exposure::CrossSite(M::NAME));
+        }
         *report = replied.report;
         if let (Some(route), Some(report)) = (&self.saga, report)
             && saga::fault_code(&replied.answer) == Some(FaultCode::SagaRunning)

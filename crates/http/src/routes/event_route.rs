@@ -20,6 +20,7 @@ pub(crate) use self::event_json::{EventJson, EventWriters};
 pub(crate) use self::key_shape::KeyShape;
 use crate::admin::{Parameters, parameters};
 use crate::auth::access::{AdmittedClient, Guard, Policy, RECHECK_INTERVAL};
+use crate::auth::exposures::Exposure;
 use crate::auth::principal::PrincipalReader;
 use crate::request::call_headers::CallHeaders;
 use crate::request::invalid::Invalid;
@@ -42,6 +43,8 @@ pub(crate) struct EventRoute {
     writers: EventWriters,
     key: KeyShape,
     check: Option<Box<dyn StreamCheck>>,
+    /// The path, if the program has not said who may read.
+    unguarded: Option<Arc<str>>,
 }
 
 /// A request that is admitted.
@@ -79,6 +82,7 @@ impl EventRoute {
             streams: assembly.streams(),
             writers,
             key,
+            unguarded: (check.is_none() && !policy.is_open).then(|| path.into()),
             check,
         })
     }
@@ -110,6 +114,9 @@ impl EventRoute {
         headers.set_admitted(&admitted, &self.guard.access);
         if let Some(principal) = &self.principal {
             headers.set_principal(principal.read(&request.headers));
+            if let (Some(path), None) = (&self.unguarded, headers.context().owner_of_key()) {
+                self.guard.access.report(Exposure::Events(Arc::clone(path)));
+            }
         }
         let mut invalid = std::mem::take(&mut headers.invalid);
         let stream = self.stream(&mut request).await.map_err(|error| invalid.push(error));

@@ -37,9 +37,18 @@ impl Routes {
     /// is an error at the start.
     ///
     /// Every client may read every stream, so a server with [callers](Self::callers) needs
-    /// [`events_where`](Self::events_where).
+    /// [`events_where`](Self::events_where) or [`events_open`](Self::events_open). So does one with a
+    /// [principal](Self::principal): a reader without one is the finding `events-unguarded`.
     pub fn events<A: Aggregate>(mut self, path: &str) -> Self {
         self.events.push(EventsOperation::of::<A>(path));
+        self
+    }
+
+    /// As [`events`](Self::events), for streams that are public: anybody may read them, also without a credential.
+    pub fn events_open<A: Aggregate>(mut self, path: &str) -> Self {
+        let mut events = EventsOperation::of::<A>(path);
+        events.policy.is_open = true;
+        self.events.push(events);
         self
     }
 
@@ -136,9 +145,17 @@ impl EventsOperation {
         }
         let Some((query, _)) = &self.check else {
             faults.extend(path_faults(path));
-            faults.extend(access.callers.is_some().then(|| {
-                format!("GET {path}: every caller could read every stream; use `events_where` in place of `events`")
-            }));
+            if access.knows_callers && !self.policy.is_open {
+                let why = format!(
+                    "GET {path}: every caller could read every stream; use `events_where` in place of `events`, or \
+                     `events_open` if they are public"
+                );
+                if access.callers.is_some() {
+                    faults.push(why);
+                } else {
+                    tracing::warn!("{why}");
+                }
+            }
             return;
         };
         query.faults(faults);

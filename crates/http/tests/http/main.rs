@@ -8,6 +8,7 @@ mod calls;
 mod client;
 mod configuration;
 mod fuzz;
+mod guests;
 mod history;
 mod https;
 mod key_times;

@@ -12,23 +12,28 @@ use crate::auth::callers::{API_KEY_HEADER, Callers};
 const FORM_TYPES: [&str; 3] =
     ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
 
-/// Rejects a `POST` that any foreign page can make a browser send with the user's cookie or certificate.
-pub(super) fn check(request: &Parts, callers: &Callers) -> Result<(), AccessError> {
+/// True for a `POST` that any foreign page can make a browser send with the user's cookie or certificate.
+pub(crate) fn may_be_forged(request: &Parts, reads_certificates: impl Fn() -> bool) -> bool {
     let headers = &request.headers;
     let is_foreign = |site: &[u8]| matches!(site, b"cross-site" | b"same-site");
     if request.method != Method::POST
         || !headers.get("sec-fetch-site").is_some_and(|site| is_foreign(site.as_bytes()))
     {
-        return Ok(());
+        return false;
     }
-    let is_added_by_browser = headers.contains_key(COOKIE) || callers.reads_certificates();
+    let is_added_by_browser = headers.contains_key(COOKIE) || reads_certificates();
     let is_form = headers.get(CONTENT_TYPE).is_none_or(|given| {
         let given = String::from_utf8_lossy(given.as_bytes()).trim().to_ascii_lowercase();
         FORM_TYPES.iter().any(|form| given.starts_with(form))
     });
     let had_preflight =
         !is_form || headers.contains_key(AUTHORIZATION) || headers.contains_key(API_KEY_HEADER);
-    if had_preflight || !is_added_by_browser {
+    is_added_by_browser && !had_preflight
+}
+
+/// Rejects a request that may be forged.
+pub(super) fn check(request: &Parts, callers: &Callers) -> Result<(), AccessError> {
+    if !may_be_forged(request, || callers.reads_certificates()) {
         return Ok(());
     }
     Err(AccessError::Denied(

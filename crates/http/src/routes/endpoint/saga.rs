@@ -59,6 +59,16 @@ impl<M: Command> Endpoint<M> {
                 _ => Some(replied.answer),
             };
         }
+        let is_refused = answer.is_some() && report.is_none();
+        if self.has_guests()
+            && headers.context().owner_of_key().is_none()
+            && !is_refused
+            && !Box::pin(self.shared_key(&key).admits_to_saga()).await.map_err(CallError::Fault)?
+        {
+            *report = None;
+            let why = format!("this caller has no saga `{}` with this key", M::NAME);
+            return Err(CallError::Fault(Fault::new(FaultCode::NotFound, why)));
+        }
         match answer {
             Some(answer) => self.respond::<SendCommand>(answer, parts).await,
             None => accepted(path, &key, parts).map_err(CallError::Fault),

@@ -1,0 +1,101 @@
+//! Watches the keys that requests without a principal share with the program, on a server with `Routes::principal`.
+//!
+//! They cannot get a scope of their own: a retry of what an earlier build has recorded would run again. A recorded
+//! principal proves that a call is the program's, so its answer is withheld. Any other call may be the request's own.
+
+use std::collections::VecDeque;
+
+use catga_core::saga::CATEGORY;
+use catga_core::{Fault, Offset, Position, RecordedEvent, StreamName};
+use catga_runtime::Node;
+use parking_lot::Mutex;
+use uuid::Uuid;
+use uuid::fmt::Hyphenated;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use crate::auth::access::Access;
+use crate::auth::exposures::Exposure;
+
+const GUEST_KEYS_MAX: usize = 4096;
+
+/// The length from which a token counts as random.
+const TOKEN_BYTES_MIN: usize = 20;
+
+/// The hashes of the last guessable keys that a request was the first to use. Its retries are no finding.
+#[derive(Default)]
+pub(crate) struct GuestKeys(Mutex<VecDeque<u64>>);
+
+/// The key of a request without a principal.
+pub(crate) struct SharedKey<'a> {
+    pub(crate) node: &'a Node,
+    pub(crate) access: &'a Access,
+    pub(crate) command: &'static str,
+    pub(crate) key: &'a str,
+}
+
+impl SharedKey<'_> {
+    /// Notes a new saga before its call, since a retry may come while the call waits.
+    pub(crate) async fn before_saga(&self) -> Result<(), Fault> {
+        if is_guessable(self.key) && self.start_of_saga().await?.is_none() {
+            self.note_first_use();
+        }
+        Ok(())
+    }
+
+    /// True if the request may have the answer of the saga.
+    pub(crate) async fn admits_to_saga(&self) -> Result<bool, Fault> {
+        Ok(self.admits(self.start_of_saga().await?.as_ref()))
+    }
+
+    /// True if the request may have the answer at `recorded`. The node was at `arrival` before the call.
+    pub(crate) async fn admits_to_answer(
+        &self,
+        recorded: Position,
+        arrival: Offset,
+    ) -> Result<bool, Fault> {
+        if recorded.offset > arrival {
+            self.note_first_use();
+            return Ok(true);
+        }
+        let (mut previous, mut next) = (recorded, recorded);
+        previous.offset = Offset(recorded.offset.0.saturating_sub(1));
+        next.offset = recorded.offset.next();
+        let page = self.node.events().after(previous).before(next).page(1).await?;
+        Ok(self.admits(page.events.first()))
+    }
+
+    async fn start_of_saga(&self) -> Result<Option<RecordedEvent>, Fault> {
+        let stream = StreamName::new(CATEGORY, &(self.command, self.key));
+        Ok(self.node.events().stream_named(stream).page(1).await?.events.pop())
+    }
+
+    /// Decides by the first event of the recorded call.
+    fn admits(&self, first: Option<&RecordedEvent>) -> bool {
+        if first.and_then(|it| it.meta.principal.as_deref()).is_some_and(|it| !it.is_empty()) {
+            return false;
+        }
+        if is_guessable(self.key) && !self.access.guest_keys.0.lock().contains(&self.hash()) {
+            self.access.report(Exposure::Key(self.command));
+        }
+        true
+    }
+
+    fn note_first_use(&self) {
+        if is_guessable(self.key) {
+            let mut keys = self.access.guest_keys.0.lock();
+            keys.truncate(GUEST_KEYS_MAX - 1);
+            keys.push_front(self.hash());
+        }
+    }
+
+    fn hash(&self) -> u64 {
+        xxh3_64_with_seed(self.key.as_bytes(), xxh3_64(self.command.as_bytes()))
+    }
+}
+
+/// False if the key contains a UUID or a long token, such as a ULID or a key that the server has made.
+fn is_guessable(key: &str) -> bool {
+    let windows = |length| key.as_bytes().windows(length);
+    !windows(Hyphenated::LENGTH).any(|part| Uuid::try_parse_ascii(part).is_ok())
+        && !windows(TOKEN_BYTES_MIN).any(|part| part.iter().all(u8::is_ascii_alphanumeric))
+}
