@@ -32,7 +32,7 @@ struct Parcels;
 #[table(name = "parcels", version = 1, schema = "create table parcels (id integer)")]
 impl Parcels {
     fn packed(event: &Packed) -> Rows {
-        std::thread::sleep(Duration::from_millis(200));
+        std::thread::sleep(Duration::from_millis(600));
         rows!("insert into parcels values ($1)", event.parcel)
     }
 }
@@ -72,6 +72,23 @@ impl Shipping {
     }
 }
 
+struct Labels {
+    _parcels: Table<Parcels>,
+}
+
+#[service]
+impl Labels {
+    async fn pack(&self, _command: Pack, tx: &mut Tx) -> Answer<()> {
+        tx.append(Packed { parcel: 1 });
+        Ok(())
+    }
+
+    async fn ship(&self, _command: Ship, saga: &Saga) -> Answer<()> {
+        saga.send(Pack).within(Duration::from_hours(1)).await?;
+        saga.run("label", || async { Ok(()) }).await
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn subscribers_and_steps_wait_for_a_slow_table() -> catga::Result<()> {
     let ((seen, mut looks), dir) = (mpsc::channel(8), tempfile::tempdir().expect("a directory"));
@@ -81,5 +98,16 @@ async fn subscribers_and_steps_wait_for_a_slow_table() -> catga::Result<()> {
     let mut found = [looks.recv().await, looks.recv().await, looks.recv().await];
     found.sort_unstable();
     assert_eq!(found, [("cluster", 1), ("node", 1), ("step", 1)].map(Some));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_step_is_not_given_up_while_it_waits_for_a_table() -> catga::Result<()> {
+    let (dir, mut limits) = (tempfile::tempdir().expect("a directory"), catga::Limits::default());
+    limits.attempt_timeout = Duration::from_millis(50);
+    limits.retry_period = Duration::from_millis(1);
+    let builder = Catga::builder().limits(limits).service(|n| Labels { _parcels: n.table() });
+    let node = builder.data_dir(dir.path()).start().await?;
+    node.send(Ship).await.expect("the saga answers");
     Ok(())
 }

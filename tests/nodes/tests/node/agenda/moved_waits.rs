@@ -148,8 +148,8 @@ fn other_events_wake_no_saga_on_a_host_without_a_build_id() {
         app.restart().await;
         app.node().publish(Carried { purse: 1, coins: 0 }).await.expect("published");
         app.begin().await;
-        // Each start may be another release, which renews the wait once.
-        for replays in [0, 1] {
+        // Each start may be another release, which looks for changed waits and renews this one once.
+        for replays in [0, 2] {
             let before = app.partner.calls().len();
             for _ in 0..5 {
                 app.node().publish(Filled { purse: 1 }).await.expect("published");
@@ -157,8 +157,6 @@ fn other_events_wake_no_saga_on_a_host_without_a_build_id() {
             }
             assert_eq!(app.partner.calls().len() - before, replays);
             app.restart().await;
-            // The search for changed waits replays it too.
-            app.pass(SECOND).await;
         }
         app.node().publish(Lost { purse: 1 }).await.expect("published");
         assert_eq!(app.answer().await, ok(""));

@@ -15,7 +15,7 @@ use crate::base::supervisor::{Interrupted, Work};
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::command::sends::CurrentJob;
 use crate::command::stored::StoredCommand;
-use crate::jobs::agenda::time::Time;
+use crate::jobs::agenda::time::{Now, Time};
 use crate::jobs::saga::StepState;
 use crate::jobs::saga::event::{SagaChange, StoredResult};
 use crate::jobs::saga::record::Blocker;
@@ -99,6 +99,9 @@ impl Machine {
                 && let Some(function) = &mut self.function
                 && let Some((id, _)) = function.open.get(step)
             {
+                let (commands, timeout) = (&self.agenda.commands, &mut attempt.timeout);
+                *timeout =
+                    timeout.map(|_| Now::of(commands).after(commands.node.limits.attempt_timeout));
                 function.driver.start_call(*id);
             }
         }
@@ -165,8 +168,16 @@ impl Machine {
             let is_late =
                 |step: &u32| self.attempts[step].timeout.is_some_and(|at| self.now.has_reached(at));
             let step = self.running().find(is_late)?;
-            let why = Interrupted::TimedOut(self.agenda.commands.node.limits.attempt_timeout);
-            Some((step, Err(AttemptError::Transient(why.to_string()))))
+            let limit = self.agenda.commands.node.limits.attempt_timeout;
+            let why = match self.attempts[&step].views {
+                // An outage, for which no step is given up.
+                Some(_) => {
+                    Fault::new(FaultCode::PositionNotReached, "the views of its service lag")
+                        .to_string()
+                }
+                None => Interrupted::TimedOut(limit).to_string(),
+            };
+            Some((step, Err(AttemptError::Transient(why))))
         })
     }
 
