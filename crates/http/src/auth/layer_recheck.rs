@@ -5,13 +5,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HOST, UPGRADE};
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
-use axum::{Extension, Router};
 use catga_core::CatchPanic;
 use catga_host::{Host, timeout};
 use futures_util::StreamExt;
@@ -32,7 +32,7 @@ const WAIT: Duration = Duration::from_secs(5);
 /// An extension of the requests by which the server asks the [layers](crate::Routes::layer) whether an open stream may
 /// go on. They reach no handler, and no client can set it.
 ///
-/// A layer that counts requests can let them pass.
+/// A layer that counts requests can let them pass. One that rotates a cookie must not do so for them.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Recheck;
@@ -62,8 +62,14 @@ struct State {
     passed: Option<Arc<Parts>>,
     /// True if the layers refuse even a repetition at once. They take a ticket only once, so no answer means anything.
     is_single_use: bool,
+    /// That repetition as the layers passed it on.
+    repeated: Option<Arc<Parts>>,
     has_ended: bool,
 }
+
+/// Gets the request that has passed the layers. Its response would not do, since a layer may replace that.
+#[derive(Clone, Default)]
+struct Reached(Arc<Mutex<Option<Arc<Parts>>>>);
 
 enum Verdict {
     Passed(Option<Arc<Parts>>),
@@ -79,8 +85,11 @@ impl LayerRecheck {
         principal: Option<PrincipalReader>,
         layered: impl Fn(Router) -> Router,
     ) -> Arc<Self> {
-        let reached = async |request: Parts| {
-            (REACHED, [(CACHE_CONTROL, "no-store")], Extension(Arc::new(request)))
+        let reached = async |mut request: Parts| {
+            if let Some(Reached(slot)) = request.extensions.remove() {
+                *slot.lock() = Some(Arc::new(request));
+            }
+            (REACHED, [(CACHE_CONTROL, "no-store")])
         };
         // A fallback keeps the matched path and the parameters that the request has.
         Arc::new(Self { layers: layered(Router::new().fallback(reached)), host, principal })
@@ -105,14 +114,16 @@ impl LayerRecheck {
     }
 
     async fn ask(&self, mut request: Parts) -> Verdict {
+        let reached = Reached::default();
         request.extensions.insert(Recheck);
+        request.extensions.insert(reached.clone());
         let call = self.layers.clone().oneshot(Request::from_parts(request, Body::empty()));
-        let Ok(Ok(Ok(mut response))) = timeout(&*self.host, WAIT, CatchPanic::new(call)).await
-        else {
+        let Ok(Ok(Ok(response))) = timeout(&*self.host, WAIT, CatchPanic::new(call)).await else {
             return Verdict::Undecided;
         };
+        let passed = reached.0.lock().take();
         match response.status() {
-            REACHED => Verdict::Passed(response.extensions_mut().remove()),
+            status if passed.is_some() || status == REACHED => Verdict::Passed(passed),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT => Verdict::Undecided,
             status if status.is_server_error() => Verdict::Undecided,
             _ => Verdict::Refused,
@@ -131,11 +142,19 @@ impl Admission {
         self.state.lock().passed.clone()
     }
 
+    /// The request as the layers passed it on when it was repeated at once. If it lacks the caller, that came from a
+    /// ticket which is spent, and only the first request can tell.
+    pub(crate) fn repeated(&self) -> Option<Arc<Parts>> {
+        self.state.lock().repeated.clone()
+    }
+
     /// True if the layers still admit the request, with the principal that it had in `first`.
     pub(crate) async fn holds_for(&self, first: &Parts) -> bool {
         self.holds().await
             && self.server.principal.as_ref().zip(self.passed()).is_none_or(|(principal, now)| {
-                principal.read(&now.headers) == principal.read(&first.headers)
+                let is_same =
+                    |it: &Parts| principal.read(&it.headers) == principal.read(&first.headers);
+                is_same(&now) || self.repeated().is_some_and(|it| !is_same(&it))
             })
     }
 
@@ -145,8 +164,11 @@ impl Admission {
         let has_events =
             media_type.is_some_and(|it| it.as_bytes().starts_with(sse::MEDIA_TYPE.as_bytes()));
         if has_events || response.status() == StatusCode::SWITCHING_PROTOCOLS {
-            let repeated = self.server.ask(self.request.clone()).await;
-            self.state.lock().is_single_use = matches!(repeated, Verdict::Refused);
+            match self.server.ask(self.request.clone()).await {
+                Verdict::Passed(request) => self.state.lock().repeated = request,
+                Verdict::Refused => self.state.lock().is_single_use = true,
+                Verdict::Undecided => {}
+            }
         }
         if !has_events {
             return response;

@@ -203,3 +203,31 @@ async fn a_ticket_that_counts_once_keeps_its_stream() {
     let mut stream = site.open("/news", STREAM).await;
     assert!(site.delivers(&mut stream, 0, 60).await);
 }
+
+#[tokio::test]
+async fn a_ticket_that_names_its_user_once_keeps_its_stream() {
+    let named = Routes::new("News").principal(|it| it.get("x-user").map(|_| "ann".to_owned()));
+    for routes in [named, Routes::new("News").callers(by_layer)] {
+        let uses = Arc::new(AtomicU64::new(0));
+        let ticket = from_fn(move |mut request: Request, next: Next| {
+            if uses.fetch_add(1, SeqCst) > 0 {
+                request.headers_mut().remove("x-user");
+            }
+            next.run(request)
+        });
+        let site = Site::start(routes.layer(ticket), 1).await;
+        let mut stream = site.open("/news", STREAM).await;
+        assert!(site.delivers(&mut stream, 0, 60).await);
+    }
+}
+
+#[tokio::test]
+async fn error_pages_do_not_hide_that_a_session_has_ended() {
+    let pages = from_fn(async |request: Request, next: Next| match next.run(request).await {
+        response if response.status().is_client_error() => response.status().into_response(),
+        response => response,
+    });
+    let site = Site::start(Routes::new("News").callers(by_layer).layer(pages), 1).await;
+    let mut stream = site.open("/news", STREAM).await;
+    assert!(!site.delivers(&mut stream, 1, 60).await);
+}

@@ -163,11 +163,23 @@ impl Guard {
 
     /// What the credential in `request` says now; none unless that is `caller` with all its grants.
     pub(crate) async fn recheck(&self, caller: &Principal, request: &Parts) -> Option<Principal> {
-        let passed = match Admission::of(request) {
-            Some(admission) if !admission.holds_for(request).await => return None,
-            admission => admission.and_then(Admission::passed),
-        };
-        let request = passed.as_deref().unwrap_or(request);
+        if let Some(admission) = Admission::of(request) {
+            if !admission.holds_for(request).await {
+                return None;
+            }
+            if let Some(passed) = admission.passed() {
+                let now = self.identify_as(caller, &passed).await;
+                if now.is_some()
+                    || self.identify_as(caller, &*admission.repeated()?).await.is_some()
+                {
+                    return now;
+                }
+            }
+        }
+        self.identify_as(caller, request).await
+    }
+
+    async fn identify_as(&self, caller: &Principal, request: &Parts) -> Option<Principal> {
         let now = self.access.callers.as_ref()?.identify(request, &|| Ok(())).await.ok()??;
         let has_grants = caller.grants.iter().all(|grant| now.grants.contains(grant));
         (now.id == caller.id && now.tenant == caller.tenant && has_grants).then_some(now)
