@@ -5,18 +5,21 @@ use std::collections::BTreeMap;
 use rusqlite::{Connection, Result};
 
 /// Plain indexes change no rows. The tables behind a virtual table depend on the version of SQLite.
-const SELECT: &str = "select type, name, sql from main.sqlite_schema
+const SELECT: &str = "select type, name, sql, tbl_name from main.sqlite_schema
     where name not glob 'sqlite_*' and name not glob 'catga_*' and sql not like 'create index%'
         and name not in (select name from pragma_table_list where type = 'shadow')";
 
-/// The definitions of the objects of a database, by their types and names.
-pub(crate) struct Definitions(BTreeMap<(String, String), String>);
+/// The definitions of the objects of a database and the names of their tables, by their types and names.
+pub(crate) struct Definitions(BTreeMap<(String, String), (String, String)>);
 
 impl Definitions {
     pub(crate) fn of(database: &Connection) -> Result<Self> {
         let mut select = database.prepare_cached(SELECT)?;
         let rows = select.query_map([], |row| {
-            Ok(((row.get(0)?, row.get(1)?), without_layout(&row.get::<_, String>(2)?)))
+            Ok((
+                (row.get(0)?, row.get(1)?),
+                (without_layout(&row.get::<_, String>(2)?), row.get(3)?),
+            ))
         })?;
         rows.collect::<Result<_>>().map(Self)
     }
@@ -27,7 +30,11 @@ impl Definitions {
             let verb = match (self.0.get(key), found.0.get(key)) {
                 (Some(_), None) => "dropped",
                 (Some(declared), Some(found)) if declared != found => "changed",
-                (None, _) if kind == "index" || kind == "trigger" => "added",
+                (None, Some((_, table)))
+                    if self.0.values().any(|it| it.1.eq_ignore_ascii_case(table)) =>
+                {
+                    "added"
+                }
                 _ => return None,
             };
             Some(format!(

@@ -331,6 +331,7 @@ fn a_change_of_the_schema_by_another_program_is_known_if_it_can_change_rows() {
         ("analyze; vacuum; drop index plain; create index other on sales (cents)", false),
         ("create table own (a); create view report as select 1", false),
         ("drop index one; create unique index one on sales(sku)", false),
+        ("create table own (a); create unique index own_a on own (a)", false),
         ("drop index one", true),
         ("drop trigger noted", true),
         ("drop view skus; create view skus as select 1", true),

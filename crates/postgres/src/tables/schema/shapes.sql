@@ -35,6 +35,7 @@ with shapes as (
         ) parts (part)
         order by 1
     ) as parts
-    from catga_watched, to_regclass(quote_ident(name)) found
+    -- The planner expects hundreds of rows in a table that is too small to be analyzed, and would compile the query.
+    from unnest(array(select name from catga_watched)) watched (name), to_regclass(quote_ident(name)) found
     where found is not null and name not like 'catga\_%'
 )
