@@ -29,6 +29,8 @@ pub(super) struct CheckpointSchedule {
     /// The growth of the state for each byte of events; 1 until it is measured.
     growth: f64,
     not_before: Duration,
+    /// Some if the last checkpoint has failed: it is repeated this long after `not_before`.
+    retry: Option<Duration>,
     /// The offset of the last folded event.
     last_event: Offset,
 }
@@ -44,6 +46,7 @@ impl CheckpointSchedule {
             before: 0,
             growth: 1.0,
             not_before: Duration::ZERO,
+            retry: None,
             last_event: Offset::ZERO,
         }
     }
@@ -61,7 +64,13 @@ impl CheckpointSchedule {
     /// The time until a checkpoint is due; none while more events must be folded first.
     pub(super) fn wait(&self, now: Duration) -> Option<Duration> {
         let is_due = self.steps >= STEPS && self.bytes >= self.len;
-        is_due.then(|| self.not_before.saturating_sub(now))
+        let pause = if is_due { Duration::ZERO } else { self.retry? };
+        Some((self.not_before + pause).saturating_sub(now))
+    }
+
+    /// Makes a checkpoint due without further events, a `pause` after the least interval; none ends that.
+    pub(super) fn set_retry(&mut self, pause: Option<Duration>) {
+        self.retry = pause;
     }
 
     /// Notes that a checkpoint begins or is still being written.

@@ -22,6 +22,12 @@ use crate::read::view_store::{CheckpointKey, ViewStore};
 /// view, would stop meanwhile.
 const LARGE: u64 = 1 << 20;
 
+/// The further pause before a failed checkpoint of a large state is repeated.
+const LARGE_RETRY_PAUSE: Duration = Duration::from_mins(10);
+
+/// The number of failures in a row that are a finding.
+const LASTING_FAILURES: u32 = 3;
+
 /// Writes the checkpoints of one projection.
 pub(super) struct Checkpointer {
     cell: Arc<dyn ErasedProjection>,
@@ -42,9 +48,9 @@ pub(super) struct Checkpointer {
     forced: Mutex<ForcedPace>,
     /// True once the projection turned out to have no checkpoints.
     unsupported: AtomicBool,
-    /// True if the last attempt failed, which was logged.
-    failing: AtomicBool,
-    /// Why the state cannot be encoded.
+    /// The number of failures since the last checkpoint, and the last error.
+    failures: Mutex<Option<(u32, String)>>,
+    /// Why the state cannot be encoded or restored. A retry would not help.
     save_error: Mutex<Option<String>>,
 }
 
@@ -77,7 +83,7 @@ impl Checkpointer {
             schedule: Mutex::new(CheckpointSchedule::new(len)),
             forced: Mutex::default(),
             unsupported: AtomicBool::new(false),
-            failing: AtomicBool::new(false),
+            failures: Mutex::default(),
             save_error: Mutex::default(),
         }
     }
@@ -88,9 +94,10 @@ impl Checkpointer {
         (offset > 0).then_some(Offset(offset))
     }
 
-    /// Why the state cannot be encoded, for the health of the node.
+    /// Why checkpoints keep failing, for the health of the node.
     pub(super) fn warning(&self) -> Option<Finding> {
-        let why = self.save_error().clone()?;
+        let lasting = self.failures.lock().clone().filter(|(count, _)| *count >= LASTING_FAILURES);
+        let why = self.save_error().clone().or(lasting.map(|(_, error)| error))?;
         let since = match self.checkpointed() {
             Some(offset) => format!("everything after offset {offset}"),
             None => "everything".to_owned(),
@@ -153,7 +160,8 @@ impl Checkpointer {
         let began = host.now();
         let task = Arc::clone(self).save_copy(lock);
         host.spawn_behind("checkpoint", Box::pin(task)).await;
-        let bytes = (!self.failing.load(Ordering::Relaxed)).then(|| self.schedule().saved_len());
+        let is_written = self.failures.lock().is_none();
+        let bytes = is_written.then(|| self.schedule().saved_len());
         self.forced().attempted(began, host.now(), bytes);
     }
 
@@ -186,22 +194,29 @@ impl Checkpointer {
         drop(lock);
     }
 
-    /// Folds the events since the last checkpoint into a copy of it and writes that. Blocks.
+    /// Folds the events since the last checkpoint into a copy of it and writes that. Writes the live state if the
+    /// checkpoint or the events cannot be read. Blocks.
     async fn save_copy(self: Arc<Self>, lock: OwnedMutexGuard<()>) {
         let upto = self.cell.offset();
         let copy = match self.checkpointed() {
-            Some(_) => self.restored(),
+            Some(_) => {
+                let Ok(Some((offset, state))) = self.store.read(&self.key) else {
+                    return self.save_live(lock, None).await;
+                };
+                restored_copy(&*self.cell, offset, &state)
+            }
             None => Ok(Some(self.cell.empty())),
         };
         let state = match copy {
             Err(error) => {
                 self.schedule().checkpoint_lost();
+                *self.save_error() = Some(error.clone());
                 Err(error)
             }
             Ok(None) => Ok(None),
             Ok(Some(copy)) => match fold(&*copy, upto, &*self.journal, &self.provenance).await {
                 Ok(true) => self.encode(&*copy),
-                // The live state may have folded those events before they were forgotten.
+                // The live state may have folded those events before they were lost.
                 Ok(false) => return self.save_live(lock, None).await,
                 Err(error) => Err(error),
             },
@@ -223,7 +238,9 @@ impl Checkpointer {
 
     /// A copy with the state of the last checkpoint. Blocks.
     pub(super) fn restored(&self) -> Result<Option<Box<dyn ErasedProjection>>, String> {
-        restored_copy(&*self.cell, &self.store, &self.key)
+        let found = self.store.read(&self.key).map_err(|error| unreadable(&error))?;
+        let (offset, state) = found.ok_or_else(|| unreadable(&"the file is missing"))?;
+        restored_copy(&*self.cell, offset, &state)
     }
 
     /// Encodes the state of `cell`; none if the projection has no checkpoints.
@@ -246,7 +263,7 @@ impl Checkpointer {
         let (offset, state) = match state {
             Ok(Some(state)) => state,
             Ok(None) => return self.unsupported.store(true, Ordering::Relaxed),
-            Err(error) => return self.log_failure(&error),
+            Err(error) => return self.note_failure(&error),
         };
         self.schedule().saved(state.len() as u64);
         let written = async {
@@ -262,19 +279,26 @@ impl Checkpointer {
                 self.checkpointed.store(offset.0, Ordering::Release);
                 self.is_inherited.store(is_inherited, Ordering::Relaxed);
                 let projection = self.key.projection;
-                if self.failing.swap(false, Ordering::Relaxed) {
+                self.schedule().set_retry(None);
+                if self.failures.lock().take().is_some() {
                     tracing::info!(projection, %offset, "checkpoints are written again");
                 } else {
                     tracing::debug!(projection, %offset, bytes = state.len(), "checkpoint written");
                 }
             }
-            Err(error) => self.log_failure(&error),
+            Err(error) => self.note_failure(&error),
         }
     }
 
-    fn log_failure(&self, error: &dyn fmt::Display) {
+    fn note_failure(&self, error: &dyn fmt::Display) {
         let projection = self.key.projection;
-        if self.failing.swap(true, Ordering::Relaxed) {
+        let is_large = self.schedule().saved_len() >= LARGE;
+        let pause = if is_large { LARGE_RETRY_PAUSE } else { Duration::ZERO };
+        let retry = self.save_error().is_none().then_some(pause);
+        self.schedule().set_retry(retry);
+        let before = self.failures.lock().as_ref().map_or(0, |(count, _)| *count);
+        *self.failures.lock() = Some((before.saturating_add(1), error.to_string()));
+        if before > 0 {
             tracing::debug!(projection, %error, "still cannot write a checkpoint");
         } else {
             tracing::warn!(
@@ -298,17 +322,17 @@ impl Checkpointer {
     }
 }
 
-/// Restores the last checkpoint into a new cell.
+fn unreadable(error: &dyn fmt::Display) -> String {
+    format!("cannot read the previous checkpoint: {error}")
+}
+
+/// Restores the `state` of a checkpoint into a new cell.
 fn restored_copy(
     cell: &dyn ErasedProjection,
-    store: &ViewStore,
-    key: &CheckpointKey,
+    offset: Offset,
+    state: &[u8],
 ) -> Result<Option<Box<dyn ErasedProjection>>, String> {
-    let unreadable =
-        |error: &dyn fmt::Display| format!("cannot read the previous checkpoint: {error}");
-    let found = store.read(key).map_err(|error| unreadable(&error))?;
-    let (offset, state) = found.ok_or_else(|| unreadable(&"the file is missing"))?;
-    match catch_unwind(AssertUnwindSafe(|| cell.restored(offset, &state))) {
+    match catch_unwind(AssertUnwindSafe(|| cell.restored(offset, state))) {
         Ok(restored) => restored.map_err(|error| unreadable(&error)),
         Err(panic) => {
             Err(format!("the projection's `restore` panicked: {}", panic_message(&*panic)))
@@ -316,7 +340,7 @@ fn restored_copy(
     }
 }
 
-/// Folds the events of the journal up to `upto` into `copy`. Returns false if one of them is forgotten.
+/// Folds the events of the journal up to `upto` into `copy`. Returns false if one of them is forgotten or unreadable.
 async fn fold(
     copy: &dyn ErasedProjection,
     upto: Offset,
@@ -327,9 +351,9 @@ async fn fold(
     let wants = |event: &RecordedEvent| filter.wants(&event.name);
     while copy.offset() < upto {
         let page = journal.page(copy.offset(), &filter, PAGE).await;
-        let page = page.map_err(|fault| fault.to_string())?;
+        let Ok(page) = page else { return Ok(false) };
         let has_forgotten = provenance.has_forgotten(journal, (copy.offset(), page.upto), &wants);
-        if has_forgotten.await.map_err(|fault| fault.to_string())? {
+        if has_forgotten.await.unwrap_or(true) {
             return Ok(false);
         }
         match catch_unwind(AssertUnwindSafe(|| copy.fold(&page.events, page.upto))) {

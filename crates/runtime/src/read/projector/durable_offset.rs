@@ -20,7 +20,9 @@ impl Projector {
         let Some(checkpointer) = self.checkpointer.get().filter(|it| it.is_supported()) else {
             return upto(self.folded.get()).await;
         };
-        let stored = upto(checkpointer.checkpointed().unwrap_or_default()).await?;
+        let checkpointed = checkpointer.checkpointed().unwrap_or_default();
+        // A new checkpoint gets past events that cannot be read.
+        let stored = upto(checkpointed).await.unwrap_or(checkpointed);
         if stored >= needed || self.folded.get() <= stored || self.cell.quarantined().is_some() {
             return Ok(stored);
         }
