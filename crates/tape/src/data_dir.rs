@@ -125,7 +125,10 @@ impl DataDir {
 
     /// The disk options of a replica in this directory.
     pub(crate) fn disk(&self, options: &Options) -> DiskOptions {
-        let disk = DiskOptions::new(Arc::clone(&self.files) as _, self.dir.join("journal"));
+        let mut disk = DiskOptions::new(Arc::clone(&self.files) as _, self.dir.join("journal"));
+        disk.corruption_advice = "stop this node, move its data directory aside, and start it with \
+                                  an empty one; if neither the store nor another node has the \
+                                  whole history, restore a backup";
         disk.with_pace(options.pace).with_cluster(&options.application)
     }
 

@@ -22,8 +22,6 @@ pub struct Options {
     pub snapshot_timeout: Duration,
     /// The chunk size of a snapshot transfer.
     pub snapshot_part_bytes: usize,
-    /// How often one history file is read to detect corruption.
-    pub scrub_interval: Duration,
     /// The largest entry that can be appended.
     pub entry_bytes_max: usize,
     /// How many appends may be pending at once.
@@ -44,7 +42,6 @@ impl Options {
             snapshot_timeout: Duration::from_secs(5),
             snapshot_part_bytes: 1 << 20,
             // Files have 64 MiB, so half a terabyte takes a day.
-            scrub_interval: Duration::from_secs(10),
             entry_bytes_max: 16 << 20,
             pending_max: 4096,
         }

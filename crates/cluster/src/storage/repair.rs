@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_host::{BoxFuture, Host, Task, timeout};
+use catga_host::{BoxFuture, Host, Task};
 use catga_journal::Repairable;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
@@ -57,7 +57,6 @@ impl HistoryRepair {
             history: Arc::clone(&self.history),
             raft: raft.clone(),
             fetcher: SegmentFetcher::new(peers, &self.options),
-            scrub_interval: self.options.scrub_interval,
         };
         // On a thread of its own, since it waits for the disk.
         let task = self.host.spawn_behind("history-repair", Box::pin(run.run()));
@@ -109,19 +108,12 @@ struct RepairTask {
     history: Arc<dyn Repairable>,
     raft: Raft,
     fetcher: SegmentFetcher,
-    scrub_interval: Duration,
 }
 
 impl RepairTask {
     async fn run(self) {
-        let mut scrubbed = 0;
         loop {
-            let noticed = timeout(&*self.host, self.scrub_interval, self.history.noticed()).await;
-            if noticed.is_err() {
-                // Starts over after the last file.
-                scrubbed = self.history.scrub(scrubbed).unwrap_or(0);
-                continue;
-            }
+            self.history.noticed().await;
             self.repair_all().await;
         }
     }

@@ -100,7 +100,7 @@ pub trait Repairable: Send + Sync + 'static {
 
     /// Verifies the first segment that begins after the offset `after`, to find corruption while
     /// another copy is intact. Returns the segment's first offset, or none if there is no such
-    /// segment.
+    /// segment. A log need not call this: a replica verifies its history by itself.
     fn scrub(&self, after: u64) -> Option<u64>;
 
     /// The corrupt segments.

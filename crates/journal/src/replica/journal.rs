@@ -15,8 +15,8 @@ use super::batcher::QueuedEffect;
 use super::disk::ReplicaDisk;
 use super::state::ReplicaState;
 use super::{
-    Replica, backup, commands, compaction_plan, faults, forgotten, index_repair, reads,
-    stream_pages,
+    Replica, backup, commands, compaction_plan, faults, forgotten, history_scrub, index_repair,
+    reads, stream_pages,
 };
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, EventScan,
@@ -226,7 +226,7 @@ impl<L: Log> Journal for Replica<L> {
     }
 
     fn degraded(&self) -> Option<String> {
-        match self.shared.failure.get() {
+        let other = match self.shared.failure.get() {
             Some(fault) => Some(format!("the journal has stopped: {fault}")),
             None => {
                 self.log.degraded().or_else(|| index_repair::degraded(&self.shared)).or_else(|| {
@@ -242,6 +242,11 @@ impl<L: Log> Journal for Replica<L> {
                     ))
                 })
             }
+        };
+        // Corruption may last, so it must neither hide another reason nor be hidden.
+        match (other, history_scrub::degraded(&self.shared)) {
+            (Some(other), Some(corrupt)) => Some(format!("{other}; {corrupt}")),
+            (other, corrupt) => other.or(corrupt),
         }
     }
 

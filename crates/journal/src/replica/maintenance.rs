@@ -1,4 +1,4 @@
-//! Background work on the history of a replica on disk: compaction, summaries and the repair of the index.
+//! Background work on the history of a replica on disk: compaction, summaries, the scrub and the repair of the index.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,7 +7,7 @@ use catga_host::{Host, Task};
 use parking_lot::Mutex;
 
 use super::shared::ReplicaShared;
-use super::{compactor, index_repair, summarizer};
+use super::{compactor, history_scrub, index_repair, summarizer};
 use crate::Log;
 
 /// The tasks of that work.
@@ -24,6 +24,8 @@ impl MaintenanceTasks {
         if shared.disk.is_some() {
             let compactor = compactor::run(Arc::downgrade(log), Arc::clone(shared));
             tasks.push(host.spawn("compactor", Box::pin(compactor)));
+            let scrub = history_scrub::run(Arc::clone(shared));
+            tasks.push(host.spawn("history-scrub", Box::pin(scrub)));
             tasks.push(host.spawn("index-repair", Box::pin(index_repair::run(Arc::clone(shared)))));
             tasks.push(host.spawn("summarizer", Box::pin(summarizer::run(Arc::clone(shared)))));
         }

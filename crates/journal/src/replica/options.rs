@@ -58,6 +58,10 @@ pub struct DiskOptions {
     /// True if other nodes have the same history and [repair](crate::Repairable) corrupt segments of
     /// this one. Without peers a replica does not start with a corrupt history.
     pub repaired: bool,
+    /// The pause before each history segment that is read to find corruption.
+    pub scrub_interval: Duration,
+    /// What the health tells an operator to do about a corrupt segment.
+    pub corruption_advice: &'static str,
     /// The cluster id, recorded in backups; empty without a cluster.
     pub cluster: String,
 }
@@ -97,6 +101,8 @@ impl DiskOptions {
             pace: CheckpointPace::default(),
             segment_bytes,
             repaired: false,
+            scrub_interval: Duration::from_secs(10),
+            corruption_advice: "restore this node from a backup",
             cluster: String::new(),
         }
     }
@@ -112,6 +118,8 @@ impl DiskOptions {
     #[must_use]
     pub fn with_repair(mut self) -> Self {
         self.repaired = true;
+        self.corruption_advice = "the node asks the other members for a copy; if this lasts, \
+                                  replace the node, or restore a backup if no member is intact";
         self
     }
 

@@ -17,27 +17,20 @@ impl Repairable for ReplicaChunks {
         let shared = self.shared();
         Box::pin(async move {
             match shared.as_ref().ok().and_then(|shared| shared.disk.as_ref()) {
-                Some(disk) => disk.checkpoints.corruption_reported().await,
+                Some(disk) => disk.checkpoints.corrupt_segments().noticed().await,
                 None => std::future::pending().await,
             }
         })
     }
 
     fn scrub(&self, after: u64) -> Option<u64> {
-        let DurableState { archive, index, .. } = durable_state(&*self.shared().ok()?).ok()?;
-        let scrubbed = archive.scrub(after);
-        if scrubbed.is_none() {
-            // A pass over the index follows each pass over the history.
-            index.doubts().notify_one();
-        }
-        scrubbed
+        durable_state(&*self.shared().ok()?).ok()?.archive.scrub(after)
     }
 
     fn damaged(&self) -> Vec<HistorySegment> {
         let Ok(shared) = self.shared() else { return Vec::new() };
         let Ok(DurableState { archive, .. }) = durable_state(&shared) else { return Vec::new() };
-        let corrupt_segments = archive.corrupt_segments().map(|corrupt| corrupt.segments());
-        let segments = corrupt_segments.unwrap_or_default().into_iter();
+        let segments = archive.corrupt_segments().segments().into_iter();
         // Other nodes have the same generation, or they have compacted it.
         let generations = segments.flat_map(|first| {
             let compacted =

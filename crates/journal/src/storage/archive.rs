@@ -56,14 +56,16 @@ const LOCATIONS: FrameKind = FrameKind(FrameKind::OWNER.0 + 1);
 pub(crate) struct ArchiveOptions {
     /// A segment is sealed once its record frames reach this size. The same on all nodes.
     pub(crate) segment_bytes: u64,
-    /// Where corrupt segments are reported for repair. If none, a corrupt segment makes opening the archive fail.
-    pub(crate) corrupt_segments: Option<Arc<CorruptSegments>>,
+    /// Where corrupt segments are reported.
+    pub(crate) corrupt_segments: Arc<CorruptSegments>,
+    /// True if other nodes repair them. Otherwise a corrupt segment makes opening the archive fail.
+    pub(crate) is_repaired: bool,
 }
 
 impl Default for ArchiveOptions {
     fn default() -> Self {
         // Few files for a large history, and a tail that a start reads quickly.
-        Self { segment_bytes: 64 << 20, corrupt_segments: None }
+        Self { segment_bytes: 64 << 20, corrupt_segments: Arc::default(), is_repaired: false }
     }
 }
 

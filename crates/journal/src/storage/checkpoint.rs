@@ -284,7 +284,7 @@ impl DurableState {
     /// The fault of a record that cannot be read.
     #[cold]
     pub(crate) fn fault(&self, error: SegmentError) -> Fault {
-        if error.is_loss() && self.archive.corrupt_segments().is_some() {
+        if error.is_loss() && self.archive.is_repaired() {
             // The corrupt segment is already logged, so the fault omits the path.
             let message = "a part of the history is corrupt on this node, which requests it from \
                            another node; retry later";

@@ -6,6 +6,7 @@ mod certificate_rotation;
 mod frozen_nodes;
 mod full_disks;
 mod history_repair;
+mod history_scrub;
 mod index_repair;
 mod membership;
 mod partial_releases;

@@ -60,13 +60,13 @@ impl Nodes {
     pub(crate) async fn start(&self, node: usize) {
         let open = self.boot(node, async |mut opening| {
             opening.options.snapshot_part_bytes = CHUNK_BYTES;
-            opening.options.scrub_interval = self.scrub;
             let host = Arc::clone(&opening.host);
             // Small enough that a few dozen effects cause checkpoints, new segments and a trimmed log.
             let mut pace = CheckpointPace::default();
             (pace.bytes, pace.interval, pace.log_kept_bytes) = (1500, ms(20), 1500);
             let disk = DiskOptions::new(host.files(), "/data/journal".into());
-            let disk = disk.with_pace(pace).with_segment_bytes(3000).with_repair();
+            let mut disk = disk.with_pace(pace).with_segment_bytes(3000).with_repair();
+            disk.scrub_interval = self.scrub;
             let options = ReplicaOptions::new(peer(node).name).with_incarnation(7).with_disk(disk);
             let opened = Replica::open(host, options, async |applier| {
                 let holds = applier.applied();

@@ -1,4 +1,5 @@
-use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -9,8 +10,8 @@ use crate::storage::segment::SegmentError;
 /// new one.
 #[derive(Debug, Default)]
 pub(crate) struct CorruptSegments {
-    /// By first offset.
-    segments: Mutex<BTreeSet<u64>>,
+    /// By first offset, with the error once the scrub has confirmed it.
+    segments: Mutex<BTreeMap<u64, Option<String>>>,
     noticed: Notify,
 }
 
@@ -18,10 +19,23 @@ impl CorruptSegments {
     /// Reports that the segment with the first offset `first` cannot be read.
     #[cold]
     pub(crate) fn report(&self, first: u64, error: &SegmentError) {
-        if self.segments.lock().insert(first) {
-            tracing::error!(%error, "history segment is corrupt; fetching it from another node");
+        if let Entry::Vacant(entry) = self.segments.lock().entry(first) {
+            entry.insert(None);
+            tracing::error!(%error, "history segment is corrupt");
             self.noticed.notify_one();
         }
+    }
+
+    /// Notes the `error` with which the scrub has read a reported segment; none if it could read it.
+    pub(crate) fn confirm(&self, first: u64, error: Option<&SegmentError>) {
+        if let Some(confirmed) = self.segments.lock().get_mut(&first) {
+            *confirmed = error.map(ToString::to_string);
+        }
+    }
+
+    /// The errors that the scrub has confirmed. Each names its file.
+    pub(crate) fn confirmed(&self) -> Vec<String> {
+        self.segments.lock().values().flatten().cloned().collect()
     }
 
     /// Marks the segment with the first offset `first` as repaired.
@@ -31,7 +45,7 @@ impl CorruptSegments {
 
     /// The first offsets of the corrupt segments.
     pub(crate) fn segments(&self) -> BTreeSet<u64> {
-        self.segments.lock().clone()
+        self.segments.lock().keys().copied().collect()
     }
 
     /// Resolves once another segment was reported, since the last call.

@@ -11,9 +11,14 @@ use crate::storage::segment::{SegmentError, frame_bytes};
 use crate::{HistoryPart, HistorySegment};
 
 impl Archive {
-    /// Where corrupt segments are reported; none if repair is not enabled.
-    pub(crate) fn corrupt_segments(&self) -> Option<&Arc<CorruptSegments>> {
-        self.dir.options.corrupt_segments.as_ref()
+    /// Where corrupt segments are reported.
+    pub(crate) fn corrupt_segments(&self) -> &CorruptSegments {
+        &self.dir.options.corrupt_segments
+    }
+
+    /// True if other nodes repair corrupt segments.
+    pub(crate) fn is_repaired(&self) -> bool {
+        self.dir.options.is_repaired
     }
 
     /// True if the tail is corrupt: it cannot be appended to until it is repaired.
@@ -24,18 +29,32 @@ impl Archive {
     /// Verifies the first segment that begins after the offset `after`, and reports it if it is
     /// corrupt. Returns its first offset; none if there is no such segment.
     pub(crate) fn scrub(&self, after: u64) -> Option<u64> {
-        let next = self.sealed.partition_point(|sealed| sealed.first <= after);
-        let Some(sealed) = self.sealed.get(next) else {
-            let first = Some(self.tail.first).filter(|first| *first > after)?;
-            // The iterator reports a corrupt segment.
-            self.records_after(Offset(first - 1)).for_each(drop);
-            return Some(first);
-        };
-        let read = self.dir.open(sealed.name()).and_then(|reader| sealed.read_through(&reader));
-        if let Err(error) = read {
-            self.dir.report_if_corrupt(sealed.first, &error);
+        let first = self.first_after(after)?;
+        if let Err(error) = self.read_segment(first) {
+            self.dir.report_if_corrupt(first, &error);
         }
-        Some(sealed.first)
+        Some(first)
+    }
+
+    /// The first offset of the first segment that begins after the offset `after`.
+    pub(crate) fn first_after(&self, after: u64) -> Option<u64> {
+        let next = self.sealed.partition_point(|sealed| sealed.first <= after);
+        let first = self.sealed.get(next).map_or(self.tail.first, |sealed| sealed.first);
+        (first > after).then_some(first)
+    }
+
+    /// Reads and verifies all of the segment with the first offset `first`.
+    pub(crate) fn read_segment(&self, first: u64) -> Result<(), SegmentError> {
+        match self.sealed_with(first) {
+            Some(sealed) => sealed.read_through(&self.dir.open(sealed.name())?),
+            None => self.records_after(Offset(first - 1)).try_for_each(|record| record.map(drop)),
+        }
+    }
+
+    /// Withdraws the report of a segment that is intact. An operator may have replaced its file.
+    pub(crate) fn mark_intact(&self, first: u64) {
+        self.dir.close(self.name_of(first));
+        self.corrupt_segments().mark_repaired(first);
     }
 
     /// The expected contents of the segment with the first offset `first`.
@@ -107,9 +126,7 @@ impl Archive {
 
     /// Reopens the archive after the segment with the first offset `first` was replaced.
     pub(crate) fn reopen_repaired(&self, first: u64) -> Result<Self, SegmentError> {
-        if let Some(corrupt_segments) = self.corrupt_segments() {
-            corrupt_segments.mark_repaired(first);
-        }
+        self.corrupt_segments().mark_repaired(first);
         let dir = &self.dir;
         let (files, path) = (Arc::clone(&dir.files), dir.path.clone());
         Self::open(files, path, dir.options.clone(), &self.manifest())

@@ -82,7 +82,7 @@ impl Archive {
         let synced = dir.files.sync_dir(&dir.path).await;
         synced.map_err(|error| SegmentError::io(&dir.path, error))?;
         // Any reported corruption was in the replaced file.
-        self.corrupt_segments().inspect(|corrupt| corrupt.mark_repaired(sealed.first));
+        self.corrupt_segments().mark_repaired(sealed.first);
         Ok(self.with_generation(*sealed))
     }
 

@@ -90,11 +90,13 @@ impl SegmentDir {
         Ok(reader)
     }
 
-    /// Reports the segment with the first offset `first` for repair, if `error` means data loss and repair is enabled.
-    /// Returns true if it was reported.
+    /// Reports the segment with the first offset `first`, if `error` means data loss. Returns true if it will be
+    /// repaired.
     pub(super) fn report_if_corrupt(&self, first: u64, error: &SegmentError) -> bool {
-        let corrupt_segments = self.options.corrupt_segments.as_ref().filter(|_| error.is_loss());
-        corrupt_segments.map(|corrupt| corrupt.report(first, error)).is_some()
+        if error.is_loss() {
+            self.options.corrupt_segments.report(first, error);
+        }
+        error.is_loss() && self.options.is_repaired
     }
 
     /// Returns a sealed segment, from the cache if possible.
@@ -133,10 +135,14 @@ impl SegmentDir {
         Ok(names.iter().filter_map(|name| SegmentName::parse(name)).collect())
     }
 
-    pub(super) fn remove(&self, name: SegmentName) -> io::Result<()> {
-        // Another file may get the same name.
+    /// Drops what is cached of a segment, since another file may get the same name.
+    pub(super) fn close(&self, name: SegmentName) {
         self.lock_open().retain(|(open, _)| *open != name);
         self.locations.clear();
+    }
+
+    pub(super) fn remove(&self, name: SegmentName) -> io::Result<()> {
+        self.close(name);
         match self.files.remove(&self.path(name)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),

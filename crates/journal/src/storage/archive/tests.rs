@@ -14,7 +14,9 @@ use crate::storage::segment::SegmentError;
 use crate::tests::full_disk::FullDisk;
 
 /// A few records per segment, in more than one frame of locations.
-const OPTIONS: ArchiveOptions = ArchiveOptions { segment_bytes: 40_000, corrupt_segments: None };
+fn options() -> ArchiveOptions {
+    ArchiveOptions { segment_bytes: 40_000, ..ArchiveOptions::default() }
+}
 
 struct Fixture {
     dir: TempDir,
@@ -31,11 +33,11 @@ impl Fixture {
     }
 
     fn empty(&self) -> Archive {
-        Archive::empty(Arc::clone(&self.files), self.dir(), OPTIONS)
+        Archive::empty(Arc::clone(&self.files), self.dir(), options())
     }
 
     fn open(&self, manifest: &Bytes) -> Result<Archive, SegmentError> {
-        Archive::open(Arc::clone(&self.files), self.dir(), OPTIONS, manifest)
+        Archive::open(Arc::clone(&self.files), self.dir(), options(), manifest)
     }
 
     /// The errors that verification reports.

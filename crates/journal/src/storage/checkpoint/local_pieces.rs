@@ -21,13 +21,9 @@ impl LocalPieces {
         durable: &DurableState,
     ) -> Self {
         let segments = durable.archive.segments();
-        // Corrupt segments do not count.
-        let corrupt = durable
-            .archive
-            .corrupt_segments()
-            .map(|corrupt| corrupt.segments())
-            .unwrap_or_default();
-        let is_intact = |first: &u64| !corrupt.contains(first);
+        // Segments that await their repair do not count.
+        let corrupt = durable.archive.corrupt_segments().segments();
+        let is_intact = |first: &u64| !(durable.archive.is_repaired() && corrupt.contains(first));
         let tail = Some(segments.tail).filter(|tail| tail.end > 0 && is_intact(&tail.first));
         let wanted = |own: &TableFingerprint| {
             manifest.tables.iter().any(|table| own.has_same_contents(table))

@@ -100,7 +100,7 @@ impl OutgoingPieces {
             (
                 Piece::Sealed(SealedSegment { first, .. }) | Piece::Tail(TailState { first, .. }),
                 _,
-                Some(corrupt_segments),
+                corrupt_segments,
             ) => corrupt_segments.report(*first, error),
             _ => {}
         }

@@ -41,7 +41,7 @@ impl RebuildGap {
         while let Some(after) = scrubbed {
             scrubbed = archive.scrub(after);
         }
-        let corrupt = archive.corrupt_segments().map(|it| it.segments()).unwrap_or_default();
+        let corrupt = archive.corrupt_segments().segments();
         let gap = |first| {
             let (checkpoints, name) = (checkpoints.clone(), archive.name_of(first));
             Some(Self { checkpoints, name, segment: archive.segment(first)? })

@@ -11,7 +11,9 @@ use super::DurableState;
 use super::format::Checkpoint;
 use super::manifest::Manifest;
 use crate::LogIndex;
-use crate::storage::archive::{Archive, ArchiveManifest, ArchiveOptions, SegmentName};
+use crate::storage::archive::{
+    Archive, ArchiveManifest, ArchiveOptions, CorruptSegments, SegmentName,
+};
 use crate::storage::index::{Index, TableFingerprint, TableName, table_path};
 use crate::storage::segment::{
     FileKind, SegmentError, SegmentReader, frame_bytes, read_whole, remove_unfinished, write_whole,
@@ -71,18 +73,12 @@ impl CheckpointStore {
 
     /// Enables the repair of corrupt history segments.
     pub(crate) fn with_repair(self) -> Self {
-        Self {
-            options: ArchiveOptions { corrupt_segments: Some(Arc::default()), ..self.options },
-            ..self
-        }
+        Self { options: ArchiveOptions { is_repaired: true, ..self.options }, ..self }
     }
 
-    /// Resolves once a corrupt history segment was found; never if repair is not enabled.
-    pub(crate) async fn corruption_reported(&self) {
-        match &self.options.corrupt_segments {
-            Some(corrupt_segments) => corrupt_segments.noticed().await,
-            None => std::future::pending().await,
-        }
+    /// Where corrupt history segments are reported.
+    pub(crate) fn corrupt_segments(&self) -> &CorruptSegments {
+        &self.options.corrupt_segments
     }
 
     pub(super) fn files(&self) -> &Arc<dyn Files> {

@@ -70,6 +70,7 @@ impl MeasuredNode<'_> {
             | "membership" | "raft" | "session" | "engine-upgrade" | "releases" | "agenda" => 1,
             "compaction" | "compactor" | "summarizer" | "retention" => 1,
             "health" | "foreign-cursors" | "index-repair" | "followers" => 1,
+            "history-scrub" | "segment-scrub" => 1,
             // One cluster subscriber, and the per-node subscribers.
             "subscriber" => 1 + NODE_SUBSCRIBERS,
             "cursors" => 1,
