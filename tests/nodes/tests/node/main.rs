@@ -36,7 +36,6 @@ mod subscribers;
 mod table_statements;
 mod tables;
 mod undeclared_changes;
-mod views_of_jobs;
 mod void_guards;
 
 mod agenda;

@@ -2,6 +2,7 @@
 
 mod forgotten_events;
 mod interrupted_writes;
+mod lagging_table;
 mod other_behaviour;
 mod other_code;
 mod other_journal;

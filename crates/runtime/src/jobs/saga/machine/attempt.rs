@@ -1,16 +1,18 @@
 //! One running attempt at a call, or at a command without a `Tx`.
 
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use catga_core::saga::{AttemptError, StepResult};
+use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 use tracing::Span;
 
-use crate::base::supervisor;
+use crate::base::supervisor::{self, Interrupted};
 use crate::base::telemetry::job_span;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::jobs::agenda::Agenda;
-use crate::jobs::agenda::time::Time;
+use crate::jobs::agenda::time::{Now, Time};
 use crate::jobs::saga::instance::Instance;
 
 pub(super) struct Attempt {
@@ -28,6 +30,25 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
+    /// Ready once, when a call that has waited for its views may start. Its time limit begins then.
+    #[inline]
+    pub(super) fn poll_views(&mut self, agenda: &Agenda, cx: &mut Context<'_>) -> Poll<()> {
+        if self.views.take_if(|views| views.as_mut().poll(cx).is_ready()).is_none() {
+            return Poll::Pending;
+        }
+        let limit = agenda.commands.node.limits.attempt_timeout;
+        self.timeout = self.timeout.map(|_| Now::of(&agenda.commands).after(limit));
+        Poll::Ready(())
+    }
+
+    /// The error at its time limit. Lagging views are an outage, for which no step is given up.
+    pub(super) fn why_late(&self, agenda: &Agenda) -> String {
+        match self.views {
+            Some(_) => Fault::new(FaultCode::PositionNotReached, "its views lag").to_string(),
+            None => Interrupted::TimedOut(agenda.commands.node.limits.attempt_timeout).to_string(),
+        }
+    }
+
     /// Exports the span of the finished attempt at `step`, if sampled. A command with a `Tx` has its own spans.
     pub(super) fn export(
         &self,

@@ -7,15 +7,15 @@ use catga_core::{Fault, FaultCode};
 
 use tracing::Span;
 
-use super::Machine;
 use super::attempt::{Attempt, lagging_views};
 use super::injection::injected;
+use super::{Machine, streaks};
 use crate::base::error_texts::shortened;
-use crate::base::supervisor::{Interrupted, Work};
+use crate::base::supervisor::Work;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::command::sends::CurrentJob;
 use crate::command::stored::StoredCommand;
-use crate::jobs::agenda::time::{Now, Time};
+use crate::jobs::agenda::time::Time;
 use crate::jobs::saga::StepState;
 use crate::jobs::saga::event::{SagaChange, StoredResult};
 use crate::jobs::saga::record::Blocker;
@@ -95,13 +95,10 @@ impl Machine {
                 attempt.handler = None;
                 self.results.push_back((*step, attempted));
             }
-            if attempt.views.take_if(|views| views.as_mut().poll(cx).is_ready()).is_some()
+            if attempt.poll_views(&self.agenda, cx).is_ready()
                 && let Some(function) = &mut self.function
                 && let Some((id, _)) = function.open.get(step)
             {
-                let (commands, timeout) = (&self.agenda.commands, &mut attempt.timeout);
-                *timeout =
-                    timeout.map(|_| Now::of(commands).after(commands.node.limits.attempt_timeout));
                 function.driver.start_call(*id);
             }
         }
@@ -168,15 +165,7 @@ impl Machine {
             let is_late =
                 |step: &u32| self.attempts[step].timeout.is_some_and(|at| self.now.has_reached(at));
             let step = self.running().find(is_late)?;
-            let limit = self.agenda.commands.node.limits.attempt_timeout;
-            let why = match self.attempts[&step].views {
-                // An outage, for which no step is given up.
-                Some(_) => {
-                    Fault::new(FaultCode::PositionNotReached, "the views of its service lag")
-                        .to_string()
-                }
-                None => Interrupted::TimedOut(limit).to_string(),
-            };
+            let why = self.attempts[&step].why_late(&self.agenda);
             Some((step, Err(AttemptError::Transient(why))))
         })
     }
@@ -210,7 +199,7 @@ impl Machine {
             function.driver.abort_call(id);
         }
         if let (Some(_), Ok(StepResult::Fault(fault))) = (self.attempts.remove(&step), &attempted) {
-            self.note_if_timeout(step, fault);
+            streaks::note_if_timeout(self, step, fault);
         }
         if attempted.is_err() {
             self.dequeue(step);
@@ -226,7 +215,7 @@ impl Machine {
                 self.saga
                     .failures
                     .change(step, |it| it.postpone(&error, wait, &self.agenda.commands));
-                self.note_failure(step, Some(wait));
+                streaks::note_failure(self, step, Some(wait));
                 Ok(())
             }
             Err(AttemptError::Permanent(error)) => Err(self.unrecordable(step, &error)),
@@ -240,7 +229,7 @@ impl Machine {
     /// Records an answer. The effect of a command with a `Tx` applies even if the function has dropped the step
     /// meanwhile, for example by panicking.
     pub(in crate::jobs::saga) fn finish_command(&mut self, step: u32, answer: StepResult) {
-        self.note_result(step, &answer);
+        streaks::note_result(self, step, &answer);
         match self.change_for(step, answer) {
             Ok(change) => self.complete(step, change),
             Err(block) => self.block_at_answer(step, block),
@@ -361,7 +350,7 @@ impl Machine {
             .saga
             .failures
             .change(step, |it| (it.add(error, &self.agenda.commands), it.attempts));
-        self.note_failure(step, None);
+        streaks::note_failure(self, step, None);
         if !is_retried && !self.has_own_time(step) {
             return Err(Blocker::by_step(
                 step,

@@ -70,7 +70,7 @@ fn a_compaction_of_events_that_a_view_does_not_fold_is_no_finding() {
 
 /// SQLite, which cannot be written while the flag is set.
 #[derive(Clone, Debug, Default)]
-struct Database(Arc<AtomicBool>);
+pub(super) struct Database(pub(super) Arc<AtomicBool>);
 
 #[derive(Debug)]
 struct Store(Arc<dyn TableStore>, Database);

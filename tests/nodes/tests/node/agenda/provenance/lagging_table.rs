@@ -1,9 +1,13 @@
 //! Work that an event has caused finds that event in the views of its service.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catga::prelude::*;
+use catga_host::Host;
 use tokio::sync::mpsc;
+
+use super::forgotten_events::Database;
 
 #[derive(Clone, Default)]
 struct Parcel;
@@ -32,13 +36,13 @@ struct Parcels;
 #[table(name = "parcels", version = 1, schema = "create table parcels (id integer)")]
 impl Parcels {
     fn packed(event: &Packed) -> Rows {
-        std::thread::sleep(Duration::from_millis(600));
         rows!("insert into parcels values ($1)", event.parcel)
     }
 }
 
 struct Shipping {
     parcels: Table<Parcels>,
+    database: Database,
     seen: mpsc::Sender<(&'static str, usize)>,
 }
 
@@ -52,6 +56,7 @@ impl Shipping {
 #[service]
 impl Shipping {
     async fn pack(&self, _command: Pack, tx: &mut Tx) -> Answer<()> {
+        self.database.0.store(true, Ordering::Relaxed);
         tx.append(Packed { parcel: 1 });
         Ok(())
     }
@@ -72,42 +77,24 @@ impl Shipping {
     }
 }
 
-struct Labels {
-    _parcels: Table<Parcels>,
-}
+#[test]
+fn subscribers_and_steps_wait_for_their_table_and_are_not_given_up() {
+    catga_testkit::run(1, async |host| {
+        let ((seen, mut looks), database) = (mpsc::channel(8), Database::default());
+        let mut limits = catga::Limits::default();
+        limits.attempt_timeout = Duration::from_secs(1);
+        limits.retry_period = Duration::from_secs(2);
+        let (builder, is_down) = (Catga::builder().host(host.clone()), database.0.clone());
+        let builder = builder.limits(limits).tables(database.clone());
+        let builder = builder.service(|n| Shipping { parcels: n.table(), database, seen });
+        let node = builder.start().await.expect("it starts");
+        node.send(Ship).await.expect_err("the saga waits beyond the deadline of its call");
+        assert_eq!(looks.try_recv().ok(), None);
 
-#[service]
-impl Labels {
-    async fn pack(&self, _command: Pack, tx: &mut Tx) -> Answer<()> {
-        tx.append(Packed { parcel: 1 });
-        Ok(())
-    }
-
-    async fn ship(&self, _command: Ship, saga: &Saga) -> Answer<()> {
-        saga.send(Pack).within(Duration::from_hours(1)).await?;
-        saga.run("label", || async { Ok(()) }).await
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn subscribers_and_steps_wait_for_a_slow_table() -> catga::Result<()> {
-    let ((seen, mut looks), dir) = (mpsc::channel(8), tempfile::tempdir().expect("a directory"));
-    let builder = Catga::builder().service(|n| Shipping { parcels: n.table(), seen });
-    let node = builder.data_dir(dir.path()).start().await?;
-    node.send(Ship).await.expect("the saga answers");
-    let mut found = [looks.recv().await, looks.recv().await, looks.recv().await];
-    found.sort_unstable();
-    assert_eq!(found, [("cluster", 1), ("node", 1), ("step", 1)].map(Some));
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_step_is_not_given_up_while_it_waits_for_a_table() -> catga::Result<()> {
-    let (dir, mut limits) = (tempfile::tempdir().expect("a directory"), catga::Limits::default());
-    limits.attempt_timeout = Duration::from_millis(50);
-    limits.retry_period = Duration::from_millis(1);
-    let builder = Catga::builder().limits(limits).service(|n| Labels { _parcels: n.table() });
-    let node = builder.data_dir(dir.path()).start().await?;
-    node.send(Ship).await.expect("the saga answers");
-    Ok(())
+        is_down.store(false, Ordering::Relaxed);
+        host.sleep(Duration::from_mins(1)).await;
+        let mut found: Vec<_> = std::iter::from_fn(|| looks.try_recv().ok()).collect();
+        found.sort_unstable();
+        assert_eq!(found, [("cluster", 1), ("node", 1), ("step", 1)]);
+    });
 }
