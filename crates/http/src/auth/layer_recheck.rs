@@ -148,13 +148,22 @@ impl Admission {
         self.state.lock().repeated.clone()
     }
 
+    /// Notes that the layers have named the caller again, so it came from no ticket.
+    pub(crate) fn confirm_caller(&self) {
+        self.state.lock().repeated = None;
+    }
+
     /// True if the layers still admit the request, with the principal that it had in `first`.
     pub(crate) async fn holds_for(&self, first: &Parts) -> bool {
         self.holds().await
             && self.server.principal.as_ref().zip(self.passed()).is_none_or(|(principal, now)| {
                 let is_same =
                     |it: &Parts| principal.read(&it.headers) == principal.read(&first.headers);
-                is_same(&now) || self.repeated().is_some_and(|it| !is_same(&it))
+                if is_same(&now) {
+                    self.confirm_caller();
+                    return true;
+                }
+                self.repeated().is_some_and(|it| !is_same(&it))
             })
     }
 

@@ -53,14 +53,15 @@ impl SharedKey<'_> {
         recorded: Position,
         arrival: Offset,
     ) -> Result<bool, Fault> {
+        // That proves no first use: the node may lag, or the program's call may have been running.
         if recorded.offset > arrival {
             self.note_first_use();
-            return Ok(true);
         }
         let (mut previous, mut next) = (recorded, recorded);
         previous.offset = Offset(recorded.offset.0.saturating_sub(1));
         next.offset = recorded.offset.next();
-        let page = self.node.events().after(previous).before(next).page(1).await?;
+        // Backwards, since only that waits for a place that the node has not applied.
+        let page = self.node.events().after(previous).before(next).backwards().page(1).await?;
         Ok(self.admits(page.events.first()))
     }
 
@@ -69,7 +70,7 @@ impl SharedKey<'_> {
         Ok(self.node.events().stream_named(stream).page(1).await?.events.pop())
     }
 
-    /// Decides by the first event of the recorded call.
+    /// Decides by an event of the recorded call.
     fn admits(&self, first: Option<&RecordedEvent>) -> bool {
         if first.and_then(|it| it.meta.principal.as_deref()).is_some_and(|it| !it.is_empty()) {
             return false;
@@ -97,5 +98,23 @@ impl SharedKey<'_> {
 fn is_guessable(key: &str) -> bool {
     let windows = |length| key.as_bytes().windows(length);
     !windows(Hyphenated::LENGTH).any(|part| Uuid::try_parse_ascii(part).is_ok())
-        && !windows(TOKEN_BYTES_MIN).any(|part| part.iter().all(u8::is_ascii_alphanumeric))
+        && !windows(TOKEN_BYTES_MIN).any(is_token)
+}
+
+/// True for letters and digits, and with `-` and `_` among them if they have mixed case, as a Nano ID has.
+fn is_token(part: &[u8]) -> bool {
+    let has_some = |is: fn(&u8) -> bool| part.iter().filter(|it| is(it)).count() >= 3;
+    let is_mixed = has_some(u8::is_ascii_uppercase) && has_some(u8::is_ascii_lowercase);
+    part.iter().all(|it| it.is_ascii_alphanumeric() || (is_mixed && b"-_".contains(it)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_random_token_may_have_dashes() {
+        assert!(!is_guessable("q7XbT_m2LwR9e-KfZ0pHa"));
+        assert!(is_guessable("Renewal-2026-12-Annabel"));
+    }
 }

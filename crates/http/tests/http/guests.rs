@@ -124,3 +124,13 @@ async fn a_command_that_any_page_can_send_with_a_cookie_is_a_finding() {
         assert_eq!(findings(&app), expected);
     }
 }
+
+#[tokio::test]
+async fn a_guest_gets_no_answer_of_a_call_that_is_still_running() {
+    let (app, mut ann) = (start().await, Context::default());
+    ann.principal = Some("ann".into());
+    let program =
+        as_program(&app, "o-17", catga_core::CurrentCall::of(&ann).enter(Context::current));
+    let ((), response) = tokio::join!(biased; program, as_guest(&app, "POST /pay", "o-17"));
+    assert_eq!(response.status, 400);
+}

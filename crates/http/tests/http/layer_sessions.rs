@@ -231,3 +231,18 @@ async fn error_pages_do_not_hide_that_a_session_has_ended() {
     let mut stream = site.open("/news", STREAM).await;
     assert!(!site.delivers(&mut stream, 1, 60).await);
 }
+
+#[tokio::test]
+async fn one_failed_lookup_does_not_make_a_session_a_ticket() {
+    let uses = Arc::new(AtomicU64::new(0));
+    let lookup = from_fn(move |mut request: Request, next: Next| {
+        if uses.fetch_add(1, SeqCst) == 1 {
+            request.headers_mut().remove("x-user");
+        }
+        next.run(request)
+    });
+    let site = Site::start(Routes::new("News").callers(by_layer).layer(lookup), 1).await;
+    let mut stream = site.open("/news", STREAM).await;
+    assert!(site.delivers(&mut stream, 0, 60).await);
+    assert!(!site.delivers(&mut stream, 1, 60).await);
+}

@@ -168,11 +168,12 @@ impl Guard {
                 return None;
             }
             if let Some(passed) = admission.passed() {
-                let now = self.identify_as(caller, &passed).await;
-                if now.is_some()
-                    || self.identify_as(caller, &*admission.repeated()?).await.is_some()
-                {
-                    return now;
+                if let Some(now) = self.identify_as(caller, &passed).await {
+                    admission.confirm_caller();
+                    return Some(now);
+                }
+                if self.identify_as(caller, &*admission.repeated()?).await.is_some() {
+                    return None;
                 }
             }
         }
