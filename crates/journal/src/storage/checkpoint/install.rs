@@ -47,7 +47,7 @@ impl Staging {
         checkpoints.remove_rejected().await?;
         let local = LocalPieces::of(checkpoints, manifest, current);
         let tables = self.tables(manifest, current, &local, installed).await?;
-        let segments = self.segments(manifest, &local, installed).await?;
+        let segments = self.segments(manifest, current, &local, installed).await?;
         let (files, dir) = (Arc::clone(self.files()), checkpoints.history_dir());
         let archive = Archive::open(files, dir, checkpoints.options(), &segments.encode())?;
         let (files, dir) = (Arc::clone(self.files()), checkpoints.index_dir());
@@ -99,13 +99,17 @@ impl Staging {
     async fn segments(
         &self,
         manifest: &Manifest,
+        current: &DurableState,
         local: &LocalPieces,
         installed: &mut InstalledPieces,
     ) -> Result<archive::ArchiveManifest, SegmentError> {
         let dir = self.checkpoints().history_dir();
+        // A segment that was found corrupt during the transfer was not requested. It stays, and awaits its repair.
+        let all = LocalPieces::all_segments(current);
+        let usable = |piece: Piece| if self.has(&piece) { local } else { &all };
         let mut sealed = Vec::new();
         for theirs in &manifest.archive.sealed {
-            sealed.push(match local.sealed(theirs) {
+            sealed.push(match usable(Piece::Sealed(*theirs)).sealed(theirs) {
                 Some(own) => own,
                 None => {
                     let length =
@@ -115,7 +119,7 @@ impl Staging {
             });
         }
         let theirs = manifest.archive.tail;
-        let tail = match local.tail(&theirs) {
+        let tail = match usable(Piece::Tail(theirs)).tail(&theirs) {
             Some(own) => own,
             None if theirs.end == 0 => theirs,
             None => {

@@ -34,6 +34,13 @@ impl LocalPieces {
         Self { sealed, tail, tables }
     }
 
+    /// All segments of `durable`, also the corrupt ones.
+    pub(super) fn all_segments(durable: &DurableState) -> Self {
+        let segments = durable.archive.segments();
+        let tail = Some(segments.tail).filter(|tail| tail.end > 0);
+        Self { sealed: segments.sealed, tail, tables: Vec::new() }
+    }
+
     pub(super) fn has(&self, piece: &Piece) -> bool {
         match piece {
             Piece::Sealed(sealed) => self.sealed(sealed).is_some(),

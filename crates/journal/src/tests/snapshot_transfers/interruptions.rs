@@ -182,3 +182,22 @@ fn recorded(seed: u64) -> Recorded {
         Recorded { recording, entries, lagging, snapshot, installed }
     })
 }
+
+#[test]
+fn a_segment_that_is_found_corrupt_during_the_transfer_awaits_its_repair() {
+    catga_testkit::run(1, async |_| {
+        let (mut leader, host) = (Leader::new(1, 4).await, machine(1));
+        let mut options = options_on(&host);
+        options.disk = options.disk.map(DiskOptions::with_repair);
+        let follower = scripted_replica_on(host.clone(), options).await.expect("a new disk");
+        ship_all(&leader, &follower).await;
+        leader.checkpoint(10).await;
+        let (snapshot, _) = ship(&leader, &follower, 1, |_, _| true).await.expect("every piece");
+
+        let history = follower.log().repairable();
+        host.disk().flip_bit("/data/history/0000000000000001.history", 300).expect("there");
+        history.scrub(0);
+        follower.log().install_snapshot(snapshot).await.expect("installed");
+        assert_eq!((follower.log().applied(), history.damaged().len()), (leader.snapshot.upto, 1));
+    });
+}
