@@ -147,3 +147,24 @@ fn files_of_a_failed_sync_are_not_reused() {
         }
     }
 }
+
+#[test]
+fn failed_backups_do_not_pile_up() {
+    catga_testkit::run(1, async |_| {
+        let mut fixture = Fixture::new(1).await;
+        let is_manifest = |path: &Path| {
+            path.parent() == Some(Path::new(DIR)) && path.extension().is_some_and(|it| it == "new")
+        };
+        fixture.host.disk().fail(Fault::of(Call::Write).every().on(is_manifest));
+        for _ in 0..10 {
+            fixture.commit(5).await;
+            fixture.try_back_up(Backups::new(DIR)).await.expect_err("no manifest");
+        }
+        let paths = fixture.host.disk().paths().into_iter();
+        let left = paths.filter(|path| path.starts_with("/backups/pieces")).count() as u64;
+        fixture.host.disk().heal();
+        let backup = fixture.back_up().await;
+        assert!(left < backup.pieces + 5, "{left} files for {backup:?}");
+        check_restored(&fixture.files(), Which::Latest, &fixture.entries).await;
+    });
+}

@@ -5,6 +5,7 @@ use catga_core::{Fault, FaultCode, NodeName, Timestamp, payload_hash};
 use catga_host::Open;
 
 use super::BackupError;
+use super::cleanup::PART;
 use super::manifest::BackupManifest;
 use super::store::BackupStore;
 use super::stored_piece::{PieceKind, READ, StoredPiece};
@@ -34,6 +35,31 @@ struct ExistingPieces {
     cluster: Option<String>,
     /// The pieces that no manifest lists: an interrupted backup has copied them.
     orphans: Vec<StoredPiece>,
+    /// The names of the pieces that such a backup has begun to copy.
+    parts: Vec<String>,
+    /// True if a manifest cannot be read. It may list any orphan.
+    is_incomplete: bool,
+}
+
+impl ExistingPieces {
+    /// The names of the files of failed backups that the backup of `manifest` cannot use.
+    fn leftovers(&self, manifest: &Manifest, origin: &BackupOrigin) -> Vec<String> {
+        let pieces = manifest.pieces();
+        let orphans = self.orphans.iter().filter(|_| !self.is_incomplete);
+        let orphans = orphans.filter(|it| !pieces.iter().any(|piece| might_be(it, piece)));
+        let is_resumed = |name: &str| pieces.iter().any(|piece| part_name(piece, origin) == name);
+        let parts = self.parts.iter().filter(|name| !is_resumed(name)).cloned();
+        orphans.map(StoredPiece::name).chain(parts).collect()
+    }
+}
+
+fn might_be(stored: &StoredPiece, piece: &Piece) -> bool {
+    (stored.kind, stored.length) == (PieceKind::of(piece), piece.length())
+}
+
+/// Names the node too, since another node's copy of a segment may have the records in other batches.
+fn part_name(piece: &Piece, origin: &BackupOrigin) -> String {
+    piece.part_name(payload_hash(origin.node.as_str().as_bytes()))
 }
 
 impl BackupStore {
@@ -60,6 +86,7 @@ impl BackupStore {
             let (dir, found, own) = (self.dir.clone(), found.clone(), origin.cluster.clone());
             return Err(BackupError::OfAnotherCluster { dir, found, own });
         }
+        self.remove_leftovers(existing.leftovers(manifest, origin)).await;
         let (mut stored, mut new) = (Vec::new(), (0, 0));
         for (number, piece) in (0..).zip(manifest.pieces()) {
             check_cancelled()?;
@@ -98,11 +125,15 @@ impl BackupStore {
                     let pieces = backup_manifest.pieces().into_iter();
                     existing.by_name.extend(pieces.map(|(piece, stored)| (piece.name(), stored)));
                 }
-                Err(error) => tracing::warn!(%error, "cannot read the manifest of a backup"),
+                Err(error) => {
+                    existing.is_incomplete = true;
+                    tracing::warn!(%error, "cannot read the manifest of a backup");
+                }
             }
         }
         let known: BTreeSet<StoredPiece> = existing.by_name.values().copied().collect();
         let found = self.list(&self.pieces_dir())?;
+        existing.parts = found.iter().filter(|name| name.ends_with(PART)).cloned().collect();
         let found = found.iter().filter_map(|name| StoredPiece::of_name(name));
         existing.orphans = found.filter(|stored| !known.contains(stored)).collect();
         Ok(existing)
@@ -116,7 +147,7 @@ impl BackupStore {
     ) -> Result<Option<StoredPiece>, SegmentError> {
         let checked = |checked: Result<(), SegmentError>| match checked {
             Ok(()) => Ok(true),
-            Err(error) if error.is_corruption() => {
+            Err(error) if error.is_loss() => {
                 tracing::warn!(%error, "a piece in the backups is corrupt; copying it again");
                 Ok(false)
             }
@@ -128,10 +159,7 @@ impl BackupStore {
         {
             return Ok(Some(*known));
         }
-        let might_be = |stored: &&StoredPiece| {
-            (stored.kind, stored.length) == (PieceKind::of(piece), piece.length())
-        };
-        for orphan in existing.orphans.iter().filter(might_be) {
+        for orphan in existing.orphans.iter().filter(|it| might_be(it, piece)) {
             if checked(self.check(piece, orphan))? {
                 return Ok(Some(*orphan));
             }
@@ -148,9 +176,7 @@ impl BackupStore {
         origin: &BackupOrigin,
         check_cancelled: CancelCheck<'_>,
     ) -> Result<StoredPiece, BackupError> {
-        // Another node's copy of a segment may have the records in other batches.
-        let node = payload_hash(origin.node.as_str().as_bytes());
-        let path = self.pieces_dir().join(piece.part_name(node));
+        let path = self.pieces_dir().join(part_name(piece, origin));
         let mut is_last = false;
         loop {
             let check = PieceCheck::new(piece, &LocalPieces::default());

@@ -18,6 +18,17 @@ impl BackupStore {
         }
     }
 
+    /// Removes pieces of failed backups before the next one, since they may have filled the volume.
+    pub(super) async fn remove_leftovers(&self, names: Vec<String>) {
+        // The removal of a manifest that has listed them may not be durable yet.
+        if !names.is_empty() && self.files.sync_dir(&self.dir).await.is_ok() {
+            for name in names {
+                // Only disk space is wasted. The clean-up after the backup reports it.
+                let _ = self.remove(&self.pieces_dir().join(name));
+            }
+        }
+    }
+
     async fn try_clean_up(&self, incarnation: u64) -> Result<(), SegmentError> {
         self.remove_old(incarnation).await?;
         let records = self.numbers()?.into_iter().map(|number| self.read(number));
