@@ -202,6 +202,25 @@ async fn after_a_rotation_the_former_root_key_is_not_needed() -> Result<(), Box<
 }
 
 #[tokio::test]
+async fn an_unfinished_rotation_still_needs_the_former_root_key() -> Result<(), Box<dyn Error>> {
+    let (temp, third) = (tempfile::tempdir()?, OLD.replacen('a', "c", 1));
+    for (keys, customers) in [(OLD.to_owned(), 0..600), (format!("{third} {OLD}"), 600..601)] {
+        let node = start(temp.path(), &keys).await?;
+        for customer in customers {
+            rename(&node, customer, NAME).await.expect("renamed");
+        }
+        node.shutdown().await;
+    }
+    let node = start(temp.path(), &format!("{NEW} {OLD}")).await?;
+    node.rotate_person_keys().await.expect_err("the last customer needs the third key");
+    node.shutdown().await;
+
+    let error = start(temp.path(), NEW).await.expect_err("the former root key is missing");
+    assert!(error.to_string().contains("lacks the root key"), "{error}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn without_root_keys_personal_data_is_rejected() -> Result<(), Box<dyn Error>> {
     let service = |n: &mut catga::Wiring| Customers { names: n.projection(), people: n.people() };
     let node = Catga::builder().service(service).start().await?;

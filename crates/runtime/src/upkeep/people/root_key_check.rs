@@ -6,7 +6,7 @@ use crate::command::Commands;
 use crate::command::people::keys::{RecordedPerson, people_added};
 
 /// A reserved person id. Each node verifies its root keys against the key in this record.
-const CHECK: &str = "";
+pub(super) const CHECK: &str = "";
 
 /// Checks that this node can decrypt the data of other nodes, before it encrypts anything.
 ///

@@ -2,6 +2,7 @@ use catga_core::{Condition, Context, Fault, FaultCode, Offset, Timestamp, person
 use catga_engine::Verdict;
 use catga_journal::Filter;
 
+use super::root_key_check::CHECK;
 use crate::command::Commands;
 use crate::command::commit::InternalEffect;
 use crate::command::people::keys::{ADDED, RecordedPerson, key_record, person_of};
@@ -26,13 +27,15 @@ pub(crate) async fn rotate_keys(commands: &Commands) -> Result<u64, Fault> {
     let (mut after, mut count) = (Offset::ZERO, 0);
     while after < commands.node.journal.applied().get() {
         let page = commands.node.journal.page(after, &PEOPLE, BATCH).await?;
-        let people: Vec<_> = page.events.iter().filter_map(person_of).collect();
+        let people: Vec<_> =
+            page.events.iter().filter_map(person_of).filter(|it| *it != CHECK).collect();
         for people in people.chunks(BATCH) {
             count += rotate(commands, people).await?;
         }
         after = page.upto;
     }
-    Ok(count)
+    // Last, so that no node starts without the former root key after an interrupted rotation.
+    Ok(count + rotate(commands, &[CHECK]).await?)
 }
 
 async fn rotate(commands: &Commands, people: &[&str]) -> Result<u64, Fault> {
