@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use catga_sim::Failpoint;
 use serde::{Deserialize, Serialize};
 
@@ -143,7 +143,7 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
 /// Searches for the first seed that detects each failpoint and writes the results to `out`.
 ///
 /// # Errors
-/// If a failpoint is not detected.
+/// If a failpoint is not detected, or its seed also fails without it.
 pub(crate) fn run(options: &Options, out: &Path) -> Result<()> {
     let (mut all, mut undetected) = (Vec::new(), Vec::new());
     // Raft never uses the log in a way that shows this bug; the log's own crash states detect it
@@ -164,6 +164,9 @@ pub(crate) fn run(options: &Options, out: &Path) -> Result<()> {
             undetected.push(bug.name());
             continue;
         };
+        if let Some(violation) = run_seed(seed, &Options { bug: None, ..runs })?.violation {
+            bail!("seed {seed} also fails without {}: {violation}", bug.name());
+        }
         println!("{:>24} {seed:>4}  {said}", bug.name());
         let (bug, what) = (bug.name().to_owned(), what(bug).to_owned());
         all.push(DetectedFailpoint { bug, what, nodes, ticks, seed, said });
