@@ -103,8 +103,8 @@ fn is_guessable(key: &str) -> bool {
 
 /// True for letters and digits, and with `-` and `_` among them if they have mixed case, as a Nano ID has.
 fn is_token(part: &[u8]) -> bool {
-    let has_some = |is: fn(&u8) -> bool| part.iter().filter(|it| is(it)).count() >= 3;
-    let is_mixed = has_some(u8::is_ascii_uppercase) && has_some(u8::is_ascii_lowercase);
+    let cases = part.iter().filter(|it| it.is_ascii_alphabetic()).map(u8::is_ascii_uppercase);
+    let is_mixed = cases.clone().zip(cases.skip(1)).filter(|(one, next)| one != next).count() >= 4;
     part.iter().all(|it| it.is_ascii_alphanumeric() || (is_mixed && b"-_".contains(it)))
 }
 
@@ -115,6 +115,6 @@ mod tests {
     #[test]
     fn a_random_token_may_have_dashes() {
         assert!(!is_guessable("q7XbT_m2LwR9e-KfZ0pHa"));
-        assert!(is_guessable("Renewal-2026-12-Annabel"));
+        assert!(is_guessable("INV-2026-12-customer-17"));
     }
 }

@@ -35,7 +35,10 @@ pub(crate) async fn rotate_keys(commands: &Commands) -> Result<u64, Fault> {
         after = page.upto;
     }
     // Last, so that no node starts without the former root key after an interrupted rotation.
-    Ok(count + rotate(commands, &[CHECK]).await?)
+    if commands.people.person_cipher().is_ok() {
+        count += rotate(commands, &[CHECK]).await?;
+    }
+    Ok(count)
 }
 
 async fn rotate(commands: &Commands, people: &[&str]) -> Result<u64, Fault> {

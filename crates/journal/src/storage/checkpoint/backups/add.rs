@@ -117,11 +117,13 @@ impl BackupStore {
 
     /// Lists the existing pieces. The pieces of an unreadable manifest are treated as orphans.
     fn existing(&self) -> Result<ExistingPieces, SegmentError> {
-        let mut existing = ExistingPieces::default();
+        // Two backups may have different files for one piece, so `by_name` does not list all.
+        let (mut existing, mut known) = (ExistingPieces::default(), BTreeSet::new());
         for number in self.numbers()? {
             match self.read(number) {
                 Ok(backup_manifest) => {
                     existing.cluster = Some(backup_manifest.cluster.clone());
+                    known.extend(backup_manifest.stored.iter().copied());
                     let pieces = backup_manifest.pieces().into_iter();
                     existing.by_name.extend(pieces.map(|(piece, stored)| (piece.name(), stored)));
                 }
@@ -131,7 +133,6 @@ impl BackupStore {
                 }
             }
         }
-        let known: BTreeSet<StoredPiece> = existing.by_name.values().copied().collect();
         let found = self.list(&self.pieces_dir())?;
         existing.parts = found.iter().filter(|name| name.ends_with(PART)).cloned().collect();
         let found = found.iter().filter_map(|name| StoredPiece::of_name(name));
