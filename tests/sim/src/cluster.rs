@@ -313,6 +313,7 @@ impl ClusterSimulation {
             while !self.machines_in_use().iter().all(Machine::serves) {
                 self.oracle.verdict()?;
                 for machine in &*self.machines {
+                    machine.renew_if_trimmed(&self.tuning).await;
                     machine.check_start()?;
                 }
                 self.host.sleep(Duration::from_millis(10)).await;

@@ -72,6 +72,8 @@ struct Process {
     disk_disturbed: bool,
     /// Number of failed disk calls when the process was started.
     faults: u64,
+    /// The node has shut down, and no later start has succeeded.
+    has_left: bool,
 }
 
 impl Process {
@@ -169,8 +171,11 @@ impl Machine {
         self.add_process_counts();
         let former = {
             let mut process = self.process.lock();
-            let disk_disturbed = process.disk_disturbed;
-            std::mem::replace(&mut *process, Process { disk_disturbed, ..Process::default() })
+            let Process { disk_disturbed, has_left, .. } = *process;
+            std::mem::replace(
+                &mut *process,
+                Process { disk_disturbed, has_left, ..Process::default() },
+            )
         };
         // Drop outside the lock, because dropping a node is slow.
         drop(former);
@@ -291,6 +296,7 @@ impl Machine {
 
     fn request_shutdown(&self) -> Option<oneshot::Receiver<()>> {
         let node = self.process.lock().node.take()?;
+        self.process.lock().has_left = true;
         let (done, stopped) = oneshot::channel();
         let stop = async move {
             node.shutdown().await;

@@ -110,6 +110,7 @@ impl<'a> Nemesis<'a> {
         }
         self.replace(now, &mut coverage).await?;
         for number in 0..nodes {
+            self.machines[number].renew_if_trimmed(self.tuning).await;
             if let Some(why) = self.machines[number].ended()? {
                 // Restart an ended process, as a supervisor would.
                 self.machines[number].host.trace().note(format_args!("ended: {why}"));

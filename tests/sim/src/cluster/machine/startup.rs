@@ -46,7 +46,7 @@ impl Machine {
                 led.extend(bank.map(|bank| bank.now_ms()));
             }
             match started {
-                Ok(node) => process.node = Some(node),
+                Ok(node) => (process.node, process.has_left) = (Some(node), false),
                 Err(error) => {
                     process.journal = None;
                     process.failed = Some(error.to_string());
@@ -54,6 +54,17 @@ impl Machine {
             }
         };
         drop(self.host.spawn("start", Box::pin(start)));
+    }
+
+    /// Starts with an empty disk if the node asks for that, because the log on its server was trimmed. That may happen
+    /// only after a shutdown: a crashed node is still a member.
+    pub(in crate::cluster) async fn renew_if_trimmed(&self, tuning: &Tuning) {
+        let is_trimmed =
+            self.why_ended().is_some_and(|why| why.contains("was cut beyond the state"));
+        if is_trimmed && self.process.lock().has_left {
+            self.wipe().await;
+            self.start(tuning);
+        }
     }
 
     /// Returns the builder of the order service, or of the next release of the workload.
