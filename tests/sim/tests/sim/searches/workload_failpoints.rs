@@ -60,7 +60,7 @@ searches! {
     detects_past_version_as_current: PastVersionAsCurrent violates Replies;
     detects_guard_ignores_views: GuardIgnoresViews violates Conflicts;
     detects_forgets_before_subscribers: ForgetsBeforeSubscribers violates Completion;
-    detects_forgets_before_views: ForgetsBeforeViews violates Views;
+    detects_forgets_before_views: ForgetsBeforeViews violates Completion;
     detects_incomplete_view_unreported: IncompleteViewUnreported violates Views;
     detects_paused_saga_unreported: PausedSagaUnreported violates Completion;
     detects_error_text_in_clear: ErrorTextInClear violates Retention;
