@@ -20,6 +20,7 @@ mod disk;
 mod effect_waiters;
 mod faults;
 mod forgotten;
+mod health;
 mod history_scrub;
 mod index_repair;
 mod install;

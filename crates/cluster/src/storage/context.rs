@@ -27,6 +27,11 @@ pub trait StorageContext: Send + Sync + 'static {
         false
     }
 
+    /// Why purged log segments stay on the disk, if they do.
+    fn removal_error(&self) -> Option<String> {
+        None
+    }
+
     /// True while the log cannot open its next segment, since too many files are open. Appends are
     /// rejected.
     fn too_many_open_files(&self) -> bool {
@@ -88,12 +93,13 @@ impl dyn StorageContext {
         if let Some((_, why)) = self.blocked() {
             return Some(why.to_owned());
         }
-        (self.busy_time() >= STALL).then(|| {
+        let stalled = (self.busy_time() >= STALL).then(|| {
             format!(
                 "the disk is stalled: a write or sync of the log has not returned within {STALL:?}. This node \
                  stores no entries until it does"
             )
-        })
+        });
+        stalled.or_else(|| self.removal_error())
     }
 
     /// Why the storage rejects entries at present: the rejection for callers, and a text for operators.

@@ -100,6 +100,8 @@ struct LogShared {
     is_full: AtomicBool,
     /// The next segment cannot be opened, since too many files are open.
     too_many_open_files: AtomicBool,
+    /// Why the oldest purged segment cannot be removed. It keeps the later ones too.
+    removal_error: Mutex<Option<String>>,
     /// Writes fail instead of waiting for disk space.
     is_stopping: AtomicBool,
     /// The error that has ended the writer.
@@ -174,6 +176,7 @@ impl LogStorage {
             entries: Mutex::new(recovered.entries),
             is_full: AtomicBool::new(false),
             too_many_open_files: AtomicBool::new(false),
+            removal_error: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             failure: OnceLock::new(),
             busy_since: Mutex::default(),
@@ -222,6 +225,11 @@ impl LogStorage {
     /// True while the next segment cannot be opened, since too many files are open.
     pub fn too_many_open_files(&self) -> bool {
         self.0.shared.too_many_open_files.load(Ordering::Relaxed)
+    }
+
+    /// Why purged segments stay on the disk, if they do.
+    pub(crate) fn removal_error(&self) -> Option<String> {
+        self.0.shared.removal_error.lock().clone()
     }
 
     /// When the recent entry at `index` was synced; none if it is not yet.

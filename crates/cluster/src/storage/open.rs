@@ -140,6 +140,10 @@ impl StorageContext for DiskStorage {
         self.log.too_many_open_files()
     }
 
+    fn removal_error(&self) -> Option<String> {
+        self.log.removal_error()
+    }
+
     fn synced_at(&self, index: u64) -> Option<std::time::Duration> {
         self.log.synced_at(index)
     }

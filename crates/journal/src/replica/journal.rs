@@ -15,8 +15,7 @@ use super::batcher::QueuedEffect;
 use super::disk::ReplicaDisk;
 use super::state::ReplicaState;
 use super::{
-    Replica, backup, commands, compaction_plan, faults, forgotten, history_scrub, index_repair,
-    reads, stream_pages,
+    Replica, backup, commands, compaction_plan, faults, forgotten, health, reads, stream_pages,
 };
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, EventScan,
@@ -226,28 +225,7 @@ impl<L: Log> Journal for Replica<L> {
     }
 
     fn degraded(&self) -> Option<String> {
-        let other = match self.shared.failure.get() {
-            Some(fault) => Some(format!("the journal has stopped: {fault}")),
-            None => {
-                self.log.degraded().or_else(|| index_repair::degraded(&self.shared)).or_else(|| {
-                    let disk = self.shared.disk.as_ref()?;
-                    let Some(fault) = disk.checkpoint_fault() else {
-                        return Some(format!(
-                            "cannot compact the history: {}",
-                            disk.compactor.fault()?
-                        ));
-                    };
-                    Some(format!(
-                        "no checkpoint can be written, so the log cannot be trimmed: {fault}"
-                    ))
-                })
-            }
-        };
-        // Corruption may last, so it must neither hide another reason nor be hidden.
-        match (other, history_scrub::degraded(&self.shared)) {
-            (Some(other), Some(corrupt)) => Some(format!("{other}; {corrupt}")),
-            (other, corrupt) => other.or(corrupt),
-        }
+        health::degraded(&self.shared, self.log.degraded())
     }
 
     fn failure(&self) -> Option<Fault> {

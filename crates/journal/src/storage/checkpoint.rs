@@ -13,6 +13,7 @@ mod manifest;
 mod outgoing;
 mod partial_piece;
 mod rebuild_gaps;
+mod removals;
 mod replacement;
 mod staging;
 mod store;

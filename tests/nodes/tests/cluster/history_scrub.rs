@@ -167,3 +167,22 @@ fn unwritable_checkpoint_is_a_finding_until_it_is_written() {
         assert_eq!(events_of(&node, 0).await, 1);
     });
 }
+
+#[test]
+fn a_log_segment_that_cannot_be_removed_is_named_until_it_can() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        let builder = notes(&cluster, "/data");
+        let data = builder.current_backend().clone().segment_bytes(16_384).log_kept_bytes(4096);
+        let started = builder.backend(data).start().await;
+        let disk = cluster.host(0).disk();
+        let first = disk.paths().into_iter().find(|it| it.parent() == Some("/data/log".as_ref()));
+        let first = first.expect("a segment");
+        disk.fail(DiskFault::of(Call::Remove).every().on(move |path| path == first));
+        let node = filled(&cluster, started).await;
+        assert_degraded(&node, &["cannot remove", "/data/log"]);
+        disk.heal();
+        let node = filled(&cluster, Ok::<_, ()>(node)).await;
+        assert_eq!(node.health().degraded, [""; 0]);
+    });
+}

@@ -22,7 +22,7 @@ use crate::{LogSnapshot, Outgoing, PieceOffset};
 /// pinned instead, and opened one at a time.
 #[derive(Debug)]
 pub(crate) struct OutgoingPieces {
-    checkpoints: CheckpointStore,
+    pub(super) checkpoints: CheckpointStore,
     snapshot: LogSnapshot,
     pieces: Vec<Piece>,
     /// The open files by piece number; none for sealed segments.

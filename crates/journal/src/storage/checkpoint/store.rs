@@ -10,6 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::DurableState;
 use super::format::Checkpoint;
 use super::manifest::Manifest;
+use super::removals::Removals;
 use crate::LogIndex;
 use crate::storage::archive::{
     Archive, ArchiveManifest, ArchiveOptions, CorruptSegments, SegmentName,
@@ -39,6 +40,7 @@ pub(crate) struct CheckpointStore {
     table_pin: SharedPin,
     /// The checkpoints that are newer than the opened one.
     rejected: Arc<Mutex<Vec<PathBuf>>>,
+    pub(crate) removals: Arc<Removals>,
 }
 
 /// Keeps the former generations of compacted segments from being removed, for a reader of an older checkpoint.
@@ -63,8 +65,8 @@ impl SharedPin {
 
 impl CheckpointStore {
     pub(crate) fn new(files: Arc<dyn Files>, dir: PathBuf) -> Self {
-        let (options, pinned, segment_pin, table_pin, rejected) = Default::default();
-        Self { files, dir, options, pinned, segment_pin, table_pin, rejected }
+        let (options, pinned, segment_pin, table_pin, rejected, removals) = Default::default();
+        Self { files, dir, options, pinned, segment_pin, table_pin, rejected, removals }
     }
 
     pub(crate) fn with_segment_bytes(self, bytes: u64) -> Self {
@@ -264,11 +266,7 @@ impl CheckpointStore {
     /// Removes old checkpoints, and all files that neither `durable` nor a remaining checkpoint
     /// references.
     pub(crate) fn remove_others(&self, durable: &DurableState) {
-        if let Err(error) = self.try_remove_others(durable) {
-            // Only disk space is wasted. The next checkpoint tries again.
-            let dir = self.dir.display();
-            tracing::warn!(%error, %dir, "cannot remove old checkpoints; retrying later");
-        }
+        self.removals.note(&self.dir, self.try_remove_others(durable));
     }
 
     fn try_remove_others(&self, durable: &DurableState) -> io::Result<()> {

@@ -168,3 +168,23 @@ fn failed_backups_do_not_pile_up() {
         check_restored(&fixture.files(), Which::Latest, &fixture.entries).await;
     });
 }
+
+#[test]
+fn old_files_that_cannot_be_removed_degrade_the_replica() {
+    for (extension, dir) in [("checkpoint", "/data"), ("backup", DIR)] {
+        catga_testkit::run(1, async |_| {
+            let mut fixture = Fixture::new(1).await;
+            let is_stuck = move |path: &Path| path.extension().is_some_and(|it| it == extension);
+            fixture.host.disk().fail(Fault::of(Call::Remove).every().on(is_stuck));
+            for is_healed in [false, true] {
+                for _ in 0..5 {
+                    fixture.commit(5).await;
+                    fixture.try_back_up(Backups::new(DIR).keep(1)).await.expect("a backup");
+                }
+                let why = fixture.replica.degraded().unwrap_or_default();
+                assert_eq!(why.contains(&format!("old files in {dir}")), !is_healed, "{why}");
+                fixture.host.disk().heal();
+            }
+        });
+    }
+}

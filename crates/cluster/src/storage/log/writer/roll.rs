@@ -110,10 +110,13 @@ impl LogWriter {
             if let Err(error) = self.files.remove(&path) {
                 // The next start removes the file.
                 tracing::warn!(path = %path.display(), %error, "cannot remove a purged log segment");
+                let why = format!("cannot remove the old file {}: {error}", path.display());
+                *shared.removal_error.lock() = Some(why);
                 return;
             }
             shared.entries.lock().remove_segment(number);
             self.sealed.remove(&number);
         }
+        *shared.removal_error.lock() = None;
     }
 }

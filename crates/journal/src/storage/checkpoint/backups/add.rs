@@ -110,7 +110,8 @@ impl BackupStore {
         let backup_manifest =
             BackupManifest { number, cluster, node, at, new, manifest, stored, erased };
         self.write(&backup_manifest).await?;
-        self.clean_up(incarnation).await;
+        let cleaned = self.clean_up(incarnation).await;
+        source.checkpoints.removals.note(&self.dir, cleaned);
         self.warn_of_other_journals(incarnation);
         Ok(backup_manifest)
     }

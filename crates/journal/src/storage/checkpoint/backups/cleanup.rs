@@ -8,16 +8,6 @@ use crate::storage::segment::SegmentError;
 pub(super) const PART: &str = ".part";
 
 impl BackupStore {
-    /// Removes old backups of the journal `incarnation`, and files that no backup needs. The caller
-    /// holds the lock, and no backup is in progress.
-    pub(super) async fn clean_up(&self, incarnation: u64) {
-        if let Err(error) = self.try_clean_up(incarnation).await {
-            // Only disk space is wasted. The next backup tries again.
-            let dir = self.dir.display();
-            tracing::warn!(%error, %dir, "cannot remove old backups; retrying later");
-        }
-    }
-
     /// Removes pieces of failed backups before the next one, since they may have filled the volume.
     pub(super) async fn remove_leftovers(&self, names: Vec<String>) {
         // The removal of a manifest that has listed them may not be durable yet.
@@ -29,11 +19,13 @@ impl BackupStore {
         }
     }
 
-    async fn try_clean_up(&self, incarnation: u64) -> Result<(), SegmentError> {
+    /// Removes old backups of the journal `incarnation`, and files that no backup needs. The caller
+    /// holds the lock, and no backup is in progress.
+    pub(super) async fn clean_up(&self, incarnation: u64) -> Result<(), SegmentError> {
         self.remove_old(incarnation).await?;
         let records = self.numbers()?.into_iter().map(|number| self.read(number));
         // An unreadable manifest may list any piece, so none is removed.
-        let Ok(records) = records.collect::<Result<Vec<_>, _>>() else { return Ok(()) };
+        let records = records.collect::<Result<Vec<_>, _>>()?;
         let stored = records.iter().flat_map(|backup_manifest| &backup_manifest.stored);
         let named: BTreeSet<String> = stored.map(StoredPiece::name).collect();
         let dir = self.pieces_dir();
