@@ -37,6 +37,17 @@ pub(crate) enum ReadError {
     OtherVersion(u32),
     #[error("it belongs to another incarnation of the journal, {0:x}")]
     OtherIncarnation(u64),
+    #[error(transparent)]
+    Undecodable(#[from] prost::DecodeError),
+}
+
+impl ReadError {
+    /// True if the file may be intact, since the operating system has failed to read it.
+    pub(crate) fn may_pass(&self) -> bool {
+        use std::io::ErrorKind::{NotFound, UnexpectedEof};
+        let Self::File(SegmentError::Io { source, .. }) = self else { return false };
+        !matches!(source.kind(), NotFound | UnexpectedEof)
+    }
 }
 
 #[derive(Debug, thiserror::Error)]

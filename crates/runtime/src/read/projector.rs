@@ -77,13 +77,19 @@ impl Projector {
 
     /// Restores the last checkpoint from `store`, which also gets the new ones. Called before
     /// [`run`](Self::run). Blocks.
-    async fn resume(&self, store: ViewStore, journal: Arc<dyn Journal>, build: Option<u64>) {
+    async fn resume(
+        &self,
+        store: ViewStore,
+        journal: Arc<dyn Journal>,
+        build: Option<u64>,
+    ) -> Result<(), Fault> {
         let (cell, provenance) = (Arc::clone(&self.cell), Arc::clone(&self.provenance));
-        let opened = Arc::new(Checkpointer::open(cell, store, provenance, journal, build).await);
+        let opened = Arc::new(Checkpointer::open(cell, store, provenance, journal, build).await?);
         let checkpointer = self.checkpointer.get_or_init(|| opened);
         if let Some(offset) = checkpointer.checkpointed() {
             self.folded.advance(offset);
         }
+        Ok(())
     }
 
     /// Starts to fold, as one of `count` projections.
@@ -248,12 +254,16 @@ pub(crate) async fn resume(
     host: &Arc<dyn Host>,
     store: &ViewStore,
     journal: &Arc<dyn Journal>,
-) {
-    let mut tasks = Vec::new();
+) -> Result<(), Fault> {
+    let (mut tasks, failure) = (Vec::new(), Arc::new(OnceLock::new()));
     for projector in projectors {
         let (projector, store, journal) = (projector.clone(), store.clone(), journal.clone());
-        let build = host.build_id();
-        let task = async move { projector.resume(store, journal, build).await };
+        let (build, failure) = (host.build_id(), failure.clone());
+        let task = async move {
+            if let Err(fault) = projector.resume(store, journal, build).await {
+                failure.get_or_init(|| fault);
+            }
+        };
         tasks.push(host.spawn_thread("resume", Box::pin(task)));
     }
     let names: Vec<_> = projectors.iter().map(Projector::name).collect();
@@ -268,6 +278,7 @@ pub(crate) async fn resume(
     for task in tasks {
         task.await;
     }
+    failure.get().cloned().map_or(Ok(()), Err)
 }
 
 impl Projections {

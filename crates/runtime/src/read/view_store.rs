@@ -121,10 +121,10 @@ impl ViewStore {
     }
 
     /// Reads the proof of the checkpoint; none if a release without proofs has written that. Blocks.
-    pub(crate) fn read_proof(&self, key: &CheckpointKey) -> Result<Option<Proof>, String> {
+    pub(crate) fn read_proof(&self, key: &CheckpointKey) -> Result<Option<Proof>, ReadError> {
         let found = read_whole(&*self.0.files, &self.proof_path(key), FileKind::View);
-        let Some((_, content)) = found.map_err(|error| error.to_string())? else { return Ok(None) };
-        let proof = Proof::decode(content).map_err(|error| error.to_string())?;
+        let Some((_, content)) = found? else { return Ok(None) };
+        let proof = Proof::decode(content)?;
         Ok(Some(proof).filter(|it| (it.version, it.incarnation) == (key.version, key.incarnation)))
     }
 

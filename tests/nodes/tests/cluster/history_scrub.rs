@@ -186,3 +186,26 @@ fn a_log_segment_that_cannot_be_removed_is_named_until_it_can() {
         assert_eq!(node.health().degraded, [""; 0]);
     });
 }
+
+#[test]
+fn a_passing_read_error_does_not_cost_a_view_its_forgotten_events() {
+    for extension in ["view", "view-proof"] {
+        catga_testkit::run(1, async |test| {
+            let cluster = TestCluster::on_raft(&test, 1, 1);
+            let node = filled(&cluster, notes(&cluster, "/data").start().await).await;
+            node.send(Write(0)).await.expect("it ends");
+            pass(&cluster, 300).await;
+            assert_eq!(events_of(&node, 0).await, 1);
+            node.shutdown().await;
+
+            let opens = DiskFault::of(Call::Open).every().os_error(24);
+            let disk = cluster.host(0).disk();
+            disk.fail(opens.on(move |path| path.extension().is_some_and(|it| it == extension)));
+            let error = notes(&cluster, "/data").start().await.expect_err("too many open files");
+            assert!(error.to_string().contains("start again"), "{error}");
+            disk.heal();
+            let node = notes(&cluster, "/data").start().await.expect("it starts");
+            assert_eq!(node.health().degraded, [""; 0]);
+        });
+    }
+}

@@ -260,7 +260,11 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         let mut hashing = None;
         if let Some(views) = views.filter(|_| is_current) {
             let projectors = &assembly.wiring.projectors;
-            resume(projectors, &host, &views, &journal).await;
+            if let Err(fault) = resume(projectors, &host, &views, &journal).await {
+                deadlines_task.abort();
+                journal.shutdown().await;
+                return Err(journal_fault(fault));
+            }
             if host.build_id().is_some() {
                 let files = views.snapshot_files();
                 let snapshots = Arc::new(Snapshots::new(files, host.clone(), journal.clone()));

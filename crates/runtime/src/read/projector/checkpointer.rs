@@ -12,7 +12,7 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, oneshot};
 
 use super::checkpoint_schedule::CheckpointSchedule;
 use super::forced_pace::ForcedPace;
-use super::restoring::restore;
+use super::restoring::{Stored, restore};
 use super::{ErasedProjection, PAGE};
 use crate::Finding;
 use crate::read::provenance::Provenance;
@@ -62,14 +62,15 @@ impl Checkpointer {
         provenance: Arc<Provenance>,
         journal: Arc<dyn Journal>,
         build: Option<u64>,
-    ) -> Self {
+    ) -> Result<Self, catga_core::Fault> {
         let incarnation = journal.incarnation();
         let key = CheckpointKey { projection: cell.name(), version: cell.version(), incarnation };
+        let stored = Stored::read(&store, &key, &*journal)?;
         let (offset, len, is_inherited) =
-            restore(&*cell, (&store, &key), &provenance, &*journal, build)
+            restore(&*cell, (&store, &key, stored), &provenance, &*journal, build)
                 .await
                 .unwrap_or_default();
-        Self {
+        Ok(Self {
             cell,
             store,
             key,
@@ -85,7 +86,7 @@ impl Checkpointer {
             unsupported: AtomicBool::new(false),
             failures: Mutex::default(),
             save_error: Mutex::default(),
-        }
+        })
     }
 
     /// The offset of the last checkpoint on disk.

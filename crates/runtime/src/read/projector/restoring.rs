@@ -2,14 +2,47 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use catga_core::{Offset, RecordedEvent, panic_message};
+use bytes::Bytes;
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent, panic_message};
 use catga_journal::Journal;
 
 use super::ErasedProjection;
 use crate::base::named_files::ReadError;
 use crate::base::stamp::has_history;
-use crate::read::provenance::{Origin, Provenance};
+use crate::read::provenance::{Origin, Proof, Provenance};
 use crate::read::view_store::{CheckpointKey, ViewStore};
+
+/// What the files of a projection have given.
+pub(super) struct Stored {
+    checkpoint: Result<Option<(Offset, Bytes)>, ReadError>,
+    proof: Result<Option<Proof>, ReadError>,
+}
+
+impl Stored {
+    /// Blocks.
+    ///
+    /// # Errors
+    /// When a file may be intact and cannot be read, and events are forgotten: a rebuild would replace their last trace.
+    pub(super) fn read(
+        store: &ViewStore,
+        key: &CheckpointKey,
+        journal: &dyn Journal,
+    ) -> Result<Self, Fault> {
+        let checkpoint = store.read(key);
+        let proof = if let Ok(Some(_)) = checkpoint { store.read_proof(key) } else { Ok(None) };
+        match checkpoint.as_ref().err().or(proof.as_ref().err()) {
+            Some(error) if error.may_pass() && journal.forgotten_upto() > Offset::ZERO => {
+                let message = format!(
+                    "cannot read {error}; a rebuild of the projection `{}` may lack forgotten events, so start again, \
+                     or move the file away if the error stays",
+                    key.projection
+                );
+                Err(Fault::new(FaultCode::Unreadable, message))
+            }
+            _ => Ok(Self { checkpoint, proof }),
+        }
+    }
+}
 
 /// Restores the last checkpoint into `cell`, and returns its offset, its size and whether another executable than
 /// `build` has folded it. If it is not usable, logs why and returns none. The journal must have applied everything
@@ -18,13 +51,13 @@ use crate::read::view_store::{CheckpointKey, ViewStore};
 /// A checkpoint of other folds is still used if a rebuild would lack forgotten events. That is a finding.
 pub(super) async fn restore(
     cell: &dyn ErasedProjection,
-    (store, key): (&ViewStore, &CheckpointKey),
+    (store, key, stored): (&ViewStore, &CheckpointKey, Stored),
     provenance: &Provenance,
     journal: &dyn Journal,
     build: Option<u64>,
 ) -> Option<(Offset, u64, bool)> {
     let projection = key.projection;
-    let (offset, state) = match store.read(key) {
+    let (offset, state) = match stored.checkpoint {
         Ok(found) => found?,
         Err(error @ (ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_))) => {
             let version = key.version;
@@ -37,7 +70,7 @@ pub(super) async fn restore(
         }
     };
     let stamp = store.read_stamp(key);
-    let (proof, mut doubt) = match store.read_proof(key) {
+    let (proof, mut doubt) = match stored.proof {
         // A release that writes stamps writes proofs too.
         Ok(None) if stamp.is_some() => (None, Some("its checkpoint has no proof".to_owned())),
         Ok(proof) => (proof, None),
