@@ -32,7 +32,7 @@ const WAIT: Duration = Duration::from_secs(5);
 /// An extension of the requests by which the server asks the [layers](crate::Routes::layer) whether an open stream may
 /// go on. They reach no handler, and no client can set it.
 ///
-/// A layer that counts requests can let them pass. One that rotates a cookie must not do so for them.
+/// A layer that counts requests can let them pass. A layer must not rotate a cookie for them.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Recheck;

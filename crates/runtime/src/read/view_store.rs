@@ -30,8 +30,9 @@ const LAYOUT: u32 = 1;
 /// A clean shutdown writes a last checkpoint, so that the next start folds no event again. After a crash,
 /// a start folds at most the largest of: 10,000 effects or events, as many bytes of events as the
 /// checkpoint has, and the events of the last 10 s; after writes failed on a full disk, all since the last
-/// checkpoint. A checkpoint that is unreadable, or of another version or journal, is not used: all
-/// events are folded again. A state of more than 256 MiB has no checkpoint.
+/// checkpoint. A checkpoint that is corrupt, or of another version or journal, is not used: all
+/// events are folded again. Once events are forgotten, an I/O error on a checkpoint prevents the start.
+/// A state of more than 256 MiB has no checkpoint.
 #[derive(Clone, Debug)]
 pub struct ViewStore(NamedFiles);
 

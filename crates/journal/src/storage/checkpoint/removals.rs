@@ -28,6 +28,9 @@ impl Removals {
     pub(crate) fn degraded(&self) -> Option<String> {
         let failing = self.0.lock();
         let (dir, (_, error)) = failing.iter().find(|(_, (count, _))| *count >= LASTING)?;
-        Some(format!("cannot remove old files in {}: {error}", dir.display()))
+        Some(format!(
+            "cannot remove old files in {}: {error}; check their permissions and the disk",
+            dir.display()
+        ))
     }
 }

@@ -23,7 +23,7 @@ const SHOWN_FOR: Duration = Duration::from_mins(15);
 const KEPT_FOR: Duration = Duration::from_hours(48);
 
 /// The names of steps and sends may contain ids. With more streaks, the weakest of a named send is dropped, or else the
-/// one that has rested longest.
+/// streak whose last attempt is oldest.
 const STREAKS_MAX: usize = 256;
 
 /// The sends of a command, or a step of its sagas.

@@ -1,7 +1,7 @@
 //! Reports the events that a subscriber takes in this release, and that an owner with another release passes over.
 //!
 //! They are not delivered afterwards, since later events of their streams have been. Nor does the owner wait at them: a
-//! canary would stop the subscriber, and so would the former release of one that drops an event.
+//! canary would stop the subscriber, and so would an old node while a release removes an event type.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

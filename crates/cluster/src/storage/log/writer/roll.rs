@@ -110,7 +110,10 @@ impl LogWriter {
             if let Err(error) = self.files.remove(&path) {
                 // The next start removes the file.
                 tracing::warn!(path = %path.display(), %error, "cannot remove a purged log segment");
-                let why = format!("cannot remove the old file {}: {error}", path.display());
+                let why = format!(
+                    "cannot remove the old file {}: {error}; check its permissions and the disk",
+                    path.display()
+                );
                 *shared.removal_error.lock() = Some(why);
                 return;
             }

@@ -44,7 +44,11 @@ impl Attempt {
     /// The error at its time limit. Lagging views are an outage, for which no step is given up.
     pub(super) fn why_late(&self, agenda: &Agenda) -> String {
         match self.views {
-            Some(_) => Fault::new(FaultCode::PositionNotReached, "its views lag").to_string(),
+            Some(_) => {
+                let why =
+                    "the step waits for a projection or a table of its service; see `/health`";
+                Fault::new(FaultCode::PositionNotReached, why).to_string()
+            }
             None => Interrupted::TimedOut(agenda.commands.node.limits.attempt_timeout).to_string(),
         }
     }
