@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use catga_sim::{Coverage, Run};
+use catga_sim::{Coverage, Failpoint, Run};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::{Deserialize, Serialize};
 
@@ -93,10 +93,20 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         (0, None) => check_coverage(total, options),
         (0, Some(bug)) => bail!("no seed detected {}", bug.name()),
         (caught, Some(bug)) => {
+            failed.iter().try_for_each(|(seed, ..)| check_passes_without(bug, *seed, options))?;
             println!("{} of {} seeds detected {}", caught, options.seeds, bug.name());
             Ok(())
         }
         (violations, None) => bail!("{violations} of {} seeds failed", options.seeds),
+    }
+}
+
+/// # Errors
+/// If `seed` also fails without `bug`, so that its failure is no detection.
+pub(crate) fn check_passes_without(bug: Failpoint, seed: u64, options: &Options) -> Result<()> {
+    match run_seed(seed, &Options { bug: None, ..options.clone() })?.violation {
+        Some(violation) => bail!("seed {seed} also fails without {}: {violation}", bug.name()),
+        None => Ok(()),
     }
 }
 

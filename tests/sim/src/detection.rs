@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use catga_sim::Failpoint;
 use serde::{Deserialize, Serialize};
 
 use crate::Options;
-use crate::campaign::{first_seed, run_seed};
+use crate::campaign::{check_passes_without, first_seed, run_seed};
 
 const SEEDS_MAX: u64 = 200;
 
@@ -164,9 +164,7 @@ pub(crate) fn run(options: &Options, out: &Path) -> Result<()> {
             undetected.push(bug.name());
             continue;
         };
-        if let Some(violation) = run_seed(seed, &Options { bug: None, ..runs })?.violation {
-            bail!("seed {seed} also fails without {}: {violation}", bug.name());
-        }
+        check_passes_without(bug, seed, &runs)?;
         println!("{:>24} {seed:>4}  {said}", bug.name());
         let (bug, what) = (bug.name().to_owned(), what(bug).to_owned());
         all.push(DetectedFailpoint { bug, what, nodes, ticks, seed, said });
