@@ -314,7 +314,7 @@ impl ClusterSimulation {
                 self.oracle.verdict()?;
                 for machine in &*self.machines {
                     machine.renew_if_trimmed(&self.tuning).await;
-                    machine.check_start()?;
+                    machine.supervise(&self.tuning).await?;
                 }
                 self.host.sleep(Duration::from_millis(10)).await;
             }

@@ -129,6 +129,10 @@ impl Machine {
         self.workload.get_or_init(|| (Arc::clone(deployment), database));
     }
 
+    pub(super) fn runs_workload(&self) -> bool {
+        self.workload.get().is_some()
+    }
+
     pub(super) fn is_single(&self) -> bool {
         self.workload.get().is_some_and(|(deployment, _)| deployment.is_single())
     }

@@ -314,7 +314,7 @@ impl<'a> Nemesis<'a> {
                 disk.set_sync_time(self.tuning.sync_time.clone());
                 // Restart the node unless it is healthy in spite of the disk faults.
                 let is_well = machine.serves()
-                    && !machine.disk_has_failed()
+                    && (machine.runs_workload() || !machine.disk_has_failed())
                     && matches!(machine.ended(), Ok(None));
                 if machine.runs() && (!is_well || self.is_paused(number)) {
                     machine.end(false).await;

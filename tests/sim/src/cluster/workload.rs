@@ -4,6 +4,7 @@
 mod backups;
 mod deployment;
 mod disturbance;
+mod file_faults;
 mod inspection;
 mod load;
 
@@ -19,6 +20,7 @@ use futures_util::future::{Either, join_all, select};
 
 pub(super) use self::deployment::Deployment;
 use self::disturbance::Disturbance;
+use self::file_faults::FileFaults;
 use self::inspection::{Inspection, Phase};
 use self::load::Answers;
 use super::{ClusterSimulation, Endpoints};
@@ -163,6 +165,7 @@ impl<'a> WorkloadRun<'a> {
         }
         self.power_off().await;
         self.simulation.host.sleep(if has_timer { DOWNTIME } else { Duration::ZERO }).await;
+        FileFaults::new(self, rng.fork()).disturb_starts().await;
         self.start_all().await?;
         inspect(Phase::Restarted).await?;
         self.simulation.monitor.replay()?;

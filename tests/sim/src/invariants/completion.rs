@@ -1,7 +1,7 @@
 //! I18: after the faults, all work completes, or the health of a node names it. A finding that stays has a cause.
 //!
 //! *Source.* The liveness mode of TigerBeetle's VOPR. *Observed:* the open sagas and sends, and the findings of each
-//! node, while an [operator](crate::workload::operator) acts on findings alone. No node is restarted meanwhile, since
+//! node, while an [operator](crate::workload::operator) acts on findings alone. No running node is restarted, since
 //! that would hide a lost wake-up. *When:* at the end, after the restart of all nodes, and after a restore.
 
 use catga::Message;
@@ -37,8 +37,6 @@ pub(crate) struct Excuses {
     pub(crate) features: Features,
     /// The node has begun without data, by a replacement, a restore or as a new member.
     pub(crate) began_empty: bool,
-    /// A call of its disk has failed, which may have been the read of a checkpoint or of its proof.
-    pub(crate) had_disk_fault: bool,
     /// The operator has retried a dead letter of a table, whose rows are then stored after newer ones.
     pub(crate) has_retried_rows: bool,
 }
@@ -54,13 +52,7 @@ impl Excuses {
 /// Describes a finding of `node` that the run does not explain.
 pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<String> {
     let has = |feature| excuses.features.has(feature);
-    let may_lose_checkpoint = has(Feature::Ending) && excuses.had_disk_fault;
     let is_explained = |finding: &Finding| match finding.code {
-        "view-incomplete" | "view-unproven"
-            if may_lose_checkpoint && finding.parameters.contains_key("projection") =>
-        {
-            true
-        }
         "view-incomplete" | "subscriber-missed-events" => excuses.may_miss_events(),
         "view-unproven" => {
             excuses.has_retried_rows

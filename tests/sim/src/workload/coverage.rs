@@ -63,6 +63,8 @@ cases! {
     PagedEvent: "events read in pages", Some(History);
     LiveEvent: "events read live", Some(History);
     FormerState: "former states", Some(History);
+    FileFault: "faults of files", None;
+    OutlivedFileFault: "outlived faults of files", None;
     LostTail: "lost tails", None;
     CutLog: "trimmed logs on a server", None;
 }

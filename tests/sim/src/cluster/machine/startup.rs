@@ -13,12 +13,12 @@ use order_cluster::service::Orders;
 use parking_lot::Mutex;
 
 use super::{DATA, Machine, Process, name};
-use crate::Log;
 use crate::busy_stream::BusyStream;
 use crate::cluster::NODES;
 use crate::single_node::faulty_service;
 use crate::tuning::Tuning;
 use crate::workload::program;
+use crate::{Log, Violation};
 
 impl Machine {
     /// Starts the process in the background, unless it is already running.
@@ -65,6 +65,19 @@ impl Machine {
             self.wipe().await;
             self.start(tuning);
         }
+    }
+
+    /// Restarts a node that has stopped after a failed call of its disk, as a supervisor would.
+    ///
+    /// # Errors
+    /// If it has stopped without a cause.
+    pub(in crate::cluster) async fn supervise(&self, tuning: &Tuning) -> Result<(), Violation> {
+        if let Some(why) = self.ended()?.filter(|_| self.disk_has_failed()) {
+            self.host.trace().note(format_args!("ended: {why}"));
+            self.end(false).await;
+            self.start(tuning);
+        }
+        Ok(())
     }
 
     /// Returns the builder of the order service, or of the next release of the workload.

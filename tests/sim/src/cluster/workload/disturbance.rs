@@ -1,5 +1,5 @@
-//! The faults of a run of the workload: those of the nemesis, and those of the server, the broker and a release. In the
-//! middle of the run, a single node grows to a cluster, and a server loses its last records.
+//! The faults of a run of the workload: those of the nemesis, and those of files, the server, the broker and a release.
+//! In the middle of the run, a single node grows to a cluster, and a server loses its last records.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use fastrand::Rng;
 
 use super::WorkloadRun;
 use super::deployment::Rollout;
+use super::file_faults::FileFaults;
 use crate::cluster::builds::Builds;
 use crate::cluster::machine::Machine;
 use crate::cluster::nemesis::{Kinds, Nemesis};
@@ -32,11 +33,15 @@ const CALM: Duration = Duration::from_millis(400);
 pub(super) struct Disturbance<'a> {
     run: WorkloadRun<'a>,
     rng: Rng,
+    files: FileFaults<'a>,
+    /// The chance of a fault of files at each step.
+    files_chance: f64,
 }
 
 impl<'a> Disturbance<'a> {
-    pub(super) fn new(run: WorkloadRun<'a>, rng: Rng) -> Self {
-        Self { run, rng }
+    pub(super) fn new(run: WorkloadRun<'a>, mut rng: Rng) -> Self {
+        let files = FileFaults::new(run, rng.fork());
+        Self { run, files, files_chance: [0.0, 0.2, 0.6][rng.usize(..3)], rng }
     }
 
     /// Injects faults for `ticks`. Afterwards all nodes serve, with the last release.
@@ -92,6 +97,7 @@ impl<'a> Disturbance<'a> {
             let mut coverage = nemesis.inject(host.now()).await?;
             coverage.cluster.clock_steps += self.step_clocks();
             simulation.oracle.known.lock().coverage += coverage;
+            self.disturb_files(nemesis).await;
             match self.rng.u8(0..10) {
                 0 => deployment.world.broker.stop(),
                 1..=5 => deployment.world.broker.resume(),
@@ -127,6 +133,20 @@ impl<'a> Disturbance<'a> {
         steps
     }
 
+    async fn disturb_files(&mut self, nemesis: &Nemesis<'_>) {
+        let simulation = self.run.simulation;
+        self.files.end_until(simulation.host.now());
+        let machines = simulation.machines_in_use();
+        let machine = &machines[self.rng.usize(..machines.len())];
+        if self.rng.f64() < self.files_chance && nemesis.is_undisturbed(machine.number) {
+            self.files.begin(machine);
+            if self.rng.u8(0..4) == 0 {
+                machine.end(false).await;
+                machine.start(&simulation.tuning);
+            }
+        }
+    }
+
     fn disturb_server(&mut self) {
         let server = &self.run.deployment.server;
         let name = NodeName::new(self.run.simulation.machines[self.rng.usize(..NODES)].name());
@@ -148,7 +168,8 @@ impl<'a> Disturbance<'a> {
         }
     }
 
-    async fn heal(&self, nemesis: &mut Nemesis<'_>) -> Result<(), Violation> {
+    async fn heal(&mut self, nemesis: &mut Nemesis<'_>) -> Result<(), Violation> {
+        self.files.end().await;
         let server = &self.run.deployment.server;
         server.heal();
         server.set_faults(Faults::default());

@@ -96,7 +96,9 @@ impl Inspection<'_> {
         let done = async {
             loop {
                 simulation.oracle.verdict()?;
-                simulation.machines_in_use().iter().try_for_each(Machine::check_start)?;
+                for machine in simulation.machines_in_use() {
+                    machine.supervise(&simulation.tuning).await?;
+                }
                 match Box::pin(look()).await {
                     Ok(seen) => return Ok(seen),
                     Err(what) => *pending.borrow_mut() = what,
@@ -292,7 +294,6 @@ pub(super) async fn open_work_or_finding(run: WorkloadRun<'_>, phase: Phase) -> 
         let excuses = Excuses {
             features: run.world().features,
             began_empty: began_empty(run, machine, phase),
-            had_disk_fault: machine.host.disk().counts().faults > 0,
             has_retried_rows: run.world().has_retried_rows.load(Ordering::Relaxed),
         };
         let finding = async move |node: Node| Ok(unexplained_finding(&node, excuses));
