@@ -29,4 +29,5 @@ pub(crate) struct SendOrigin<'a> {
     pub(crate) is_job: bool,
     /// None if the transaction itself is the cause of its sends.
     pub(crate) cause: Option<&'a Cause>,
+    pub(crate) replaced: Option<&'a names::Replaced>,
 }

@@ -27,6 +27,7 @@ mod namesakes;
 mod passed_causes;
 mod past_schemas;
 mod pauses;
+mod postponed;
 mod provenance;
 mod random_functions;
 mod releases;

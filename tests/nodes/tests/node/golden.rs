@@ -6,6 +6,7 @@
 
 mod dead_letters;
 mod jobs;
+mod postponed;
 mod receipts;
 mod retention;
 mod series;
@@ -66,7 +67,7 @@ fn golden() -> Vec<PathBuf> {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden");
     let mut found: Vec<_> =
         fs::read_dir(golden).expect("they are there").map(|it| it.expect("one").path()).collect();
-    // The tests of personal data, of bridges, of holds, of receipts, of subscribers, of series and of tables open these.
+    // The tests of their subjects open these.
     let others = [
         "backups",
         "bridges",
@@ -80,6 +81,8 @@ fn golden() -> Vec<PathBuf> {
         "handed-over-node-keys",
         "renamed-subscribers",
         "restored-twice",
+        "routes",
+        "postponed-saga",
         "series-and-cancels",
         "tables",
     ];

@@ -23,7 +23,7 @@ use crate::command::faults::{invalid_effect, too_late};
 use crate::command::payload_order::list_order;
 use crate::command::people::keys::people_added;
 use crate::command::sends::ids::{OF_MESSAGE, check_unused};
-use crate::command::sends::names::check_replaced;
+use crate::command::sends::names::{Replaced, check_replaced};
 use crate::command::sends::{Cause, CurrentJob, SendOrigin, cause_of_call};
 use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::queues::EffectDecision;
@@ -105,10 +105,13 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         if let Err(fault) = commands.gate.admit_tx(call, &tx, answer.is_ok()).await {
             return Ok(Execution::Failed(fault));
         }
-        // An undecided effect may have removed the recorded send.
-        if answer.is_ok() && tx.has_named_sends() && !reader.ran_ahead() {
-            Box::pin(check_replaced(&commands.node, context, &tx.staged_sends(), Some(M::NAME)))
-                .await;
+        // Boxed, so that other commands move and drop only a null pointer.
+        let mut replaced = None;
+        if answer.is_ok() && tx.has_named_sends() {
+            let (sends, ran_ahead) = (tx.staged_sends(), reader.ran_ahead());
+            let check =
+                Box::pin(check_replaced(&commands.node, context, &sends, Some(M::NAME), ran_ahead));
+            replaced = Some(Box::new(check.await));
         }
         let journal = &*commands.node.journal;
         if let Some(job) = call.joined
@@ -132,7 +135,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             context,
             call,
             &reader,
-            (order, cause),
+            (order, cause, replaced.as_deref()),
         ) {
             Ok(proposed) => proposed,
             Err(Unproposed::Queued(conflict)) => return Err(conflict.after_calls(has_called)),
@@ -205,7 +208,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         context: &Context,
         call: &mut AdmittedCommand<'_>,
         reader: &StreamReader,
-        (order, of_caller): (u64, Option<Box<Cause>>),
+        (order, of_caller, replaced): (u64, Option<Box<Cause>>, Option<&Replaced>),
     ) -> Result<ProposedEffect, Unproposed> {
         let commands = &self.commands;
         let Some(recorded) = recorded::<M>(answer, call.joined.is_some())? else {
@@ -273,7 +276,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             };
             let is_job = call.joined.is_some();
             let cause = call.joined.map_or(of_caller.as_deref(), |job| job.cause);
-            let sender = SendOrigin { context, origin, id: call.id, is_job, cause };
+            let sender = SendOrigin { context, origin, id: call.id, is_job, cause, replaced };
             commands.send_writes(&staged.sends, &sender)?.join(&mut effect);
         }
         if let Some(joined) = call.joined {

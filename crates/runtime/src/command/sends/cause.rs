@@ -38,6 +38,9 @@ pub(crate) struct Cause {
     first_stream: String,
     #[prost(uint64, tag = "8")]
     first_version: u64,
+    /// The cause of the first send that a named send of this round has replaced. Its events are only reported.
+    #[prost(message, optional, boxed, tag = "9")]
+    pub(crate) replaced: Option<Box<Cause>>,
 }
 
 /// What the cause of a delivery takes from its event.
@@ -160,6 +163,14 @@ impl Cause {
         links.chain((self.stream == stream).then_some(self.version)).max().unwrap_or_default()
     }
 
+    /// The offset and the version from which the replaced send would have counted events, as in
+    /// [`version_in`](Self::version_in).
+    pub(crate) fn start_of_replaced(&self, stream: &str, names: &[String]) -> Option<(u64, u64)> {
+        let replaced = self.replaced.as_ref()?;
+        let links = names.iter().filter_map(|name| self.links.get(name).copied());
+        Some((replaced.offset?, links.fold(replaced.version_in(stream, names), u64::max)))
+    }
+
     /// Adds a command to the chain. Returns false if the chain has had it before.
     pub(crate) fn add(&mut self, command: &str) -> bool {
         let hash = payload_hash(command.as_bytes()) as u32;
@@ -171,6 +182,7 @@ impl Cause {
     /// Begins a round at `offset`, or at the next job. Its sagas get an earlier event only if no other saga of the
     /// chain has got it.
     pub(crate) fn begin_again(&mut self, offset: Option<u64>) {
+        self.replaced = None;
         let former =
             (replace(&mut self.offset, offset), take(&mut self.stream), take(&mut self.version));
         if self.first_offset.is_none() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use catga_core::{Context, StagedSend, StreamName};
 use prost::Message;
 
-use super::CurrentJob;
+use super::{Cause, CurrentJob};
 use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::incidents;
@@ -17,7 +17,10 @@ pub(crate) fn key(name: &str) -> StreamName {
     StreamName::from_stored(format!("{PREFIX}{name}"))
 }
 
-/// The first fields of the record of a send.
+/// By name, the first cause of each recorded send that a transaction replaces by the same command.
+pub(crate) type Replaced = BTreeMap<String, Box<Cause>>;
+
+/// Some fields of the record of a send.
 #[derive(Message)]
 pub(super) struct Waiting {
     #[prost(message, required, tag = "1")]
@@ -26,6 +29,12 @@ pub(super) struct Waiting {
     context: StoredContext,
     #[prost(string, tag = "3")]
     pub(super) id: String,
+    #[prost(uint64, optional, tag = "8")]
+    sent_at: Option<u64>,
+    #[prost(message, optional, boxed, tag = "15")]
+    cause: Option<Box<Cause>>,
+    #[prost(message, optional, boxed, tag = "16")]
+    series: Option<Box<Cause>>,
 }
 
 /// Reports the `sends` of a transaction that it replaces itself by another command, so that they can never run.
@@ -45,13 +54,15 @@ pub(crate) fn check_commands(node: &NodeContext, sends: &[StagedSend]) {
 }
 
 /// Reports the recorded sends that `sends` take from another tenant, or replace by another command. The send of the
-/// `running` command may pass its name on.
+/// `running` command may pass its name on. A handler that `ran_ahead` is not reported: an undecided effect may have
+/// removed the recorded send.
 pub(crate) async fn check_replaced(
     node: &NodeContext,
     context: &Context,
     sends: &[StagedSend],
     running: Option<&str>,
-) {
+    ran_ahead: bool,
+) -> Replaced {
     // A job without a `Tx` calls a command to send the next one, and its own command is not known here.
     let is_of_handler =
         CurrentJob::of_call(&*node.journal, context).is_some_and(|it| it.is_handler());
@@ -70,11 +81,20 @@ pub(crate) async fn check_replaced(
         }
     }
     named.retain(|_, command| command.is_some() || context.tenant.is_some());
+    let mut causes = Replaced::new();
     for (name, command) in named {
-        let Ok(Some((_, waiting))) = read::<Waiting>(&*node.journal, &key(name)).await else {
+        let Ok(Some((offset, waiting))) = read::<Waiting>(&*node.journal, &key(name)).await else {
             continue;
         };
         let lost = waiting.command.name;
+        if command == Some(&*lost) && running != command {
+            let mut cause = waiting.cause.or(waiting.series).unwrap_or_default();
+            cause.offset = cause.offset.or(waiting.sent_at).or(Some(offset.0));
+            causes.insert(name.clone(), cause.replaced.take().unwrap_or(cause));
+        }
+        if ran_ahead {
+            continue;
+        }
         let message = match (context.tenant.as_deref().zip(waiting.context.tenant), command) {
             (Some((tenant, other)), _) if other != tenant => format!(
                 "the tenant `{tenant}` replaces or removes the send `{name}` of the tenant `{other}`; put the tenant \
@@ -87,6 +107,7 @@ pub(crate) async fn check_replaced(
         };
         incidents::warn(node, Finding::new("send-name-shared", message).with("command", lost));
     }
+    causes
 }
 
 fn replaced(name: &str, lost: &str, command: &str) -> String {

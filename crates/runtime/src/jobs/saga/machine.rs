@@ -10,6 +10,8 @@ mod event_wait;
 mod injection;
 mod open_steps;
 mod planning;
+mod postponed;
+mod result_index;
 pub(super) mod rounds;
 mod runnable;
 mod signals;

@@ -12,7 +12,7 @@ use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
 use crate::jobs::agenda::time::{Now, Time};
 
-/// A send that has not run. A handler replaces or removes it without reading it, so the former pointer stays until it
+/// A send that has not run. A handler replaces or removes it without a condition, so the former pointer stays until it
 /// is due.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct SendRecord {
@@ -68,8 +68,12 @@ impl SendRecord {
         let recorded = recorded.filter(|_| !Failpoint::EventsSinceSend.is_active());
         let mut cause = recorded.cloned().unwrap_or_default();
         cause.offset = recorded.and(cause.offset.or(self.sent_at));
-        if !cause.add(&self.command.name) || self.cause.is_none() {
+        let is_new = cause.add(&self.command.name);
+        if !is_new || self.cause.is_none() {
+            // Each send of a series replaces its own predecessor.
+            let replaced = cause.replaced.take().filter(|_| is_new);
             cause.begin_again(None);
+            cause.replaced = replaced;
         }
         cause
     }

@@ -43,7 +43,10 @@ pub(crate) fn stage(
                 let command = to_stored(commands, command)
                     .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
                 let mut record = SendRecord::new(commands, &origin, command, context.clone());
-                let cause = sender.cause.cloned().unwrap_or_default();
+                let mut cause = sender.cause.cloned().unwrap_or_default();
+                if let Some(replaced) = name.as_ref().and_then(|name| sender.replaced?.get(name)) {
+                    cause.replaced = Some(replaced.clone());
+                }
                 record.series = is_of_series.then(|| Box::new(cause.clone()));
                 record.cause = (!is_of_series || *due == Due::NOW).then_some(cause);
                 let name = name.as_ref().unwrap_or(&record.id).clone();

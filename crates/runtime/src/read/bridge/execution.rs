@@ -64,6 +64,7 @@ impl MessageEffect<'_> {
                 origin: origin.to_owned(),
                 is_job: false,
                 cause: None,
+                replaced: None,
             };
             writes.append(commands.send_writes(&sends, &sender)?);
         }

@@ -206,9 +206,9 @@ async fn handle_with_tx(
         owner.activated(Feature::Agenda).await?;
         let meta = &event.meta;
         let origin = format!("{name}/{}/{}/{}", meta.stream, meta.version, meta.at);
-        let cause = cause.as_ref();
-        let sender = SendOrigin { context, origin, id: meta.message_id, is_job: false, cause };
-        check_replaced(&commands.node, context, &staged.sends, None).await;
+        let replaced = check_replaced(&commands.node, context, &staged.sends, None, false).await;
+        let (id, cause, replaced) = (meta.message_id, cause.as_ref(), Some(&replaced));
+        let sender = SendOrigin { context, origin, id, is_job: false, cause, replaced };
         match commands.send_writes(&staged.sends, &sender) {
             Ok(writes) => records.extend(writes.records),
             Err(fault) => return Ok(Err(unrecorded(fault))),

@@ -245,3 +245,40 @@ fn children_cost_a_paused_parent_no_more_than_a_waiting_one() {
         });
     assert!(paused < waiting * 5 / 4, "{paused} bytes, and {waiting} without the pause");
 }
+
+/// Begins a saga, and sends itself for the rounds that are left.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "month")]
+struct Month(u64);
+
+struct Months;
+
+#[service]
+impl Months {
+    async fn month(&self, Month(left): Month, tx: &mut Tx) -> Answer<()> {
+        tx.send(Flow { number: 0 });
+        if left > 1 {
+            tx.send(Month(left - 1)).after(SECOND / 5);
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn rounds_whose_events_are_all_there() {
+    let function = function!(|saga, partner, _| {
+        let text = saga.next::<Noted>("a").await?.text;
+        saga.run("tell", || partner.call(&text)).await
+    });
+    assert_linear(100, function, async |app, size| {
+        app.configure = |builder| builder.service(|_| Months);
+        app.restart().await;
+        app.transact(move |tx| _ = tx.send(Month(size)).after(SECOND)).await.expect("sent");
+        let texts: Vec<_> = (0..size).map(|it| it.to_string()).collect();
+        for text in &texts {
+            app.publish("a", text).await;
+        }
+        app.pass(size as u32 * SECOND / 4).await;
+        assert_eq!(app.partner.calls(), texts);
+    });
+}

@@ -7,12 +7,14 @@
 //! two of them get is a finding.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use catga_core::{Fault, Offset, RecordedEvent, payload_hash};
 use catga_journal::{Filter, Journal, KeptFrom};
 use parking_lot::Mutex;
 
 use super::event_wait::EventWait;
+use super::result_index::ResultIndex;
 use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::incidents;
@@ -47,9 +49,19 @@ pub(in crate::jobs::saga) struct Claims {
     taken: Mutex<BTreeMap<(Chain, Search), EventCursor>>,
     /// Results up to this offset may have no claim here: they are those of a former leader, or their claims were dropped.
     unclaimed_upto: Mutex<Option<Offset>>,
+    results: Mutex<Arc<Mutex<ResultIndex>>>,
 }
 
 impl Claims {
+    /// The index for one search. A full one is replaced, so that it loses no entry under a search that still uses it.
+    fn results(&self) -> Arc<Mutex<ResultIndex>> {
+        let mut index = self.results.lock();
+        if index.lock().is_full() {
+            *index = Arc::default();
+        }
+        Arc::clone(&index)
+    }
+
     /// False if another family was offered `event`, and it came before the round of one of the two.
     fn claim(&self, chain: Chain, saga: &Instance, event: &RecordedEvent, is_early: bool) -> bool {
         let (family, mut offered) = (payload_hash(saga.family().as_bytes()), self.offered.lock());
@@ -89,6 +101,10 @@ impl EventWait {
                 None => EventCursor { offset: chain.offset, version },
             };
         }
+        let postponed = saga.history.began.cause.as_ref().filter(|it| it.replaced.is_some());
+        if let Some((cause, chain)) = postponed.zip(chain).filter(|_| self.cursor.offset <= round) {
+            Box::pin(self.check_postponed((node, &watcher.searched), (chain, saga), cause)).await?;
+        }
         // From the first wait on, so that no later event needs a read of its receipt.
         claims.unclaimed_upto.lock().get_or_insert(journal.applied().get());
         while let Some(event) = wait.find(journal, &watcher.searched, end).await? {
@@ -100,7 +116,8 @@ impl EventWait {
             let unclaimed = *claims.unclaimed_upto.lock().get_or_insert(applied);
             let is_taken = match is_early {
                 true => {
-                    Box::pin(wait.is_taken(journal, (chain, saga), &event.name, applied)).await?
+                    Box::pin(wait.is_taken((journal, claims), (chain, saga), &event.name, applied))
+                        .await?
                 }
                 // Its own round gets the event, unless a later one has got it.
                 false if wait.cursor.offset < unclaimed.0 => {
@@ -157,19 +174,22 @@ impl EventWait {
     /// searches the results up to `end`.
     async fn is_taken(
         &self,
-        journal: &dyn Journal,
+        (journal, claims): (&dyn Journal, &Claims),
         (chain, saga): (Chain, &Instance),
         name: &str,
         end: Offset,
     ) -> Result<Option<bool>, Fault> {
-        let mut after = Offset(self.cursor.offset);
+        let (index, mut after) = (claims.results(), Offset(self.cursor.offset));
         let plan = &saga.history.step(self.step).plan;
         for _ in 0..PAGES_MAX {
+            after = index.lock().skip_read(self.cursor, after);
             let page = journal.page(after, &Filter::Names(&[COMPLETED]), PAGE).await?;
             for RecordedEvent { meta, payload, .. } in &page.events {
-                if let Some(SagaChange::Completed(result)) =
-                    decode::<SagaEvent>(&meta.stream, payload)?.change
-                    && result.event == Some(self.cursor)
+                let change = decode::<SagaEvent>(&meta.stream, payload)?.change;
+                let Some(SagaChange::Completed(result)) = change else { continue };
+                let Some(event) = result.event else { continue };
+                index.lock().add(event, meta.position.offset);
+                if event == self.cursor
                     && let Some(job) = meta.stream.as_str().strip_prefix(PREFIX)
                     && let Some(other) = Instance::load(journal, &SagaId::of_job(job)).await?
                     && other.chain().is_some_and(|(it, _)| it == chain)
@@ -184,18 +204,31 @@ impl EventWait {
                     }
                 }
             }
+            index.lock().read.add(after, page.upto);
             after = page.upto;
             if after >= end {
-                return Ok((!self.may_be_in_forgotten_result(journal).await?).then_some(false));
+                let is_unknown = self.may_be_in_forgotten_result(journal, &index, after).await?;
+                return Ok((!is_unknown).then_some(false));
             }
             yield_now().await;
         }
         Ok(None)
     }
 
-    /// True if a saga whose steps are forgotten may have got the event at the cursor.
-    async fn may_be_in_forgotten_result(&self, journal: &dyn Journal) -> Result<bool, Fault> {
-        let range = (Offset(self.cursor.offset), journal.forgotten_upto());
+    /// True if a saga whose steps are forgotten may have got the event at the cursor. `index` has the results from that
+    /// event up to `read`.
+    async fn may_be_in_forgotten_result(
+        &self,
+        journal: &dyn Journal,
+        index: &Mutex<ResultIndex>,
+        read: Offset,
+    ) -> Result<bool, Fault> {
+        let range = (index.lock().skip_complete(self.cursor), journal.forgotten_upto());
+        // `has_forgotten` alone would count each compacted event of any stream.
+        if !may_have_forgotten_saga(journal, range).await? {
+            index.lock().complete.add(range.0, read);
+            return Ok(false);
+        }
         let has_event = |event: &RecordedEvent| {
             &*event.name == COMPLETED
                 && match decode::<SagaEvent>(&event.meta.stream, &event.payload).map(|it| it.change)
@@ -204,9 +237,7 @@ impl EventWait {
                     _ => true,
                 }
         };
-        // `has_forgotten` alone would count each compacted event of any stream.
-        Ok(may_have_forgotten_saga(journal, range).await?
-            && journal.has_forgotten(range, &has_event).await?)
+        journal.has_forgotten(range, &has_event).await
     }
 
     fn report(&self, node: &NodeContext, saga: &Instance, why: &str) {

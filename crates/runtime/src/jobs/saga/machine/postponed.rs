@@ -1,0 +1,50 @@
+//! Reports the events that a saga does not get because its send has replaced another.
+//!
+//! It must not simply get them. A postponed reminder needs the payment from before, but the review of a document that
+//! was submitted again must not take the former approval, and the two programs look the same.
+
+use catga_core::{Fault, Offset};
+
+use super::event_wait::EventWait;
+use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::incidents;
+use crate::command::sends::{Cause, Chain};
+use crate::jobs::saga::event::EventCursor;
+use crate::jobs::saga::instance::Instance;
+use crate::jobs::saga::searched::Searched;
+
+impl EventWait {
+    /// Reports an awaited event between the cause of the replaced send and the beginning of `chain`.
+    pub(super) async fn check_postponed(
+        &self,
+        (node, searched): (&NodeContext, &Searched),
+        (chain, saga): (Chain, &Instance),
+        cause: &Cause,
+    ) -> Result<(), Fault> {
+        let (plan, stream) = (&saga.history.step(self.step).plan, self.stream.as_str());
+        let names = [plan.cursor_name(&plan.operation)];
+        let Some((offset, version)) = cause.start_of_replaced(stream, &names) else {
+            return Ok(());
+        };
+        let (journal, end) = (&*node.journal, Offset(chain.offset));
+        let mut wait = Self { cursor: EventCursor { offset, version }, ..self.clone() };
+        let missed = wait.find(journal, searched, end).await?;
+        let Some(missed) = missed.filter(|it| it.meta.position.offset < end) else { return Ok(()) };
+        // A watchdog waits for the next of the events that postpone it.
+        if let Some(version) = chain.version_in(stream).checked_sub(1) {
+            wait.cursor = EventCursor { offset: chain.offset, version };
+            let next = wait.find(journal, searched, end).await?;
+            if next.is_some_and(|it| it.meta.version == version + 1) {
+                return Ok(());
+            }
+        }
+        let message = format!(
+            "saga {} does not get the event `{}` of {stream}, which came before its named send was replaced; if it \
+             needs such events, send it at once and let it sleep; if not, call `tx.unsend` before the new send",
+            saga.id, missed.name
+        );
+        incidents::warn(node, Finding::new("saga-missed-events", message));
+        Ok(())
+    }
+}

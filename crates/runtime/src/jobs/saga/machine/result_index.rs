@@ -1,0 +1,66 @@
+//! Remembers which recorded results of steps have which events, so that each round of a chain does not read the results
+//! of all rounds before it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use catga_core::Offset;
+
+use crate::jobs::saga::event::EventCursor;
+
+/// With more entries, the next search begins a new index.
+const ENTRIES_MAX: usize = 65_536;
+
+/// The results in some parts of the journal.
+#[derive(Debug, Default)]
+pub(super) struct ResultIndex {
+    /// The offset and the version of an event, and the offset of a result that has it.
+    results: BTreeSet<(u64, u64, Offset)>,
+    /// The parts that were read.
+    pub(super) read: Parts,
+    /// Those of them in which no result was forgotten before it was read.
+    pub(super) complete: Parts,
+}
+
+/// Ranges `(after, upto]` that do not touch.
+#[derive(Debug, Default)]
+pub(super) struct Parts(BTreeMap<Offset, Offset>);
+
+impl ResultIndex {
+    pub(super) fn is_full(&self) -> bool {
+        self.results.len() + self.read.0.len() + self.complete.0.len() > ENTRIES_MAX
+    }
+
+    pub(super) fn add(&mut self, event: EventCursor, result: Offset) {
+        self.results.insert((event.offset, event.version, result));
+    }
+
+    /// How far from `after` on a read would find no result with `event`.
+    pub(super) fn skip_read(&self, event: EventCursor, after: Offset) -> Offset {
+        self.skip(&self.read, event, after)
+    }
+
+    /// How far no result has had `event`, even if it is forgotten by now.
+    pub(super) fn skip_complete(&self, event: EventCursor) -> Offset {
+        self.skip(&self.complete, event, Offset(event.offset))
+    }
+
+    fn skip(&self, parts: &Parts, event: EventCursor, after: Offset) -> Offset {
+        let upto = parts.0.range(..=after).next_back().map_or(after, |(_, it)| after.max(*it));
+        let key = |result: Offset| (event.offset, event.version, result.next());
+        self.results.range(key(after)..key(upto)).next().map_or(upto, |(.., it)| Offset(it.0 - 1))
+    }
+}
+
+impl Parts {
+    pub(super) fn add(&mut self, mut after: Offset, mut upto: Offset) {
+        while let Some((&start, &end)) = self.0.range(..=upto).next_back()
+            && end >= after
+        {
+            self.0.remove(&start);
+            (after, upto) = (after.min(start), upto.max(end));
+        }
+        if after < upto {
+            self.0.insert(after, upto);
+        }
+    }
+}
