@@ -44,6 +44,7 @@ use self::commit::{Committer, Writes};
 use self::forward::Forwarder;
 use self::ids::MessageIds;
 use self::people::comparing_cipher::ComparingCipher;
+use self::people::id_tenants::IdTenants;
 use self::people::id_types::IdTypes;
 use self::people::keys::PersonKeys;
 use self::releases::{Release, ReleaseGate, Releases};
@@ -81,7 +82,7 @@ impl Commands {
     pub(crate) async fn open(
         node: Arc<NodeContext>,
         (announcement, release): (Option<Announcement>, Release),
-        cipher: Option<Arc<dyn PersonCipher>>,
+        (cipher, person_ids_are_global): (Option<Arc<dyn PersonCipher>>, bool),
         stage_sends: StageSends,
     ) -> Result<Arc<Self>, Fault> {
         let sends = Arc::<SendCount>::default();
@@ -99,8 +100,12 @@ impl Commands {
         ));
         people::unknown_reads::count_here();
         let cipher = cipher.map(|it| ComparingCipher::around(it, &node));
-        let people =
-            Arc::new(PersonKeys { node: node.clone(), cipher, id_types: IdTypes::default() });
+        let people = Arc::new(PersonKeys {
+            node: node.clone(),
+            cipher,
+            id_types: IdTypes::default(),
+            id_tenants: (!person_ids_are_global).then(IdTenants::default),
+        });
         Ok(Arc::new(Self {
             clock: ClockCheck::new(node.clone()),
             streams: Arc::new(Streams::new(node.clone(), people.clone(), releases.clone())),

@@ -49,6 +49,8 @@ pub use node::call::{Asking, CallOptions, Client, Sending};
 pub use node::cluster_view::ClusterView;
 pub use node::health::Health;
 pub use node::modules::ModuleStatus;
+#[doc(hidden)]
+pub use node::route_keys::RouteKeys;
 pub use node::{Node, NodeHandle};
 pub use read::bridge::{EventSet, Inbox, MapError, Outbox};
 pub use read::events::{

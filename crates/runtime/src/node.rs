@@ -12,6 +12,7 @@ pub(crate) mod metrics;
 pub(crate) mod modules;
 pub(crate) mod peer_requests;
 pub(crate) mod remote_dispatch;
+pub(crate) mod route_keys;
 mod shutdown;
 mod subscribers;
 
@@ -37,6 +38,7 @@ pub use self::handle::NodeHandle;
 #[allow(deprecated, reason = "programs may still use the old name")]
 pub use self::handle::OwnNode;
 use self::metrics::Gauges;
+use self::route_keys::RouteRecords;
 use crate::base::context::{NodeContext, check_incarnation, not_reached};
 use crate::base::metrics::Metrics;
 use crate::base::status::NodeState;
@@ -85,6 +87,7 @@ pub(crate) struct NodeInner {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) gauges: Gauges,
     pub(crate) checks: Checks,
+    pub(crate) routes: RouteRecords,
     pub(crate) tasks: Mutex<Vec<Task>>,
     /// Set by the server of the node.
     pub(crate) endpoint: OnceLock<String>,

@@ -83,9 +83,19 @@ impl DataDir {
         Ok(data)
     }
 
+    /// The names in the subdirectory `part`, if there is one.
+    fn names(&self, part: &str) -> Result<Vec<String>, Fault> {
+        use io::ErrorKind::{NotADirectory, NotFound};
+        let dir = self.dir.join(part);
+        match self.files.list(&dir) {
+            Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(Vec::new()),
+            names => names.map_err(|error| unusable(&dir, &error)),
+        }
+    }
+
     fn check_empty(&self) -> Result<(), Fault> {
         for (part, extension) in PARTS.into_iter().chain([("log", ".log")]) {
-            let names = self.files.list(&self.dir.join(part)).unwrap_or_default();
+            let names = self.names(part)?;
             let is_data = |name: &&String| match name.strip_suffix(extension) {
                 // Programs keep their own log files in such a directory.
                 Some(stem) if part == "log" => stem.len() == 16,
@@ -137,16 +147,25 @@ impl DataDir {
     }
 
     /// The latest bookmark of a state up to `applied`. Without one, the node reads the whole tape.
-    pub(crate) fn bookmark(&self, applied: Option<LogIndex>) -> Option<Bookmark> {
-        let read = |path: &PathBuf| match read_whole(&*self.files, path, FileKind::Bookmark) {
-            Ok(found) => Bookmark::decode(found.filter(|(layout, _)| *layout == LAYOUT)?.1),
-            Err(error) => {
-                tracing::warn!(%error, "cannot read a bookmark; using an earlier one");
-                None
+    pub(crate) fn bookmark(&self, applied: Option<LogIndex>) -> Result<Option<Bookmark>, Fault> {
+        for path in self.bookmark_paths()?.iter().rev() {
+            match read_whole(&*self.files, path, FileKind::Bookmark) {
+                Ok(Some((LAYOUT, payload))) => {
+                    if let Some(found) =
+                        Bookmark::decode(payload).filter(|it| it.applied <= applied)
+                    {
+                        return Ok(Some(found));
+                    }
+                }
+                Ok(_) => {}
+                // The tape may be cut after the earlier ones.
+                Err(error) if error.is_temporary() => return Err(file_fault(error)),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot read a bookmark; using an earlier one")
+                }
             }
-        };
-        let paths = self.bookmark_paths();
-        paths.iter().rev().filter_map(read).find(|bookmark| bookmark.applied <= applied)
+        }
+        Ok(None)
     }
 
     pub(crate) async fn save_bookmark(&self, bookmark: &Bookmark) -> Result<(), Fault> {
@@ -155,7 +174,7 @@ impl DataDir {
         let payload = bookmark.encode();
         let written = write_whole(&*self.files, &path, FileKind::Bookmark, LAYOUT, &payload).await;
         written.map_err(file_fault)?;
-        for old in self.bookmark_paths().iter().rev().skip(BOOKMARKS_KEPT) {
+        for old in self.bookmark_paths().unwrap_or_default().iter().rev().skip(BOOKMARKS_KEPT) {
             // The next checkpoint tries again.
             let _ = self.files.remove(old);
         }
@@ -163,10 +182,13 @@ impl DataDir {
     }
 
     /// Oldest first.
-    fn bookmark_paths(&self) -> Vec<PathBuf> {
-        let dir = self.dir.join("bookmarks");
-        let names = self.files.list(&dir).unwrap_or_default();
-        names.iter().filter(|name| name.ends_with(BOOKMARK)).map(|name| dir.join(name)).collect()
+    fn bookmark_paths(&self) -> Result<Vec<PathBuf>, Fault> {
+        let (dir, names) = (self.dir.join("bookmarks"), self.names("bookmarks")?);
+        Ok(names
+            .iter()
+            .filter(|name| name.ends_with(BOOKMARK))
+            .map(|name| dir.join(name))
+            .collect())
     }
 }
 

@@ -77,7 +77,7 @@ impl TapeLog {
         dir: Option<DataDir>,
     ) -> Result<Self, Fault> {
         let (host, applied) = (&shared.host, applier.applied());
-        let saved = dir.as_ref().and_then(|dir| dir.bookmark(applied));
+        let saved = dir.as_ref().map_or(Ok(None), |dir| dir.bookmark(applied))?;
         let bookmark = saved.unwrap_or_else(|| Bookmark::start_of(shared.genesis()));
         shared.checkpointed.store(bookmark.compare_from.place, Ordering::Release);
         shared.transfers.lock().pieces = applier.pieces();

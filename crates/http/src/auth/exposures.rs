@@ -1,5 +1,5 @@
-//! The findings of a server with `Routes::principal` about requests that one with callers would have refused. The
-//! program may mean to serve them, so it is only told.
+//! The findings of a server whose program does its own authentication, mostly about requests that one with callers
+//! would have refused. The program may mean to serve them, so it is only told.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,6 +18,7 @@ pub(crate) enum Exposure {
     Events(Arc<str>),
     Key(&'static str),
     CrossSite(&'static str),
+    LostCookie,
 }
 
 impl Exposure {
@@ -46,6 +47,11 @@ impl Exposure {
                 );
                 Finding::new("command-cross-site", message).with("command", command)
             }
+            Self::LostCookie => Finding::new(
+                "cookie-lost",
+                "a layer has given a cookie a new value at the recheck of an open stream, and no client gets that \
+                 value; let the layer set no cookie for a request with the extension `Recheck`",
+            ),
         }
     }
 }

@@ -10,15 +10,17 @@ use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HOST, UPGRADE};
 use axum::http::request::Parts;
-use axum::http::{Method, StatusCode};
+use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
 use catga_core::CatchPanic;
-use catga_host::{Host, timeout};
+use catga_host::timeout;
 use futures_util::StreamExt;
 use parking_lot::Mutex;
 use tower::ServiceExt;
 
-use super::access::RECHECK_INTERVAL;
+use super::access::{Access, RECHECK_INTERVAL};
+use super::cookies;
+use super::exposures::Exposure;
 use super::layer_probe::{REACHED, STRANGER};
 use super::principal::PrincipalReader;
 use crate::response::sse;
@@ -32,7 +34,8 @@ const WAIT: Duration = Duration::from_secs(5);
 /// An extension of the requests by which the server asks the [layers](crate::Routes::layer) whether an open stream may
 /// go on. They reach no handler, and no client can set it.
 ///
-/// A layer that counts requests can let them pass. A layer must not rotate a cookie for them.
+/// A layer that counts requests can let them pass. A cookie that a layer rotates for them is the finding
+/// `cookie-lost`.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Recheck;
@@ -40,7 +43,7 @@ pub struct Recheck;
 /// The layers of a server, with no handler behind them.
 pub(crate) struct LayerRecheck {
     layers: Router,
-    host: Arc<dyn Host>,
+    access: Arc<Access>,
     principal: Option<PrincipalReader>,
 }
 
@@ -64,6 +67,8 @@ struct State {
     is_single_use: bool,
     /// That repetition as the layers passed it on.
     repeated: Option<Arc<Parts>>,
+    /// True once a repetition has got a new value for a cookie.
+    has_rotated: bool,
     has_ended: bool,
 }
 
@@ -81,7 +86,7 @@ enum Verdict {
 impl LayerRecheck {
     /// `layered` puts the layers around a router.
     pub(crate) fn new(
-        host: Arc<dyn Host>,
+        access: Arc<Access>,
         principal: Option<PrincipalReader>,
         layered: impl Fn(Router) -> Router,
     ) -> Arc<Self> {
@@ -92,7 +97,7 @@ impl LayerRecheck {
             (REACHED, [(CACHE_CONTROL, "no-store")])
         };
         // A fallback keeps the matched path and the parameters that the request has.
-        Arc::new(Self { layers: layered(Router::new().fallback(reached)), host, principal })
+        Arc::new(Self { layers: layered(Router::new().fallback(reached)), access, principal })
     }
 
     /// Adds an admission to a request whose response may last: a stream, a long poll or a WebSocket.
@@ -105,7 +110,7 @@ impl LayerRecheck {
         if !may_last {
             return (request, None);
         }
-        let ((mut parts, body), now) = (request.into_parts(), self.host.now());
+        let ((mut parts, body), now) = (request.into_parts(), self.access.host.now());
         let state = Mutex::new(State { asked_at: now, passed_at: now, ..State::default() });
         let admission =
             Arc::new(Admission { server: self, request: detached(parts.clone()), state });
@@ -113,21 +118,24 @@ impl LayerRecheck {
         (Request::from_parts(parts, body), Some(admission))
     }
 
-    async fn ask(&self, mut request: Parts) -> Verdict {
+    /// Also returns the headers of the response.
+    async fn ask(&self, mut request: Parts) -> (Verdict, HeaderMap) {
         let reached = Reached::default();
         request.extensions.insert(Recheck);
         request.extensions.insert(reached.clone());
         let call = self.layers.clone().oneshot(Request::from_parts(request, Body::empty()));
-        let Ok(Ok(Ok(response))) = timeout(&*self.host, WAIT, CatchPanic::new(call)).await else {
-            return Verdict::Undecided;
+        let Ok(Ok(Ok(response))) = timeout(&*self.access.host, WAIT, CatchPanic::new(call)).await
+        else {
+            return (Verdict::Undecided, HeaderMap::new());
         };
         let passed = reached.0.lock().take();
-        match response.status() {
+        let verdict = match response.status() {
             status if passed.is_some() || status == REACHED => Verdict::Passed(passed),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT => Verdict::Undecided,
             status if status.is_server_error() => Verdict::Undecided,
             _ => Verdict::Refused,
-        }
+        };
+        (verdict, response.into_parts().0.headers)
     }
 }
 
@@ -173,7 +181,7 @@ impl Admission {
         let has_events =
             media_type.is_some_and(|it| it.as_bytes().starts_with(sse::MEDIA_TYPE.as_bytes()));
         if has_events || response.status() == StatusCode::SWITCHING_PROTOCOLS {
-            match self.server.ask(self.request.clone()).await {
+            match self.repeat().await {
                 Verdict::Passed(request) => self.state.lock().repeated = request,
                 Verdict::Refused => self.state.lock().is_single_use = true,
                 Verdict::Undecided => {}
@@ -191,7 +199,7 @@ impl Admission {
     }
 
     async fn holds(&self) -> bool {
-        let now = self.server.host.now();
+        let now = self.server.access.host.now();
         let is_due = {
             let state = self.state.lock();
             let lease =
@@ -205,11 +213,30 @@ impl Admission {
         !self.state.lock().has_ended
     }
 
+    /// Sends the request through the layers again, and reports it if that costs the client a cookie.
+    async fn repeat(&self) -> Verdict {
+        let (verdict, headers) = self.server.ask(self.request.clone()).await;
+        let rotated = cookies::rotated(&self.request.headers, &headers);
+        if matches!(verdict, Verdict::Passed(_))
+            && !rotated.is_empty()
+            && !std::mem::replace(&mut self.state.lock().has_rotated, true)
+        {
+            // A cookie that anyone gets begins a session. It may replace one that has expired, or was made up.
+            let (stranger, fresh) = self.server.ask(self.as_stranger()).await;
+            if !matches!(stranger, Verdict::Undecided)
+                && rotated.iter().any(|name| cookies::set_by(&fresh).all(|it| it.0 != *name))
+            {
+                self.server.access.report(Exposure::LostCookie);
+            }
+        }
+        verdict
+    }
+
     async fn renew(&self, now: Duration) {
-        let verdict = self.server.ask(self.request.clone()).await;
+        let verdict = self.repeat().await;
         let mut refuses_strangers = self.state.lock().refuses_strangers;
         if refuses_strangers.is_none() && !matches!(verdict, Verdict::Refused) {
-            refuses_strangers = match self.server.ask(self.as_stranger()).await {
+            refuses_strangers = match self.server.ask(self.as_stranger()).await.0 {
                 Verdict::Refused => Some(true),
                 // The layers are overloaded, so the stranger is tried again.
                 Verdict::Undecided if matches!(verdict, Verdict::Undecided) => None,

@@ -34,6 +34,7 @@ use crate::{RoutesError, admin};
 /// The state shared by the routes of one server.
 pub(crate) struct Assembly {
     pub(crate) node: Node,
+    pub(crate) title: String,
     pub(crate) observer: Arc<Observer>,
     pub(crate) access: Arc<Access>,
     pub(crate) settings: RouteSettings,
@@ -79,7 +80,8 @@ impl Routes {
         let document = self.describe(&node, &access, faults)?;
         let observer = Observer::new(node.clone());
         let within = if has_layers { observer.deferring() } else { observer.clone() };
-        Assembly { node, observer: within, access, settings, streams: OnceCell::new() }
+        let title = self.title.clone();
+        Assembly { node, title, observer: within, access, settings, streams: OnceCell::new() }
             .apps(self, document, &observer)
     }
 
@@ -178,8 +180,7 @@ impl Assembly {
             let layered = |router: Router| {
                 layers.iter().fold(router.with_state(()), |router, layer| layer(router))
             };
-            let recheck =
-                LayerRecheck::new(node.host().clone(), settings.principal.clone(), layered);
+            let recheck = LayerRecheck::new(access.clone(), settings.principal.clone(), layered);
             regular = layered(regular)
                 .layer(from_fn_with_state((outer.clone(), recheck), observe_layers));
             probe = (!access.knows_callers).then(|| LayerProbe::new(paths, layered));

@@ -16,6 +16,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use catga_core::{Answer, CatchPanic, Decryption, Failure, Fault, FaultCode, Outcome, Report};
+use catga_runtime::RouteKeys;
 
 pub(crate) use self::stream_check::{Doubt, ReplyCheck, StreamCheck};
 use crate::auth::access::{AccessError, AdmittedClient, CallerFields, Guard, may_be_forged};
@@ -39,6 +40,7 @@ use crate::response::streams::StreamLimiter;
 use crate::routes::Assembly;
 use crate::routes::fields::Fields;
 use crate::routes::operation::Operation;
+use crate::routes::route_path::without_names;
 use crate::server::observer::{Observer, RouteMetrics};
 
 /// Derives the `Location` of what a command created from its reply.
@@ -60,6 +62,8 @@ pub(crate) struct Endpoint<M: catga_core::Request> {
     caller_fields: CallerFields,
     is_paged: bool,
     key_retention: Option<Duration>,
+    /// Set for a command.
+    keys: Option<RouteKeys>,
     /// Set if the query is live.
     streams: Option<Arc<StreamLimiter>>,
     /// Set if the handler is a saga.
@@ -105,7 +109,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         created: Option<Location<M>>,
         assembly: &Assembly,
     ) -> Self {
-        let Assembly { observer, access, settings, .. } = assembly;
+        let Assembly { node, title, observer, access, settings, .. } = assembly;
         let Operation { method, path, policy, .. } = operation;
         let usual = if created.is_some() { StatusCode::CREATED } else { StatusCode::OK };
         let guard = || Guard::new(access, policy.audience()).needing(M::NAME, &policy.grants);
@@ -122,6 +126,9 @@ impl<M: catga_core::Request> Endpoint<M> {
             caller_fields: policy.fields.clone(),
             is_paged: operation.is_paged,
             key_retention: operation.key_retention,
+            keys: operation.is_command.then(|| {
+                RouteKeys::new(node, &format!("{title}\n{method} {}", without_names(path)), M::NAME)
+            }),
             streams: operation.is_live.then(|| assembly.streams()),
             saga: operation.answer_path.clone().map(|path| AnswerRoute {
                 metrics: observer.route(&Method::GET, &path, StatusCode::ACCEPTED),
@@ -191,6 +198,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         report: &mut Option<Report>,
     ) -> Result<Response, CallError<M::Error>> {
         let admitted = self.admit(&self.guard, parts, headers).await?;
+        let keys = self.keys.as_ref().filter(|_| headers.has_key());
         if self.saga.is_some() {
             headers.allow_async();
             headers.generate_saga_key().map_err(CallError::Fault)?;
@@ -210,6 +218,9 @@ impl<M: catga_core::Request> Endpoint<M> {
         let invalid = std::mem::take(&mut headers.invalid);
         let message = self.message::<D>(parts, &body, &admitted, invalid).await?;
         headers.set_key_retention(self.key_retention);
+        if let Some(keys) = keys {
+            keys.admit(headers.context()).await.map_err(CallError::Fault)?;
+        }
         let is_named = headers.context().principal.is_some();
         let replied = if self.has_guests() && !is_named && headers.has_key() {
             Box::pin(self.call_as_guest::<D>(message, headers)).await.map_err(CallError::Fault)?
@@ -220,8 +231,14 @@ impl<M: catga_core::Request> Endpoint<M> {
             self.guard.access.report(Exposure::CrossSite(M::NAME));
         }
         *report = replied.report;
+        let is_running = saga::fault_code(&replied.answer) == Some(FaultCode::SagaRunning);
+        if let Some(keys) = keys
+            && replied.report.is_some_and(|it| is_running || it.position.is_some())
+        {
+            keys.note(headers.context()).await;
+        }
         if let (Some(route), Some(report)) = (&self.saga, report)
-            && saga::fault_code(&replied.answer) == Some(FaultCode::SagaRunning)
+            && is_running
         {
             let generated = || node.sagas().key_of_call(report.message_id).into();
             let key = headers.context().key.clone().unwrap_or_else(generated);

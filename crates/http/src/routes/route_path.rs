@@ -113,9 +113,21 @@ pub(crate) fn path_params(path: &str) -> impl Iterator<Item = &str> {
     })
 }
 
+/// The path without the names of its parameters, which no client sees. Its hash is stored.
+pub(crate) fn without_names(path: &str) -> String {
+    path_params(path).fold(path.to_owned(), |path, name| {
+        path.replace(&format!("{{{name}}}"), "{}").replace(&format!("{{*{name}}}"), "{*}")
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_route_stays_the_same_if_its_parameters_are_renamed() {
+        assert_eq!(without_names("/id/{id}/{*rest}"), "/id/{}/{*}");
+    }
 
     #[test]
     fn path_params_may_be_wildcards() {

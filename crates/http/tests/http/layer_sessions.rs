@@ -246,3 +246,19 @@ async fn one_failed_lookup_does_not_make_a_session_a_ticket() {
     assert!(site.delivers(&mut stream, 0, 60).await);
     assert!(!site.delivers(&mut stream, 1, 60).await);
 }
+
+#[tokio::test]
+async fn a_cookie_that_a_recheck_rotates_is_a_finding() {
+    for (cookie, stranger, is_lost) in
+        [("s=2", 401, true), ("s=2", 1, false), ("s=1; Max-Age=9", 401, false), ("s=", 401, false)]
+    {
+        let rotate = from_fn(move |request: Request, next: Next| async move {
+            ([("set-cookie", cookie)], next.run(request).await)
+        });
+        let site = Site::start(Routes::new("News").layer(rotate), stranger).await;
+        let mut stream = site.open("/news", STREAM).await;
+        assert!(site.delivers(&mut stream, 0, 5).await);
+        let is_reported = site.node.health().findings.iter().any(|it| it.code == "cookie-lost");
+        assert_eq!(is_reported, is_lost, "{cookie} {stranger}");
+    }
+}

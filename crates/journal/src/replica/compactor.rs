@@ -27,6 +27,9 @@ const SEGMENTS_PER_ROUND: usize = 2;
 /// The pause between two rounds while former files remain, or a request cannot be carried out yet.
 const ROUND_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The time between two checks of the archive directory while nothing is compacted.
+const ARCHIVE_INTERVAL: Duration = Duration::from_mins(10);
+
 /// The pauses after failures. The first is short, since peers soon repair a corrupt segment.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(300));
 
@@ -36,12 +39,12 @@ const PAGE: usize = 1000;
 pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<ReplicaShared>) {
     let Ok(disk) = disk(&shared) else { return };
     let requests = shared.record_watches.add(REQUESTS);
-    let mut is_archive_checked = disk.archived.is_none();
+    let mut is_archive_checked = false;
     let mut failures = 0_u32;
     while shared.check_running().is_ok() {
         let round = async {
-            if !is_archive_checked {
-                check_archive(&shared).await?;
+            if disk.archived.is_some() {
+                check_archive(&shared, !is_archive_checked).await?;
                 is_archive_checked = true;
             }
             round(&log, &shared, disk).await
@@ -50,6 +53,9 @@ pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<ReplicaShared>) {
         disk.compactor.set_fault(round.as_ref().err().cloned());
         failures = if round.is_err() { failures.saturating_add(1) } else { 0 };
         match round {
+            Ok(Round::Done) if disk.archived.is_some() => {
+                _ = timeout(&*disk.host, ARCHIVE_INTERVAL, requests.changed()).await;
+            }
             Ok(Round::Done) => requests.changed().await,
             Ok(Round::Rewrote) => {}
             Ok(Round::Waits) => _ = timeout(&*disk.host, ROUND_INTERVAL, requests.changed()).await,
@@ -61,12 +67,17 @@ pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<ReplicaShared>) {
     }
 }
 
-/// Detects an unusable archive directory at startup instead of years later at the first compaction.
-async fn check_archive(shared: &Arc<ReplicaShared>) -> Result<(), Fault> {
-    behind(shared, "archive-check", |shared, disk| {
-        Box::pin(async {
+/// Detects an emptied archive directory. The first check also detects an unwritable one, at startup instead of years
+/// later at the first compaction.
+async fn check_archive(shared: &Arc<ReplicaShared>, is_first: bool) -> Result<(), Fault> {
+    behind(shared, "archive-check", move |shared, disk| {
+        Box::pin(async move {
             let Some(archived) = &disk.archived else { return Ok(()) };
-            archived.check(shared.node.as_str()).await.map_err(storage_fault)
+            archived.check_not_emptied(&disk.options.dir)?;
+            if is_first {
+                archived.check(shared.node.as_str()).await.map_err(storage_fault)?;
+            }
+            Ok(())
         })
     })
     .await

@@ -10,6 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::compactor_status::CompactorStatus;
+use super::history_scrub::HistoryScrub;
 use super::index_repair::IndexRepair;
 use super::leftover_callers::LeftoverCallers;
 use super::state::ReplicaState;
@@ -55,6 +56,7 @@ pub(super) struct ReplicaDisk {
     /// Set to stop the background work.
     pub(super) is_closing: AtomicBool,
     pub(super) compactor: CompactorStatus,
+    pub(super) scrub: HistoryScrub,
     pub(super) leftover_callers: LeftoverCallers,
     pub(super) index_repair: IndexRepair,
     pub(super) summaries: Summaries,
@@ -138,6 +140,7 @@ pub(super) async fn open(
         maintenance: tokio::sync::RwLock::default(),
         is_closing: AtomicBool::new(false),
         compactor: CompactorStatus::default(),
+        scrub: HistoryScrub::default(),
         leftover_callers: LeftoverCallers::default(),
         index_repair: IndexRepair::default(),
         archived: options.archive.as_ref().map(|dir| ArchivedSegments::new(host.files(), dir)),

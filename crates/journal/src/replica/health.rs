@@ -9,7 +9,8 @@ pub(super) fn degraded(shared: &ReplicaShared, of_log: Option<String>) -> Option
         Some(fault) => Some(format!("the journal has stopped: {fault}")),
         None => of_log.or_else(|| index_repair::degraded(shared)).or_else(|| of_upkeep(shared)),
     };
-    let removals = shared.disk.as_ref().and_then(|disk| disk.checkpoints.removals.degraded());
+    let removals =
+        shared.disk.as_ref().and_then(|disk| disk.checkpoints.removals.degraded(&*disk.host));
     let reasons = [first, history_scrub::degraded(shared), removals].into_iter().flatten();
     reasons.reduce(|all, next| format!("{all}; {next}"))
 }

@@ -3,10 +3,12 @@
 //! A failed read only reports a segment: the disk may have failed once, or a compaction may have removed the file. The
 //! replica is degraded once the scrub cannot read the current file either.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Fault;
+use catga_core::{Fault, payload_hash};
+use parking_lot::Mutex;
 
 use super::background::behind;
 use super::pieces::disk;
@@ -15,11 +17,28 @@ use super::shared::{ReplicaShared, durable_state};
 /// The pause between two passes. A replica that others repair makes none, to find corruption while a copy is intact.
 const PASS_INTERVAL: Duration = Duration::from_hours(1);
 
+/// The number of failed reads in a row after which a file that may be intact degrades the replica.
+const LASTING: u32 = 3;
+
+/// The state of the scrub that other parts of the replica need.
+#[derive(Debug, Default)]
+pub(super) struct HistoryScrub {
+    /// Replaces the interval in the options.
+    pub(super) interval: Mutex<Option<Duration>>,
+    /// The segments that may be intact and cannot be read, by first offset: the failures in a row, and the last error.
+    unread: Mutex<BTreeMap<u64, (u32, String)>>,
+}
+
 /// Why the history degrades the replica, if it does.
 pub(super) fn degraded(shared: &ReplicaShared) -> Option<String> {
     let disk = shared.disk.as_ref()?;
     let errors = disk.checkpoints.corrupt_segments().confirmed();
-    let (error, advice) = (errors.first()?, disk.options.corruption_advice);
+    let Some(error) = errors.first() else {
+        let unread = disk.scrub.unread.lock();
+        let (_, error) = unread.values().find(|(count, _)| *count >= LASTING)?;
+        return Some(format!("cannot read the history: {error}"));
+    };
+    let advice = disk.options.corruption_advice;
     Some(match errors.len() {
         1 => format!("the history is corrupt: {error}; {advice}"),
         files => format!("the history is corrupt in {files} files, the first: {error}; {advice}"),
@@ -29,10 +48,14 @@ pub(super) fn degraded(shared: &ReplicaShared) -> Option<String> {
 /// Each step verifies one of the reported segments, and the next segment of the pass.
 pub(super) async fn run(shared: Arc<ReplicaShared>) {
     let Ok(disk) = disk(&shared) else { return };
-    let (mut scrubbed, mut rechecked, mut next_pass) = (0, 0, Duration::ZERO);
+    let (mut rechecked, mut next_pass) = (0, Duration::ZERO);
+    let mut scrubbed = beginning(&shared, disk.host.wall_ms()).unwrap_or(0);
+    let mut is_partial = scrubbed > 0;
     loop {
-        disk.host.sleep(disk.options.scrub_interval).await;
-        let reported = disk.checkpoints.corrupt_segments().segments();
+        let interval = disk.scrub.interval.lock().unwrap_or(disk.options.scrub_interval);
+        disk.host.sleep(interval).await;
+        let mut reported = disk.checkpoints.corrupt_segments().segments();
+        reported.extend(disk.scrub.unread.lock().keys());
         if let Some(&first) = reported.range(rechecked + 1..).next().or(reported.first()) {
             rechecked = first;
             verify_behind(&shared, first).await;
@@ -47,11 +70,20 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
         scrubbed = next.unwrap_or(0);
         match next {
             Some(first) => verify_behind(&shared, first).await,
+            None if is_partial => is_partial = false,
             // A pass over the index follows.
             None if disk.options.repaired => index_doubts.notify_one(),
             None => next_pass = disk.host.now() + PASS_INTERVAL,
         }
     }
+}
+
+/// The offset after which the first pass begins. It differs for each start, or a node that often restarts would verify
+/// only its oldest segments.
+fn beginning(shared: &ReplicaShared, wall_ms: u64) -> Option<u64> {
+    let archive = durable_state(shared).ok()?.archive;
+    let offset = payload_hash(&wall_ms.to_le_bytes()).checked_rem(archive.last().0)?;
+    archive.first_after(offset).map(|_| offset)
 }
 
 async fn verify_behind(shared: &Arc<ReplicaShared>, first: u64) {
@@ -70,6 +102,8 @@ fn verify(shared: &ReplicaShared, first: u64) -> Result<(), Fault> {
         // A compaction has replaced the file.
         return Ok(());
     }
+    let mut unread = disk(shared)?.scrub.unread.lock();
+    let failures = unread.remove(&first).map_or(1, |(before, _)| before.saturating_add(1));
     match read {
         Err(error) if error.is_loss() => {
             corrupt.report(first, &error);
@@ -77,6 +111,7 @@ fn verify(shared: &ReplicaShared, first: u64) -> Result<(), Fault> {
         }
         Err(error) => {
             tracing::warn!(node = %shared.node, %error, "cannot verify a history segment");
+            unread.insert(first, (failures, error.to_string()));
         }
         // Only the repair withdraws the report, since it also reopens the archive.
         Ok(()) if archive.is_repaired() => corrupt.confirm(first, None),

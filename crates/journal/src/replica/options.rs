@@ -101,6 +101,7 @@ impl DiskOptions {
             pace: CheckpointPace::default(),
             segment_bytes,
             repaired: false,
+            // Files have 64 MiB, so half a terabyte takes a day.
             scrub_interval: Duration::from_secs(10),
             corruption_advice: "restore this node from a backup",
             cluster: String::new(),

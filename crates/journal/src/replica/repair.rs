@@ -1,6 +1,7 @@
 //! Repairs corrupt history segments with the copies of other nodes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_core::Fault;
 use catga_host::BoxFuture;
@@ -25,6 +26,14 @@ impl Repairable for ReplicaChunks {
 
     fn scrub(&self, after: u64) -> Option<u64> {
         durable_state(&*self.shared().ok()?).ok()?.archive.scrub(after)
+    }
+
+    fn set_scrub_interval(&self, interval: Duration) {
+        if let Ok(shared) = self.shared()
+            && let Some(disk) = &shared.disk
+        {
+            *disk.scrub.interval.lock() = Some(interval);
+        }
     }
 
     fn damaged(&self) -> Vec<HistorySegment> {

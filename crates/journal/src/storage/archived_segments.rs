@@ -1,9 +1,11 @@
 //! The directory to which segments are copied before a compaction rewrites them.
 
+use std::cmp::Reverse;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use catga_core::{Fault, Position, payload_hash};
+use catga_core::{Fault, FaultCode, Position, payload_hash};
 use catga_host::{Files, Open};
 
 use crate::storage::archive::{SealedSegment, read_segment};
@@ -74,14 +76,17 @@ impl ArchivedSegments {
     /// # Errors
     /// When a file cannot be read, or is corrupt. The effects before the error are correct.
     pub fn effects(&self, mut each: impl FnMut(DumpedEffect) -> bool) -> Result<(), Fault> {
-        let mut names = self.names().map_err(storage_fault)?;
+        let mut names = Vec::new();
+        for name in self.names().map_err(storage_fault)? {
+            match self.open(&name.path(&self.dir)).and_then(|file| file.len()) {
+                Err(error) if !error.is_corruption() => return Err(storage_fault(error)),
+                length => names.push((name, length.ok())),
+            }
+        }
         // Of two generations of a segment, the larger one has all events of the other.
-        let length = |name: &ArchivedName| self.open(&name.path(&self.dir))?.len();
-        names.sort_by_cached_key(|name| {
-            (name.incarnation, name.first, std::cmp::Reverse(length(name).ok()))
-        });
-        names.dedup_by_key(|name| (name.incarnation, name.first));
-        for name in names {
+        names.sort_by_key(|(name, length)| (name.incarnation, name.first, Reverse(*length)));
+        names.dedup_by_key(|(name, _)| (name.incarnation, name.first));
+        for (name, _) in names {
             if !self.read(name, &name.path(&self.dir), &mut each).map_err(storage_fault)? {
                 break;
             }
@@ -100,6 +105,33 @@ impl ArchivedSegments {
         match self.names() {
             Ok(names) => names.into_iter().map(report).collect(),
             Err(error) => vec![FileReport::new(self.dir.clone(), Err(error))],
+        }
+    }
+
+    /// Fails if the directory has had segments and has none, as when its volume is not mounted. An empty file in
+    /// `replica_dir` notes that it has had some.
+    pub(crate) fn check_not_emptied(&self, replica_dir: &Path) -> Result<(), Fault> {
+        let is_empty = match self.names() {
+            Err(error) if error.is_not_found() => true,
+            names => names.map_err(storage_fault)?.is_empty(),
+        };
+        let hash = payload_hash(self.dir.as_os_str().as_encoded_bytes());
+        let note = replica_dir.join(format!("{hash:016x}.archive-used"));
+        match self.files.open(&note, if is_empty { Open::Read } else { Open::Create }) {
+            Ok(_) if is_empty => {
+                let (dir, note) = (self.dir.display(), note.display());
+                let message = format!(
+                    "the archive {dir} has lost all its segments; mount its volume, or delete {note} if you have \
+                     moved them away"
+                );
+                Err(Fault::new(FaultCode::Unreadable, message))
+            }
+            Err(error)
+                if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::AlreadyExists) =>
+            {
+                Err(storage_fault(SegmentError::io(&note, error)))
+            }
+            _ => Ok(()),
         }
     }
 

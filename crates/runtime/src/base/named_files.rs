@@ -3,6 +3,7 @@ pub(crate) mod damage;
 
 use std::fmt::Write as _;
 use std::io;
+use std::io::ErrorKind::{NotADirectory, NotFound, UnexpectedEof};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -44,10 +45,13 @@ pub(crate) enum ReadError {
 impl ReadError {
     /// True if the file may be intact, since the operating system has failed to read it.
     pub(crate) fn may_pass(&self) -> bool {
-        use std::io::ErrorKind::{NotFound, UnexpectedEof};
-        let Self::File(SegmentError::Io { source, .. }) = self else { return false };
-        !matches!(source.kind(), NotFound | UnexpectedEof)
+        matches!(self, Self::File(error) if may_pass(error))
     }
+}
+
+/// As [`ReadError::may_pass`].
+pub(crate) fn may_pass(error: &SegmentError) -> bool {
+    matches!(error, SegmentError::Io { source, .. } if !matches!(source.kind(), NotFound | NotADirectory | UnexpectedEof))
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -84,9 +88,16 @@ impl NamedFiles {
     }
 
     /// All files of the directory, also unfinished ones. Blocks.
-    pub(crate) fn paths(&self) -> Vec<PathBuf> {
-        let names = self.files.list(&self.dir).unwrap_or_default();
-        names.into_iter().map(|name| self.dir.join(name)).collect()
+    pub(crate) fn paths(&self) -> Result<Vec<PathBuf>, SegmentError> {
+        Ok(self.names()?.into_iter().map(|name| self.dir.join(name)).collect())
+    }
+
+    /// Empty if the directory is missing. Blocks.
+    fn names(&self) -> Result<Vec<String>, SegmentError> {
+        match self.files.list(&self.dir) {
+            Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(Vec::new()),
+            names => names.map_err(|source| SegmentError::Io { path: self.dir.clone(), source }),
+        }
     }
 
     /// Creates the directory if it is missing. Called before each new file, since the directory may have
@@ -97,11 +108,11 @@ impl NamedFiles {
     }
 
     /// Lists the files that belong to none of `names`. Blocks.
-    pub(crate) fn others(&self, names: &[&str]) -> Vec<String> {
+    pub(crate) fn others(&self, names: &[&str]) -> Result<Vec<String>, SegmentError> {
         let known: Vec<_> = names.iter().map(|name| file_name(name, self.extension)).collect();
-        let mut found = self.files.list(&self.dir).unwrap_or_default();
+        let mut found = self.names()?;
         found.retain(|file| file.ends_with(self.extension) && !known.contains(file));
-        found
+        Ok(found)
     }
 }
 

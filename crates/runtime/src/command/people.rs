@@ -1,6 +1,7 @@
 //! The people whose data is encrypted: their keys in the journal, decryption and erasure.
 
 pub(super) mod comparing_cipher;
+pub(super) mod id_tenants;
 pub(super) mod id_types;
 pub(crate) mod keys;
 pub(super) mod unknown_reads;

@@ -107,13 +107,15 @@ impl Streams {
     }
 
     /// Drops the cached state and the snapshot of `stream`, unless they have at least `version`.
-    pub(crate) fn forget_states_before(&self, stream: &StreamName, version: u64) {
+    pub(crate) fn forget_states_before(
+        &self,
+        stream: &StreamName,
+        version: u64,
+    ) -> Result<(), Fault> {
         if self.aggregates.get(stream).is_some_and(|state| state.version < version) {
             self.aggregates.remove(stream);
         }
-        if let Some(snapshots) = self.snapshots.get() {
-            snapshots.remove_before(stream, version);
-        }
+        self.snapshots.get().map_or(Ok(()), |snapshots| snapshots.remove_before(stream, version))
     }
 
     /// Fails if `stream` has ended.

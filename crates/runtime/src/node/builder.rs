@@ -42,6 +42,7 @@ struct Options {
     signals: Option<StopSignals>,
     tables: Option<Arc<dyn TableBackend>>,
     person_cipher: Option<Arc<dyn PersonCipher>>,
+    person_ids_are_global: bool,
     schedules: Vec<Schedule>,
     change: Option<overrides::Override>,
     is_balanced: bool,
@@ -138,6 +139,14 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[must_use]
     pub fn personal_data(mut self, cipher: impl PersonCipher) -> Self {
         self.options.person_cipher = Some(Arc::new(cipher));
+        self
+    }
+
+    /// Declares that an id of `Tx::person` is the same person in all tenants. Without it, an id that two tenants use is
+    /// the finding `person-id-shared`, unless it has a UUID.
+    #[must_use]
+    pub fn person_ids_are_global(mut self) -> Self {
+        self.options.person_ids_are_global = true;
         self
     }
 

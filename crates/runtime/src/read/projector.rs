@@ -179,12 +179,11 @@ impl Projector {
         if let Some(checkpointer) = self.checkpointer.get() {
             while let Some(wait) = checkpointer.wait(host.now()) {
                 let more = journal.applied().reach(offset);
-                if !wait.is_zero()
-                    && let Ok(is_open) = timeout(&**host, wait, more).await
-                {
+                if wait.is_zero() {
+                    checkpointer.save(host).await;
+                } else if let Ok(is_open) = timeout(&**host, wait, more).await {
                     return is_open;
                 }
-                checkpointer.save(host).await;
             }
         }
         journal.applied().reach(offset).await

@@ -68,6 +68,7 @@ use std::time::Duration;
 
 use catga_core::{Each, Event, Layer, Offset, OnFailure, RecordedEvent, StartFrom, Subscriber};
 use catga_host::{Host, Task, timeout};
+use catga_journal::segment::SegmentError;
 use catga_journal::{Journal, Watermark};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -283,12 +284,13 @@ impl Subscriptions {
         host: &Arc<dyn Host>,
         store: &CursorStore,
         (journal, now): (&Arc<dyn Journal>, Offset),
-    ) {
+    ) -> Result<(), SegmentError> {
         let node_subscribers =
             self.all.iter().filter(|subscription| !subscription.is_cluster_wide());
         let names: Vec<_> = node_subscribers.clone().map(|it| it.name).collect();
-        self.ownerless_files = Some(Arc::new(OwnerlessFiles::find(store, &names)));
-        self.cursors = NodeCursors::open(node_subscribers, host, store, (journal, now)).await;
+        self.ownerless_files = Some(Arc::new(OwnerlessFiles::find(store, &names)?));
+        self.cursors = NodeCursors::open(node_subscribers, host, store, (journal, now)).await?;
+        Ok(())
     }
 
     /// Spawns the tasks that deliver events, with the journal at `now`.

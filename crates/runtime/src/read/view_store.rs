@@ -59,9 +59,9 @@ impl ViewStore {
     }
 
     /// The [stamp](crate::base::stamp::stamp) in the last checkpoint; none if an earlier release has written it. Blocks.
-    pub(crate) fn read_stamp(&self, key: &CheckpointKey) -> Option<u64> {
+    pub(crate) fn read_stamp(&self, key: &CheckpointKey) -> Result<Option<u64>, ReadError> {
         let file = SegmentReader::open(&*self.0.files, &self.path(key.projection), FileKind::View);
-        Some(file.ok()?.head().note).filter(|stamp| *stamp != 0)
+        Ok(Some(file?.head().note).filter(|stamp| *stamp != 0))
     }
 
     /// Stores the first checkpoint of a view that was folded from the first event. A crash leaves no checkpoint with
@@ -155,9 +155,9 @@ impl ViewStore {
         self.path(key.projection).with_extension("view-proof")
     }
 
-    /// Lists the checkpoints of all but these projections. Blocks.
+    /// Lists the checkpoints of all but these projections, for the log. Blocks.
     pub(crate) fn others(&self, projections: &[&str]) -> Vec<String> {
-        self.0.others(projections)
+        self.0.others(projections).unwrap_or_default()
     }
 
     /// The directory for the snapshots of aggregates, within that of the checkpoints.

@@ -14,6 +14,9 @@ use crate::command::commit::InternalEffect;
 /// The time before the first pass over the history, and between two checks of the leadership.
 const FIRST_PASS: Duration = Duration::from_secs(60);
 
+/// The same in the first minute of a node that starts with forgotten events, since it may never run for longer.
+const EARLY_PASS: Duration = Duration::from_secs(5);
+
 /// The pause after a segment was sampled, and after its compaction was requested. They bound the load on the disks.
 const SAMPLE_PAUSE: Duration = Duration::from_millis(100);
 const REQUEST_PAUSE: Duration = Duration::from_secs(1);
@@ -29,8 +32,11 @@ impl Compactions {
     pub(crate) async fn run(self) {
         // The cursor survives leader changes, so that a leader with short terms reaches all segments.
         let (mut after, mut has_requested) = (Offset::ZERO, false);
+        let (host, began) = (&self.0.node.host, self.0.node.host.now());
+        let has_forgotten = self.0.node.journal.forgotten_upto() > Offset::ZERO;
         loop {
-            self.0.node.host.sleep(self.pause(FIRST_PASS)).await;
+            let is_early = has_forgotten && host.now() < began + FIRST_PASS;
+            host.sleep(self.pause(if is_early { EARLY_PASS } else { FIRST_PASS })).await;
             let work = self.0.node.supervisor.work(WorkKind::Task, "compaction");
             while self.0.node.leads() {
                 let planned = self.0.node.journal.plan_compaction(after).await;
@@ -49,7 +55,7 @@ impl Compactions {
                     }
                     Err(fault) => work.failed(&fault),
                 };
-                self.0.node.host.sleep(pause).await;
+                host.sleep(pause).await;
             }
         }
     }

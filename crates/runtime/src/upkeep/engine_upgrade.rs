@@ -3,11 +3,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, Timestamp};
+use catga_core::{Context, Fault, FaultCode, Timestamp};
 use catga_engine::{Directive, Verdict};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{EngineVersions, RestorePoint};
 
+use crate::base::named_files::may_pass;
 use crate::command::Commands;
 use crate::command::commit::InternalEffect;
 use crate::{MemberState, MemberStatus};
@@ -53,19 +54,25 @@ impl EngineUpgrade {
 
     /// Closes the sessions of the backup's nodes, if this is the first start after a restore into `dir`. On servers
     /// they would count as members, although none of them can return with its data.
-    pub(crate) async fn close_restored_sessions(&self, dir: Option<&Path>) {
+    pub(crate) async fn close_restored_sessions(&self, dir: Option<&Path>) -> Result<(), Fault> {
         let node = &self.0.node;
-        let (Some(peers), Some(dir)) = (&node.peers, dir) else { return };
-        // The start reports an unreadable file when it records the restore.
-        let is_restored = matches!(RestorePoint::read(&*node.host.files(), dir), Ok(Some(_)));
+        let (Some(peers), Some(dir)) = (&node.peers, dir) else { return Ok(()) };
+        let is_restored = match RestorePoint::read(&*node.host.files(), dir) {
+            Err(error) if may_pass(&error) => {
+                return Err(Fault::new(FaultCode::Unreadable, error.to_string()));
+            }
+            // The start reports a corrupt file when it records the restore.
+            read => matches!(read, Ok(Some(_))),
+        };
         if !is_restored || node.journal.engine().active < CLOSES_SESSIONS {
-            return;
+            return Ok(());
         }
         for member in peers.members() {
             if member.state == MemberState::Unreachable && member.name != node.name {
                 self.commit(Directive::CloseSession { node: member.name.to_string() }).await;
             }
         }
+        Ok(())
     }
 
     /// Tries once to activate the version `to`.

@@ -64,7 +64,7 @@ impl Retention {
         }
     }
 
-    /// Runs until the journal fails.
+    /// Runs until the journal fails, or a snapshot cannot be removed.
     async fn run_rounds(&self) -> Result<(), Fault> {
         let commands = &*self.agenda.commands;
         let (host, journal) = (&commands.node.host, &commands.node.journal);
@@ -119,7 +119,7 @@ impl Retention {
             demand.offset = demand.offset.max(entry.offset);
             demand.due_ms = demand.due_ms.max(entry.due_ms);
             if entry.queue == RetentionQueue::Streams {
-                commands.streams.forget_states_before(&entry.stream, entry.version);
+                commands.streams.forget_states_before(&entry.stream, entry.version)?;
             }
         }
         Ok(demand)

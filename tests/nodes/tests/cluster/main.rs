@@ -3,6 +3,7 @@
 mod backup;
 mod bootstrap;
 mod certificate_rotation;
+mod failing_files;
 mod frozen_nodes;
 mod full_disks;
 mod history_repair;

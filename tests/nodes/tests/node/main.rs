@@ -27,6 +27,7 @@ mod outages;
 mod personal_data;
 mod projections;
 mod queries;
+mod renamed_routes;
 mod restarts;
 mod sessions;
 mod stalls;

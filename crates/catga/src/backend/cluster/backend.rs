@@ -1,9 +1,10 @@
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_cluster::{LocalSecret, Member, MemberOptions, journal_of};
-use catga_core::{Fault, NodeName};
+use catga_core::{Fault, FaultCode, NodeName};
 use catga_engine::ENGINE_VERSION;
 use catga_host::{BoxFuture, Files, Host, MachineCheck, MachineNeeds, Open, Severity};
 use catga_runtime::{Backend, Parts, StartFault};
@@ -194,19 +195,37 @@ const DATA: &str = "data";
 /// new, empty cluster in a new directory.
 ///
 /// # Errors
-/// When `dir` has no node data, and a sibling directory does.
+/// When `dir` has no node data, and a sibling directory does or cannot be read.
 fn check_place(files: &dyn Files, dir: &Path) -> Result<(), Fault> {
-    let identity = |dir: &Path| files.open(&dir.join("identity"), Open::Read).is_ok();
-    let others = files.list(Path::new(DATA)).unwrap_or_default();
-    let other = others.iter().map(|name| Path::new(DATA).join(name)).find(|other| identity(other));
-    match other {
-        Some(other) if !identity(dir) => Err(Fault::invalid(format!(
+    let identity = |dir: &Path| if_found(&dir.join("identity"), |it| files.open(it, Open::Read));
+    if identity(dir)?.is_some() {
+        return Ok(());
+    }
+    let others = if_found(Path::new(DATA), |it| files.list(it))?.unwrap_or_default();
+    let mut others = others.iter().map(|name| Path::new(DATA).join(name));
+    let other = others.find_map(|it| identity(&it).map(|file| file.map(|_| it)).transpose());
+    match other.transpose()? {
+        Some(other) => Err(Fault::invalid(format!(
             "this node's position in the member list selects the data directory {}, which has no node data, but \
              {} does; the list may have been reordered: set NODE_ID to the name of this node",
             dir.display(),
             other.display()
         ))),
-        _ => Ok(()),
+        None => Ok(()),
+    }
+}
+
+/// None if `path` is missing, or is that of another user, such as `lost+found`.
+fn if_found<T>(path: &Path, read: impl FnOnce(&Path) -> io::Result<T>) -> Result<Option<T>, Fault> {
+    use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
+    match read(path) {
+        Ok(found) => Ok(Some(found)),
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory | PermissionDenied) => {
+            Ok(None)
+        }
+        Err(error) => {
+            Err(Fault::new(FaultCode::Unreadable, format!("{}: {error}", path.display())))
+        }
     }
 }
 

@@ -6,6 +6,7 @@ use bytes::{Bytes, BytesMut};
 use catga_core::Offset;
 use catga_host::Open;
 
+use super::tail::TailSegment;
 use super::{Archive, CorruptSegments, SegmentName};
 use crate::storage::segment::{SegmentError, frame_bytes};
 use crate::{HistoryPart, HistorySegment};
@@ -45,10 +46,14 @@ impl Archive {
 
     /// Reads and verifies all of the segment with the first offset `first`.
     pub(crate) fn read_segment(&self, first: u64) -> Result<(), SegmentError> {
-        match self.sealed_with(first) {
-            Some(sealed) => sealed.read_through(&self.dir.open(sealed.name())?),
-            None => self.records_after(Offset(first - 1)).try_for_each(|record| record.map(drop)),
+        if let Some(sealed) = self.sealed_with(first) {
+            return sealed.read_through(&self.dir.open(sealed.name())?);
         }
+        self.records_after(Offset(first - 1)).try_for_each(|record| record.map(drop))?;
+        // That has read the open file. The next start needs the one that has its name.
+        let by_name = || TailSegment::open(&self.dir, &self.tail.state()).map(drop);
+        // A failed append may shorten the file during the read.
+        by_name().or_else(|_| by_name())
     }
 
     /// Withdraws the report of a segment that is intact. An operator may have replaced its file.

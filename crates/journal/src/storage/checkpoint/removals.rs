@@ -4,30 +4,51 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
+use catga_core::Timestamp;
+use catga_host::Host;
 use parking_lot::Mutex;
 
 /// The number of failures in a row that degrade a replica.
 const LASTING: u32 = 3;
 
-/// The number of failures in a row and the last error, by directory.
+/// How long a directory of backups is named after its last backup. The node may never use it again.
+const BACKUPS_SHOWN_MS: u64 = 48 * 60 * 60 * 1000;
+
+/// The failures in a row, by directory.
 #[derive(Debug, Default)]
-pub(crate) struct Removals(Mutex<BTreeMap<PathBuf, (u32, String)>>);
+pub(crate) struct Removals(Mutex<BTreeMap<PathBuf, Failures>>);
+
+#[derive(Debug)]
+struct Failures {
+    count: u32,
+    error: String,
+    backup_at: Option<Timestamp>,
+}
 
 impl Removals {
-    /// Notes how the removal of the old files in `dir` has ended.
-    pub(crate) fn note(&self, dir: &Path, removed: Result<(), impl Display>) {
+    /// Notes how the removal of the old files in `dir` has ended, and the time of the backup that it has followed.
+    pub(crate) fn note(
+        &self,
+        dir: &Path,
+        backup_at: Option<Timestamp>,
+        removed: Result<(), impl Display>,
+    ) {
         let mut failing = self.0.lock();
-        let before = failing.remove(dir).map_or(0, |(count, _)| count);
+        let count = failing.remove(dir).map_or(1, |before| before.count.saturating_add(1));
         if let Err(error) = removed {
             tracing::warn!(%error, dir = %dir.display(), "cannot remove old files; retrying later");
-            failing.insert(dir.to_owned(), (before.saturating_add(1), error.to_string()));
+            failing.insert(dir.to_owned(), Failures { count, error: error.to_string(), backup_at });
         }
     }
 
     /// Describes a failure that lasts.
-    pub(crate) fn degraded(&self) -> Option<String> {
+    pub(crate) fn degraded(&self, host: &dyn Host) -> Option<String> {
+        let is_recent =
+            |at: Timestamp| host.wall_ms().saturating_sub(at.as_millis()) < BACKUPS_SHOWN_MS;
         let failing = self.0.lock();
-        let (dir, (_, error)) = failing.iter().find(|(_, (count, _))| *count >= LASTING)?;
+        let (dir, Failures { error, .. }) = failing
+            .iter()
+            .find(|(_, it)| it.count >= LASTING && it.backup_at.is_none_or(is_recent))?;
         Some(format!(
             "cannot remove old files in {}: {error}; check their permissions and the disk",
             dir.display()

@@ -266,14 +266,15 @@ impl CheckpointStore {
     /// Removes old checkpoints, and all files that neither `durable` nor a remaining checkpoint
     /// references.
     pub(crate) fn remove_others(&self, durable: &DurableState) {
-        self.removals.note(&self.dir, self.try_remove_others(durable));
+        self.removals.note(&self.dir, None, self.try_remove_others(durable));
     }
 
     fn try_remove_others(&self, durable: &DurableState) -> io::Result<()> {
         durable.archive.remove_others()?;
+        let checkpoints = self.newest_first()?;
         // An unreadable checkpoint may list any table, so none is removed.
         let Some(mut tables) = self.kept_tables() else { return Ok(()) };
-        for path in self.newest_first().map_err(io::Error::from)?.iter().skip(CHECKPOINTS_KEPT) {
+        for path in checkpoints.iter().skip(CHECKPOINTS_KEPT) {
             self.files.remove(path)?;
         }
         tables.extend(durable.index.tables());

@@ -149,6 +149,8 @@ impl SlotFile {
 /// The newest valid record, and its slot.
 fn newest(reader: &SegmentReader) -> Result<(usize, Frame), SegmentError> {
     match SLOTS.map(|at| reader.read(at)) {
+        // The slot may have the newest record.
+        [Err(error), _] | [_, Err(error)] if !error.is_corruption() => Err(error),
         [Ok(first), Ok(second)] if first.position > second.position => Ok((0, first)),
         [_, Ok(second)] => Ok((1, second)),
         [Ok(first), Err(_)] => Ok((0, first)),

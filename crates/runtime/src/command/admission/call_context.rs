@@ -17,7 +17,7 @@ pub(crate) fn metadata(context: &Context) -> Metadata {
 }
 
 /// Scopes the caller's key to its owner and the command, so that other callers can use the same key.
-pub(super) fn idempotency_key(name: &str, context: &Context) -> Option<IdempotencyKey> {
+pub(crate) fn idempotency_key(name: &str, context: &Context) -> Option<IdempotencyKey> {
     context.key.as_ref().map(|key| IdempotencyKey {
         scope: format!("{}\n{name}", context.owner_of_key().unwrap_or_default()),
         key: key.to_string(),

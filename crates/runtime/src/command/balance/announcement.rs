@@ -19,14 +19,33 @@ pub(crate) struct Announcement {
     /// The URL of the node, once it serves HTTP.
     #[prost(string, optional, tag = "6")]
     pub(crate) endpoint: Option<String>,
+    /// The crates of the subscribers, if the node has no other work by which to recognize its program.
+    #[prost(string, repeated, tag = "7")]
+    pub(crate) crates: Vec<String>,
+    /// The build of such a node, if it is known.
+    #[prost(fixed64, optional, tag = "8")]
+    pub(crate) build: Option<u64>,
 }
 
 impl Announcement {
-    /// True if both have a command, a schedule or a subscriber of one name, as two releases of a program do.
-    pub(super) fn shares_work(&self, other: &Self) -> bool {
+    /// Names the code of a node that has nothing but subscribers.
+    pub(crate) fn set_origin(&mut self, crates: &[&str], build: Option<u64>) {
+        if self.commands().next().is_none() && self.schedules.is_empty() && !crates.is_empty() {
+            self.crates = crates.iter().map(|it| (*it).to_owned()).collect();
+            self.crates.sort();
+            self.crates.dedup();
+            self.build = build;
+        }
+    }
+
+    /// True if both have a command, a schedule or a subscriber of one name, or are two builds of one crate. One build
+    /// with other subscribers is another role of that executable, and no release.
+    pub(super) fn may_be_release_of(&self, other: &Self) -> bool {
+        let is_same_build = self.build.is_some() && self.build == other.build;
         self.commands().any(|it| other.has_command(it))
             || self.schedules.iter().any(|it| contains(&other.schedules, it))
             || self.subscribers.iter().any(|it| contains(&other.subscribers, it))
+            || (!is_same_build && self.crates.iter().any(|it| contains(&other.crates, it)))
     }
 
     /// The commands of all kinds.

@@ -119,11 +119,11 @@ impl Directory {
         self.state.lock().peers.values().any(|peer| contains(&peer.subscribers, name))
     }
 
-    /// True if reachable peers have the subscriber `name`, and none of them shares any work with this node.
+    /// True if reachable peers have the subscriber `name`, and none of them may be a release of this program.
     pub(crate) fn is_of_another_program(&self, name: &str) -> bool {
         let state = self.state.lock();
         let mut peers = state.peers.values().filter(|peer| contains(&peer.subscribers, name));
-        peers.clone().next().is_some() && !peers.any(|peer| peer.shares_work(&state.own))
+        peers.clone().next().is_some() && !peers.any(|peer| peer.may_be_release_of(&state.own))
     }
 
     pub(crate) fn is_saga(&self, command: &str) -> bool {

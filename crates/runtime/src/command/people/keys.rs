@@ -9,6 +9,7 @@ use catga_core::{
 use catga_engine::RecordWrite;
 use prost::Message;
 
+use super::id_tenants::IdTenants;
 use super::id_types::IdTypes;
 use crate::base::context::NodeContext;
 use crate::base::error_texts::ANY_PERSON;
@@ -44,6 +45,8 @@ pub(crate) struct PersonKeys {
     /// None if the program has no root keys.
     pub(crate) cipher: Option<Arc<dyn PersonCipher>>,
     pub(crate) id_types: IdTypes,
+    /// None if the program declares that an id is one person in all tenants.
+    pub(crate) id_tenants: Option<IdTenants>,
 }
 
 impl PersonKeys {
@@ -66,7 +69,12 @@ impl PersonKeys {
     pub(crate) async fn person_to_encrypt(&self, id: &Arc<str>) -> Result<StagedPerson, Fault> {
         let cipher = self.person_cipher()?;
         let (key, recorded) = match self.recorded_person(id).await? {
-            RecordedPerson::Known { key, recorded } => (key, Some(recorded)),
+            RecordedPerson::Known { key, recorded } => {
+                if let Some(tenants) = &self.id_tenants {
+                    tenants.note(&self.node, id).await;
+                }
+                (key, Some(recorded))
+            }
             RecordedPerson::Unknown => {
                 let key = cipher.create_key(id);
                 let key = key.map_err(|error| {

@@ -9,6 +9,7 @@ mod fuzz;
 
 use std::fmt;
 use std::hash::{BuildHasherDefault, DefaultHasher};
+use std::io::ErrorKind;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -182,27 +183,31 @@ impl Snapshots {
     }
 
     /// Removes the snapshot of `stream`, of any build, unless it has at least `version`. Blocks.
-    pub(crate) fn remove_before(&self, stream: &StreamName, version: u64) {
+    pub(crate) fn remove_before(&self, stream: &StreamName, version: u64) -> Result<(), Fault> {
         if version <= INTERVAL {
-            return;
+            return Ok(());
         }
         let (files, path) = (&*self.files.files, self.path(stream));
         let stays =
             |(at, file): (u64, SnapshotFile)| at >= version || file.stream != stream.as_str();
         if !SnapshotFile::read(files, &path).is_ok_and(|file| file.is_none_or(stays)) {
             self.versions.remove(stream);
-            self.remove(&path);
+            self.remove(&path)?;
         }
+        Ok(())
     }
 
     /// Removes the snapshots of forgotten events, and unfinished files. A power failure may have undone a removal, or
     /// the node was no member when the events were due.
     pub(crate) async fn sweep(&self, node: &NodeContext) -> Result<(), Fault> {
-        if !self.files.has_files() {
+        let mut paths = self.files.paths().map_err(|error| Fault::internal(error.to_string()))?;
+        // File systems and other programs add names of their own.
+        paths.retain(|path| path.extension().is_some_and(|it| it == "snapshot" || it == "new"));
+        if paths.is_empty() {
             return Ok(());
         }
         let journal = node.current_journal().await?;
-        for path in self.files.paths() {
+        for path in paths {
             // A file that is being written looks unfinished.
             let permit = self.writer.acquire().await;
             let stays = match SnapshotFile::read(&*self.files.files, &path) {
@@ -216,7 +221,7 @@ impl Snapshots {
                 Err(_) => false,
             };
             if !stays {
-                self.remove(&path);
+                self.remove(&path)?;
             }
             drop(permit);
             yield_now().await;
@@ -224,9 +229,13 @@ impl Snapshots {
         Ok(())
     }
 
-    fn remove(&self, path: &Path) {
-        if let Err(error) = self.files.files.remove(path) {
-            tracing::warn!(path = %path.display(), %error, "cannot remove a snapshot; delete the file");
+    fn remove(&self, path: &Path) -> Result<(), Fault> {
+        match self.files.files.remove(path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(Fault::internal(format!(
+                "cannot remove the snapshot {}: {error}",
+                path.display()
+            ))),
+            _ => Ok(()),
         }
     }
 

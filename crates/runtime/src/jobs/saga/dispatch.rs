@@ -198,10 +198,7 @@ impl<'a> Caller<'a> {
         let (journal, context) = (&*self.agenda.commands.node.journal, self.context);
         let generated = || SagaId::key_of_call(journal.incarnation(), call).into();
         let key = context.key.clone().unwrap_or_else(generated);
-        if context.key.is_some()
-            && context.key_owner.is_none()
-            && context.principal.as_deref() == Some("")
-        {
+        if SagaId::has_empty_principal(context) {
             return Box::pin(SagaId::of_empty_principal(name, &key).stored(journal)).await;
         }
         Ok(SagaId::new(name, &key, context.owner_of_key()))

@@ -2,7 +2,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use catga_core::saga::CATEGORY;
-use catga_core::{Fault, MessageId, Offset, StreamName};
+use catga_core::{Context, Fault, MessageId, Offset, StreamName};
 use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
@@ -25,6 +25,26 @@ pub(crate) struct SagaId(StreamName);
 impl SagaId {
     pub(crate) fn new(command: &str, key: &str, principal: Option<&str>) -> Self {
         Self(saga_stream(command, key, principal))
+    }
+
+    /// The id of the saga that a call with `context` begins or joins.
+    pub(crate) async fn of_key(
+        journal: &dyn Journal,
+        command: &str,
+        key: &str,
+        context: &Context,
+    ) -> Result<Self, Fault> {
+        if Self::has_empty_principal(context) {
+            return Self::of_empty_principal(command, key).stored(journal).await;
+        }
+        Ok(Self::new(command, key, context.owner_of_key()))
+    }
+
+    /// True if the call has a key of the empty principal.
+    pub(super) fn has_empty_principal(context: &Context) -> bool {
+        context.key.is_some()
+            && context.key_owner.is_none()
+            && context.principal.as_deref() == Some("")
     }
 
     /// The id for the empty principal, which earlier builds did not tell from none.

@@ -30,6 +30,7 @@ use crate::node::metrics::Gauges;
 use crate::node::modules::ModuleParts;
 use crate::node::peer_requests::PeerRequestHandler;
 use crate::node::remote_dispatch::RemoteDispatch;
+use crate::node::route_keys::RouteRecords;
 use crate::read::projector::Projections;
 use crate::read::subscription::{Subscription, Subscriptions, TimeLimited};
 use crate::read::tables::{TableProjector, Tables};
@@ -50,6 +51,8 @@ pub(super) struct Assembly {
     pub(super) settings: Option<Arc<Settings>>,
     pub(super) subscribers: HashSet<&'static str>,
     pub(super) subscriptions: Subscriptions,
+    /// The crates that declare the subscribers with `each = "cluster"`.
+    subscriber_crates: Vec<&'static str>,
     registry: Registry,
     /// Handlers that are registered once the journal is open.
     durable: Vec<RegisterDurable>,
@@ -63,6 +66,7 @@ pub(super) struct Assembly {
     /// Set once the databases of the tables are open.
     pub(super) table_projectors: Vec<TableProjector>,
     pub(super) person_cipher: Option<Arc<dyn PersonCipher>>,
+    pub(super) person_ids_are_global: bool,
 }
 
 /// Registers a durable handler.
@@ -91,11 +95,13 @@ impl Assembly {
             durable: Vec::new(),
             sagas: Vec::new(),
             ephemeral: Vec::new(),
+            subscriber_crates: Vec::new(),
             remote: Vec::new(),
             catalog: Catalog::default(),
             schedules: Vec::new(),
             table_projectors: Vec::new(),
             person_cipher: None,
+            person_ids_are_global: false,
             saga_hook: None,
         }
     }
@@ -153,7 +159,10 @@ impl Assembly {
                 registry.seed_keys(node.host.random());
                 registry.subscribe(TimeLimited::new(subscriber, node), layers);
             })),
-            (false, _) => {
+            (false, each) => {
+                if each == Each::Cluster {
+                    self.subscriber_crates.extend(type_name::<T>().split("::").next());
+                }
                 self.subscriptions.push(Subscription::new(subscriber, layers, views));
             }
         }
@@ -176,7 +185,7 @@ impl Assembly {
     }
 
     /// Lists the commands, schedules and subscribers that the node can run.
-    pub(super) fn announcement(&self) -> Announcement {
+    pub(super) fn announcement(&self, build: Option<u64>) -> Announcement {
         let mut own = Announcement::default();
         for (name, handler) in self.catalog.handlers() {
             let names = match handler {
@@ -190,12 +199,13 @@ impl Assembly {
         own.schedules.sort();
         own.subscribers.extend(self.subscriptions.cluster_wide_names().map(ToOwned::to_owned));
         own.subscribers.sort();
+        own.set_origin(&self.subscriber_crates, build);
         own
     }
 
     /// The event types of the node.
     pub(super) fn release(&self) -> Release {
-        self.wiring.schemas.release(self.announcement().durable)
+        self.wiring.schemas.release(self.announcement(None).durable)
     }
 
     /// Starts the node, once the journal is open at `now`.
@@ -284,6 +294,7 @@ impl Assembly {
             endpoint: OnceLock::new(),
             data_dir: OnceLock::new(),
             listener,
+            routes: RouteRecords::default(),
             signals: Mutex::default(),
         });
         self.wiring.node.set(&node);

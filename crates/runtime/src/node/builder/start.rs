@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use catga_core::{Layer, NodeName, ReadLevel};
+use catga_core::{Fault, FaultCode, Layer, NodeName, ReadLevel};
 use catga_host::{BoxFuture, Deadlines, Environment, Host, StopSignals, TokioHost};
 use catga_telemetry::NodeTracer;
 use futures_util::future::{Either, select};
@@ -121,6 +121,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             limits,
             tables,
             person_cipher,
+            person_ids_are_global,
             schedules,
             is_balanced,
             remote_steps,
@@ -130,6 +131,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let name = name.unwrap_or_else(|| NodeName::new(DEFAULT_NAME));
         assembly.wiring.table_backend = tables;
         assembly.person_cipher = person_cipher;
+        assembly.person_ids_are_global = person_ids_are_global;
         for step in self.steps.into_iter().chain(remote_steps) {
             step(&mut assembly);
         }
@@ -219,8 +221,9 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             followers: Default::default(),
             error_texts: ErrorTexts::new(journal.clone(), person_cipher.clone()),
         });
-        let own = (is_balanced.then(|| assembly.announcement()), assembly.release());
-        let commands = match Commands::open(context, own, person_cipher, stage).await {
+        let own = (is_balanced.then(|| assembly.announcement(host.build_id())), assembly.release());
+        let people = (person_cipher, assembly.person_ids_are_global);
+        let commands = match Commands::open(context, own, people, stage).await {
             Ok(commands) => commands,
             Err(fault) => {
                 deadlines_task.abort();
@@ -234,7 +237,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             check_root_keys(&commands).await?;
             // Before the lineage, which removes the restore point.
             let upgrade = EngineUpgrade(commands.clone());
-            Box::pin(upgrade.close_restored_sessions(data_dir.as_deref())).await;
+            Box::pin(upgrade.close_restored_sessions(data_dir.as_deref())).await?;
             Box::pin(subscriptions.resume_lineage(&commands, data_dir.as_deref())).await?;
             match &data_dir {
                 Some(dir) => erase_again(&commands, &*host.files(), dir).await,
@@ -273,8 +276,17 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             }
         }
         let now = journal.applied().get();
-        if let Some(cursors) = cursors {
-            assembly.subscriptions.resume_cursors(&host, &cursors, (&journal, now)).await;
+        if let Some(cursors) = cursors
+            && let Err(error) =
+                assembly.subscriptions.resume_cursors(&host, &cursors, (&journal, now)).await
+        {
+            deadlines_task.abort();
+            journal.shutdown().await;
+            let message = format!(
+                "cannot read {error}; a subscriber could repeat or miss events, so start again, or move the file \
+                 away if the error stays"
+            );
+            return Err(journal_fault(Fault::new(FaultCode::Unreadable, message)));
         }
         let node = assembly.launch(now, commands, deadlines_task, listener);
         *node.0.agenda.last_reading.lock() = last_reading;
@@ -309,6 +321,6 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
     })
 }
 
-fn journal_fault(fault: catga_core::Fault) -> StartError {
+fn journal_fault(fault: Fault) -> StartError {
     StartError::new(vec![StartFault::Journal(fault)])
 }

@@ -29,7 +29,7 @@ pub(super) struct CheckpointSchedule {
     /// The growth of the state for each byte of events; 1 until it is measured.
     growth: f64,
     not_before: Duration,
-    /// Some if the last checkpoint has failed: it is repeated this long after `not_before`.
+    /// Some until the last checkpoint has succeeded: it is repeated this long after `not_before`.
     retry: Option<Duration>,
     /// The offset of the last folded event.
     last_event: Offset,

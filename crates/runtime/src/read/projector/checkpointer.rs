@@ -134,6 +134,8 @@ impl Checkpointer {
         };
         // The last checkpoint may still be being written.
         let Ok(lock) = Arc::clone(&self.write_lock).try_lock_owned() else { return };
+        // Set before the result is known, since a failure does not wake an idle projector.
+        self.schedule().set_retry(Some(retry_pause(len)));
         if len >= LARGE {
             let task = Arc::clone(self).save_copy(lock);
             drop(host.spawn_behind("checkpoint", Box::pin(task)));
@@ -293,8 +295,7 @@ impl Checkpointer {
 
     fn note_failure(&self, error: &dyn fmt::Display) {
         let projection = self.key.projection;
-        let is_large = self.schedule().saved_len() >= LARGE;
-        let pause = if is_large { LARGE_RETRY_PAUSE } else { Duration::ZERO };
+        let pause = retry_pause(self.schedule().saved_len());
         let retry = self.save_error().is_none().then_some(pause);
         self.schedule().set_retry(retry);
         let before = self.failures.lock().as_ref().map_or(0, |(count, _)| *count);
@@ -321,6 +322,10 @@ impl Checkpointer {
     fn schedule(&self) -> MutexGuard<'_, CheckpointSchedule> {
         self.schedule.lock()
     }
+}
+
+fn retry_pause(state_bytes: u64) -> Duration {
+    if state_bytes >= LARGE { LARGE_RETRY_PAUSE } else { Duration::ZERO }
 }
 
 fn unreadable(error: &dyn fmt::Display) -> String {

@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, panic_message};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent, UNNAMED_WRAPPER, panic_message};
 use catga_journal::Journal;
 
 use super::ErasedProjection;
@@ -14,7 +14,8 @@ use crate::read::view_store::{CheckpointKey, ViewStore};
 
 /// What the files of a projection have given.
 pub(super) struct Stored {
-    checkpoint: Result<Option<(Offset, Bytes)>, ReadError>,
+    /// The offset, the state and the stamp.
+    checkpoint: Result<Option<(Offset, Bytes, Option<u64>)>, ReadError>,
     proof: Result<Option<Proof>, ReadError>,
 }
 
@@ -28,7 +29,8 @@ impl Stored {
         key: &CheckpointKey,
         journal: &dyn Journal,
     ) -> Result<Self, Fault> {
-        let checkpoint = store.read(key);
+        let stamped = |(offset, state)| Ok((offset, state, store.read_stamp(key)?));
+        let checkpoint = store.read(key).and_then(|found| found.map(stamped).transpose());
         let proof = if let Ok(Some(_)) = checkpoint { store.read_proof(key) } else { Ok(None) };
         match checkpoint.as_ref().err().or(proof.as_ref().err()) {
             Some(error) if error.may_pass() && journal.forgotten_upto() > Offset::ZERO => {
@@ -44,9 +46,9 @@ impl Stored {
     }
 }
 
-/// Restores the last checkpoint into `cell`, and returns its offset, its size and whether another executable than
-/// `build` has folded it. If it is not usable, logs why and returns none. The journal must have applied everything
-/// that was committed before this process started. Blocks.
+/// Restores the last checkpoint into `cell`, and returns its offset, its size and whether a copy must replace it:
+/// another executable than `build` has folded it, or it may lack a field. If it is not usable, logs why and returns
+/// none. The journal must have applied everything that was committed before this process started. Blocks.
 ///
 /// A checkpoint of other folds is still used if a rebuild would lack forgotten events. That is a finding.
 pub(super) async fn restore(
@@ -57,7 +59,7 @@ pub(super) async fn restore(
     build: Option<u64>,
 ) -> Option<(Offset, u64, bool)> {
     let projection = key.projection;
-    let (offset, state) = match stored.checkpoint {
+    let (offset, state, stamp) = match stored.checkpoint {
         Ok(found) => found?,
         Err(error @ (ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_))) => {
             let version = key.version;
@@ -69,7 +71,6 @@ pub(super) async fn restore(
             return None;
         }
     };
-    let stamp = store.read_stamp(key);
     let (proof, mut doubt) = match stored.proof {
         // A release that writes stamps writes proofs too.
         Ok(None) if stamp.is_some() => (None, Some("its checkpoint has no proof".to_owned())),
@@ -80,8 +81,13 @@ pub(super) async fn restore(
         true => provenance.origin(journal, offset, proof.as_ref()).await,
         false => Origin::OtherJournal,
     };
+    let mut has_wrapper = false;
     match &origin {
-        Origin::Same => doubt = doubt.or_else(|| unsaved_field(cell, &state)),
+        Origin::Same => match catch_unwind(AssertUnwindSafe(|| cell.unsaved_struct(&state))) {
+            Ok(Some(UNNAMED_WRAPPER)) => has_wrapper = true,
+            Ok(Some(name)) => doubt = doubt.or_else(|| Some(unsaved_field(name))),
+            Ok(None) | Err(_) => {}
+        },
         Origin::OtherJournal => {
             tracing::warn!(projection, %offset, "folding all events: the journal has lost effects that the checkpoint has");
             return None;
@@ -120,18 +126,36 @@ pub(super) async fn restore(
     {
         tracing::warn!(projection, %error, "cannot write the proof of a checkpoint");
     }
-    Some((offset, state.len() as u64, is_inherited))
+    let needs_copy = has_wrapper && can_refold_wrapper(cell, provenance, journal, offset).await;
+    Some((offset, state.len() as u64, is_inherited || needs_copy))
 }
 
-/// Says so if `state` lacks a field of the projection.
-fn unsaved_field(cell: &dyn ErasedProjection, state: &[u8]) -> Option<String> {
-    let name = catch_unwind(AssertUnwindSafe(|| cell.unsaved_struct(state))).ok()??;
-    if name.contains("::") {
-        return Some(format!(
-            "`{name}` has `untagged` variants that its checkpoint cannot tell apart"
-        ));
+/// False if events up to `offset` are forgotten. That is no finding, since a wrapper with `from` loses nothing.
+async fn can_refold_wrapper(
+    cell: &dyn ErasedProjection,
+    provenance: &Provenance,
+    journal: &dyn Journal,
+    offset: Offset,
+) -> bool {
+    let filter = cell.filter();
+    let wants = |event: &RecordedEvent| filter.wants(&event.name);
+    let has_forgotten =
+        provenance.has_forgotten(journal, (Offset::ZERO, offset), &wants).await == Ok(true);
+    if has_forgotten {
+        tracing::warn!(
+            projection = cell.name(),
+            "a type of the state is stored as a smaller one; if it is `transparent`, its skipped fields are lost"
+        );
     }
-    Some(format!("`{name}` has a new field or one that serde skips, which its checkpoint lacks"))
+    !has_forgotten
+}
+
+/// Says what a checkpoint lacks of the type `name`.
+fn unsaved_field(name: &str) -> String {
+    if name.contains("::") {
+        return format!("`{name}` has `untagged` variants that its checkpoint cannot tell apart");
+    }
+    format!("`{name}` has a new field or one that serde skips, which its checkpoint lacks")
 }
 
 fn decode_into(cell: &dyn ErasedProjection, offset: Offset, state: &[u8]) -> Option<()> {

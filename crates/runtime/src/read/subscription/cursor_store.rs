@@ -12,12 +12,12 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes};
 use catga_core::{Offset, payload_hash};
 use catga_host::Files;
-use catga_journal::segment::{FileKind, SlotFile, read_whole, write_whole};
+use catga_journal::segment::{FileKind, SegmentError, SlotFile, read_whole, write_whole};
 use prost::Message;
 
 use super::cursor::Cursor;
 use super::former_names::FormerNames;
-use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout};
+use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout, may_pass};
 
 const EXTENSION: &str = ".cursor";
 
@@ -64,16 +64,19 @@ impl CursorStore {
     }
 
     /// The offset after which `key` began, or zero if that is unknown. None if it has had no cursor. Blocks.
-    pub(super) fn began(&self, key: CursorKey) -> Option<Offset> {
-        let path = self.known.path(key.subscriber);
-        let (began, incarnation) =
-            read_whole(&*self.known.files, &path, FileKind::Cursor).ok()??;
-        (*incarnation == key.incarnation.to_le_bytes()).then_some(Offset(began))
+    pub(super) fn began(&self, key: CursorKey) -> Result<Option<Offset>, SegmentError> {
+        match read_whole(&*self.known.files, &self.known.path(key.subscriber), FileKind::Cursor) {
+            Ok(Some((began, of))) if *of == key.incarnation.to_le_bytes() => {
+                Ok(Some(Offset(began)))
+            }
+            Err(error) if may_pass(&error) => Err(error),
+            _ => Ok(None),
+        }
     }
 
     /// Notes that `key` has a durable cursor. Blocks.
     pub(super) async fn remember(&self, key: CursorKey, began: Offset) -> Result<(), WriteError> {
-        if self.began(key).is_none() {
+        if self.began(key)?.is_none() {
             self.known.create_dir().await?;
             let (path, content) = (self.known.path(key.subscriber), key.incarnation.to_le_bytes());
             write_whole(&*self.known.files, &path, FileKind::Cursor, began.0, &content).await?;
@@ -82,14 +85,22 @@ impl CursorStore {
     }
 
     /// Empty unless a cursor was handed over to `subscriber` in this `incarnation`. Blocks.
-    pub(super) fn former_names(&self, subscriber: &str, incarnation: u64) -> FormerNames {
+    pub(super) fn former_names(
+        &self,
+        subscriber: &str,
+        incarnation: u64,
+    ) -> Result<FormerNames, SegmentError> {
         let read = read_whole(&*self.former.files, &self.former.path(subscriber), FileKind::Cursor);
-        let found = read.unwrap_or_else(|error| {
-            tracing::warn!(subscriber, %error, "events that were handed over get the keys of the new name");
-            None
-        });
+        let found = match read {
+            Ok(found) => found,
+            Err(error) if may_pass(&error) => return Err(error),
+            Err(error) => {
+                tracing::warn!(subscriber, %error, "events that were handed over get the keys of the new name");
+                None
+            }
+        };
         let own = found.filter(|(of, _)| *of == incarnation);
-        own.and_then(|(_, names)| FormerNames::decode(names).ok()).unwrap_or_default()
+        Ok(own.and_then(|(_, names)| FormerNames::decode(names).ok()).unwrap_or_default())
     }
 
     /// The `names` are durable when this returns. Blocks.
@@ -130,10 +141,10 @@ impl CursorStore {
     }
 
     /// The files of subscribers other than `names`, by the name of their subscriber. Blocks.
-    pub(super) fn others(&self, names: &[&str]) -> BTreeMap<String, PathBuf> {
+    pub(super) fn others(&self, names: &[&str]) -> Result<BTreeMap<String, PathBuf>, SegmentError> {
         let dir = self.cursors.path("");
         let named = |file: String| (name_of(&file), dir.with_file_name(&file));
-        self.cursors.others(names).into_iter().map(named).collect()
+        Ok(self.cursors.others(names)?.into_iter().map(named).collect())
     }
 
     /// Reads the cursor of `subscriber` from the file at `path`. Blocks.

@@ -3,6 +3,7 @@ use std::sync::Arc;
 
 use catga_core::{Offset, RecordedEvent};
 use catga_journal::Journal;
+use catga_journal::segment::SegmentError;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, Notify};
 
@@ -10,7 +11,7 @@ use super::cursor::{Cursor, ProcessedRange};
 use super::cursor_store::{CursorFile, CursorKey, CursorStore};
 use super::former_names::FormerNames;
 use crate::Finding;
-use crate::base::named_files::{ReadError, WriteError};
+use crate::base::named_files::{ReadError, WriteError, may_pass};
 use crate::base::stamp::{has_history, stamp};
 
 /// The maximum number of effects without a matching event before the cursor is written. The next start rereads them.
@@ -51,13 +52,16 @@ struct FileState {
 
 impl NodeCursor {
     /// Reads the cursor, or creates its file with `beginning`. Blocks.
+    ///
+    /// # Errors
+    /// When a file may be intact and cannot be read.
     pub(super) async fn open(
         store: CursorStore,
         journal: Arc<dyn Journal>,
         key: CursorKey,
         beginning: Cursor,
         moved: Arc<Notify>,
-    ) -> Self {
+    ) -> Result<Self, SegmentError> {
         let (subscriber, offset) = (key.subscriber, beginning.upto);
         let (mut error, mut state) = (None, FileState::default());
         let cursor = match store.open(key).await {
@@ -71,7 +75,7 @@ impl NodeCursor {
                 state = FileState { file: Some(file), written: Some(cursor), synced: Some(cursor) };
                 Some(cursor)
             }
-            Ok(None) if store.began(key).is_some() => {
+            Ok(None) if store.began(key)?.is_some() => {
                 error = Some(format!(
                     "{} is missing; if it was handed over, hand the successor back",
                     store.path(key).display()
@@ -86,6 +90,8 @@ impl NodeCursor {
                 tracing::warn!(subscriber, %offset, %error, "the subscriber starts again: its cursor is not used");
                 Some(beginning)
             }
+            // A node starts on a full disk.
+            Err(ReadError::File(why)) if may_pass(&why) && !why.is_full() => return Err(why),
             Err(why) => {
                 error = Some(format!("{}: {why}", store.path(key).display()));
                 None
@@ -96,7 +102,7 @@ impl NodeCursor {
             notified: cursor.unwrap_or_default().upto,
             error,
             is_inherited: false,
-            former_names: store.former_names(subscriber, key.incarnation),
+            former_names: store.former_names(subscriber, key.incarnation)?,
         };
         let began = cursor.filter(|_| state.file.is_none()).unwrap_or_default().upto;
         let (current, file) = (Mutex::new(current), AsyncMutex::new(state));
@@ -106,7 +112,7 @@ impl NodeCursor {
         {
             tracing::warn!(subscriber, %error, "cannot note that the subscriber has a cursor; the next start tries again");
         }
-        this
+        Ok(this)
     }
 
     /// # Errors
@@ -148,12 +154,12 @@ impl NodeCursor {
         cursor: Cursor,
     ) -> Result<(), WriteError> {
         let until = match self.get() {
-            Ok(_) => self.store.began(self.key).unwrap_or_default(),
+            Ok(_) => self.store.began(self.key)?.unwrap_or_default(),
             // It has paused since a rollback.
             Err(_) => self.journal.applied().get(),
         };
         let mut names = self.current.lock().former_names.clone();
-        names.append(self.store.former_names(predecessor, self.key.incarnation));
+        names.append(self.store.former_names(predecessor, self.key.incarnation)?);
         names.add(predecessor, ProcessedRange { after: cursor.upto, end: Cursor::at(until) });
         self.store.write_former_names(self.key, &names).await?;
         let mut current = self.current.lock();

@@ -4,6 +4,8 @@ use std::time::Duration;
 use catga_core::Offset;
 use catga_host::{Host, timeout};
 use catga_journal::Journal;
+use catga_journal::segment::SegmentError;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::Subscription;
@@ -34,7 +36,8 @@ impl NodeCursors {
         host: &Arc<dyn Host>,
         store: &CursorStore,
         (journal, now): (&Arc<dyn Journal>, Offset),
-    ) -> Self {
+    ) -> Result<Self, SegmentError> {
+        let failure = Arc::new(Mutex::new(None));
         let moved = Arc::<Notify>::default();
         let (mut opening, mut all) = (Vec::new(), Vec::new());
         for subscription in subscriptions {
@@ -44,9 +47,12 @@ impl NodeCursors {
             let beginning = subscription.beginning(now);
             let open = {
                 let (subscription, journal) = (subscription.clone(), journal.clone());
+                let failure = failure.clone();
                 async move {
-                    let cursor = NodeCursor::open(store, journal, key, beginning, moved).await;
-                    let _ = subscription.node_cursor.set(Arc::new(cursor));
+                    match NodeCursor::open(store, journal, key, beginning, moved).await {
+                        Ok(cursor) => _ = subscription.node_cursor.set(Arc::new(cursor)),
+                        Err(error) => *failure.lock() = Some(error),
+                    }
                 }
             };
             opening.push((subscription, host.spawn_thread("cursor", Box::pin(open))));
@@ -55,7 +61,7 @@ impl NodeCursors {
             task.await;
             all.extend(subscription.node_cursor.get().cloned());
         }
-        Self { all, moved }
+        failure.lock().take().map_or(Ok(Self { all, moved }), Err)
     }
 
     pub(super) fn is_empty(&self) -> bool {

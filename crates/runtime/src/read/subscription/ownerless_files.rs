@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode};
+use catga_journal::segment::SegmentError;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -20,8 +21,8 @@ pub(super) struct OwnerlessFiles {
 
 impl OwnerlessFiles {
     /// Finds the files of subscribers other than `names`. Blocks.
-    pub(super) fn find(store: &CursorStore, names: &[&str]) -> Self {
-        Self { store: store.clone(), paths: Mutex::new(store.others(names)) }
+    pub(super) fn find(store: &CursorStore, names: &[&str]) -> Result<Self, SegmentError> {
+        Ok(Self { store: store.clone(), paths: Mutex::new(store.others(names)?) })
     }
 
     pub(super) fn names(&self) -> Vec<String> {

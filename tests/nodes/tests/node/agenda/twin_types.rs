@@ -105,3 +105,47 @@ fn people_of_two_types_with_one_number_are_a_finding() {
         }
     });
 }
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "greet")]
+struct Greet(String, String);
+
+struct Reception;
+
+#[service]
+impl Reception {
+    async fn greet(&self, cmd: Greet, tx: &mut Tx) -> Answer<()> {
+        tx.person(&(cmd.0, cmd.1)).await?;
+        Ok(())
+    }
+}
+
+#[test]
+fn a_person_id_of_two_tenants_is_a_finding_also_after_a_restart() {
+    fn is_found(
+        (kind, id): (&'static str, &'static str),
+        second: &'static str,
+        is_global: bool,
+    ) -> bool {
+        run(1, async |host| {
+            let mut is_found = false;
+            for tenant in ["acme", second] {
+                let builder = Catga::builder().host(host.clone()).data_dir("/data");
+                let builder = if is_global { builder.person_ids_are_global() } else { builder };
+                let keys = RootKeys::parse(&"0123456789abcdef".repeat(4)).expect("a key");
+                let builder = builder.personal_data(keys).service(|_| Reception);
+                let node = builder.start().await.expect("it starts");
+                node.send(Greet(kind.into(), id.into())).tenant(tenant).await.expect("greeted");
+                is_found = node.health().findings.iter().any(|it| it.code == "person-id-shared");
+                node.shutdown().await;
+                host.power_cut().await;
+            }
+            is_found
+        })
+    }
+    assert!(is_found(("guest", "7"), "beta", false));
+    assert!(!is_found(("guest", "7"), "beta", true));
+    assert!(!is_found(("guest", "7"), "acme", false));
+    assert!(!is_found(("acme", "7"), "beta", false));
+    assert!(!is_found(("guest", "67e55044-10b1-426f-9247-bb680e5fe0c8"), "beta", false));
+}

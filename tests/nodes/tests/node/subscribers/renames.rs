@@ -324,3 +324,27 @@ fn removed_canary_pauses_again_on_a_balanced_node() {
         assert_eq!((probe.numbers("ship").len(), probe.numbers("notify")), (4, vec![]));
     });
 }
+
+#[test]
+fn only_subscriber_of_a_program_pauses_beside_another_build_of_its_crate() {
+    for is_release in [true, false] {
+        catga_testkit::run(4, async |host| {
+            let (cluster, keys) = (TestCluster::in_memory(&host), Keys::default());
+            cluster.peers().set_engine_version(catga::ENGINE_VERSION);
+            let start = |it: usize, builder: Builder| {
+                cluster.start(it, builder.name(NAMES[it]).host(host.clone()).balanced())
+            };
+            host.set_build_id(1);
+            let leader = start(0, Catga::builder()).await;
+            let _older = start(1, charging::<0>(&keys)).await;
+            host.sleep(MOMENT).await;
+            host.set_build_id(1 + u64::from(is_release));
+            let newer = start(2, charging::<1>(&keys)).await;
+            host.sleep(MOMENT).await;
+            order(&leader, HANGS).await;
+            host.sleep(MOMENT).await;
+            assert_eq!(keys.lock().len(), if is_release { 1 } else { 2 });
+            assert_eq!(has_finding(&newer, "subscriber-paused"), is_release);
+        });
+    }
+}

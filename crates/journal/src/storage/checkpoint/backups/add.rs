@@ -111,7 +111,7 @@ impl BackupStore {
             BackupManifest { number, cluster, node, at, new, manifest, stored, erased };
         self.write(&backup_manifest).await?;
         let cleaned = self.clean_up(incarnation).await;
-        source.checkpoints.removals.note(&self.dir, cleaned);
+        source.checkpoints.removals.note(&self.dir, Some(at), cleaned);
         self.warn_of_other_journals(incarnation);
         Ok(backup_manifest)
     }

@@ -185,11 +185,18 @@ fn erased_people(
     let list = ErasedPeople::read(&*store.files, &store.dir)?;
     // A backup contains all earlier erasures, so the newest backup can be restored without the list.
     let (number, known) = (backup.number, list.count().max(backup.erased));
-    let mut later = store.numbers()?.into_iter().rev().take_while(|later| *later > number);
-    match later.find(|later| store.read(*later).is_ok_and(|later| later.erased > known)) {
-        Some(later) => {
-            Err(BackupError::ErasuresMissing { path: store.dir.join(ERASED_PEOPLE), number, later })
+    for later in store.numbers()?.into_iter().rev().take_while(|later| *later > number) {
+        match store.read(later) {
+            Ok(manifest) if manifest.erased > known => {
+                let path = store.dir.join(ERASED_PEOPLE);
+                return Err(BackupError::ErasuresMissing { path, number, later });
+            }
+            // It may be intact, and know of more erasures.
+            Err(error @ SegmentError::Io { .. }) if !error.is_corruption() => {
+                return Err(error.into());
+            }
+            _ => {}
         }
-        None => Ok(list),
     }
+    Ok(list)
 }

@@ -21,7 +21,10 @@ type PieceReferences = BTreeMap<StoredPiece, Vec<(u64, Piece)>>;
 pub(super) fn verify(store: &BackupStore) -> Vec<FileReport> {
     let mut reports = Vec::new();
     let mut references = PieceReferences::new();
-    let names = store.list(&store.dir).unwrap_or_default();
+    let names = match store.list(&store.dir) {
+        Ok(names) => names,
+        Err(error) => return vec![FileReport::new(store.dir.clone(), Err(error))],
+    };
     let mut records = Vec::new();
     for name in names.iter().filter(|name| !is_neutral(name)) {
         let path = store.dir.join(name);
