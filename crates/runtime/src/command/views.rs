@@ -1,5 +1,6 @@
 //! How far the views of a service have folded. An offset goes in; the wait ends when all of them have reached it.
 
+mod claims;
 mod guard;
 mod tags;
 mod void_guards;

@@ -1,4 +1,4 @@
-//! A guard whose handler records no event with the required tag.
+//! A guard whose handler records no event with the required tag, and guards with different tags.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -57,6 +57,8 @@ impl Names {
 enum Action {
     Register,
     Rename,
+    /// Requires the tag of its own event.
+    RenameByNewName,
     Greet,
 }
 
@@ -79,7 +81,9 @@ impl Desk {
         if cmd.is_guarded {
             let is_taken = self.0.read(|names| names.0.contains(&name))?;
             tokio::task::yield_now().await;
-            tx.require(Tag::new("name", &name));
+            let tag =
+                if matches!(cmd.action, Action::RenameByNewName) { "new_name" } else { "name" };
+            tx.require(Tag::new(tag, &name));
             if is_taken {
                 return Ok(false);
             }
@@ -87,7 +91,9 @@ impl Desk {
         match (cmd.send, cmd.action) {
             (Some(is_guarded), _) => _ = tx.send(Claim { is_guarded, send: None, ..cmd }),
             (None, Action::Register) => tx.append(Registered { id, name }),
-            (None, Action::Rename) => tx.append(Renamed { id, new_name: name }),
+            (None, Action::Rename | Action::RenameByNewName) => {
+                tx.append(Renamed { id, new_name: name });
+            }
             (None, Action::Greet) => tx.append(Greeted { id, name }),
         }
         Ok(true)
@@ -100,8 +106,14 @@ fn desk() -> catga::Builder {
 
 #[test]
 fn a_value_that_is_recorded_under_another_tag_is_guarded() {
-    use Action::{Register, Rename};
-    for actions in [[Rename, Rename], [Rename, Register], [Register, Rename]] {
+    use Action::{Register, Rename, RenameByNewName};
+    for actions in [
+        [Rename, Rename],
+        [Rename, Register],
+        [Register, Rename],
+        [Register, RenameByNewName],
+        [RenameByNewName, Register],
+    ] {
         run(1, async |host| {
             let node = desk().host(host).start().await.expect("it starts");
             let claim = async |id: u32| {

@@ -16,6 +16,7 @@ use catga_journal::failpoints::Failpoint;
 use parking_lot::Mutex;
 
 use super::Views;
+use super::claims::Claims;
 use super::tags::{self, DeclaredTags};
 use super::void_guards::{Decider, VoidGuards};
 use crate::Finding;
@@ -35,13 +36,23 @@ struct AllViews {
     /// The tags of each view, and those of the declared aggregates, which count for all services.
     tags: Vec<(Option<ViewSet>, DeclaredTags)>,
     void_guards: Arc<Mutex<VoidGuards>>,
+    claims: Arc<Mutex<Claims>>,
 }
 
 impl AllViews {
     /// True if one of the `read` views folds `event`, or if no view was read.
     fn folds(&self, read: ViewSet, event: &NewEvent) -> bool {
+        read.0 == 0 || self.folds_named(read, &event.name)
+    }
+
+    fn folds_named(&self, read: ViewSet, event: &str) -> bool {
         let is_read = |view: &Option<ViewSet>| view.is_some_and(|it| it.0 & read.0 != 0);
-        read.0 == 0 || self.tags.iter().any(|it| is_read(&it.0) && it.1.may_fold(&event.name))
+        self.tags.iter().any(|it| is_read(&it.0) && it.1.may_fold(event))
+    }
+
+    /// True if one of the `read` views lacks forgotten events.
+    fn is_incomplete(&self, read: ViewSet) -> bool {
+        self.lacks.iter().any(|(view, lacks)| view.0 & read.0 != 0 && lacks.get().is_some())
     }
 }
 
@@ -129,8 +140,7 @@ impl GuardedViews {
     /// Lets an attempt that has `read` an incomplete view record something only under tags that no event has ever had.
     /// Returns true if that applies.
     pub(crate) fn distrust_incomplete(&self, read: ViewSet, staged: &mut Staged) -> bool {
-        let mut views = self.all.get().into_iter().flat_map(|all| &all.lacks);
-        let applies = views.any(|(view, lacks)| view.0 & read.0 != 0 && lacks.get().is_some())
+        let applies = self.all.get().is_some_and(|all| all.is_incomplete(read))
             && !(staged.events.is_empty() && staged.sends.is_empty());
         if applies {
             require_unused(&mut staged.conditions);
@@ -149,7 +159,7 @@ impl GuardedViews {
     }
 
     /// Reports a handler that records something under a tag which matches no event, and notes its
-    /// [void guards](super::void_guards).
+    /// [void guards](super::void_guards) and its [claims](super::claims).
     pub(crate) fn check_tags(
         &self,
         node: &NodeContext,
@@ -184,6 +194,9 @@ impl GuardedViews {
             let mut guards = all.void_guards.lock();
             guards.note((decider, read), staged, &|read, event| all.folds(read, event));
             guards.add_synonyms(staged);
+            // With an incomplete view, a value that is equal by chance would fail the command.
+            let is_read = |event: &str| all.folds_named(read, event) && !all.is_incomplete(read);
+            all.claims.lock().widen(staged, is_read);
         }
     }
 

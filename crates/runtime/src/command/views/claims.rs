@@ -1,0 +1,54 @@
+//! Makes two guards conflict that claim one value under different tags, such as `name` and `new_name`.
+//!
+//! A handler claims a value if it requires a tag and records it. If the two values are equal by chance, one handler
+//! only runs again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use catga_core::{Condition, Staged, Tag};
+
+use super::tags::{required, split};
+
+/// The most kinds of claims that are kept, since a program may compute the names of tags.
+const KINDS_MAX: usize = 256;
+
+/// The kinds of claims that a node has seen since its start.
+#[derive(Debug, Default)]
+pub(super) struct Claims(Vec<Kind>);
+
+#[derive(Debug)]
+struct Kind {
+    event: String,
+    tag: String,
+    /// The names of all tags of the event. A guard on one of them already sees it.
+    visible_by: BTreeSet<String>,
+}
+
+impl Claims {
+    /// Notes the claims of `staged`, and also requires their values under the tags of other claims. `is_read` is true
+    /// for an event of the views that the handler has read.
+    pub(super) fn widen(&mut self, staged: &mut Staged, is_read: impl Fn(&str) -> bool) {
+        let (known, mut added) = (required(staged), BTreeMap::new());
+        for event in &staged.events {
+            for (tag, after) in event.tags.iter().filter_map(|tag| known.get_key_value(tag)) {
+                let (name, value) = split(tag);
+                let is_known = self.0.iter().any(|it| it.event == event.name && it.tag == name);
+                if !is_known && self.0.len() < KINDS_MAX {
+                    let visible_by = event.tags.iter().map(|it| split(it).0.to_owned()).collect();
+                    self.0.push(Kind {
+                        event: event.name.to_string(),
+                        tag: name.to_owned(),
+                        visible_by,
+                    });
+                }
+                let unseen =
+                    self.0.iter().filter(|it| !it.visible_by.contains(name) && is_read(&it.event));
+                added.extend(
+                    unseen.map(|it| (Tag::from_stored(format!("{}/{value}", it.tag)), *after)),
+                );
+            }
+        }
+        let added = added.into_iter().filter(|(tag, _)| !known.contains_key(tag));
+        staged.conditions.extend(added.map(|(tag, after)| Condition::TagQuiet { tag, after }));
+    }
+}
