@@ -9,6 +9,7 @@ mod forgotten;
 mod fuzz;
 mod proof;
 mod samples;
+mod statement_ranges;
 mod statements;
 mod trials;
 
@@ -26,6 +27,7 @@ use parking_lot::Mutex;
 pub(crate) use self::forgotten::ForgottenEvents;
 pub(crate) use self::proof::Proof;
 use self::samples::{Reader, Samples};
+pub(crate) use self::statement_ranges::StatementRanges;
 pub(crate) use self::statements::StatementDigest;
 use crate::base::race::yield_now;
 use crate::base::stamp::stamp;

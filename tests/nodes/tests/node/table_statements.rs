@@ -22,7 +22,7 @@ struct Sold {
 #[derive(Clone, Default)]
 struct Article;
 
-#[aggregate(name = "article")]
+#[aggregate(name = "article", ended = "1s")]
 impl Article {
     fn sold(&mut self, _event: &Sold) {}
 }
@@ -31,6 +31,8 @@ impl Article {
 const BOOK: u32 = 11;
 const NOT_A_NUMBER: u32 = 100;
 const VARYING: u32 = 101;
+/// Its stream ends with the sale.
+const LAST_COPY: u32 = 102;
 
 thread_local! {
     /// A virtual host runs all folds on the thread of the test.
@@ -83,7 +85,11 @@ struct Shop;
 #[service]
 impl Shop {
     async fn sell(&self, Sell { article }: Sell, tx: &mut Tx) -> Answer<()> {
-        tx.append(Sold { article });
+        if article == LAST_COPY {
+            tx.open::<Article>(&article).await?.emit(Sold { article })?.end(Sold { article });
+        } else {
+            tx.append(Sold { article });
+        }
         Ok(())
     }
 }
@@ -119,6 +125,11 @@ async fn release(
     let node = builder.tables(InDir(dir.to_owned())).start().await.expect("starts");
     for article in articles {
         node.send(Sell { article }).await.expect("sold");
+        if article == LAST_COPY {
+            host.sleep(Duration::from_mins(3)).await;
+            let left = node.events().stream::<Article>(&article).page(2).await.expect("read");
+            assert_eq!(left.events.len(), 1, "the first event is forgotten");
+        }
     }
     host.sleep(Duration::from_secs(11)).await;
     let findings = node.health().findings.iter().map(|it| it.code).collect();
@@ -144,6 +155,18 @@ fn a_change_that_affects_no_sample_is_a_finding() {
         for _ in 0..2 {
             assert_eq!(release(machine, []).await, ["view-unproven"]);
         }
+    });
+}
+
+#[test]
+fn a_change_is_a_finding_although_other_events_are_forgotten() {
+    run(1, async |host| {
+        let dir = tempfile::tempdir().expect("a directory");
+        let machine = (&host, dir.path());
+        release(machine, (21..=40).chain([LAST_COPY]).chain(41..=55).chain(1..=20)).await;
+        assert_eq!(release(machine, [21]).await, [""; 0]);
+        BOOK_VAT.set(7.0);
+        assert_eq!(release(machine, []).await, ["view-unproven"]);
     });
 }
 
@@ -176,15 +199,18 @@ async fn the_stored_digest_of_statements_is_readable() {
         node.shutdown().await;
         return;
     }
-    let dir = tempfile::tempdir().expect("a directory");
-    copy_dir(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables/statements"),
-        dir.path(),
-    );
-    let node = shop::<ReducedTaxes>().data_dir(data(dir.path())).start().await.expect("starts");
-    wait_until("it has compared them", || node.health().degraded.concat().contains("taxes")).await;
-    let findings = node.health().degraded.concat();
-    assert!(findings.contains("(difference b825b1a919fd6244)"), "{findings}");
+    for name in ["statements", "statement-ranges"] {
+        let dir = tempfile::tempdir().expect("a directory");
+        copy_dir(
+            &Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables").join(name),
+            dir.path(),
+        );
+        let node = shop::<ReducedTaxes>().data_dir(data(dir.path())).start().await.expect("starts");
+        wait_until("it has compared them", || node.health().degraded.concat().contains("taxes"))
+            .await;
+        let findings = node.health().degraded.concat();
+        assert!(findings.contains("(difference b825b1a919fd6244)"), "{findings}");
+    }
 }
 
 #[test]

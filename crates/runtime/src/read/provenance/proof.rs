@@ -50,6 +50,9 @@ pub(crate) struct Proof {
     pub(crate) build: Option<u64>,
     #[prost(message, optional, tag = "16")]
     pub(crate) statements: Option<StatementDigest>,
+    /// The parts of `statements`, oldest first. They count only with it.
+    #[prost(message, repeated, tag = "17")]
+    pub(crate) statement_ranges: Vec<StatementDigest>,
 }
 
 impl Proof {

@@ -22,6 +22,12 @@ impl StatementDigest {
         Self { after: after.0, statements: 0, places: 0 }
     }
 
+    /// The digest of these statements and of the `later` ones.
+    pub(super) fn join(self, later: Self) -> Self {
+        let statements = self.statements.wrapping_add(later.statements);
+        Self { statements, places: self.places.wrapping_add(later.places), ..self }
+    }
+
     /// Adds a `statement` of the event at this offset and index.
     pub(crate) fn add(&mut self, (offset, index): (Offset, u32), statement: &Statement) {
         if offset.0 > self.after {

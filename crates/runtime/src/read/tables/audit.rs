@@ -18,7 +18,7 @@ use super::transaction::Transaction;
 use crate::base::race::yield_now;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
-use crate::read::provenance::{Proof, StatementDigest};
+use crate::read::provenance::{Proof, StatementDigest, StatementRanges};
 
 /// How often each fold must give the same statements before a difference counts. A value may depend on the order of a
 /// `HashMap`.
@@ -27,7 +27,7 @@ const RUNS_TO_DIFFER: usize = 24;
 /// What is known about the statements in the database.
 #[derive(Default)]
 pub(super) struct Audit {
-    digest: StatementDigest,
+    digest: StatementRanges,
     upto: Offset,
     /// The executable that makes all of them; zero if none is known.
     build: Option<u64>,
@@ -42,8 +42,18 @@ impl Audit {
     pub(super) fn move_to(&mut self, position: Offset, proof: Option<&Proof>) {
         let proof = proof.filter(|it| it.offset >= position.0);
         (self.digest, self.upto, self.build) = proof
-            .and_then(|it| Some((it.statements?, Offset(it.offset), it.build)))
-            .unwrap_or((StatementDigest::empty(position), position, None));
+            .and_then(|it| {
+                Some((
+                    StatementRanges::of(it.statements?, &it.statement_ranges),
+                    Offset(it.offset),
+                    it.build,
+                ))
+            })
+            .unwrap_or((
+                StatementRanges::of(StatementDigest::empty(position), &[]),
+                position,
+                None,
+            ));
     }
 
     /// Notes that another node has stored `proof`. A start has already reported other folds, so their digest ends.
@@ -67,34 +77,39 @@ impl Audit {
         let (sender, receiver) = oneshot::channel();
         self.verdict = Some(receiver);
         let (table, commands) = (table.clone(), commands.clone());
-        let check = Check { table, commands, stored: self.digest, upto: self.upto };
+        let check = Check { table, commands, stored: self.digest.clone(), upto: self.upto };
         Some(AbortOnDrop(host.spawn_behind("refold", Box::pin(check.run(sender)))))
     }
 
-    /// The digest and the executable for the proof of `transaction`. Call it before the doubt of that proof is read.
+    /// The digest, its ranges and the executable for the proof of `transaction`. Call it before its doubt is read.
     pub(super) fn with(
         &mut self,
         transaction: &Transaction<'_>,
         own: Option<u64>,
-    ) -> (Option<StatementDigest>, Option<u64>) {
+    ) -> (Option<StatementDigest>, Vec<StatementDigest>, Option<u64>) {
         match self.verdict.as_mut().and_then(|it| it.try_recv().ok()) {
             // The doubt is stored in its place, so that one change is reported once.
             Some(true) => self.move_to(self.upto, None),
             Some(false) if !self.is_shared => self.build = own,
             _ => {}
         }
-        let mut digest = self.digest;
+        let (mut digest, mut newest) = (self.digest.clone(), self.upto);
         for (step, statement) in transaction.steps.iter().zip(&transaction.statements) {
+            if step.event.0 > newest {
+                digest.begin(newest);
+                newest = step.event.0;
+            }
             digest.add(step.event, statement);
         }
-        (Some(digest), if self.build.or(own) == own { own } else { Some(0) })
+        let build = if self.build.or(own) == own { own } else { Some(0) };
+        (Some(digest.whole()), digest.digests().to_vec(), build)
     }
 }
 
 struct Check {
     table: Arc<TableState>,
     commands: Arc<Commands>,
-    stored: StatementDigest,
+    stored: StatementRanges,
     upto: Offset,
 }
 
@@ -130,15 +145,25 @@ impl Check {
         };
         // The rows may have events that the check has skipped: a rebuild stores a discarded one that no longer fails.
         let wants = |event: &RecordedEvent| definition.events.contains(&&*event.name);
-        let range = (Offset(self.stored.after), self.upto);
-        if made.places != self.stored.places
-            && (!discarded.is_empty()
-                || self.table.provenance.has_forgotten(journal, range, &wants).await?)
-        {
+        let (stored, made) = (self.stored.digests(), made.digests());
+        let mut differing = Vec::new();
+        for at in (0..stored.len()).filter(|&at| stored[at] != made[at]) {
+            let upto = stored.get(at + 1).map_or(self.upto, |next| Offset(next.after));
+            let range = (Offset(stored[at].after), upto);
+            if made[at].places == stored[at].places
+                || (discarded.is_empty()
+                    && !self.table.provenance.has_forgotten(journal, range, &wants).await?)
+            {
+                differing.push(at);
+            }
+        }
+        if differing.is_empty() {
             return Ok(None);
         }
-        let repeats = self.digest(&discarded, RUNS_TO_DIFFER).await? == Some(made);
-        Ok(repeats.then(|| made.statements.wrapping_sub(self.stored.statements)))
+        let again = self.digest(&discarded, RUNS_TO_DIFFER).await?;
+        differing.retain(|&at| again.as_ref().is_some_and(|it| it.digests()[at] == made[at]));
+        let difference = |at: usize| made[at].statements.wrapping_sub(stored[at].statements);
+        Ok(differing.into_iter().map(difference).reduce(u64::wrapping_add))
     }
 
     /// The digest of the statements of this executable; none if it varies within `runs`.
@@ -146,14 +171,16 @@ impl Check {
         &self,
         discarded: &BTreeSet<Offset>,
         runs: usize,
-    ) -> Result<Option<StatementDigest>, Fault> {
+    ) -> Result<Option<StatementRanges>, Fault> {
         let (node, definition) = (&self.commands.node, &self.table.definition);
         let work = node.supervisor.work(WorkKind::Task, &format!("refolding {}", definition.name));
-        let (mut after, filter) = (Offset(self.stored.after), Filter::Names(definition.events));
-        let mut digest = StatementDigest::empty(after);
+        let (mut after, filter) =
+            (Offset(self.stored.whole().after), Filter::Names(definition.events));
+        let mut digest = self.stored.emptied();
         while after < self.upto {
             let page = self.commands.releases.page(&*node.journal, after, &filter, PAGE).await?;
-            let with_page = |mut digest: StatementDigest| {
+            let with_page = || {
+                let mut digest = digest.clone();
                 let _attempt =
                     work.begin(after.0).map_err(|why| Fault::internal(why.to_string()))?;
                 for event in &page.events {
@@ -167,9 +194,9 @@ impl Check {
                 }
                 Ok::<_, Fault>(digest)
             };
-            let next = with_page(digest)?;
+            let next = with_page()?;
             for _ in 1..runs {
-                if with_page(digest)? != next {
+                if with_page()? != next {
                     return Ok(None);
                 }
             }

@@ -245,7 +245,7 @@ impl TableProjector {
                 synced.map_err(|fault| Setback::Outage(fault.to_string()))?;
                 let audited = self.audit.with(&transaction, commands.node.host.build_id());
                 let mut proof = self.table.provenance.proof(&*commands.node.journal, upto).await;
-                (proof.statements, proof.build) = audited;
+                (proof.statements, proof.statement_ranges, proof.build) = audited;
                 proof.last_stored = Some(transaction.last_stored.0);
                 proof.doubt = transaction.overtaken.map(out_of_order).or(proof.doubt);
                 let notes = Notes::encode(&mut proof, &known, &transaction.change);
