@@ -80,7 +80,8 @@ impl MissCheck {
         let has = match node.journal.has_forgotten(range, &|_| false).await {
             Ok(false) => "has",
             Ok(true) if may_be_own.await => "may have",
-            _ => return,
+            Ok(true) => return,
+            Err(_) => "may have",
         };
         let name = self.reader.name;
         let text = format!(

@@ -182,7 +182,7 @@ impl<'a> Caller<'a> {
                 Box::pin(self.check_tenant(&id)).await?;
             }
             if let Some(job) = &job {
-                Box::pin(called_by_job::note_answer(job, journal, &id)).await;
+                Box::pin(called_by_job::note_answer(job, journal, &id)).await?;
             }
             commands.balancer.wait_for_leader(offset).await;
             let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);

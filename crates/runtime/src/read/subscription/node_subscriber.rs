@@ -64,7 +64,7 @@ impl<'a> NodeSubscriber<'a> {
                     };
                     let range = (cursor.upto, page.upto);
                     let may_be_own =
-                        async { forgotten.any(journal, range, &wants).await.unwrap_or(false) };
+                        async { forgotten.any(journal, range, &wants).await.unwrap_or(true) };
                     check.subscribed_page(&commands.node, range, &wants, may_be_own).await;
                     for event in &page.events {
                         let position = EventPosition::of(event);

@@ -1,6 +1,6 @@
 //! The cause of a saga that the code of a subscriber, a send or a step calls.
 
-use catga_core::{Fault, MessageId};
+use catga_core::{Fault, MessageId, Outcome};
 use catga_journal::Journal;
 
 use crate::command::sends::{Cause, CurrentJob};
@@ -25,12 +25,17 @@ pub(super) async fn cause(
 
 /// Keeps the events that the saga `id` has got from the next sagas of the job, or one payment would count for all. If
 /// they are not known, those count from their own start.
-pub(super) async fn note_answer(job: &CurrentJob, journal: &dyn Journal, id: &SagaId) {
-    let saga = Instance::load(journal, id).await.ok().flatten();
+pub(super) async fn note_answer(
+    job: &CurrentJob,
+    journal: &dyn Journal,
+    id: &SagaId,
+) -> Result<(), Fault> {
+    let saga = Instance::load(journal, id).await.map_err(|it| it.with_outcome(Outcome::Unknown))?;
     job.change_cause(|cause| match saga.map(|it| it.history).filter(has_all_cursors) {
         Some(run) => cause.skip(run.began.cursors.into_iter().map(|(name, it)| (name, it.version))),
         None => cause.begin_again(None),
     });
+    Ok(())
 }
 
 fn has_all_cursors(run: &RunHistory) -> bool {
