@@ -76,6 +76,8 @@ pub(crate) struct Warnings {
     /// The schedules that are stopped, since making their command ends the process.
     pub(crate) stopped_schedules: BTreeMap<String, Finding>,
     pub(crate) rehearsal: Option<String>,
+    /// A downtime that timers do not count.
+    downtime: Option<Finding>,
     /// Why the leader cannot forget events.
     pub(crate) retention: Option<String>,
 }
@@ -129,7 +131,12 @@ impl Agenda {
         let retention =
             warnings.retention.iter().map(|why| Finding::new("forgetting-overdue", why));
         let kept = warnings.census.iter().flatten().chain(warnings.stopped_schedules.values());
-        kept.cloned().chain(rehearsal).chain(retention).chain(overdue).collect()
+        kept.chain(&warnings.downtime)
+            .cloned()
+            .chain(rehearsal)
+            .chain(retention)
+            .chain(overdue)
+            .collect()
     }
 
     pub(crate) fn warnings(&self) -> MutexGuard<'_, Warnings> {

@@ -10,6 +10,7 @@ mod load;
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catga_host::Host;
@@ -165,9 +166,16 @@ impl<'a> WorkloadRun<'a> {
         }
         self.power_off().await;
         self.simulation.host.sleep(if has_timer { DOWNTIME } else { Duration::ZERO }).await;
-        FileFaults::new(self, rng.fork()).disturb_starts().await;
+        let was_disturbed = FileFaults::new(self, rng.fork()).disturb_starts().await;
         self.start_all().await?;
-        inspect(Phase::Restarted).await?;
+        match inspect(Phase::Restarted).await {
+            // The first leader has stopped too early, so the timer takes its whole time.
+            Err(late) if was_disturbed && late.what.contains("finding downtime-not-counted") => {
+                self.deployment.has_lost_downtime.store(true, Ordering::Relaxed);
+                inspect(Phase::Restarted).await?;
+            }
+            inspected => inspected?,
+        }
         self.simulation.monitor.replay()?;
         self.simulation.monitor.check_cost()?;
         if self.world().has(Feature::Backups) {

@@ -37,6 +37,8 @@ pub(crate) struct Excuses {
     pub(crate) features: Features,
     /// The node has begun without data, by a replacement, a restore or as a new member.
     pub(crate) began_empty: bool,
+    /// A node has reported the downtime as not counted, after a fault during the starts.
+    pub(crate) has_lost_downtime: bool,
     /// The operator has retried a dead letter of a table, whose rows are then stored after newer ones.
     pub(crate) has_retried_rows: bool,
 }
@@ -58,6 +60,7 @@ pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<Strin
             excuses.has_retried_rows
                 && finding.parameters.get("table").is_some_and(|it| it == TABLE)
         }
+        "downtime-not-counted" => excuses.has_lost_downtime,
         // The node repeats its rehearsal only after a minute.
         "rehearsal-failed" => has(Feature::Releases),
         // A removed and an added step look like a renamed one.

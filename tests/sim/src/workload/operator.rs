@@ -43,11 +43,14 @@ async fn act(node: &Node, finding: &Finding, world: &World) -> Result<(), Fault>
         }
         "sagas-paused" => {
             for paused in node.sagas().list(Some(SagaState::Paused), "", 100).await?.items {
+                let saga = node.sagas().get(&paused.command, &paused.key, None);
+                let reason = paused.reason.unwrap_or_default();
                 // The only step that a release renames.
-                if paused.reason.is_some_and(|it| it.contains("`quote`") && it.contains("`price`"))
-                {
-                    node.sagas().get(&paused.command, &paused.key, None).accept().await?;
+                if reason.contains("`quote`") && reason.contains("`price`") {
+                    saga.accept().await?;
                     world.count(Case::PausedSaga, 1);
+                } else if reason.contains("the process has ended during each") {
+                    saga.retry().await?;
                 }
             }
         }

@@ -4,6 +4,8 @@
 //! reading with its own clocks, and records the difference as a downtime. The timers that were set before that reading
 //! are then due so much earlier. No timer is rewritten, so an older build fires them all by journal time.
 
+mod uncounted;
+
 use std::ops::Range;
 use std::time::Duration;
 
@@ -13,8 +15,10 @@ use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
+pub(crate) use self::uncounted::report_if_uncounted;
 use super::pointer::JobKind;
 use super::time::{Clock, Now, Time};
+use crate::base::context::NodeContext;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
@@ -71,6 +75,8 @@ pub(crate) struct LastReading {
     offset: Offset,
     reading: Reading,
     term: u64,
+    /// True if a timer with a duration was pending.
+    had_timers: bool,
 }
 
 /// Adds a reading of the clocks to an effect, unless it has one.
@@ -114,10 +120,15 @@ impl Downtimes {
 
 impl LastReading {
     /// Must be called before this node runs handlers, since their timers replace the reading.
-    pub(crate) async fn read(journal: &dyn Journal) -> Option<Self> {
+    pub(crate) async fn read(node: &NodeContext) -> Option<Self> {
+        let journal = &*node.journal;
         journal.time_ms()?;
-        let (offset, reading) = read(journal, &StreamName::from_stored(READING)).await.ok()??;
-        Some(Self { offset, reading, term: journal.term() })
+        let found = async {
+            let (had_timers, term) = (has_jobs(journal, &[Clock::Journal]).await?, journal.term());
+            let found = read(journal, &StreamName::from_stored(READING)).await?;
+            Ok(found.map(|(offset, reading)| Self { offset, reading, term, had_timers }))
+        };
+        found.await.inspect_err(|fault| uncounted::report_unread(node, fault)).ok()?
     }
 
     /// Records the downtime since the reading, if this node has led since its start. Otherwise another node was running.
@@ -126,7 +137,10 @@ impl LastReading {
         let is_first_leader = commands.node.runs_here()
             && journal.term() == self.term
             && !Failpoint::DowntimeNotCounted.is_active();
-        if !is_first_leader || self.downtime_ms(commands).is_none() || !has_jobs(journal).await? {
+        if !is_first_leader
+            || self.downtime_ms(commands).is_none()
+            || !has_jobs(journal, &Clock::ALL).await?
+        {
             return Ok(());
         }
         if timeout(&*commands.node.host, CONFIRMATION_WAIT, commands.clock.confirm_wall())
@@ -164,9 +178,9 @@ impl LastReading {
     }
 }
 
-/// True if a timer may be pending. A saga that runs has only a ready pointer.
-async fn has_jobs(journal: &dyn Journal) -> Result<bool, Fault> {
-    let sagas = Clock::ALL.map(|clock| JobKind::Saga.prefix(clock));
+/// True if a send waits for a duration, or a saga on one of `clocks`. A saga that runs has only a ready pointer.
+async fn has_jobs(journal: &dyn Journal, clocks: &[Clock]) -> Result<bool, Fault> {
+    let sagas: Vec<_> = clocks.iter().map(|clock| JobKind::Saga.prefix(*clock)).collect();
     for prefix in sagas.iter().chain(&[JobKind::Send.prefix(Clock::Journal)]) {
         let page = journal.records(prefix, prefix, 1).await?;
         if !page.records.is_empty() || page.next.is_some() {

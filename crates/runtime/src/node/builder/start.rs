@@ -18,7 +18,7 @@ use crate::base::misses::Misses;
 use crate::base::supervisor::{Supervisor, is_hold_requested};
 use crate::command::Commands;
 use crate::command::streams::snapshots::Snapshots;
-use crate::jobs::agenda::downtime::LastReading;
+use crate::jobs::agenda::downtime::{LastReading, report_if_uncounted};
 use crate::jobs::saga::{rehearse, rehearse_at_start};
 use crate::jobs::sends::stage;
 use crate::node::health::keep_checking;
@@ -249,7 +249,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             journal.shutdown().await;
             return Err(journal_fault(fault));
         }
-        let last_reading = LastReading::read(&*journal).await;
+        let last_reading = Box::pin(LastReading::read(&commands.node)).await;
         // An outdated release leaves the stored views as they are, for the newer one.
         let is_current = commands.releases.outdated().is_none();
         for projector in assembly.table_projectors.iter_mut().filter(|_| is_current) {
@@ -315,7 +315,9 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         let retention = node.0.context.host.spawn("retention", Box::pin(retention.run()));
         let checks = keep_checking(node.0.context.host.clone(), Arc::downgrade(&node.0));
         let checks = node.0.context.host.spawn("health", Box::pin(checks));
-        let tasks = rehearsals.into_iter().chain([agenda, retention, checks]);
+        let downtime = last_reading.map(|it| report_if_uncounted(node.0.agenda.clone(), it));
+        let downtime = downtime.map(|check| node.0.context.host.spawn("downtime", Box::pin(check)));
+        let tasks = rehearsals.into_iter().chain(downtime).chain([agenda, retention, checks]);
         node.0.tasks.lock().extend(tasks);
         Ok(node)
     })

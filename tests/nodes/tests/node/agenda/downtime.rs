@@ -41,35 +41,46 @@ fn a_timer_counts_each_downtime_after_it_was_set_and_no_earlier_one() {
     });
 }
 
-/// The notes of a cluster that starts an hour after it has set a timer of 30 minutes.
-fn notes_after_an_outage(errors: [Duration; 3]) -> Vec<String> {
+fn reports_downtime(node: &Node) -> bool {
+    node.health().findings.iter().any(|it| it.code == "downtime-not-counted")
+}
+
+/// The notes of a cluster that starts an hour after it has set a timer of 30 minutes, and whether it reports that the
+/// timer is late.
+fn after_an_outage(errors: [Duration; 3]) -> (Vec<String>, bool) {
     run(1, async move |host| {
         let (cluster, partner) = (TestCluster::on_raft(&host, 1, 3), Partner::new(&host));
         let builder = |_| {
             let office = Office { partner: partner.clone(), function: SLEEPER };
             shop().service(|_| office)
         };
-        let nodes = cluster.start_all(builder).await;
+        let mut nodes = cluster.start_all(builder).await;
         partner.set_transaction(|tx| {
             tx.send(note("sent")).after(30 * MINUTE);
             ok("")
         });
         nodes[leader(&nodes)].send(Transact {}).await.expect("sent");
+        let follower = (leader(&nodes) + 1) % 3;
+        cluster.power_cycle(follower).await;
+        host.advance(35 * SECOND).await;
+        nodes[follower] = cluster.start(follower, builder(follower)).await;
+        host.advance(17 * SECOND).await;
+        assert!(!nodes.iter().any(reports_downtime), "the leader has run all the time");
         for (number, error) in errors.into_iter().enumerate() {
             cluster.power_cycle(number).await;
             cluster.host(number).step_wall(HOUR + error);
         }
         drop(nodes);
         let nodes = cluster.start_all(builder).await;
-        host.advance(8 * SECOND).await;
-        notes(&nodes[0]).await
+        host.advance(17 * SECOND).await;
+        (notes(&nodes[0]).await, nodes.iter().any(reports_downtime))
     })
 }
 
 #[test]
-fn a_cluster_counts_a_downtime_only_if_its_clocks_agree() {
-    assert_eq!(notes_after_an_outage([Duration::ZERO; 3]), ["sent"]);
-    assert_eq!(notes_after_an_outage([Duration::ZERO, HOUR, 2 * HOUR]), [""; 0]);
+fn a_cluster_counts_a_downtime_if_its_clocks_agree_and_reports_it_otherwise() {
+    assert_eq!(after_an_outage([Duration::ZERO; 3]), (vec!["sent".to_owned()], false));
+    assert_eq!(after_an_outage([Duration::ZERO, HOUR, 2 * HOUR]), (Vec::new(), true));
 }
 
 #[test]

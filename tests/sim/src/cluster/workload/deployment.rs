@@ -41,6 +41,7 @@ pub(in crate::cluster) struct Deployment {
     cuts_log: bool,
     pub(super) rollout: Mutex<Rollout>,
     pub(super) has_grown: AtomicBool,
+    pub(super) has_lost_downtime: AtomicBool,
     pub(super) is_restored: AtomicBool,
 }
 
@@ -54,6 +55,7 @@ impl Deployment {
             world: Arc::new(world),
             rollout: Mutex::new(Rollout::NotBegun),
             has_grown: AtomicBool::new(false),
+            has_lost_downtime: AtomicBool::new(false),
             is_restored: AtomicBool::new(false),
         }
     }

@@ -77,8 +77,9 @@ impl<'a> FileFaults<'a> {
         self.run.simulation.host.sleep(REACTION_TIME).await;
     }
 
-    /// Starts the nodes, about half of them with a fault: a start reads files that nothing else reads.
-    pub(super) async fn disturb_starts(mut self) {
+    /// Starts the nodes, about half of them with a fault: a start reads files that nothing else reads. Returns true if
+    /// a call has failed.
+    pub(super) async fn disturb_starts(mut self) -> bool {
         for machine in self.run.simulation.machines_in_use() {
             if self.rng.bool() {
                 self.begin(machine);
@@ -87,6 +88,7 @@ impl<'a> FileFaults<'a> {
         }
         self.run.simulation.host.sleep(Duration::from_secs(1)).await;
         self.end().await;
+        self.run.simulation.machines_in_use().iter().any(Machine::disk_has_failed)
     }
 }
 

@@ -294,6 +294,7 @@ pub(super) async fn open_work_or_finding(run: WorkloadRun<'_>, phase: Phase) -> 
         let excuses = Excuses {
             features: run.world().features,
             began_empty: began_empty(run, machine, phase),
+            has_lost_downtime: run.deployment.has_lost_downtime.load(Ordering::Relaxed),
             has_retried_rows: run.world().has_retried_rows.load(Ordering::Relaxed),
         };
         let finding = async move |node: Node| Ok(unexplained_finding(&node, excuses));
