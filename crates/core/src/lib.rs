@@ -48,7 +48,6 @@ pub use event::{
     FoldError, RecordedEvent, StreamPlace,
 };
 pub use fault::{Fault, FaultCode, FaultKind, FieldFault, Outcome};
-pub use format::skipped_fields::UNNAMED_WRAPPER;
 pub use format::{
     AlikeVariants, DecodeError, EncodeError, Format, ReadBack, ReadBackError, Reread, Wire,
     encoded, has_unordered_data, read_back, read_back_encoded,

@@ -112,7 +112,6 @@ pub trait Checkpointed: Sized {
     fn restore_as<F: Format>(bytes: &[u8]) -> Result<Self, DecodeError>;
 
     /// Names a struct of the state in `bytes` that has a field which the bytes lack, as with `#[serde(skip)]`.
-    /// [`UNNAMED_WRAPPER`](crate::UNNAMED_WRAPPER) says that there may be one.
     fn unsaved_struct_as<F: Format>(bytes: &[u8]) -> Option<&'static str> {
         let _ = bytes;
         None

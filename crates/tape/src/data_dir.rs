@@ -159,7 +159,7 @@ impl DataDir {
                 }
                 Ok(_) => {}
                 // The tape may be cut after the earlier ones.
-                Err(error) if error.is_temporary() => return Err(file_fault(error)),
+                Err(error) if may_be_intact(&error) => return Err(file_fault(error)),
                 Err(error) => {
                     tracing::warn!(%error, "cannot read a bookmark; using an earlier one")
                 }
@@ -190,6 +190,12 @@ impl DataDir {
             .map(|name| dir.join(name))
             .collect())
     }
+}
+
+/// True if `error` shows neither a missing nor a corrupt file.
+fn may_be_intact(error: &SegmentError) -> bool {
+    use io::ErrorKind::{NotFound, UnexpectedEof};
+    matches!(error, SegmentError::Io { source, .. } if !matches!(source.kind(), NotFound | UnexpectedEof))
 }
 
 fn in_use(dir: &Path) -> Fault {

@@ -26,7 +26,7 @@ impl SnapshotCodec {
                 Some(state) => {
                     let bytes = state.save_as::<F>()?;
                     match A::unsaved_struct_as::<F>(&bytes) {
-                        None | Some(crate::UNNAMED_WRAPPER) => Ok(bytes),
+                        None => Ok(bytes),
                         Some(name) => Err(EncodeError::new(format_args!(
                             "`{name}` has a field that serde skips or an `untagged` variant, which a snapshot would lack"
                         ))),

@@ -4,7 +4,7 @@
 //! fields so that a struct has padding only at its end. A small field that fits into that padding is not found.
 
 use std::any::type_name;
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::fmt;
 use std::marker::PhantomData;
 
@@ -17,60 +17,29 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::format::value_hash::omitted_fields;
 use crate::{AlikeVariants, Format};
 
-/// Stands for a type that is stored as a smaller one, and that serde does not name.
-///
-/// It has lost its other fields if it is `transparent`, and computes them if it has `from`. Both make the same calls to
-/// a deserializer.
-pub const UNNAMED_WRAPPER: &str = "a wrapper";
-
 /// Names a struct within the `T` in `bytes` that has a field which the bytes lack, or gives the path of a type
-/// whose variant they lack, or else [`UNNAMED_WRAPPER`].
+/// whose variant they lack.
 pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwned>(
     bytes: &[u8],
 ) -> Option<&'static str> {
     if let Some(alike) = AlikeVariants::of::<T>() {
         return Some(alike.within);
     }
-    let Probe(found, value) = F::decode_stored::<Probe<T>>(bytes).ok()?;
-    let (short, wrapper) = (found.short.take(), found.has_wrapper.get().then_some(UNNAMED_WRAPPER));
+    let Probe(short, value) = F::decode_stored::<Probe<T>>(bytes).ok()?;
     if short.is_empty() {
-        return wrapper;
+        return None;
     }
     let omitted = omitted_fields(&value)?;
     let is_omitted = |fields: &[&str]| fields.iter().any(|field| omitted.contains(field));
-    short.into_iter().find(|(_, fields)| !is_omitted(fields)).map(|(name, _)| name).or(wrapper)
+    short.into_iter().find(|(_, fields)| !is_omitted(fields)).map(|(name, _)| name)
 }
 
 /// A struct that is larger than its decoded values, and those of its fields that may be left out on purpose.
 type Short = (&'static str, &'static [&'static str]);
 
-#[derive(Default)]
-struct Found {
-    short: RefCell<Vec<Short>>,
-    /// The size and the name of the type that is decoded next.
-    next: Cell<(usize, &'static str)>,
-    has_wrapper: Cell<bool>,
-}
+type Found = RefCell<Vec<Short>>;
 
-impl Found {
-    fn begin<T>(&self) {
-        self.next.set((size_of::<T>(), type_name::<T>()));
-    }
-
-    /// Notes that the next type is made from a value of this `size`.
-    fn decode_as(&self, size: usize) {
-        let (outer, name) = self.next.take();
-        // Locks, pointers and the fields with `deserialize_with` lose nothing.
-        if outer > size
-            && !["std::", "core::", "alloc::"].iter().any(|it| name.starts_with(it))
-            && !name.contains("__DeserializeWith")
-        {
-            self.has_wrapper.set(true);
-        }
-    }
-}
-
-struct Probe<T>(Found, T);
+struct Probe<T>(Vec<Short>, T);
 
 /// What serde tells of a struct. Its `fields` include aliases, and a tuple struct has none.
 #[derive(Clone, Copy)]
@@ -84,7 +53,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Probe<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let found = Found::default();
         let value = Watched(PhantomData::<T>, &found).deserialize(deserializer)?;
-        Ok(Self(found, value))
+        Ok(Self(found.into_inner(), value))
     }
 }
 
@@ -104,6 +73,8 @@ struct Values<'a, A> {
     found: &'a Found,
     count: usize,
     bytes: usize,
+    /// An adjacently tagged enum is decoded as a struct, but has the size of its largest variant.
+    has_tag: bool,
 }
 
 impl<'a, V> WatchedVisitor<'a, V> {
@@ -120,21 +91,23 @@ impl<'a, V> WatchedVisitor<'a, V> {
 
 impl<'a, A> Values<'a, A> {
     fn new(access: A, found: &'a Found) -> Self {
-        Self { access, found, count: 0, bytes: 0 }
+        Self { access, found, count: 0, bytes: 0, has_tag: false }
     }
 
     fn add<T>(&mut self) {
         self.count += 1;
+        self.has_tag |= type_name::<T>().ends_with("::__Field");
         self.bytes = self.bytes.saturating_add(size_of::<T>());
     }
 
     fn compare_with<T>(&self, shape: Option<Shape>) {
         if let Some(Shape { name, fields, len }) = shape
+            && !self.has_tag
             && (len == self.count || !fields.is_empty())
             && self.bytes.next_multiple_of(align_of::<T>()) < size_of::<T>()
         {
             let short = (name, if len == self.count { &[][..] } else { fields });
-            let mut found = self.found.short.borrow_mut();
+            let mut found = self.found.borrow_mut();
             if !found.contains(&short) {
                 found.push(short);
             }
@@ -145,17 +118,15 @@ impl<'a, A> Values<'a, A> {
 macro_rules! forward_deserialize {
     ($($method:ident($($argument:ident: $type:ty),*))*) => {$(
         fn $method<V: Visitor<'de>>(self, $($argument: $type,)* visitor: V) -> Result<V::Value, D::Error> {
-            self.1.decode_as(size_of::<V::Value>());
             self.0.$method($($argument,)* WatchedVisitor::new(visitor, self.1))
         }
     )*};
 }
 
-/// For values that contain no others.
+/// For values that contain no others, or that serde buffers.
 macro_rules! forward_plain {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-            self.1.decode_as(size_of::<V::Value>());
             self.0.$method(visitor)
         }
     )*};
@@ -165,7 +136,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
     type Error = D::Error;
 
     forward_plain! {
-        deserialize_bool deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
+        deserialize_any deserialize_bool deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
         deserialize_i128 deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
         deserialize_f32 deserialize_f64 deserialize_char deserialize_str deserialize_string deserialize_bytes
         deserialize_byte_buf deserialize_unit deserialize_identifier deserialize_ignored_any
@@ -177,11 +148,6 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         deserialize_enum(name: &'static str, variants: &'static [&'static str])
     }
 
-    /// Serde buffers such a value, so its size tells nothing.
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.0.deserialize_any(visitor)
-    }
-
     fn deserialize_tuple_struct<V: Visitor<'de>>(
         self,
         name: &'static str,
@@ -189,7 +155,6 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         visitor: V,
     ) -> Result<V::Value, D::Error> {
         let visitor = WatchedVisitor::of_struct(visitor, self.1, Shape { name, fields: &[], len });
-        self.1.decode_as(size_of::<V::Value>());
         self.0.deserialize_tuple_struct(name, len, visitor)
     }
 
@@ -201,7 +166,6 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
     ) -> Result<V::Value, D::Error> {
         let visitor =
             WatchedVisitor::of_struct(visitor, self.1, Shape { name, fields, len: fields.len() });
-        self.1.decode_as(size_of::<V::Value>());
         self.0.deserialize_struct(name, fields, visitor)
     }
 
@@ -235,7 +199,6 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for WatchedVisitor<'_, V> {
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<V::Value, D::Error> {
-        self.found.begin::<V::Value>();
         self.visitor.visit_newtype_struct(Watched(inner, self.found))
     }
 
@@ -258,7 +221,6 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<'_, S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
-        self.1.begin::<S::Value>();
         self.0.deserialize(Watched(deserializer, self.1))
     }
 }

@@ -69,6 +69,9 @@ pub(crate) async fn erase(commands: &Commands, id: &str, reason: &str) -> Result
         RecordedPerson::Unknown => return Err(no_data(&person_record(id).key())),
         RecordedPerson::Known { .. } => {}
     }
+    if let Some(tenants) = &commands.people.id_tenants {
+        tenants.note(&commands.node, &id.into()).await;
+    }
     let (event, records) = person_erased(id, reason.trim());
     commands.append_with_records(event, records).await?;
     tracing::info!(person = id, "erased the data of a person");

@@ -354,3 +354,20 @@ fn unlisted_directory_of_a_node_on_a_server_is_not_empty() {
         }
     });
 }
+
+#[test]
+fn unreadable_bookmark_fails_the_start() {
+    catga_testkit::run(1, async |host| {
+        let cluster = TestCluster::on_server(&host, 1, 1);
+        let machine = Machine { cluster, delivered: Arc::default() };
+        let start = || machine.builder().servers(machine.cluster.connect(0, &name(0))).start();
+        let node = start().await.expect("it starts");
+        node.send(Fill(0)).await.expect("it is filled");
+        node.shutdown().await;
+        machine.fail(every(Call::Open), ".bookmark");
+        let error = start().await.map(drop).expect_err("it is unreadable");
+        assert!(error.to_string().contains(".bookmark"), "{error}");
+        machine.heal();
+        start().await.expect("it starts");
+    });
+}

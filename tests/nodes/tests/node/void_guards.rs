@@ -27,6 +27,14 @@ struct Greeted {
     name: String,
 }
 
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "user.swapped", stream = User, key = id, tag = name, tag = new_name)]
+struct Swapped {
+    id: u32,
+    name: String,
+    new_name: String,
+}
+
 #[derive(Clone, Default)]
 struct User;
 
@@ -35,6 +43,8 @@ impl User {
     fn registered(&mut self, _event: &Registered) {}
 
     fn renamed(&mut self, _event: &Renamed) {}
+
+    fn swapped(&mut self, _event: &Swapped) {}
 
     fn greeted(&mut self, _event: &Greeted) {}
 }
@@ -48,6 +58,10 @@ impl Names {
         self.0.insert(event.name.clone());
     }
 
+    fn swapped(&mut self, event: &Swapped) {
+        self.0.insert(event.new_name.clone());
+    }
+
     fn renamed(&mut self, event: &Renamed) {
         self.0.insert(event.new_name.clone());
     }
@@ -59,6 +73,8 @@ enum Action {
     Rename,
     /// Requires the tag of its own event.
     RenameByNewName,
+    /// Also tags the former name.
+    Swap,
     Greet,
 }
 
@@ -81,8 +97,10 @@ impl Desk {
         if cmd.is_guarded {
             let is_taken = self.0.read(|names| names.0.contains(&name))?;
             tokio::task::yield_now().await;
-            let tag =
-                if matches!(cmd.action, Action::RenameByNewName) { "new_name" } else { "name" };
+            let tag = match cmd.action {
+                Action::RenameByNewName | Action::Swap => "new_name",
+                _ => "name",
+            };
             tx.require(Tag::new(tag, &name));
             if is_taken {
                 return Ok(false);
@@ -94,6 +112,7 @@ impl Desk {
             (None, Action::Rename | Action::RenameByNewName) => {
                 tx.append(Renamed { id, new_name: name });
             }
+            (None, Action::Swap) => tx.append(Swapped { id, name: "old".into(), new_name: name }),
             (None, Action::Greet) => tx.append(Greeted { id, name }),
         }
         Ok(true)
@@ -106,13 +125,15 @@ fn desk() -> catga::Builder {
 
 #[test]
 fn a_value_that_is_recorded_under_another_tag_is_guarded() {
-    use Action::{Register, Rename, RenameByNewName};
+    use Action::{Register, Rename, RenameByNewName, Swap};
     for actions in [
         [Rename, Rename],
         [Rename, Register],
         [Register, Rename],
         [Register, RenameByNewName],
         [RenameByNewName, Register],
+        [Register, Swap],
+        [Swap, Register],
     ] {
         run(1, async |host| {
             let node = desk().host(host).start().await.expect("it starts");

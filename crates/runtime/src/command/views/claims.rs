@@ -20,7 +20,7 @@ pub(super) struct Claims(Vec<Kind>);
 struct Kind {
     event: String,
     tag: String,
-    /// The names of all tags of the event. A guard on one of them already sees it.
+    /// The names of the tags that had the value in each such claim. A guard on one of them already sees it.
     visible_by: BTreeSet<String>,
 }
 
@@ -32,9 +32,13 @@ impl Claims {
         for event in &staged.events {
             for (tag, after) in event.tags.iter().filter_map(|tag| known.get_key_value(tag)) {
                 let (name, value) = split(tag);
-                let is_known = self.0.iter().any(|it| it.event == event.name && it.tag == name);
-                if !is_known && self.0.len() < KINDS_MAX {
-                    let visible_by = event.tags.iter().map(|it| split(it).0.to_owned()).collect();
+                let names = event.tags.iter().map(split).filter(|it| it.1 == value).map(|it| it.0);
+                if let Some(kind) =
+                    self.0.iter_mut().find(|it| it.event == event.name && it.tag == name)
+                {
+                    kind.visible_by.retain(|kept| names.clone().any(|it| it == kept));
+                } else if self.0.len() < KINDS_MAX {
+                    let visible_by = names.map(str::to_owned).collect();
                     self.0.push(Kind {
                         event: event.name.to_string(),
                         tag: name.to_owned(),

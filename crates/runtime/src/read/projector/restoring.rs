@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, UNNAMED_WRAPPER, panic_message};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent, panic_message};
 use catga_journal::Journal;
 
 use super::ErasedProjection;
@@ -46,9 +46,9 @@ impl Stored {
     }
 }
 
-/// Restores the last checkpoint into `cell`, and returns its offset, its size and whether a copy must replace it:
-/// another executable than `build` has folded it, or it may lack a field. If it is not usable, logs why and returns
-/// none. The journal must have applied everything that was committed before this process started. Blocks.
+/// Restores the last checkpoint into `cell`, and returns its offset, its size and whether another executable than
+/// `build` has folded it. If it is not usable, logs why and returns none. The journal must have applied everything
+/// that was committed before this process started. Blocks.
 ///
 /// A checkpoint of other folds is still used if a rebuild would lack forgotten events. That is a finding.
 pub(super) async fn restore(
@@ -81,13 +81,8 @@ pub(super) async fn restore(
         true => provenance.origin(journal, offset, proof.as_ref()).await,
         false => Origin::OtherJournal,
     };
-    let mut has_wrapper = false;
     match &origin {
-        Origin::Same => match catch_unwind(AssertUnwindSafe(|| cell.unsaved_struct(&state))) {
-            Ok(Some(UNNAMED_WRAPPER)) => has_wrapper = true,
-            Ok(Some(name)) => doubt = doubt.or_else(|| Some(unsaved_field(name))),
-            Ok(None) | Err(_) => {}
-        },
+        Origin::Same => doubt = doubt.or_else(|| unsaved_field(cell, &state)),
         Origin::OtherJournal => {
             tracing::warn!(projection, %offset, "folding all events: the journal has lost effects that the checkpoint has");
             return None;
@@ -126,36 +121,18 @@ pub(super) async fn restore(
     {
         tracing::warn!(projection, %error, "cannot write the proof of a checkpoint");
     }
-    let needs_copy = has_wrapper && can_refold_wrapper(cell, provenance, journal, offset).await;
-    Some((offset, state.len() as u64, is_inherited || needs_copy))
+    Some((offset, state.len() as u64, is_inherited))
 }
 
-/// False if events up to `offset` are forgotten. That is no finding, since a wrapper with `from` loses nothing.
-async fn can_refold_wrapper(
-    cell: &dyn ErasedProjection,
-    provenance: &Provenance,
-    journal: &dyn Journal,
-    offset: Offset,
-) -> bool {
-    let filter = cell.filter();
-    let wants = |event: &RecordedEvent| filter.wants(&event.name);
-    let has_forgotten =
-        provenance.has_forgotten(journal, (Offset::ZERO, offset), &wants).await == Ok(true);
-    if has_forgotten {
-        tracing::warn!(
-            projection = cell.name(),
-            "a type of the state is stored as a smaller one; if it is `transparent`, its skipped fields are lost"
-        );
-    }
-    !has_forgotten
-}
-
-/// Says what a checkpoint lacks of the type `name`.
-fn unsaved_field(name: &str) -> String {
+/// Says so if `state` lacks a field of the projection.
+fn unsaved_field(cell: &dyn ErasedProjection, state: &[u8]) -> Option<String> {
+    let name = catch_unwind(AssertUnwindSafe(|| cell.unsaved_struct(state))).ok()??;
     if name.contains("::") {
-        return format!("`{name}` has `untagged` variants that its checkpoint cannot tell apart");
+        return Some(format!(
+            "`{name}` has `untagged` variants that its checkpoint cannot tell apart"
+        ));
     }
-    format!("`{name}` has a new field or one that serde skips, which its checkpoint lacks")
+    Some(format!("`{name}` has a new field or one that serde skips, which its checkpoint lacks"))
 }
 
 fn decode_into(cell: &dyn ErasedProjection, offset: Offset, state: &[u8]) -> Option<()> {

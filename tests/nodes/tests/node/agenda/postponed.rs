@@ -89,3 +89,13 @@ fn the_events_that_postpone_a_watchdog_are_no_finding() {
     let ping = |tx: &mut Tx| tx.append(noted("in", "plan"));
     check(&[ping, ping, ping], "", false);
 }
+
+#[test]
+fn nor_are_those_of_the_commands_that_postpone_a_debounce() {
+    let edit = |tx: &mut Tx| {
+        pay(tx);
+        plan(tx);
+    };
+    check(&[edit, edit, edit], "paid", false);
+    check(&[edit, plan], "", true);
+}

@@ -110,6 +110,19 @@ fn people_of_two_types_with_one_number_are_a_finding() {
 #[command(name = "greet")]
 struct Greet(String, String);
 
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "forget")]
+struct Forget(String, String);
+
+struct Eraser(catga::People);
+
+#[service]
+impl Eraser {
+    async fn forget(&self, cmd: Forget) -> Answer<()> {
+        Ok(self.0.erase(&(cmd.0, cmd.1), "on request").await?)
+    }
+}
+
 struct Reception;
 
 #[service]
@@ -148,4 +161,19 @@ fn a_person_id_of_two_tenants_is_a_finding_also_after_a_restart() {
     assert!(!is_found(("guest", "7"), "acme", false));
     assert!(!is_found(("acme", "7"), "beta", false));
     assert!(!is_found(("guest", "67e55044-10b1-426f-9247-bb680e5fe0c8"), "beta", false));
+}
+
+#[test]
+fn so_is_an_erasure_by_another_tenant() {
+    for (tenant, is_found) in [("acme", false), ("beta", true)] {
+        run(1, async |host| {
+            let keys = RootKeys::parse(&"0123456789abcdef".repeat(4)).expect("a key");
+            let builder = Catga::builder().host(host).personal_data(keys).service(|_| Reception);
+            let node = builder.service(|n| Eraser(n.people())).start().await.expect("it starts");
+            node.send(Greet("guest".into(), "7".into())).tenant("acme").await.expect("greeted");
+            node.send(Forget("guest".into(), "7".into())).tenant(tenant).await.expect("erased");
+            let findings = node.health().findings;
+            assert_eq!(findings.iter().any(|it| it.code == "person-id-shared"), is_found);
+        });
+    }
 }

@@ -31,13 +31,12 @@ impl EventWait {
         let mut wait = Self { cursor: EventCursor { offset, version }, ..self.clone() };
         let missed = wait.find(journal, searched, end).await?;
         let Some(missed) = missed.filter(|it| it.meta.position.offset < end) else { return Ok(()) };
-        // A watchdog waits for the next of the events that postpone it.
-        if let Some(version) = chain.version_in(stream).checked_sub(1) {
-            wait.cursor = EventCursor { offset: chain.offset, version };
-            let next = wait.find(journal, searched, end).await?;
-            if next.is_some_and(|it| it.meta.version == version + 1) {
-                return Ok(());
-            }
+        // A watchdog or a debounce is postponed by each effect with the awaited event.
+        let version = chain.version_in(stream).saturating_sub(1);
+        wait.cursor = EventCursor { offset: chain.offset, version };
+        let next = wait.find(journal, searched, end).await?;
+        if next.is_some_and(|it| it.meta.position.offset == end) {
+            return Ok(());
         }
         let message = format!(
             "saga {} does not get the event `{}` of {stream}, which came before its named send was replaced; if it \

@@ -32,7 +32,6 @@ fn a_field_that_a_checkpoint_lacks_is_found_unless_it_is_omitted_for_its_value()
         struct Hidden { id: u64, #[serde(skip_serializing)] cost: Option<u64> }
         struct Sparse { id: u64, #[serde(skip_serializing_if = "Option::is_none")] cost: Option<u64> }
         struct Aliased { #[serde(alias = "key")] id: u64 }
-        struct Boxed { id: Box<u8> }
         struct Both { #[serde(alias = "key")] id: u64, #[serde(skip)] cost: u64 }
     }
     let bytes = vec![Plain { id: 7 }].save_as::<MessagePack>().expect("encoded");
@@ -40,7 +39,7 @@ fn a_field_that_a_checkpoint_lacks_is_found_unless_it_is_omitted_for_its_value()
         ($($row:ty),*) => { [$(Vec::<$row>::unsaved_struct_as::<MessagePack>(&bytes)),*] };
     }
     assert_eq!(lacking!(Wider, Hidden, Both), [Some("Wider"), Some("Hidden"), Some("Both")]);
-    assert_eq!(lacking!(Plain, Sparse, Aliased, Boxed), [None; 4]);
+    assert_eq!(lacking!(Plain, Sparse, Aliased), [None; 3]);
 }
 
 #[test]
@@ -53,31 +52,22 @@ fn a_checkpoint_that_lacks_a_skipped_field_is_rebuilt() {
     });
 }
 
-#[derive(Default, Serialize, Deserialize)]
-#[serde(transparent)]
-struct Transparent {
-    purses: Vec<u32>,
-    #[serde(skip)]
-    coins: u64,
-}
-
-#[projection(name = "transparent")]
-impl Transparent {
-    fn filled(&mut self, event: &Filled) {
-        self.purses.push(event.purse);
-        self.coins += 1;
-    }
-}
-
 #[test]
-fn a_skipped_field_of_a_transparent_struct_is_folded_again() {
-    run(1, async |host| {
-        release::<Transparent>(&host, &[Create, Fill(1)], |it| it.coins).await;
-        for coins in [1, 2] {
-            assert_eq!(
-                release::<Transparent>(&host, &[Fill(1)], |it| it.coins).await,
-                (coins, vec![])
-            );
-        }
-    });
+fn types_that_are_only_larger_than_their_stored_values_lack_no_field() {
+    use catga::{Checkpointed, MessagePack};
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "kind", content = "value")]
+    enum Adjacent {
+        Unit,
+        Newtype(u64),
+        Struct { id: u8 },
+    }
+    #[derive(Serialize, Deserialize)]
+    struct Boxed(Box<u32>);
+    fn lacking<T: Checkpointed>(state: &T) -> Option<&'static str> {
+        T::unsaved_struct_as::<MessagePack>(&state.save_as::<MessagePack>().expect("encoded"))
+    }
+    let variants = [Adjacent::Unit, Adjacent::Newtype(1), Adjacent::Struct { id: 1 }];
+    assert_eq!(variants.each_ref().map(lacking), [None; 3]);
+    assert_eq!(lacking(&Boxed(Box::new(1))), None);
 }
