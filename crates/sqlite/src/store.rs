@@ -13,6 +13,7 @@ use rusqlite::{Connection, OptionalExtension, Result};
 
 use crate::checksum::{self, RunningSum};
 use crate::connection_state;
+use crate::date_functions::DateFunctions;
 use crate::definitions::Definitions;
 use crate::error::{reason, statement_error, store_error};
 use crate::location::Location;
@@ -33,6 +34,7 @@ pub(crate) struct SqliteStore {
     /// Connections for queries that are not in use. Closed before the writer, which then removes the log.
     readers: Mutex<Vec<Connection>>,
     writer: Mutex<Connection>,
+    dates: DateFunctions,
     log_limit: LogLimit,
     statement_timeout: Duration,
 }
@@ -91,6 +93,7 @@ impl SqliteStore {
                 .map_err(failed)?,
             Location::Memory(_) => None,
         };
+        let dates = DateFunctions::replace(&writer, place.schema).map_err(failed)?;
         let (readers, writer) = (Mutex::default(), Mutex::new(writer));
         let log_limit = LogLimit::new(&location);
         let TablePlace { name, statement_timeout, .. } = *place;
@@ -102,6 +105,7 @@ impl SqliteStore {
             declared,
             readers,
             writer,
+            dates,
             log_limit,
             statement_timeout,
         })
@@ -146,6 +150,7 @@ impl SqliteStore {
         let timer = timer.map_err(|error| store_error(&error, &self.location))?;
         for (index, statement) in statements.iter().enumerate() {
             timer.begin(index);
+            self.dates.begin(statement.sql);
             let run = || -> Result<()> {
                 let mut prepared = timer.connection.prepare_cached(statement.sql)?;
                 check_storable(&statement.values)?;

@@ -25,12 +25,22 @@ pub(crate) struct Param<'a> {
     /// `$1` is the first.
     number: usize,
     value: &'a SqlValue,
+    may_read_clock: bool,
 }
 
 impl<'a> Param<'a> {
-    /// The parameters of a statement.
+    /// The parameters of a query.
     pub(crate) fn all(values: &'a [SqlValue]) -> impl ExactSizeIterator<Item = Self> {
-        values.iter().enumerate().map(|(index, value)| Self { number: index + 1, value })
+        values.iter().enumerate().map(|(index, value)| Self {
+            number: index + 1,
+            value,
+            may_read_clock: true,
+        })
+    }
+
+    /// The parameters of a statement whose rows must follow from its event alone.
+    pub(crate) fn of_fold(values: &'a [SqlValue]) -> impl ExactSizeIterator<Item = Self> {
+        Self::all(values).map(|param| Self { may_read_clock: false, ..param })
     }
 
     fn error(&self, problem: impl fmt::Display) -> Box<dyn Error + Sync + Send> {
@@ -52,6 +62,11 @@ impl ToSql for Param<'_> {
                 return Err(self.error(
                     "has a NUL character, which PostgreSQL cannot store in a text: remove it, or store bytes",
                 ));
+            }
+            SqlValue::Text(value) if !self.may_read_clock && is_time(ty) && names_clock(value) => {
+                return Err(self.error(format_args!(
+                    "depends on the clock as a `{ty}`: take the time from the event"
+                )));
             }
             SqlValue::Text(value) => out.extend_from_slice(value.as_bytes()),
             SqlValue::Blob(value) if is_bytes(ty) => out.extend_from_slice(value),
@@ -90,6 +105,23 @@ fn base(ty: &Type) -> &Type {
 
 fn is_bytes(ty: &Type) -> bool {
     *base(ty) == Type::BYTEA
+}
+
+/// True for dates and times, and for arrays and ranges of them.
+fn is_time(ty: &Type) -> bool {
+    match ty.kind() {
+        Kind::Domain(ty) | Kind::Array(ty) | Kind::Range(ty) | Kind::Multirange(ty) => is_time(ty),
+        _ => {
+            [Type::DATE, Type::TIME, Type::TIMETZ, Type::TIMESTAMP, Type::TIMESTAMPTZ].contains(ty)
+        }
+    }
+}
+
+/// True if PostgreSQL reads the clock for `time`, as for `tomorrow 12:00`.
+fn names_clock(time: &str) -> bool {
+    time.split(|it: char| !it.is_ascii_alphabetic()).any(|word| {
+        ["now", "today", "tomorrow", "yesterday"].iter().any(|it| word.eq_ignore_ascii_case(it))
+    })
 }
 
 fn is_number(ty: &Type) -> bool {

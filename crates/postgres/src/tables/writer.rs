@@ -92,7 +92,7 @@ pub(crate) async fn run(
             answer(&mut sent, first).await?;
         }
         let call =
-            async move { client.execute_raw(&prepared, Param::all(&statement.values)).await };
+            async move { client.execute_raw(&prepared, Param::of_fold(&statement.values)).await };
         sent.push_back(SentRequest::new(call).await);
     }
     for index in statements.len() - sent.len()..statements.len() {

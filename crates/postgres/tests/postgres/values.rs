@@ -79,3 +79,21 @@ async fn a_value_that_postgres_cannot_store_is_named() {
     let typed = query(&*store, "select $1::bigint + 1", vec![2.to_sql_value()]).await;
     assert_eq!(typed.expect("read").read(), Ok(vec![3]));
 }
+
+#[tokio::test]
+async fn a_value_of_a_fold_cannot_read_the_clock() {
+    let server = server(&[]);
+    let store = Postgres::new(server.url()).open(place(1, SCHEMA)).await.expect("opened");
+    for rows in [
+        rows!("insert into entries (day) values ($1)", " Today"),
+        rows!("insert into entries (local) values ($1)", "tomorrow 12:00"),
+        rows!("insert into entries (words) values ($1::tstzrange)", "[now,)"),
+        rows!("insert into entries (words) values ($1::date[])", "{yesterday}"),
+    ] {
+        let error = write(&*store, 0, 1, &rows).await.expect_err("it varies").to_string();
+        assert!(error.contains("depends on the clock"), "{error}");
+    }
+    let text = rows!("insert into entries (words, day) values ($1, $2)", "now", "2026-01-01");
+    write(&*store, 0, 1, &text).await.expect("a text may be anything");
+    query(&*store, "select $1::date", vec!["today".to_sql_value()]).await.expect("a query may");
+}

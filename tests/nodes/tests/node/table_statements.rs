@@ -243,3 +243,33 @@ fn sql_that_uses_the_clock_or_chance_is_reported_until_it_is_accepted() {
     assert!(by_constant.contains("accept = \"da922f45\""), "{by_constant}");
     assert_eq!(findings!("create table log (a, b)", RANDOM, "da922f45"), "");
 }
+
+#[tokio::test]
+async fn a_value_of_a_fold_cannot_read_the_clock() {
+    const SCHEMA: &str = "create table log (note, at, day as (date(at)));
+        create index by_time on log (unixepoch(at));
+        create view recent as select * from log where at > date('now')";
+    let store = Sqlite.open(TablePlace::new("log", 1, 1, SCHEMA)).await.expect("opened");
+    let write = async |rows: Rows| {
+        store.begin(catga::Offset::ZERO, catga::Offset::ZERO).await?;
+        store.run(rows.statements()).await?;
+        store.commit().await
+    };
+    for rows in [
+        rows!("insert into log values ($1, datetime($2, '+1 day'))", "now", "2026-01-01"),
+        rows!("update log set note = strftime($1, at, $2)", "now", "subsec"),
+        rows!("delete from log where date('now') is null or date(at, 'utc') is null"),
+    ] {
+        write(rows).await.expect("no value is read as the clock");
+    }
+    for rows in [
+        rows!("update log set note = unixepoch($1)", "NOW"),
+        rows!("update log set note = strftime('%s', $1)", "subsec"),
+        rows!("update log set note = time(at, $1)", "localtime"),
+        rows!("update log set note = timediff(at, note) where day = '2026-01-02'"),
+        rows!("update log set note = date($1 ->> 'at')", r#"{"at":"now"}"#),
+    ] {
+        let error = write(rows).await.expect_err("it varies").to_string();
+        assert!(error.contains("depends on the clock"), "{error}");
+    }
+}
