@@ -66,9 +66,10 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use catga_core::{Each, Event, Layer, Offset, OnFailure, RecordedEvent, StartFrom, Subscriber};
+use catga_core::{
+    Each, Event, Fault, Layer, Offset, OnFailure, RecordedEvent, StartFrom, Subscriber,
+};
 use catga_host::{Host, Task, timeout};
-use catga_journal::segment::SegmentError;
 use catga_journal::{Journal, Watermark};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -284,11 +285,13 @@ impl Subscriptions {
         host: &Arc<dyn Host>,
         store: &CursorStore,
         (journal, now): (&Arc<dyn Journal>, Offset),
-    ) -> Result<(), SegmentError> {
+    ) -> Result<(), Fault> {
         let node_subscribers =
             self.all.iter().filter(|subscription| !subscription.is_cluster_wide());
         let names: Vec<_> = node_subscribers.clone().map(|it| it.name).collect();
-        self.ownerless_files = Some(Arc::new(OwnerlessFiles::find(store, &names)?));
+        let ownerless = OwnerlessFiles::find(store, &names)
+            .map_err(|error| node_cursors::unreadable(&error))?;
+        self.ownerless_files = Some(Arc::new(ownerless));
         self.cursors = NodeCursors::open(node_subscribers, host, store, (journal, now)).await?;
         Ok(())
     }

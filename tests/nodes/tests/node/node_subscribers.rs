@@ -347,7 +347,7 @@ fn damaged_cursor_pauses_the_subscriber() {
 fn subscriber_continues_if_its_cursor_cannot_be_written() {
     catga_testkit::run(7, async |host| {
         let mails = MailLog::default();
-        let cursors = |path: &Path| path.starts_with("/data/subscribers");
+        let cursors = |path: &Path| path.to_string_lossy().contains("subscribers/from-start");
         let full = Fault::of(Call::Resize).every().on(cursors).error(io::ErrorKind::StorageFull);
         host.disk().fail(full);
         let node = start(&host, &mails).await;
@@ -355,8 +355,8 @@ fn subscriber_continues_if_its_cursor_cannot_be_written() {
         host.advance(MAIL * 4).await;
         assert_eq!(mails.counts(), (3, 3));
         let health = node.health();
-        assert!(health.ready && health.degraded.len() == 3, "{health:?}");
-        assert!(health.degraded[0].contains("since-now"), "{health:?}");
+        assert!(health.ready && health.degraded.len() == 1, "{health:?}");
+        assert!(health.degraded[0].contains("from-start"), "{health:?}");
         host.disk().heal();
         host.advance(Duration::from_secs(2)).await;
         assert_eq!(node.health().degraded, [""; 0]);
@@ -364,6 +364,24 @@ fn subscriber_continues_if_its_cursor_cannot_be_written() {
         let _node = start(&host, &mails).await;
         host.advance(MAIL * 4).await;
         assert_eq!(mails.counts(), (3, 3));
+    });
+}
+
+#[test]
+fn only_a_new_subscriber_from_now_needs_disk_space_to_start() {
+    catga_testkit::run(7, async |host| {
+        let (mails, disk) = (MailLog::default(), host.disk());
+        let builder = || shop().host(host.clone()).data_dir("/data");
+        builder().start().await.expect("it starts").shutdown().await;
+        let cursors = |path: &Path| path.starts_with("/data/subscribers");
+        disk.fail(Fault::of(Call::Resize).every().on(cursors).error(io::ErrorKind::StorageFull));
+        let refused = builder().service(|_| Mailer(MailLog::default())).start().await;
+        let why = refused.map(drop).expect_err("it could miss events").to_string();
+        assert!(why.contains("cannot write where the new subscriber"), "{why}");
+        disk.heal();
+        start(&host, &mails).await.shutdown().await;
+        disk.set_capacity(disk.used_bytes());
+        start(&host, &mails).await.shutdown().await;
     });
 }
 

@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, Layer, NodeName, ReadLevel};
+use catga_core::{Fault, Layer, NodeName, ReadLevel};
 use catga_host::{BoxFuture, Deadlines, Environment, Host, StopSignals, TokioHost};
 use catga_telemetry::NodeTracer;
 use futures_util::future::{Either, select};
@@ -282,11 +282,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         {
             deadlines_task.abort();
             journal.shutdown().await;
-            let message = format!(
-                "cannot read {error}; a subscriber could repeat or miss events, so start again, or move the file \
-                 away if the error stays"
-            );
-            return Err(journal_fault(Fault::new(FaultCode::Unreadable, message)));
+            return Err(journal_fault(error));
         }
         let node = assembly.launch(now, commands, deadlines_task, listener);
         *node.0.agenda.last_reading.lock() = last_reading;

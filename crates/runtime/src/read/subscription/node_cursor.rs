@@ -193,6 +193,13 @@ impl NodeCursor {
         }
     }
 
+    /// Why the subscriber has no file yet, so that the next start would take it for new again.
+    pub(super) async fn creation_error(&self) -> Option<String> {
+        let has_file = self.file.lock().await.file.is_some();
+        let current = self.current.lock();
+        current.error.clone().filter(|_| current.cursor.is_some() && !has_file)
+    }
+
     /// Why the file cannot be written, while the subscriber continues.
     pub(super) fn warning(&self) -> Option<Finding> {
         let current = self.current.lock();

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Offset;
+use catga_core::{Fault, FaultCode, Offset, StartFrom};
 use catga_host::{Host, timeout};
 use catga_journal::Journal;
 use catga_journal::segment::SegmentError;
@@ -36,7 +36,7 @@ impl NodeCursors {
         host: &Arc<dyn Host>,
         store: &CursorStore,
         (journal, now): (&Arc<dyn Journal>, Offset),
-    ) -> Result<Self, SegmentError> {
+    ) -> Result<Self, Fault> {
         let failure = Arc::new(Mutex::new(None));
         let moved = Arc::<Notify>::default();
         let (mut opening, mut all) = (Vec::new(), Vec::new());
@@ -51,7 +51,7 @@ impl NodeCursors {
                 async move {
                     match NodeCursor::open(store, journal, key, beginning, moved).await {
                         Ok(cursor) => _ = subscription.node_cursor.set(Arc::new(cursor)),
-                        Err(error) => *failure.lock() = Some(error),
+                        Err(error) => *failure.lock() = Some(unreadable(&error)),
                     }
                 }
             };
@@ -59,7 +59,18 @@ impl NodeCursors {
         }
         for (subscription, task) in opening {
             task.await;
-            all.extend(subscription.node_cursor.get().cloned());
+            let Some(cursor) = subscription.node_cursor.get() else { continue };
+            if subscription.from == StartFrom::Now
+                && let Some(error) = cursor.creation_error().await
+            {
+                let message = format!(
+                    "cannot write where the new subscriber `{}` begins, so it could miss events: {error}; \
+                     start again when the disk can be written, or without that subscriber",
+                    subscription.name
+                );
+                *failure.lock() = Some(Fault::new(FaultCode::StorageFull, message));
+            }
+            all.push(cursor.clone());
         }
         failure.lock().take().map_or(Ok(Self { all, moved }), Err)
     }
@@ -117,4 +128,13 @@ impl NodeCursors {
         }
         durable
     }
+}
+
+/// The fault of a start that cannot read a file of the cursors.
+pub(super) fn unreadable(error: &SegmentError) -> Fault {
+    let message = format!(
+        "cannot read {error}; a subscriber could repeat or miss events, so start again, or move the file \
+         away if the error stays"
+    );
+    Fault::new(FaultCode::Unreadable, message)
 }
