@@ -25,6 +25,7 @@ use crate::base::message_type::without_path;
 use crate::command::Commands;
 use crate::command::admission::PayloadHashes;
 use crate::command::commit::JoinedJob;
+use crate::command::releases::peer_fields::check_input;
 use crate::command::releases::renamed_fields::{Reader, field_in_doubt};
 use crate::command::sends::CurrentJob;
 use crate::command::views::Views;
@@ -208,6 +209,14 @@ impl Catalog {
         };
         // `entry_of` reports a panic.
         catch_unwind(AssertUnwindSafe(doubt)).ok()?
+    }
+
+    /// Reports a value that this build ignores in a `command` that it is about to run. A new version may drop fields.
+    pub(crate) fn check_fields(&self, node: &NodeContext, command: &StoredCommand) {
+        let StoredCommand { name, schema, payload } = command;
+        if let Some(entry) = self.0.get(&**name).filter(|it| it.schemas.version == *schema) {
+            check_input(node, name, entry.reread, entry.schemas.digest, payload);
+        }
     }
 
     /// Rejects a compensation that this build cannot run.

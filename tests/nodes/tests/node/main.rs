@@ -15,6 +15,7 @@ mod guards;
 mod history;
 mod hot_streams;
 mod hot_tags;
+mod ignored_fields;
 mod incomplete_guards;
 mod large_views;
 mod layers;

@@ -31,21 +31,32 @@ pub(crate) fn renamed_field(reader: Reader, payload: &[u8]) -> Option<String> {
     ))
 }
 
-/// The ignored and the missing field of such a struct in `payload`, which `reader` has made `reread`.
+/// A field of `payload` whose value `reader` ignores, and a field that its struct lacks, if there is one.
 pub(super) fn ignored_and_missing(
     reader: Reader,
+    digest: fn(&[u8]) -> u64,
     payload: &[u8],
-    reread: &Reread,
-) -> Option<(String, String)> {
-    let ((stored, is_json), (read, _)) = (parse(payload)?, parse(&reread.bytes)?);
-    search(reader, (&stored, is_json), &read, &reread.omitted)
+) -> Option<(String, Option<String>)> {
+    // Whoever uses the payload reports an error or a panic.
+    let found = catch_unwind(|| {
+        // The digest ignores the order of maps and sets.
+        let differs = |it: &Reread| it.bytes != payload && digest(&it.bytes) != digest(payload);
+        let Reread { bytes, omitted } = reader(payload).ok().filter(differs)?;
+        let ((stored, is_json), (read, _)) = (parse(payload)?, parse(&bytes)?);
+        let mut first_ignored = None;
+        match search(reader, (&stored, is_json), &read, &omitted, &mut first_ignored) {
+            Some((ignored, missing)) => Some((ignored, Some(missing))),
+            None => Some((first_ignored?, None)),
+        }
+    });
+    found.ok()?
 }
 
 /// Also returns the stored name.
 fn problem_of(reader: Reader, payload: &[u8]) -> Option<(String, String)> {
     let Reread { bytes, omitted } = reader(payload).ok().filter(|it| it.bytes != payload)?;
     let ((stored, is_json), (read, _)) = (parse(payload)?, parse(&bytes)?);
-    if let Some((name, missing)) = search(reader, (&stored, is_json), &read, &omitted) {
+    if let Some((name, missing)) = search(reader, (&stored, is_json), &read, &omitted, &mut None) {
         let problem =
             format!("has the field `{name}`, which this release ignores, and lacks `{missing}`");
         return Some((problem, name));
@@ -54,11 +65,13 @@ fn problem_of(reader: Reader, payload: &[u8]) -> Option<(String, String)> {
     Some((format!("has `{name}`, which this release reads like any unknown variant"), name))
 }
 
+/// Sets `first_ignored` even if no struct lacks a field.
 fn search(
     reader: Reader,
     (stored, is_json): (&Value, bool),
     read: &Value,
     omitted: &BTreeSet<&'static str>,
+    first_ignored: &mut Option<String>,
 ) -> Option<(String, String)> {
     let read = structs(read);
     let (mut probes, mut places) = (0..PROBES_MAX, BTreeMap::new());
@@ -76,6 +89,7 @@ fn search(
                 if !has_turn || error_with(&place, &[ignored])?.is_some() {
                     continue;
                 }
+                first_ignored.get_or_insert_with(|| ignored.to_owned());
                 let names: BTreeSet<_> = fields.iter().map(|(name, _)| *name).collect();
                 for &name in written.iter().chain(omitted).filter(|it| !names.contains(*it)) {
                     if error_with(&place, &[name, name])?.is_some()

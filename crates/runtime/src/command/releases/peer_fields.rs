@@ -1,11 +1,10 @@
-//! Reports a field of a command or an answer that has another name on the node that has sent it.
+//! Reports a field of a command that this build ignores, and a field of an answer that a peer names otherwise.
 //!
-//! The call is not refused, since a removed field and an added one look the same. An unknown variant is not reported:
-//! `#[serde(other)]` is meant for those of a newer peer.
+//! The call is not refused: builds have no order, so a removed field and an added one look the same. The name of an
+//! unknown variant is not reported: `#[serde(other)]` is meant for those of a newer peer.
 
 use std::any::TypeId;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::panic::catch_unwind;
 
 use catga_core::{Format, Request, Reread};
 use catga_journal::RecordedOutcome;
@@ -23,7 +22,27 @@ pub(crate) fn build_of<M: Request>(node: &NodeContext) -> u64 {
 
 /// Compares a command that a peer has sent.
 pub(crate) fn check_command<M: Request>(node: &NodeContext, payload: &[u8]) {
-    check(node, (M::NAME, "input"), Reread::of::<M::Format, M>, M::Format::digest, payload);
+    check_input(node, M::NAME, Reread::of::<M::Format, M>, M::Format::digest, payload);
+}
+
+/// Compares a command that is about to run, and that another build may have encoded.
+pub(crate) fn check_input(
+    node: &NodeContext,
+    command: &str,
+    reader: Reader,
+    digest: fn(&[u8]) -> u64,
+    payload: &[u8],
+) {
+    let Some((ignored, missing)) = ignored_and_missing(reader, digest, payload) else { return };
+    if let Some(missing) = missing {
+        return report_renamed(node, (command, "input"), &ignored, &missing);
+    }
+    let message = format!(
+        "`{command}` from another release has a value in the field `{ignored}`, and this release runs it without \
+         that value; if the field is new, check what the command has done, and upgrade this node; if it was \
+         removed, keep it with `#[serde(default, skip_serializing)]`, or raise the `version`"
+    );
+    incidents::warn(node, Finding::new("field-ignored", message).with("command", command));
 }
 
 /// Compares an answer that a peer may have written, unless a past schema reads it.
@@ -36,29 +55,19 @@ pub(crate) fn check_answer<M: Request>(node: &NodeContext, outcome: &RecordedOut
         Some(it) => it.reply_since <= M::VERSION && M::past_reply(it.handler).is_none(),
         None => M::past_reply(1).is_none(),
     };
-    if is_direct {
-        check(node, (M::NAME, part), reader, M::Format::digest, &outcome.payload);
+    if is_direct
+        && let Some((ignored, Some(missing))) =
+            ignored_and_missing(reader, M::Format::digest, &outcome.payload)
+    {
+        report_renamed(node, (M::NAME, part), &ignored, &missing);
     }
 }
 
-fn check(
-    node: &NodeContext,
-    (command, part): (&str, &str),
-    reader: Reader,
-    digest: fn(&[u8]) -> u64,
-    payload: &[u8],
-) {
-    // Whoever uses the payload reports an error or a panic.
-    let found = catch_unwind(|| {
-        // The digest ignores the order of maps and sets.
-        let differs = |it: &Reread| it.bytes != payload && digest(&it.bytes) != digest(payload);
-        ignored_and_missing(reader, payload, &reader(payload).ok().filter(differs)?)
-    });
-    let Ok(Some((ignored, missing))) = found else { return };
+fn report_renamed(node: &NodeContext, (command, part): (&str, &str), ignored: &str, missing: &str) {
     let message = format!(
-        "the {part} of `{command}` from another node has the field `{ignored}`, which this release ignores, and lacks \
-         `{missing}`; if it was renamed, its value was lost: keep the former name with `#[serde(rename = …)]`, or \
-         raise the `version`"
+        "the {part} of `{command}` from another release has the field `{ignored}`, which this release ignores, and \
+         lacks `{missing}`; if it was renamed, its value was lost: keep the former name with `#[serde(rename = …)]`, \
+         or raise the `version`"
     );
     let finding = Finding::new("field-in-doubt", message).with("command", command);
     incidents::warn(node, finding.with("part", part));

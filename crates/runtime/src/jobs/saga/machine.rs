@@ -190,8 +190,11 @@ impl Machine {
         let mut function = match self.function.take() {
             Some(function) => function,
             None => {
-                let build = self.agenda.commands.node.host.build_id();
-                Box::new(Function::start(&self.agenda.catalog, &self.saga, build)?)
+                let (catalog, node) = (&self.agenda.catalog, &self.agenda.commands.node);
+                if self.may_be_of_other_build() {
+                    catalog.check_fields(node, &self.saga.history.began.input);
+                }
+                Box::new(Function::start(catalog, &self.saga, node.host.build_id())?)
             }
         };
         let replayed = function.replay(&self.agenda.catalog, &self.saga.history);
@@ -214,6 +217,11 @@ impl Machine {
             (None, None) => return Ok(false),
         }
         Ok(true)
+    }
+
+    /// False if this process has begun the saga, or this build has planned all steps of the run.
+    fn may_be_of_other_build(&self) -> bool {
+        self.saga.loaded_upto.0 > 0 && !self.is_same_build()
     }
 
     fn is_same_build(&self) -> bool {

@@ -218,6 +218,7 @@ impl DueSend<'_> {
         let (commands, command) = (&agenda.commands, &record.command);
         // Another release may decode the command.
         let (entry, payload) = agenda.catalog.entry_of(command).map_err(AttemptError::Transient)?;
+        agenda.catalog.check_fields(&commands.node, command);
         let (answer, uncommitted): (AttemptResult, _) = match &entry.handler {
             Handler::Durable => {
                 let last = Mutex::new(StepResult::Reply(Bytes::new()));

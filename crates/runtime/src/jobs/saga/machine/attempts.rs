@@ -35,6 +35,9 @@ impl Machine {
                     continue;
                 }
             }
+            if self.may_be_of_other_build() {
+                self.check_fields(step);
+            }
             let (agenda, command) = (&*self.agenda, self.command_of(step));
             let inject = |hook| injected((agenda, hook), (&self.saga, step), command.as_ref());
             let injected = agenda.hook.as_deref().and_then(inject);
@@ -375,6 +378,21 @@ impl Machine {
                 format!("the compensation `{}` of step `{}`", command.name, plan.label())
             }
             None => format!("step `{}`", plan.label()),
+        }
+    }
+
+    /// Reports a value that this build ignores in the recorded command of an open step, or in its compensation.
+    fn check_fields(&self, step: u32) {
+        let (agenda, plan) = (&*self.agenda, &self.saga.history.step(step).plan);
+        let check = |command: &_| agenda.catalog.check_fields(&agenda.commands.node, command);
+        if self.function.is_none() {
+            plan.compensation.iter().for_each(check);
+        } else if let Some((schema, payload)) = plan.kept_input() {
+            check(&StoredCommand {
+                name: plan.operation.clone(),
+                schema,
+                payload: payload.clone(),
+            });
         }
     }
 
