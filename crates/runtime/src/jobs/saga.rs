@@ -7,6 +7,7 @@
 mod cancel_reason;
 mod cursors;
 mod dispatch;
+mod dropped_children;
 mod dropped_events;
 pub(crate) mod event;
 mod event_waits;

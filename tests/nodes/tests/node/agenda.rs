@@ -8,6 +8,7 @@ mod compaction;
 mod compensation;
 mod costs;
 mod downtime;
+mod dropped_children;
 mod dropped_events;
 mod ended_streams;
 mod events;

@@ -211,8 +211,7 @@ impl Instance {
 
     fn store_cursor(&mut self, name: &str) {
         let cursor = self.history.began.cursors[name];
-        let (prefix, own) = (self.prefix_of_cursor(name), self.cursor_suffix());
-        let key = format!("{prefix}{:016x}{own}", !cursor.version);
+        let key = self.prefix_of_event(name, cursor) + &self.cursor_suffix();
         self.pending_bytes += key.len();
         self.pending.put(StreamName::from_stored(key), encode(&cursor));
     }
@@ -227,6 +226,11 @@ impl Instance {
 
     fn prefix_of_cursor(&self, name: &str) -> String {
         format!("{}{}/", self.cursor_prefix(), derived_key(name))
+    }
+
+    /// The prefix of the records of the sagas that have got `event`.
+    pub(super) fn prefix_of_event(&self, name: &str, event: EventCursor) -> String {
+        format!("{}{:016x}", self.prefix_of_cursor(name), !event.version)
     }
 
     fn cursor_suffix(&self) -> String {

@@ -2,7 +2,7 @@
 //!
 //! Such an event cannot be delivered again, since the dropped future may have used it. A wait is in doubt if another
 //! step has outlasted it, and the function has dropped a step afterwards. That holds for each wait in a future that has
-//! lost, and spares most sagas the trial which decides.
+//! lost, and spares most sagas the trial which decides. A child that has replied counts as a wait, by its command and input.
 
 use std::collections::BTreeMap;
 
@@ -31,6 +31,11 @@ impl DroppedEvents {
     pub(super) fn got(&mut self, number: u32, wait: &Plan, at: u32) {
         self.latest.insert(key_of(wait), (number, at));
         self.not_outlasted.push(at);
+    }
+
+    /// True if the end of a step may put a wait in doubt.
+    pub(super) fn awaits_ends(&self) -> bool {
+        !self.not_outlasted.is_empty()
     }
 
     /// Notes that a step which began upon the result `from` has ended with the latest result `until`.

@@ -28,6 +28,7 @@ use self::open_steps::OpenSteps;
 use self::signals::Signals;
 use super::EventWaits;
 use super::cancel_reason::BY_DEADLINE;
+use super::dropped_children::answer_holds_event;
 use super::event::{SagaChange, StepKind};
 use super::function::Function;
 use super::instance::Instance;
@@ -122,6 +123,14 @@ impl Machine {
 
     /// Reads the events and the children that the saga waits for.
     pub(super) async fn read_signals(&mut self, watcher: &EventWaits) -> Result<(), Fault> {
+        while let Some(step) = self.signals.doubted_children.pop() {
+            let (agenda, history) = (&*self.agenda, &self.saga.history);
+            if Box::pin(answer_holds_event(agenda, &history.step(step).plan.target)).await?
+                && let Some(function) = &mut self.function
+            {
+                function.report_dropped((&agenda.commands.node, &agenda.catalog), history, step);
+            }
+        }
         let (saga, function) = (&mut self.saga, self.function.as_deref_mut());
         let results = self.signals.read((&self.agenda, watcher), saga, function).await?;
         self.results.extend(results);

@@ -115,10 +115,12 @@ impl RunHistory {
                     self.began.cursors.insert(name, cursor);
                     self.last_event = self.last_event.max(Some(cursor.offset));
                     self.dropped_events.got(number, &step.plan, self.results);
+                } else if step.has_child_replied {
+                    self.dropped_events.got(number, &step.plan, self.results);
                 }
                 self.has_result_besides_timers |= step.plan.kind() != StepKind::Timer;
                 step.completion = Some(Completion { result, at, order: self.results });
-                if self.last_event.is_some() {
+                if self.dropped_events.awaits_ends() {
                     self.dropped_events.ended(self.order_before(number), Some(self.results));
                 }
                 (self.results, self.last_result) = (self.results + 1, Some(number));
@@ -190,6 +192,7 @@ impl RunHistory {
             StepKind::Child if step.completion.is_none() => {
                 self.children.insert(number);
                 self.unshared_cursors.clear();
+                self.dropped_events.began(&plan);
             }
             StepKind::Event if step.completion.is_none() => self.dropped_events.began(&plan),
             StepKind::Deadline => {

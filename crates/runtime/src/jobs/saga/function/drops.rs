@@ -5,7 +5,9 @@ use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::incidents;
 use crate::command::catalog::Catalog;
-use crate::jobs::saga::instance::STEPS_MAX;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::saga::event::StepKind;
+use crate::jobs::saga::instance::{Instance, STEPS_MAX};
 use crate::jobs::saga::run_history::RunHistory;
 
 /// The trials that a run of any length gets after one start of its function. Each is a replay.
@@ -28,6 +30,23 @@ impl DropTrials {
 }
 
 impl Function {
+    /// False if the function of `saga` asks for all of `steps` without the result of `wait`.
+    pub(in crate::jobs::saga) fn needs_result(
+        agenda: &Agenda,
+        saga: &Instance,
+        wait: u32,
+        steps: &[u32],
+    ) -> bool {
+        let (catalog, history) = (&agenda.catalog, &saga.history);
+        let build = agenda.commands.node.host.build_id();
+        let Ok(mut trial) = Self::new(catalog, saga.id.stream(), history, build) else {
+            return true;
+        };
+        trial.withheld = Some(wait);
+        _ = trial.deliver_results(catalog, history);
+        steps.iter().any(|step| trial.unclaimed.contains(*step, &history.step(*step).plan))
+    }
+
     /// Replays the function without the event of the wait `number`. It is a finding if the function then drops that
     /// wait and still asks for all its calls and commands. A `join` that has won would go on waiting.
     pub(in crate::jobs::saga) fn report_dropped(
@@ -37,14 +56,16 @@ impl Function {
         number: u32,
     ) {
         let plan = &history.step(number).plan;
-        if plan.name.is_some() {
-            return;
-        }
+        let event = match plan.kind() {
+            StepKind::Child => format!("an event through the child `{}`", plan.operation),
+            _ if plan.name.is_some() => return,
+            _ => format!("the event `{}` of {}", plan.operation, plan.target),
+        };
         if !self.drop_trials.admit(history.steps.len()) {
             let message = format!(
-                "saga {} may have dropped a future that had got the event `{}` of {}, and its run is too long to \
+                "saga {} may have dropped a future that had got {event}, and its run is too long to \
                  check that; call `saga.again` after fewer rounds, or give the wait a name",
-                self.stream, plan.operation, plan.target
+                self.stream
             );
             let finding = Finding::new("saga-events-unchecked", message);
             return incidents::warn(node, finding.with("command", &history.began.input.name));
@@ -62,9 +83,9 @@ impl Function {
         };
         if trial.dropped.contains(&number) && !self.numbers.values().any(needs_event) {
             let message = format!(
-                "saga {} has dropped a future that had got the event `{}` of {}, and does not get that event again; \
+                "saga {} has dropped a future that had got {event}, and does not get that event again; \
                  keep a `join` outside of its loop, or give the wait a name if that is intended",
-                self.stream, plan.operation, plan.target
+                self.stream
             );
             let finding = Finding::new("saga-event-dropped", message);
             incidents::warn(node, finding.with("command", &history.began.input.name));

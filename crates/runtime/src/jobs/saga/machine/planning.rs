@@ -48,7 +48,9 @@ impl Machine {
         while let Some((id, request)) = function.new.pop_first() {
             if let Action::Again(input) = &request.action {
                 for wait in self.saga.history.dropped_events.in_doubt() {
-                    self.report_dropped(function, wait);
+                    if self.saga.history.step(wait).plan.kind() == StepKind::Event {
+                        self.report_dropped(function, wait);
+                    }
                 }
                 return self.next_input(input).map(Some).map_err(Blocker::by_code);
             }
@@ -82,10 +84,15 @@ impl Machine {
     ) -> Result<(), String> {
         let mut plan = self.new_plan(&request, function)?;
         plan.ids = function.ids.take_new();
-        if plan.kind() == StepKind::Event
+        if plan.kind().is_wait()
             && let Some(wait) = self.saga.history.dropped_events.repeated_by(&plan)
         {
-            self.report_dropped(function, wait);
+            if plan.kind() == StepKind::Event {
+                self.report_dropped(function, wait);
+            } else {
+                self.signals.doubted_children.push(wait);
+                self.signals.is_unread = true;
+            }
         }
         let step = self.saga.history.steps.len() as u32;
         let build = self.agenda.commands.node.host.build_id();

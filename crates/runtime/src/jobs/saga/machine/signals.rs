@@ -8,12 +8,12 @@ use catga_core::{Fault, Offset, StreamName, Timestamp, payload_hash};
 use catga_journal::{Filter, Journal};
 
 use super::event_wait::EventWait;
-use crate::command::Commands;
 use crate::command::catalog::AttemptResult;
 use crate::command::stored::{encode, read, unreadable};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::time::{Now, Time};
 use crate::jobs::saga::cursors::CursorRecords;
+use crate::jobs::saga::dropped_children::check_inherited;
 use crate::jobs::saga::event::{Plan, SagaChange, StepKind};
 use crate::jobs::saga::event_waits::{WaitRecord, build_of_waits, wait_key};
 use crate::jobs::saga::function::Function;
@@ -54,6 +54,8 @@ pub(in crate::jobs::saga) struct Signals {
     has_aliases: bool,
     /// The time at which the stream ended, for each wait that has failed for that reason.
     pub(super) stream_ends: BTreeMap<u32, Timestamp>,
+    /// The children that are sent again, and whose former answers the function may have dropped.
+    pub(super) doubted_children: Vec<u32>,
 }
 
 impl Signals {
@@ -74,6 +76,7 @@ impl Signals {
             held: Vec::new(),
             has_aliases: false,
             stream_ends: BTreeMap::new(),
+            doubted_children: Vec::new(),
         }
     }
 
@@ -134,7 +137,7 @@ impl Signals {
             self.note_changes(journal, end).await?;
         }
         let (children, awaited) = self.take_stale(&saga.history, function.as_deref_mut());
-        let waits = self.event_waits(&agenda.commands, saga, awaited).await?;
+        let waits = self.event_waits(agenda, saga, awaited).await?;
         waits.iter().for_each(|wait| watcher.watch(&wait.stream, journal));
         let (mut signals, watched_from) = (Vec::<Signal>::new(), journal.applied().get());
         for step in children {
@@ -244,10 +247,11 @@ impl Signals {
 
     async fn event_waits(
         &mut self,
-        commands: &Commands,
+        agenda: &Agenda,
         saga: &Instance,
         awaited: BTreeMap<u32, EventMatcher>,
     ) -> Result<Vec<EventWait>, Fault> {
+        let (commands, began) = (&agenda.commands, &saga.history.began);
         let (journal, types) = (&*commands.node.journal, commands.releases.namesakes.get());
         let mut waits = BTreeMap::new();
         for (step, matcher) in awaited {
@@ -256,6 +260,15 @@ impl Signals {
                 Entry::Occupied(_) => self.has_aliases = true,
                 Entry::Vacant(entry) => {
                     let cursor = saga.event_cursor(journal, plan, matcher.names).await?;
+                    if began.family.is_some()
+                        && cursor.version > 0
+                        && Some(cursor.offset) < began.events_from
+                        && !began.cursors.contains_key(&plan.cursor_name(&plan.operation))
+                    {
+                        // Damage in other sagas must not stop this one.
+                        _ = Box::pin(check_inherited(agenda, saga, (plan, matcher.names), cursor))
+                            .await;
+                    }
                     let stream = StreamName::from_stored(plan.target.as_str());
                     let id = (matcher.shape)().id;
                     if let Some(check) =
