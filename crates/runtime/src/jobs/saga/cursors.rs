@@ -66,9 +66,9 @@ impl Instance {
         cause.add(&step.plan.operation);
         let is_repeated = history.began.run > 0 || step.repetition > 0 || step.is_next_round;
         if history.began.cause.is_none() || is_repeated {
-            cause.begin_again(None);
+            self.begin_round(&mut cause, None);
         } else if let Some(offset) = history.last_event {
-            cause.begin_again(Some(offset + 1));
+            self.begin_round(&mut cause, Some(offset + 1));
         }
         cause
     }
@@ -83,8 +83,15 @@ impl Instance {
         });
         let RunHistory { began, has_result_besides_timers, .. } = &self.history;
         if began.cause.is_none() || began.run > 0 || *has_result_besides_timers {
-            job.change_cause(|cause| cause.begin_again(None));
+            job.change_cause(|cause| self.begin_round(cause, None));
         }
+    }
+
+    /// The rounds of the first run still report the events from before a replaced send. Later runs may never end.
+    fn begin_round(&self, cause: &mut Cause, offset: Option<u64>) {
+        let replaced = cause.replaced.take().filter(|_| self.history.began.run == 0);
+        cause.begin_again(offset);
+        cause.replaced = replaced;
     }
 
     fn cause_of_own_work(&self) -> Cause {

@@ -22,6 +22,10 @@ fn plan_anew(tx: &mut Tx) {
 #[command(name = "begin")]
 struct Begin {}
 
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "begin-on-event")]
+struct BeginOnEvent {}
+
 struct Planner;
 
 #[service]
@@ -29,6 +33,11 @@ impl Planner {
     async fn begin(&self, _: Begin, tx: &mut Tx) -> Answer<()> {
         tx.send(Flow { number: 0 });
         Ok(())
+    }
+
+    async fn begin_on_event(&self, _: BeginOnEvent, saga: &Saga) -> Answer<()> {
+        saga.next::<Noted>("go").await?;
+        saga.send(Begin {}).await
     }
 
     #[subscriber(name = "planner", each = "cluster", from = "start")]
@@ -75,6 +84,14 @@ fn so_it_is_if_a_subscriber_postpones_the_saga() {
 fn so_it_is_if_a_postponed_command_begins_the_saga() {
     let begin = |tx: &mut Tx| _ = tx.send(Begin {}).after(MINUTE).named("begin");
     check(&[begin, pay, begin], "", true);
+}
+
+#[test]
+fn so_it_is_in_a_round_that_the_postponed_saga_begins() {
+    let begin = |tx: &mut Tx| _ = tx.send(BeginOnEvent {}).after(MINUTE).named("begin");
+    let go = |tx: &mut Tx| tx.append(noted("go", ""));
+    check(&[begin, begin, pay, go], "paid", false);
+    check(&[begin, pay, begin, go], "", true);
 }
 
 #[test]
