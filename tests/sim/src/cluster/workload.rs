@@ -154,8 +154,7 @@ impl<'a> WorkloadRun<'a> {
     }
 
     async fn check_phases(self, answers: &Answers, rng: &mut Rng) -> Result<(), Violation> {
-        let inspect = |phase| Box::pin(Inspection { run: self, answers, phase }.check());
-        inspect(Phase::Healed).await?;
+        Box::pin(Inspection { run: self, answers, phase: Phase::Healed }.check()).await?;
         if self.deployment.log == Log::Server {
             self.world().count(Case::CutLog, usize::from(self.deployment.server.ends().first > 1));
         }
@@ -166,22 +165,32 @@ impl<'a> WorkloadRun<'a> {
         }
         self.power_off().await;
         self.simulation.host.sleep(if has_timer { DOWNTIME } else { Duration::ZERO }).await;
-        let was_disturbed = FileFaults::new(self, rng.fork()).disturb_starts().await;
-        self.start_all().await?;
-        match inspect(Phase::Restarted).await {
-            // The first leader has stopped too early, so the timer takes its whole time.
-            Err(late) if was_disturbed && late.what.contains("finding downtime-not-counted") => {
-                self.deployment.has_lost_downtime.store(true, Ordering::Relaxed);
-                inspect(Phase::Restarted).await?;
-            }
-            inspected => inspected?,
-        }
+        self.start_and_inspect(answers, Phase::Restarted, rng.fork()).await?;
         self.simulation.monitor.replay()?;
         self.simulation.monitor.check_cost()?;
         if self.world().has(Feature::Backups) {
             let at_ms = backups::restore_one(self, &answers.backups, rng).await?;
-            inspect(Phase::Restored { at_ms }).await?;
+            self.start_and_inspect(answers, Phase::Restored { at_ms }, rng.fork()).await?;
         }
         Ok(())
+    }
+
+    async fn start_and_inspect(
+        self,
+        answers: &Answers,
+        phase: Phase,
+        rng: Rng,
+    ) -> Result<(), Violation> {
+        let was_disturbed = FileFaults::new(self, rng).disturb_starts().await;
+        self.start_all().await?;
+        let inspect = || Box::pin(Inspection { run: self, answers, phase }.check());
+        match inspect().await {
+            // The first leader has stopped too early, so timers take their whole time.
+            Err(late) if was_disturbed && late.what.contains("finding downtime-not-counted") => {
+                self.deployment.has_lost_downtime.store(true, Ordering::Relaxed);
+                inspect().await
+            }
+            inspected => inspected,
+        }
     }
 }

@@ -38,7 +38,7 @@ pub(super) async fn make(run: WorkloadRun<'_>, node: &MachineEndpoint<'_>) -> Op
     Some(MadeBackup { machine, disk, backup })
 }
 
-/// Replaces the journal by one of the `made` backups, as the manual says. Returns the simulated time of the restore.
+/// Replaces the journal by one of the `made` backups, and starts no node. Returns the simulated time of the restore.
 pub(super) async fn restore_one(
     run: WorkloadRun<'_>,
     made: &[MadeBackup],
@@ -77,7 +77,5 @@ pub(super) async fn restore_one(
     world.bank.payments().clear();
     world.caches.lock().clear();
     world.count(Case::RestoredBackup, 1);
-    let at_ms = world.bank.now_ms();
-    machine.start(&simulation.tuning);
-    run.start_all().await.map(|()| at_ms)
+    Ok(world.bank.now_ms())
 }
