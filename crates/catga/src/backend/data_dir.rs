@@ -190,6 +190,7 @@ impl DataDir {
         options.storage.cached_bytes = self.log_cached_bytes;
         options.history_segment_bytes = self.history_segment_bytes;
         options.replica.archive = self.archive;
+        options.replica.restore_point_dir = Some(options.dir.clone());
         if let Some(version) = self.engine_version_max {
             options.replica.engine_version_max = version;
         }

@@ -56,6 +56,7 @@ pub(super) struct ReplicaDisk {
     /// Set to stop the background work.
     pub(super) is_closing: AtomicBool,
     pub(super) compactor: CompactorStatus,
+    pub(super) restore_point_dir: Option<std::path::PathBuf>,
     pub(super) scrub: HistoryScrub,
     pub(super) leftover_callers: LeftoverCallers,
     pub(super) index_repair: IndexRepair,
@@ -140,6 +141,7 @@ pub(super) async fn open(
         maintenance: tokio::sync::RwLock::default(),
         is_closing: AtomicBool::new(false),
         compactor: CompactorStatus::default(),
+        restore_point_dir: options.restore_point_dir.clone(),
         scrub: HistoryScrub::default(),
         leftover_callers: LeftoverCallers::default(),
         index_repair: IndexRepair::default(),

@@ -40,6 +40,9 @@ pub struct ReplicaOptions {
     /// The directory to which a replica on disk copies each segment of the history before it compacts it; see
     /// [`ArchivedSegments`](crate::ArchivedSegments).
     pub archive: Option<PathBuf>,
+    /// While this directory has a [`RestorePoint`](crate::RestorePoint), no peer gets a snapshot. Only the restored
+    /// node knows what its first start must record, so no other node may serve or lead before that.
+    pub restore_point_dir: Option<PathBuf>,
 }
 
 /// Where a replica stores its state, and how often.
@@ -158,6 +161,7 @@ impl ReplicaOptions {
             doubtful_max: 4096,
             disk: None,
             archive: None,
+            restore_point_dir: None,
         }
     }
 

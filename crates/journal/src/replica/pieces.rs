@@ -7,7 +7,7 @@ use super::disk::ReplicaDisk;
 use super::install;
 use super::shared::{ReplicaShared, durable_state};
 use crate::storage::checkpoint::{OutgoingPieces, storage_fault};
-use crate::{Incoming, LogSnapshot, Outgoing, SnapshotChunks};
+use crate::{Incoming, LogSnapshot, Outgoing, RestorePoint, SnapshotChunks};
 
 /// Transfers the snapshot pieces and history segments of a replica on disk. The weak reference lets
 /// the replica shut down meanwhile.
@@ -27,6 +27,7 @@ impl ReplicaChunks {
 impl SnapshotChunks for ReplicaChunks {
     fn open(&self, snapshot: &LogSnapshot) -> Result<Box<dyn Outgoing>, Fault> {
         let shared = self.shared()?;
+        check_restore_is_recorded(disk(&shared)?)?;
         let checkpoints = disk(&shared)?.checkpoints.clone();
         if snapshot.upto.is_none() {
             return Ok(Box::new(OutgoingPieces::none(checkpoints, snapshot.clone())));
@@ -62,6 +63,17 @@ impl SnapshotChunks for ReplicaChunks {
             let incoming = disk.staging.receive(manifest.as_ref(), source, &durable).await;
             Ok(Box::new(incoming.map_err(storage_fault)?) as Box<dyn Incoming>)
         })
+    }
+}
+
+fn check_restore_is_recorded(disk: &ReplicaDisk) -> Result<(), Fault> {
+    let Some(dir) = &disk.restore_point_dir else { return Ok(()) };
+    match RestorePoint::read(&*disk.options.files, dir).map_err(storage_fault)? {
+        None => Ok(()),
+        Some(_) => Err(Fault::new(
+            FaultCode::LogUnavailable,
+            "the restored node has not completed a start with a release that reads all events",
+        )),
     }
 }
 

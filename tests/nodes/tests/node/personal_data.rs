@@ -3,9 +3,10 @@
 use std::error::Error;
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use catga::prelude::*;
-use catga::tools::{Which, restore};
+use catga::tools::{Which, restore, restore_on};
 use catga::{FaultCode, People, Personal, RootKeys};
 use catga_tests::{TestCluster, copy_dir};
 
@@ -290,7 +291,7 @@ fn the_backup_of_a_stopped_node_lists_the_erased_people() {
         let options = catga_tape::Options::new(application, name).with_data_dir(Path::new("/data"));
         let into = catga::Backups::new("/backups");
         catga_tape::back_up_stopped(&host, &options, into).await.expect("a backup");
-        let restored = catga::tools::restore_on(&host, "/backups", first, "/new", "node1").await;
+        let restored = restore_on(&host, "/backups", first, "/new", "node1").await;
         assert_eq!(restored.expect("restored").erased_people, ["17"]);
 
         // A restored node that has never started.
@@ -321,7 +322,50 @@ fn the_backup_of_a_node_without_root_keys_lists_the_erased_people() {
 
         cluster.start(0, Catga::builder()).await.backup("/backups").await.expect("a backup");
         let host: std::sync::Arc<dyn catga_host::Host> = cluster.host(0).clone();
-        let restored = catga::tools::restore_on(&host, "/backups", first, "/new", "node1").await;
+        let restored = restore_on(&host, "/backups", first, "/new", "node1").await;
         assert_eq!(restored.expect("restored").erased_people, ["17"]);
+    });
+}
+
+#[test]
+fn no_node_serves_before_the_restored_one_has_repeated_the_erasures() {
+    const PEOPLE: u64 = 300;
+    let program = || {
+        let keys = RootKeys::parse(OLD).expect("a key");
+        let builder = Catga::builder().personal_data(keys);
+        builder.service(|n| Customers { names: n.projection(), people: n.people() })
+    };
+    catga_testkit::run(1, async move |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let node = cluster.assign(0, program()).data_dir("/former").start().await.unwrap();
+        for person in 0..PEOPLE {
+            rename(&node, person, NAME).await.expect("renamed");
+        }
+        let which = Which::Number(node.backup("/backups").await.expect("a backup").number);
+        for person in 0..PEOPLE {
+            node.people().erase(&person, "a letter").await.expect("erased");
+        }
+        node.backup("/backups").await.expect("a backup");
+        node.shutdown().await;
+        let host = cluster.host(0).clone() as _;
+
+        restore_on(&host, "/backups", which, "/data", "node1").await.expect("restored");
+
+        let slow = Duration::from_millis(20);
+        (0..3).for_each(|number| cluster.host(number).disk().set_sync_time(slow..=slow));
+        let interrupted = async {
+            let start = cluster.try_start(0, program());
+            let started = catga_host::timeout(&*test, Duration::from_secs(5), start).await;
+            assert!(started.is_err(), "it still erases");
+            cluster.power_cut(0).await;
+            test.advance(Duration::from_secs(15)).await;
+            cluster.start(0, program()).await
+        };
+        let other = async |number| {
+            let node = cluster.start(number, program()).await;
+            assert_eq!(node.ask(GetNames {}).await.unwrap().iter().flatten().count(), 0);
+            node
+        };
+        tokio::join!(interrupted, other(1), other(2));
     });
 }

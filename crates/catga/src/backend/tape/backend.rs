@@ -118,6 +118,7 @@ impl Servers {
             options.replica.engine_version_max = data.replica.engine_version_max;
             options.replica.limits = data.replica.limits;
             options.replica.archive = data.replica.archive;
+            options.replica.restore_point_dir = data.replica.restore_point_dir;
         }
         Ok(options)
     }

@@ -235,14 +235,13 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         let prepared = async {
             Box::pin(activate_version(&commands)).await?;
             check_root_keys(&commands).await?;
-            // Before the lineage, which removes the restore point.
             let upgrade = EngineUpgrade(commands.clone());
             Box::pin(upgrade.close_restored_sessions(data_dir.as_deref())).await?;
-            Box::pin(subscriptions.resume_lineage(&commands, data_dir.as_deref())).await?;
-            match &data_dir {
-                Some(dir) => erase_again(&commands, &*host.files(), dir).await,
-                None => Ok(()),
+            if let Some(dir) = &data_dir {
+                erase_again(&commands, &*host.files(), dir).await?;
             }
+            // Last, since it removes the restore point, and other nodes can join then.
+            Box::pin(subscriptions.resume_lineage(&commands, data_dir.as_deref())).await
         };
         if let Err(fault) = prepared.await {
             deadlines_task.abort();

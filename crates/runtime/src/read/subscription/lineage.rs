@@ -53,10 +53,15 @@ impl Lineage {
             let mut call = commands.admission.admit("a restore", &[], hashes, &NO_CONTEXT).await?;
             commands.committer.append_writes(&mut call, writes, &NO_CONTEXT).await?;
         }
-        if let Err(error) = RestorePoint::remove(&*files, dir) {
-            tracing::warn!(%error, "cannot remove the restore point; the next start tries again");
-        }
-        Ok(())
+        let removed = async {
+            RestorePoint::remove(&*files, dir)?;
+            files.sync_dir(dir).await
+        };
+        // No peer gets a snapshot while it exists.
+        removed.await.map_err(|error| {
+            let message = format!("cannot remove the restore point in {}: {error}", dir.display());
+            Fault::new(FaultCode::Unreadable, message)
+        })
     }
 }
 
