@@ -9,20 +9,23 @@ mod peer_request_router;
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::pin::pin;
 use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host};
 use catga_journal::{Journal, Log, Replica};
+use futures_util::future::select;
 
 pub use self::options::MemberOptions;
 use self::peer_request_router::PeerRequestRouter;
-#[cfg(feature = "tls")]
 use crate::Credentials;
 use crate::membership::bootstrap::{Bootstrap, agree_on_membership};
 use crate::membership::change::MembershipChanger;
 use crate::membership::join::{JoinClient, JoinHandler, JoinedRole};
 use crate::membership::monitor::MembershipMonitor;
+#[cfg(feature = "tls")]
+use crate::raft::leader_retry::STEP_INTERVAL;
 use crate::storage::open::{open_journal, run_on_thread};
 use crate::storage::repair::SegmentFetcher;
 use crate::{
@@ -242,7 +245,10 @@ impl Member {
         // A first member is a voter and need not wait for a leader.
         let joined = match is_initial {
             true => Ok(()),
-            false => self.join_others(&mut join_client, has_log).await,
+            false => {
+                let joining = pin!(self.join_others(&mut join_client, has_log));
+                select(joining, pin!(self.until_failure(replica))).await.factor_first().0
+            }
         };
         let (raft, rejected) = (log.raft().clone(), log.rejected.clone());
         let monitor = MembershipMonitor {
@@ -258,6 +264,14 @@ impl Member {
         // The monitor stops with the log.
         drop(self.host.spawn("membership", Box::pin(monitor.run())));
         joined
+    }
+
+    /// Fails once the journal has stopped. The leader would wait for ever for it to catch up.
+    async fn until_failure(&self, replica: &Replica<RaftLog>) -> Result<(), Fault> {
+        loop {
+            self.host.sleep(STEP_INTERVAL).await;
+            replica.failure().map_or(Ok(()), Err)?;
+        }
     }
 
     /// Waits until a leader has added this node to the cluster. A former member (`has_log`) waits

@@ -371,3 +371,19 @@ fn unreadable_bookmark_fails_the_start() {
         start().await.expect("it starts");
     });
 }
+
+#[test]
+fn a_joining_node_whose_log_fails_ends_its_start() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 2);
+        cluster.start_alone(0, Catga::builder()).await.expect("it starts").shutdown().await;
+        let _first = cluster.start(0, Catga::builder()).await;
+        // The first sync creates the log.
+        let is_log = |path: &Path| path.extension().is_some_and(|it| it == "log");
+        cluster.host(1).disk().fail(DiskFault::of(Call::Sync).nth(2).on(is_log));
+        let start = cluster.try_start(1, Catga::builder());
+        let ended = catga_host::timeout(&*test, Duration::from_secs(20), start).await;
+        let error = ended.expect("it does not wait").expect_err("it cannot join").to_string();
+        assert!(error.contains("the log has stopped"), "{error}");
+    });
+}

@@ -10,7 +10,7 @@ use catga_testkit::disk::{Call, Fault};
 use fastrand::Rng;
 
 use super::WorkloadRun;
-use crate::cluster::machine::Machine;
+use crate::cluster::machine::{DATA, Machine};
 use crate::workload::coverage::Case;
 
 /// The calls to draw from. Those whose error is easily taken for a missing file are drawn more often.
@@ -42,7 +42,16 @@ impl<'a> FileFaults<'a> {
 
     pub(super) fn begin(&mut self, machine: &Machine) {
         let (disk, rng) = (machine.host.disk(), &mut self.rng);
-        let Some(files) = Files::draw(&disk.paths(), rng) else { return };
+        let mut paths = disk.paths();
+        if let Some(restored) = self.run.deployment.restored_dir() {
+            // The files that the node is about to create.
+            for path in &mut paths {
+                if let Ok(file) = path.strip_prefix(DATA) {
+                    *path = Path::new(restored).join(file);
+                }
+            }
+        }
+        let Some(files) = Files::draw(&paths, rng) else { return };
         let (call, error) = (CALLS[rng.usize(..CALLS.len())], ERRORS[rng.usize(..ERRORS.len())]);
         let fault = Fault::of(call).os_error(error);
         let fault = if rng.bool() { fault.every() } else { fault.nth(rng.u64(1..5)) };
