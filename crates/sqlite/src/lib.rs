@@ -6,7 +6,6 @@
 mod backend;
 mod checksum;
 mod connection_state;
-mod date_functions;
 mod definitions;
 mod error;
 mod files;

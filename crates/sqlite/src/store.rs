@@ -13,7 +13,6 @@ use rusqlite::{Connection, OptionalExtension, Result};
 
 use crate::checksum::{self, RunningSum};
 use crate::connection_state;
-use crate::date_functions::DateFunctions;
 use crate::definitions::Definitions;
 use crate::error::{reason, statement_error, store_error};
 use crate::location::Location;
@@ -21,7 +20,7 @@ use crate::log_limit::LogLimit;
 use crate::query;
 use crate::scrub::Scrub;
 use crate::statement_timer::StatementTimer;
-use crate::values::{bind, check_storable};
+use crate::values::{bind, check_clock, check_storable};
 
 /// One table in its own database. Its row in `catga_progress` has the position, and a hash of the schema.
 pub(crate) struct SqliteStore {
@@ -34,7 +33,6 @@ pub(crate) struct SqliteStore {
     /// Connections for queries that are not in use. Closed before the writer, which then removes the log.
     readers: Mutex<Vec<Connection>>,
     writer: Mutex<Connection>,
-    dates: DateFunctions,
     log_limit: LogLimit,
     statement_timeout: Duration,
 }
@@ -93,7 +91,6 @@ impl SqliteStore {
                 .map_err(failed)?,
             Location::Memory(_) => None,
         };
-        let dates = DateFunctions::replace(&writer, place.schema).map_err(failed)?;
         let (readers, writer) = (Mutex::default(), Mutex::new(writer));
         let log_limit = LogLimit::new(&location);
         let TablePlace { name, statement_timeout, .. } = *place;
@@ -105,7 +102,6 @@ impl SqliteStore {
             declared,
             readers,
             writer,
-            dates,
             log_limit,
             statement_timeout,
         })
@@ -150,10 +146,10 @@ impl SqliteStore {
         let timer = timer.map_err(|error| store_error(&error, &self.location))?;
         for (index, statement) in statements.iter().enumerate() {
             timer.begin(index);
-            self.dates.begin(statement.sql);
             let run = || -> Result<()> {
                 let mut prepared = timer.connection.prepare_cached(statement.sql)?;
                 check_storable(&statement.values)?;
+                check_clock(statement.sql, &statement.values)?;
                 bind(&mut prepared, &statement.values)?;
                 // A statement may return rows, which are not read.
                 let mut rows = prepared.raw_query();

@@ -1,4 +1,4 @@
-use catga_core::SqlValue;
+use catga_core::{SqlValue, varying_sql};
 use rusqlite::types::ValueRef;
 use rusqlite::{Error, Result, Statement};
 
@@ -26,6 +26,41 @@ pub(crate) fn check_storable(values: &[SqlValue]) -> Result<()> {
     let Some(index) = nan else { return Ok(()) };
     let message = format!("SQLite cannot store NaN: pass `None` or a number as `${}`", index + 1);
     Err(Error::ToSqlConversionFailure(message.into()))
+}
+
+/// Refuses a text that makes a date function read the clock or the time zone, as `now` does in `date($1)`.
+///
+/// Replacing the date functions would also find texts from columns. But that is many times slower, and SQLite's own
+/// functions guard indexes and generated columns.
+pub(crate) fn check_clock(sql: &str, values: &[SqlValue]) -> Result<()> {
+    const WORDS: [&str; 5] = ["now", "subsec", "subsecond", "localtime", "utc"];
+    for (number, value) in (1..).zip(values) {
+        if let SqlValue::Text(text) = value
+            && WORDS.iter().any(|word| text.eq_ignore_ascii_case(word))
+            && let Some(function) = varying_sql("", &with_now(sql, number))
+            // A statement that varies anyway is a finding.
+            && varying_sql("", sql).is_none()
+        {
+            let message = format!(
+                "`{text}` as `${number}` in `{function}` depends on the clock or the time zone: \
+                 take the time from the event"
+            );
+            return Err(Error::ToSqlConversionFailure(message.into()));
+        }
+    }
+    Ok(())
+}
+
+/// Returns `sql` with `'now'` in place of placeholder `number`.
+fn with_now(sql: &str, number: usize) -> String {
+    let (placeholder, mut replaced) = (format!("${number}"), sql.to_owned());
+    for (start, _) in sql.rmatch_indices(&placeholder) {
+        let end = start + placeholder.len();
+        if !sql[end..].starts_with(|it: char| it.is_ascii_digit()) {
+            replaced.replace_range(start..end, "'now'");
+        }
+    }
+    replaced
 }
 
 fn bind_value(statement: &mut Statement<'_>, index: usize, value: &SqlValue) -> Result<()> {

@@ -9,6 +9,7 @@
 
 mod audit;
 mod batch;
+mod connection_use;
 mod dead_letters;
 mod fence;
 mod folder;

@@ -257,7 +257,7 @@ async fn a_value_of_a_fold_cannot_read_the_clock() {
     };
     for rows in [
         rows!("insert into log values ($1, datetime($2, '+1 day'))", "now", "2026-01-01"),
-        rows!("update log set note = strftime($1, at, $2)", "now", "subsec"),
+        rows!("delete from log where date(note) < $1", "2020-01-01"),
         rows!("delete from log where date('now') is null or date(at, 'utc') is null"),
     ] {
         write(rows).await.expect("no value is read as the clock");
@@ -266,10 +266,48 @@ async fn a_value_of_a_fold_cannot_read_the_clock() {
         rows!("update log set note = unixepoch($1)", "NOW"),
         rows!("update log set note = strftime('%s', $1)", "subsec"),
         rows!("update log set note = time(at, $1)", "localtime"),
-        rows!("update log set note = timediff(at, note) where day = '2026-01-02'"),
-        rows!("update log set note = date($1 ->> 'at')", r#"{"at":"now"}"#),
+        rows!("update log set note = date(coalesce($2, $1))", 1, "now"),
     ] {
         let error = write(rows).await.expect_err("it varies").to_string();
         assert!(error.contains("depends on the clock"), "{error}");
     }
+    let error = write(rows!("update log set at = $1", "now")).await.expect_err("SQLite refuses");
+    assert!(error.to_string().contains("non-deterministic"), "{error}");
+}
+
+#[test]
+fn sql_that_reads_what_another_event_left_in_the_connection_is_reported() {
+    const ID: &str = "insert into log values (last_insert_rowid())";
+    const COUNT: &str = "insert into log values (changes())";
+    thread_local!(static ROWS: Cell<fn() -> Rows> = Cell::new(|| rows!(ID)));
+    struct Log;
+
+    #[table(
+        name = "log",
+        schema = "create table log (a); create table changes (a unique);
+            create table keys (a primary key) without rowid;
+            create trigger copy after insert on changes begin insert into log values (last_insert_rowid()); end"
+    )]
+    impl Log {
+        fn sold(_event: &Sold) -> Rows {
+            ROWS.get()()
+        }
+    }
+    let varies = |rows: fn() -> Rows| {
+        run(1, async move |host| {
+            ROWS.set(rows);
+            let node = shop::<Log>().host(host).start().await.expect("it starts");
+            node.send(Sell { article: 1 }).await.expect("sold");
+            node.health().degraded.concat().contains("other rows in each rebuild")
+        })
+    };
+    assert!(!varies(|| rows!("insert into changes (a) values ('changes()')"; ID; ID)));
+    assert!(!varies(|| rows!("insert into log values ((select 1 from keys))"; ID)));
+    assert!(!varies(|| rows!("insert or ignore into changes values (1)"; COUNT)));
+    assert!(varies(|| rows!(ID)));
+    assert!(varies(|| rows!(COUNT)));
+    assert!(varies(|| rows!("insert or ignore into changes values (1)"; ID)));
+    assert!(varies(|| rows!("insert into changes values (1) on conflict do nothing"; ID)));
+    assert!(varies(|| rows!("insert into changes select a from keys"; ID)));
+    assert!(varies(|| rows!("insert into keys values (1)"; ID)));
 }

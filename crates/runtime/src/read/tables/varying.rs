@@ -1,10 +1,11 @@
 //! Notes SQL of a table that gives other rows in each run, so that they differ between nodes and after a rebuild.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::{payload_hash, varying_sql};
 use parking_lot::Mutex;
 
+use super::connection_use::{ConnectionUse, Known, unknown_in_schema};
 use crate::Finding;
 
 /// The SQL of one table that was checked.
@@ -17,8 +18,8 @@ pub(super) struct VaryingSql {
 
 #[derive(Default)]
 struct State {
-    /// The address and the length of each text, which is a constant.
-    checked: BTreeSet<(usize, usize)>,
+    /// By the address and the length of each text, which is a constant.
+    checked: BTreeMap<(usize, usize), ConnectionUse>,
     /// The id and the description of each use that the program does not accept.
     found: BTreeSet<(String, String)>,
 }
@@ -30,19 +31,42 @@ impl VaryingSql {
         accept: &'static str,
     ) -> Self {
         let this = Self { schema, accept, state: Mutex::default() };
-        this.check([schema].into_iter().chain(statements.iter().copied()));
-        this
+        let mut state = State::default();
+        for sql in [schema].iter().chain(statements) {
+            this.check_text(&mut state, sql);
+        }
+        if let Some(word) = unknown_in_schema(schema) {
+            this.note(&mut state, schema, word);
+        }
+        Self { state: Mutex::new(state), ..this }
     }
 
+    /// Checks the statements of one event, in their order.
     pub(super) fn check(&self, texts: impl Iterator<Item = &'static str>) {
-        let State { checked, found } = &mut *self.state.lock();
-        for sql in texts.filter(|sql| checked.insert((sql.as_ptr().addr(), sql.len()))) {
-            let Some(word) = varying_sql(self.schema, sql) else { continue };
-            let id = format!("{:08x}", payload_hash(sql.as_bytes()) >> 32);
-            let place = if sql == self.schema { "its schema".into() } else { format!("`{sql}`") };
-            if !self.accept.contains(&id) {
-                found.insert((id, format!("`{word}` in {place}")));
+        let (mut state, mut known) = (self.state.lock(), Known::default());
+        for sql in texts {
+            if let Some(word) = known.add(self.check_text(&mut state, sql)) {
+                self.note(&mut state, sql, word);
             }
+        }
+    }
+
+    fn check_text(&self, state: &mut State, sql: &'static str) -> ConnectionUse {
+        let key = (sql.as_ptr().addr(), sql.len());
+        if let Some(checked) = state.checked.get(&key) {
+            return *checked;
+        }
+        if let Some(word) = varying_sql(self.schema, sql) {
+            self.note(state, sql, &word);
+        }
+        *state.checked.entry(key).or_insert_with(|| ConnectionUse::of(self.schema, sql))
+    }
+
+    fn note(&self, state: &mut State, sql: &str, word: &str) {
+        let id = format!("{:08x}", payload_hash(sql.as_bytes()) >> 32);
+        if !self.accept.contains(&id) {
+            let place = if sql == self.schema { "its schema".into() } else { format!("`{sql}`") };
+            state.found.insert((id, format!("`{word}` in {place}")));
         }
     }
 
