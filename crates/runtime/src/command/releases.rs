@@ -5,11 +5,11 @@
 mod added_tags;
 pub(crate) mod alike_variants;
 mod assessment;
+mod event_sample;
 pub(super) mod field_probe;
 mod gate;
 mod moved_events;
 mod namesakes;
-mod oldest_events;
 pub(crate) mod peer_fields;
 mod registrations;
 pub(crate) mod renamed_fields;

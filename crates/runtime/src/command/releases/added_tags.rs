@@ -5,8 +5,8 @@
 use catga_core::{EventMeta, EventShape, NewEvent, Offset, RecordedEvent, Tag, Timestamp};
 
 use super::Namesakes;
+use super::event_sample::place_of;
 use super::moved_events::name_of;
-use super::oldest_events::place_of;
 use crate::base::context::NodeContext;
 use crate::base::guarded_tags;
 

@@ -2,7 +2,7 @@
 //! other tags.
 
 use std::any::TypeId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catga_core::{EventShape, Fault, Offset, RecordedEvent, StreamName, Tag};
@@ -10,7 +10,7 @@ use catga_journal::Filter;
 use parking_lot::Mutex;
 
 use super::Namesakes;
-use super::oldest_events::{Changes, OldestEvents, PAGE, place_of};
+use super::event_sample::{Changes, EventSample, PAGE, place_of};
 use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::incidents;
@@ -19,7 +19,7 @@ use crate::command::streams::boundaries::ended_key;
 #[derive(Debug, Default)]
 pub(super) struct MovedEvents {
     /// By the type of the aggregate or of the event.
-    oldest: Mutex<BTreeMap<TypeId, Arc<OldestEvents>>>,
+    samples: Mutex<BTreeMap<TypeId, Arc<EventSample>>>,
     /// An event that a load has missed, for each name and category.
     missed: Mutex<BTreeMap<(Arc<str>, String), RecordedEvent>>,
 }
@@ -27,7 +27,7 @@ pub(super) struct MovedEvents {
 /// The check of a reader of one stream.
 pub(crate) struct MoveCheck<'a> {
     types: &'a Namesakes,
-    oldest: Arc<OldestEvents>,
+    sample: Arc<EventSample>,
 }
 
 impl Namesakes {
@@ -37,16 +37,15 @@ impl Namesakes {
         id: TypeId,
         shapes: impl FnOnce() -> Vec<EventShape>,
     ) -> Option<MoveCheck<'_>> {
-        let oldest = self.oldest(id, shapes);
-        let has_moved = |it: &Changes| it.rekeyed.is_some() || !it.categories.is_empty();
-        oldest.changes.get().is_none_or(has_moved).then_some(MoveCheck { types: self, oldest })
+        let sample = self.sample(id, shapes);
+        (!sample.is_in_place()).then_some(MoveCheck { types: self, sample })
     }
 
-    fn oldest(&self, id: TypeId, shapes: impl FnOnce() -> Vec<EventShape>) -> Arc<OldestEvents> {
-        Arc::clone(self.moved.oldest.lock().entry(id).or_insert_with(|| {
+    fn sample(&self, id: TypeId, shapes: impl FnOnce() -> Vec<EventShape>) -> Arc<EventSample> {
+        Arc::clone(self.moved.samples.lock().entry(id).or_insert_with(|| {
             let shapes = shapes();
             shapes.iter().for_each(|shape| self.add_shape(*shape, false));
-            Arc::new(OldestEvents::new(shapes))
+            Arc::new(EventSample::new(shapes))
         }))
     }
 
@@ -77,14 +76,13 @@ impl Namesakes {
         let has_tag = |shape: &EventShape| shape.tags.contains(&name);
         selected.into_iter().filter(has_tag).for_each(|shape| self.add_shape(shape, false));
         for shape in self.renamed_fields.shapes(has_tag) {
-            let oldest = self.oldest(shape.id, || vec![shape]);
-            let Ok(Some(changes)) = oldest.search(node, self.renamed_fields.started).await else {
-                continue;
-            };
+            let sample = self.sample(shape.id, || vec![shape]);
+            let changes = sample.search(node, self.renamed_fields.started).await;
             let mut lacking = changes.untagged.iter().filter(|(it, _)| name_of(it) == name);
             // A field that is as new as its tag has one default in all old events.
-            let values: BTreeSet<_> = lacking.clone().map(|(it, _)| it).collect();
-            if (values.len() > 1 || values.contains(tag)) && lacking.any(|(_, it)| wants(it)) {
+            let first = lacking.clone().next().map(|(it, _)| it);
+            let may_match = lacking.clone().any(|(it, _)| it == tag || Some(it) != first);
+            if may_match && lacking.any(|(_, it)| wants(it)) {
                 let message = format!(
                     "a read by the tag `{name}` misses the events `{}` that an earlier release has recorded without \
                      it; read them by type or from a view, or read only `.after(…)` them",
@@ -100,17 +98,10 @@ impl Namesakes {
 impl MoveCheck<'_> {
     /// Notes an event that the load of `stream` misses, unless its own stream has ended.
     pub(crate) async fn load(self, node: &NodeContext, stream: &StreamName) -> Result<(), Fault> {
-        let Self { types, oldest } = &self;
-        let Some(changes) = oldest.search(node, types.renamed_fields.started).await? else {
-            return Ok(());
-        };
-        let mut missed = self.under_same_key(node, changes, stream, Offset::ZERO).await?;
-        // With its own category as a past one, the aggregate also loads the streams of the former keys.
-        if let Some((shape, event)) = &changes.rekeyed
-            && !shape.categories.split_first().is_some_and(|(own, past)| past.contains(own))
-        {
-            missed.push(event.clone());
-        }
+        let Self { types, sample } = &self;
+        let changes = sample.search(node, types.renamed_fields.started).await;
+        let mut missed = self.under_same_key(node, &changes, stream, Offset::ZERO).await?;
+        missed.extend(changes.stranded.clone());
         for event in missed {
             if node.journal.record(&ended_key(&event.meta.stream)).await?.is_none() {
                 let key = (Arc::clone(&event.name), event.meta.stream.category().to_owned());
@@ -128,14 +119,21 @@ impl MoveCheck<'_> {
         after: Offset,
     ) -> Result<(), Fault> {
         let started = self.types.renamed_fields.started;
-        let Some(changes) = self.oldest.search(node, started).await? else { return Ok(()) };
-        let mut missed = self.under_same_key(node, changes, stream, after).await?;
-        if let Some((shape, _)) = changes.rekeyed.as_ref().filter(|_| after < started) {
+        let changes = self.sample.search(node, started).await;
+        let mut missed = self.under_same_key(node, &changes, stream, after).await?;
+        if let Some(event) =
+            changes.rekeyed.get(stream).filter(|it| it.meta.position.offset > after)
+        {
+            missed.push(event.clone());
+        } else if let [shape] = &self.sample.shapes[..]
+            && !changes.rekeyed.is_empty()
+            && after < started
+        {
             let page = node.journal.page(after, &Filter::Names(shape.names), PAGE).await?;
             missed.extend(self.first_missed(page.events, stream));
         }
         for event in missed {
-            let is_own = self.oldest.shapes.iter().any(|it| event.is_in(it.categories));
+            let is_own = self.sample.shapes.iter().any(|it| event.is_in(it.categories));
             if is_own || !self.types.is_in_place(&event) {
                 let advice = "let the open sagas wait for its former type, or publish it again";
                 incidents::warn(node, moved("a saga", &event, advice));
@@ -167,7 +165,7 @@ impl MoveCheck<'_> {
         stream: &StreamName,
     ) -> Option<RecordedEvent> {
         let mut others = events.into_iter().filter(|event| event.meta.stream != *stream);
-        others.find(|event| self.oldest.shapes.iter().any(|it| belongs_in(it, event, stream)))
+        others.find(|event| self.sample.shapes.iter().any(|it| belongs_in(it, event, stream)))
     }
 }
 

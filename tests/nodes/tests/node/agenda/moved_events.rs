@@ -128,6 +128,69 @@ fn a_load_by_another_key_is_reported_also_if_the_oldest_stream_has_ended() {
 }
 
 #[test]
+fn ended_streams_do_not_hide_an_open_one_between_them() {
+    run(1, async |host| {
+        let saga = waiting!(Noted, "a");
+        let mut app = TestApp::start_with(&host, saga, |it| it.service(|_| Loading)).await;
+        for (book, notes) in [("a", 300), ("b", 1), ("c", 300), ("d", 300)] {
+            let fill =
+                move |tx: &mut Tx| (0..notes).for_each(|_| tx.append_any(noted(book, "one")));
+            app.transact(fill).await.expect("noted");
+        }
+        for (ended, found) in [(&["a", "c", "d"][..], &["events-moved"][..]), (&["b"], &[])] {
+            for book in ended {
+                load(&app, "end", book).await;
+            }
+            app.release(saga).await;
+            assert_eq!(load(&app, "by text", "one").await, found);
+        }
+    });
+}
+
+/// Runs `test` with the saga `new`. Only one note, amid many, has another text than its book.
+fn after_late_difference(new: Function, test: impl AsyncFn(&TestApp)) {
+    run(1, async |host| {
+        let old = waiting!(Noted, "a");
+        let mut app = TestApp::start_with(&host, old, |it| it.service(|_| Loading)).await;
+        app.begin().await;
+        for index in 0..600 {
+            app.publish("b", if index == 300 { "one" } else { "b" }).await;
+        }
+        app.release(new).await;
+        test(&app).await;
+    });
+}
+
+#[test]
+fn a_late_difference_is_reported_to_a_load() {
+    after_late_difference(waiting!(Noted, "a"), async |app| {
+        assert_eq!(load(app, "by text", "one").await, ["events-moved"]);
+    });
+}
+
+#[test]
+fn a_late_difference_is_reported_to_a_wait() {
+    after_late_difference(waiting!(Rekeyed, "one"), async |app| {
+        app.pass(2 * MINUTE).await;
+        assert_eq!(codes(app), ["events-moved"]);
+    });
+}
+
+#[test]
+fn a_late_difference_is_reported_to_a_read_by_tag() {
+    after_late_difference(waiting!(Noted, "a"), async |app| {
+        app.node()
+            .events()
+            .of::<Tagged>()
+            .tag(Tag::new("text", "one"))
+            .page(9)
+            .await
+            .expect("read");
+        assert_eq!(codes(app), ["events-untagged"]);
+    });
+}
+
+#[test]
 fn a_wait_that_misses_an_event_is_reported() {
     for (new, found) in [
         (waiting!(Moved, "a"), &["events-moved"][..]),
