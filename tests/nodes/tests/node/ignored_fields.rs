@@ -94,12 +94,11 @@ release!(new, 1, #[serde(skip_serializing_if = "Option::is_none")] only: Option<
 release!(nullable, 1, only: Option<u32>);
 release!(retired, 1, #[serde(rename = "only", skip_serializing)] _only: Option<u32>);
 release!(versioned, 2,);
+release!(blank, 1, #[serde(default)] urgent: bool, #[serde(default)] tags: Vec<u32>, #[serde(default)] note: String, only: Option<u32>);
 
 fn is_told(node: &Node) -> bool {
     let findings = node.health().findings;
-    findings
-        .iter()
-        .any(|it| it.code == "field-ignored" && it.message.contains("`only`"))
+    findings.iter().any(|it| it.code == "field-ignored" && it.message.contains("`only`"))
 }
 
 #[test]
@@ -117,13 +116,23 @@ fn value_that_a_peer_ignores_is_a_finding() {
             let newer = cluster.start(1, caller).await;
             newer.send(nullable::refund(None)).await.expect("refunded");
             assert!(!is_told(&older));
-            newer
-                .send(nullable::refund(Some(5)))
-                .await
-                .expect("refunded");
+            newer.send(nullable::refund(Some(5))).await.expect("refunded");
             assert!(is_told(&older));
         });
     }
+}
+
+#[test]
+fn false_and_empty_are_no_finding_and_do_not_hide_a_zero() {
+    catga_testkit::run(1, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let older = cluster.start(0, old::node()).await;
+        let newer = cluster.start(1, blank::node()).await;
+        newer.send(blank::refund(None)).await.expect("refunded");
+        assert!(older.health().findings.is_empty());
+        newer.send(blank::refund(Some(0))).await.expect("refunded");
+        assert!(is_told(&older));
+    });
 }
 
 /// The release `new` stores a refund, and `next` gets to run it.
@@ -131,12 +140,7 @@ fn after<T>(way: Way, only: Option<u32>, next: fn() -> Builder, read: fn(&Node) 
     catga_testkit::run(2, async |host| {
         let start = async |builder: Builder, build| {
             host.set_build_id(build);
-            builder
-                .host(host.clone())
-                .data_dir("/data")
-                .start()
-                .await
-                .expect("it starts")
+            builder.host(host.clone()).data_dir("/data").start().await.expect("it starts")
         };
         let node = start(new::node(), 1).await;
         node.send(new::Begin(way, only)).await.expect("begun");
@@ -152,14 +156,8 @@ fn after<T>(way: Way, only: Option<u32>, next: fn() -> Builder, read: fn(&Node) 
 #[test]
 fn stored_value_that_a_rollback_ignores_is_a_finding() {
     let ways = [Way::Send, Way::Input, Way::Compensation, Way::Step];
-    assert_eq!(
-        ways.map(|way| after(way, Some(5), old::node, is_told)),
-        [true; 4]
-    );
-    assert_eq!(
-        ways.map(|way| after(way, None, old::node, is_told)),
-        [false; 4]
-    );
+    assert_eq!(ways.map(|way| after(way, Some(5), old::node, is_told)), [true; 4]);
+    assert_eq!(ways.map(|way| after(way, None, old::node, is_told)), [false; 4]);
 }
 
 #[test]

@@ -65,7 +65,7 @@ fn problem_of(reader: Reader, payload: &[u8]) -> Option<(String, String)> {
     Some((format!("has `{name}`, which this release reads like any unknown variant"), name))
 }
 
-/// Sets `first_ignored` even if no struct lacks a field.
+/// Sets `first_ignored` even if no struct lacks a field, unless the value is blank.
 fn search(
     reader: Reader,
     (stored, is_json): (&Value, bool),
@@ -84,12 +84,21 @@ fn search(
         let Some(written) = read.get(&path) else { continue };
         let written: BTreeSet<_> = written.keys().flatten().map(|(name, _)| *name).collect();
         for (fields, place) in shapes {
-            for &(ignored, _) in fields.iter().filter(|it| it.1 && !written.contains(it.0)) {
-                let has_turn = places.entry(ignored).or_insert(0..PLACES_MAX).next().is_some();
+            let mut unread: Vec<_> = fields
+                .iter()
+                .filter(|it| it.1 != Content::Null && !written.contains(it.0))
+                .collect();
+            // A blank field must not hide one that is set.
+            unread.sort_by_key(|it| it.1 == Content::Blank);
+            for &(ignored, content) in unread {
+                let has_turn =
+                    places.entry((ignored, content)).or_insert(0..PLACES_MAX).next().is_some();
                 if !has_turn || error_with(&place, &[ignored])?.is_some() {
                     continue;
                 }
-                first_ignored.get_or_insert_with(|| ignored.to_owned());
+                if content == Content::Set {
+                    first_ignored.get_or_insert_with(|| ignored.to_owned());
+                }
                 let names: BTreeSet<_> = fields.iter().map(|(name, _)| *name).collect();
                 for &name in written.iter().chain(omitted).filter(|it| !names.contains(*it)) {
                     if error_with(&place, &[name, name])?.is_some()
@@ -112,8 +121,32 @@ pub(super) fn parse(mut payload: &[u8]) -> Option<(Value, bool)> {
     json.or_else(|| Some((rmpv::decode::read_value(&mut payload).ok()?, false)))
 }
 
-/// The names of the fields of a struct, each with true unless its value is null.
-type Fields<'a> = Vec<(&'a str, bool)>;
+/// What a field holds.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Content {
+    Null,
+    /// False or empty: what an added field has while nobody sets it.
+    Blank,
+    /// Also zero, since `Some(0)` is encoded like it, and a limit of zero is the opposite of no limit.
+    Set,
+}
+
+impl Content {
+    fn of(value: &Value) -> Self {
+        let is_blank = value.as_bool() == Some(false)
+            || value.as_slice().is_some_and(<[u8]>::is_empty)
+            || value.as_array().is_some_and(Vec::is_empty)
+            || value.as_map().is_some_and(Vec::is_empty);
+        match (value.is_nil(), is_blank) {
+            (true, _) => Self::Null,
+            (_, true) => Self::Blank,
+            _ => Self::Set,
+        }
+    }
+}
+
+/// The fields of a struct, by their names.
+type Fields<'a> = Vec<(&'a str, Content)>;
 
 /// By the names that lead to them, the different structs in `root`, each with the indexes that lead to one of its kind.
 /// The items of a list are taken together, since a set is read in another order.
@@ -133,7 +166,7 @@ fn structs(root: &Value) -> BTreeMap<Vec<&str>, BTreeMap<Fields<'_>, Vec<usize>>
             }
         }
         if value.is_map() {
-            let fields = entries.filter_map(|(name, it)| Some((name?, !it.is_nil())));
+            let fields = entries.filter_map(|(name, it)| Some((name?, Content::of(it))));
             found.entry(path).or_default().insert(fields.collect(), place);
         }
     }
