@@ -11,6 +11,7 @@ mod overload;
 mod overload_detector;
 mod pace;
 mod payload_hashes;
+pub(crate) mod saga_keys;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +31,7 @@ pub(crate) use self::key_retention::key_retention_ms;
 pub(crate) use self::lookup::CommandLookup;
 pub(crate) use self::overload::is_of_backlog;
 pub(crate) use self::payload_hashes::{InspectPayload, PayloadHashes, PayloadShape, with_order};
+use self::saga_keys::SagaKeys;
 use crate::base::context::NodeContext;
 use crate::command::admission::backlog::BacklogEntry;
 use crate::command::admission::call_context::idempotency_key;
@@ -49,13 +51,21 @@ pub(crate) struct Admission {
     permits: Arc<Semaphore>,
     in_flight: Arc<InFlightCommands>,
     backlog: Backlog,
+    pub(super) saga_keys: SagaKeys,
 }
 
 impl Admission {
     pub(super) fn new(node: Arc<NodeContext>, ids: Arc<MessageIds>) -> Self {
         let permits = Arc::new(Semaphore::new(node.limits.in_flight));
         let backlog = Backlog::new(node.limits.free_backlog);
-        Self { node, ids, permits, in_flight: Arc::default(), backlog }
+        Self {
+            node,
+            ids,
+            permits,
+            in_flight: Arc::default(),
+            backlog,
+            saga_keys: SagaKeys::default(),
+        }
     }
 
     /// [Admits](Self::admit) the command of a caller of this node, unless the node is overloaded.

@@ -76,6 +76,7 @@ fn golden() -> Vec<PathBuf> {
         "bridges-halted",
         "bridges-origins",
         "held-time",
+        "keyed-sagas",
         "receipts",
         "handed-over-keys",
         "handed-over-node-keys",

@@ -12,6 +12,7 @@ mod durable;
 mod error_texts;
 mod former_names;
 mod guards;
+mod handler_kinds;
 mod history;
 mod hot_streams;
 mod hot_tags;

@@ -18,10 +18,16 @@ pub(crate) fn metadata(context: &Context) -> Metadata {
 
 /// Scopes the caller's key to its owner and the command, so that other callers can use the same key.
 pub(crate) fn idempotency_key(name: &str, context: &Context) -> Option<IdempotencyKey> {
-    context.key.as_ref().map(|key| IdempotencyKey {
-        scope: format!("{}\n{name}", context.owner_of_key().unwrap_or_default()),
-        key: key.to_string(),
-    })
+    context.key.as_ref().map(|key| scoped_key(context.owner_of_key(), name, key.to_string()))
+}
+
+pub(super) fn scoped_key(owner: Option<&str>, name: &str, key: String) -> IdempotencyKey {
+    IdempotencyKey { scope: format!("{}\n{name}", owner.unwrap_or_default()), key }
+}
+
+/// The parts of the scope of a caller's key.
+pub(super) fn owner_and_command(key: &IdempotencyKey) -> (&str, &str) {
+    key.scope.rsplit_once('\n').unwrap_or_default()
 }
 
 /// The tenant of a call whose key is not scoped by it: the key belongs to the program, or to a principal that the

@@ -44,7 +44,10 @@ impl Admission {
         };
         let offset = match self.node.journal.lookup(call.id, call.key.as_ref(), call.hashes.exact) {
             Lookup::New => {
-                if call.key.is_some() {
+                if let Some(key) = &call.key {
+                    if self.saga_keys.may_have(key) {
+                        Box::pin(self.saga_keys.admit_tx(&*self.node.journal, key)).await?;
+                    }
                     let (keys, most) = (self.node.journal.keys(), self.node.limits.keys);
                     if !keys.have_room(most) {
                         return Err(keys_exhausted(most, Duration::from_millis(keys.next_over_ms)));

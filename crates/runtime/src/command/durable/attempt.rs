@@ -297,6 +297,9 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         } else if let Some(version) = self.versions.of_answer::<M>(call) {
             effect.records.push(version.to_write());
         }
+        if let (Some(key), None) = (&call.key, call.joined) {
+            commands.admission.saga_keys.guard(key, &mut effect);
+        }
         let attempt = effect.attempt;
         let pending = commands.committer.propose(call, effect)?;
         let decision = reader.pass_on(attempt, changed, staged.states);

@@ -30,6 +30,12 @@ pub(crate) fn saga_stream(command: &str, key: &str, principal: Option<&str>) -> 
     }
 }
 
+/// The command, the key and the principal in the name of such a stream, after its category.
+pub(crate) fn saga_parts(job: &str) -> (String, String, Option<String>) {
+    let mut parts = job.split('/').map(|part| part.replace("%2F", "/").replace("%25", "%"));
+    (parts.next().unwrap_or_default(), parts.next().unwrap_or_default(), parts.next())
+}
+
 /// Fails if one of the `sends` of a broker message has the id of a waiting send or of a saga.
 pub(crate) async fn check_unused(
     journal: &dyn Journal,

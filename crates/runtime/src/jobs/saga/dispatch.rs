@@ -12,6 +12,7 @@ use catga_core::{
     Answer, Call, CatchPanic, Context, Dispatch, EncodedCommand, Envelope, Fault, FaultCode, Layer,
     MessageId, NO_CONTEXT, Outcome, Report, Request, Slot, check,
 };
+use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
 
 use super::event::{RunStart, StoredResult};
@@ -24,7 +25,7 @@ use crate::base::context::{Feature, check_incarnation};
 use crate::base::metrics::HandlerMetrics;
 use crate::base::race::unless;
 use crate::command::admission::call_context::{check_tenant, tenant_beside_key};
-use crate::command::admission::{AdmittedCommand, PayloadHashes};
+use crate::command::admission::{AdmittedCommand, PayloadHashes, saga_keys};
 use crate::command::commit::Writes;
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::payload_order::{list_order, tuples_differ};
@@ -159,7 +160,7 @@ impl<'a> Caller<'a> {
             }
             let mut call =
                 commands.admission.admit(&input.name, &input.payload, hashes, context).await?;
-            call.key = None;
+            let key = call.key.take();
             let (mut report, until) = (Report::new(call.id), call.until);
             *self.report = Some(report);
             let id = self.saga_id(&input.name, call.id).await?;
@@ -168,7 +169,7 @@ impl<'a> Caller<'a> {
             let cause = called_by_job::cause(job.as_ref(), journal, (&input.name, call.id)).await?;
             let is_new = context.key.is_none() && context.message_id.is_none();
             if is_new || matches!(self.progress(&id, asked).await?, Progress::Absent) {
-                offer = self.begin(&id, (&input, asked), cause, &mut call).await?;
+                offer = self.begin((&id, key.as_ref()), (&input, asked), cause, &mut call).await?;
             }
             let may_be_foreign = offer.is_none() && tenant_beside_key(context).is_some();
             if may_be_foreign {
@@ -176,7 +177,11 @@ impl<'a> Caller<'a> {
             }
             // A waiting caller does not count against `limits.in_flight`, which the steps need.
             drop(call);
-            let (answer, offset) = self.answer(&id, asked, until, offer).await?;
+            let answered = self.answer(&id, asked, until, offer).await;
+            if let (Some(key), Some(_)) = (&key, &commands.node.peers) {
+                saga_keys::report_overlap(&commands.node, key);
+            }
+            let (answer, offset) = answered?;
             if may_be_foreign {
                 // This node may not have applied the saga at the first check.
                 Box::pin(self.check_tenant(&id)).await?;
@@ -236,7 +241,7 @@ impl<'a> Caller<'a> {
 
     async fn begin<'i>(
         &'i self,
-        id: &'i SagaId,
+        (id, key): (&'i SagaId, Option<&IdempotencyKey>),
         (input, asked): (&EncodedCommand, Input<'_>),
         cause: Option<Cause>,
         call: &mut AdmittedCommand<'_>,
@@ -244,6 +249,10 @@ impl<'a> Caller<'a> {
         let commands = &self.agenda.commands;
         commands.node.wait_for(Feature::Agenda, call.until).await;
         commands.node.check_agenda()?;
+        let of_key = match key {
+            Some(key) => Some(saga_keys::admit_saga(&*commands.node.journal, key).await?),
+            None => None,
+        };
         let began = RunStart {
             input: input.into(),
             context: StoredContext::new(self.context, call.id),
@@ -252,7 +261,10 @@ impl<'a> Caller<'a> {
             cause: Some(cause.unwrap_or_default()),
             ..RunStart::default()
         };
-        let (writes, offer) = self.first_effect(id, began, call.id);
+        let (mut writes, offer) = self.first_effect(id, began, call.id);
+        if let Some(of_key) = of_key {
+            writes.append(of_key);
+        }
         match commands.committer.append_writes(call, writes, self.context).await {
             // Another call with the same key has begun the saga.
             Err(fault) if fault.code() == FaultCode::Contention => Ok(None),

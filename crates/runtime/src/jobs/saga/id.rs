@@ -8,7 +8,7 @@ use catga_journal::failpoints::Failpoint;
 
 use crate::command::Commands;
 use crate::command::commit::Writes;
-use crate::command::sends::ids::saga_stream;
+use crate::command::sends::ids::{saga_parts, saga_stream};
 use crate::command::stored::derived_key;
 use crate::jobs::agenda::pointer::JobKind;
 use crate::jobs::agenda::time::{Now, Time};
@@ -92,9 +92,7 @@ impl SagaId {
 
     /// The command, the key and the principal.
     pub(super) fn parts(&self) -> (String, String, Option<String>) {
-        let mut parts =
-            self.job().split('/').map(|part| part.replace("%2F", "/").replace("%25", "%"));
-        (parts.next().unwrap_or_default(), parts.next().unwrap_or_default(), parts.next())
+        saga_parts(self.job())
     }
 
     pub(super) fn cancel_key(&self) -> StreamName {

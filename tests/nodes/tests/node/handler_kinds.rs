@@ -1,0 +1,119 @@
+//! A key runs once, although a release changes its handler from `Tx` to `Saga`, or back.
+
+use std::path::Path;
+
+use catga::prelude::*;
+use catga::{Builder, DataDir, FaultCode};
+use catga_testkit::run;
+use catga_tests::{TestCluster, copy_dir, ms};
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "till.paid", stream = Till, key = till)]
+struct Paid {
+    till: u32,
+}
+
+#[derive(Clone, Default)]
+struct Till(u32);
+
+#[aggregate(name = "till")]
+impl Till {
+    fn paid(&mut self, _event: &Paid) {
+        self.0 += 1;
+    }
+}
+
+/// Takes this many milliseconds.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "pay")]
+struct Pay(u64);
+
+struct AsTx;
+
+#[service]
+impl AsTx {
+    async fn pay(&self, pay: Pay, tx: &mut Tx) -> Answer<()> {
+        tokio::time::sleep(ms(pay.0)).await;
+        tx.append(Paid { till: 1 });
+        Ok(())
+    }
+}
+
+struct AsSaga;
+
+#[service]
+impl AsSaga {
+    async fn pay(&self, pay: Pay, saga: &Saga) -> Answer<()> {
+        saga.sleep(ms(pay.0)).await;
+        Ok(())
+    }
+}
+
+fn release(is_saga: bool) -> Builder {
+    if is_saga { Catga::builder().service(|_| AsSaga) } else { Catga::builder().service(|_| AsTx) }
+}
+
+async fn pay(node: &Node, key: &'static str, millis: u64) -> Result<(), FaultCode> {
+    node.send(Pay(millis)).key(key).await.map_err(|it| it.fault().expect("a fault").code())
+}
+
+#[test]
+fn a_retry_is_refused_by_the_other_kind_and_answered_after_a_rollback() {
+    for (is_saga, millis) in [(false, 0), (true, 0), (true, 3_600_000)] {
+        run(1, async move |handle| {
+            let cluster = TestCluster::on_raft(&handle, 1, 3);
+            let start = |is_saga| {
+                cluster.assign(0, release(is_saga)).data_dir(DataDir::new("/data")).start()
+            };
+            let node = start(is_saga).await.unwrap();
+            let first = pay(&node, "a/b", millis).await;
+            node.shutdown().await;
+
+            let node = start(!is_saga).await.unwrap();
+            assert_eq!(pay(&node, "a/b", millis).await, Err(FaultCode::WrongState));
+            assert_eq!(pay(&node, "new", 0).await, Ok(()));
+            node.shutdown().await;
+
+            let node = start(is_saga).await.unwrap();
+            assert_eq!(pay(&node, "a/b", millis).await, first);
+            assert_eq!(pay(&node, "new", 0).await, Err(FaultCode::WrongState));
+        });
+    }
+}
+
+#[test]
+fn a_key_runs_once_in_a_rolling_release() {
+    run(1, async |handle| {
+        let cluster = TestCluster::on_raft(&handle, 1, 3);
+        let [leader, old, new] = cluster.start_all_with(|it| release(it == 2), |it| it).await;
+        leader.cluster().lead("node1").await.unwrap();
+        assert_eq!(pay(&leader, "a/b", 0).await, Ok(()));
+        assert_eq!(pay(&new, "a/b", 0).await, Err(FaultCode::WrongState));
+
+        // The saga begins while the handler of the transaction runs.
+        let (slow, _) = tokio::join!(pay(&leader, "slow", 1000), pay(&new, "slow", 1000));
+        assert_eq!(slow, Err(FaultCode::Contention));
+        assert_eq!(pay(&old, "slow", 1000).await, Err(FaultCode::WrongState));
+        assert_eq!(leader.events().of::<Paid>().page(9).await.unwrap().events.len(), 1);
+    });
+}
+
+async fn start(dir: &Path, builder: Builder) -> Node {
+    let data = DataDir::new(dir).segment_bytes(4096);
+    builder.name("bank").data_dir(data).start().await.expect("it starts")
+}
+
+/// `GOLDEN_KEYED_SAGAS=DIR` writes the directory.
+#[tokio::test]
+async fn a_transaction_knows_the_keys_of_stored_sagas() {
+    if let Some(path) = std::env::var_os("GOLDEN_KEYED_SAGAS") {
+        let node = start(path.as_ref(), release(true)).await;
+        assert_eq!(pay(&node, "old", 0).await, Ok(()));
+        node.shutdown().await;
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/keyed-sagas"), dir.path());
+    let node = start(dir.path(), release(false)).await;
+    assert_eq!(pay(&node, "old", 0).await, Err(FaultCode::WrongState));
+    node.shutdown().await;
+}
