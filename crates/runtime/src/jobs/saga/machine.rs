@@ -15,6 +15,7 @@ mod result_index;
 pub(super) mod rounds;
 mod runnable;
 mod signals;
+mod step_commands;
 mod streaks;
 
 use std::collections::{BTreeMap, VecDeque};
