@@ -39,7 +39,7 @@ pub(crate) use self::supervision::NO_TIME_LIMIT;
 use crate::base::metrics::Metrics;
 use crate::command::Commands;
 use crate::command::catalog::{Catalog, Handlers, JoinedHandlers};
-use crate::jobs::saga::{CrashedReplays, Handovers};
+use crate::jobs::saga::{CrashedReplays, Handovers, LongChecks};
 use crate::jobs::schedule::{CheckedSchedule, LATE_MAX_MS};
 use crate::{Finding, SagaHook};
 
@@ -56,6 +56,7 @@ pub(crate) struct Agenda {
     pub(crate) hook: Option<Arc<dyn SagaHook>>,
     pub(crate) handovers: Handovers,
     pub(crate) crashed_replays: CrashedReplays,
+    pub(crate) long_checks: LongChecks,
     /// Set when a wait for an event first needs it.
     pub(crate) build_of_waits: OnceLock<u64>,
     /// True while a stream is scheduled to be forgotten.
@@ -99,6 +100,7 @@ impl Agenda {
             hook,
             metrics: AgendaMetrics::register(metrics),
             handovers: Handovers::default(),
+            long_checks: LongChecks::default(),
             crashed_replays: CrashedReplays::default(),
             build_of_waits: OnceLock::new(),
             waits_to_forget: AtomicBool::new(false),

@@ -42,6 +42,7 @@ mod wait_index;
 mod worker;
 
 pub(crate) use self::dispatch::{SagaDispatch, call_saga};
+pub(crate) use self::dropped_children::LongChecks;
 pub(crate) use self::event_waits::EventWaits;
 pub use self::handle::{SagaHandle, Sagas};
 pub(crate) use self::handover::Handovers;

@@ -2,8 +2,11 @@
 //!
 //! The event cannot be given back: the earlier child may still use it while the later one begins.
 
-use catga_core::{Fault, FaultCode, Offset};
+use std::collections::BTreeSet;
+
+use catga_core::{Fault, FaultCode, Offset, payload_hash};
 use catga_journal::{Filter, Journal};
+use parking_lot::Mutex;
 
 use super::event::{
     COMPLETED, EventCursor, Plan, ResultKind, SagaChange, SagaEvent, StepKind, StoredResult,
@@ -21,6 +24,27 @@ use crate::jobs::agenda::listing::RecordScan;
 /// from growing with their square.
 const SEARCHED_MAX: usize = 64;
 
+/// The dropped children with one event that each later child checks. Only one later child checks the others.
+const RECHECKED_MAX: usize = 2;
+
+/// The most [`LongChecks`]. With more, all are dropped, which may repeat each of them once.
+const LONG_CHECKS_MAX: usize = 4096;
+
+/// The events whose check has gone beyond [`RECHECKED_MAX`] children, by the prefix of their records.
+#[derive(Debug, Default)]
+pub(crate) struct LongChecks(Mutex<BTreeSet<u64>>);
+
+impl LongChecks {
+    /// False if another child has begun this check.
+    fn begin(&self, prefix: &str) -> bool {
+        let mut begun = self.0.lock();
+        if begun.len() == LONG_CHECKS_MAX {
+            begun.clear();
+        }
+        begun.insert(payload_hash(prefix.as_bytes()))
+    }
+}
+
 /// Checks the `event` after which the wait `plan` of the child `saga` begins. It may be stored under any of `names`.
 pub(super) async fn check_inherited(
     agenda: &Agenda,
@@ -32,8 +56,12 @@ pub(super) async fn check_inherited(
     let journal = &*node.journal;
     for name in names {
         let prefix = saga.prefix_of_event(&plan.cursor_name(name), event);
-        let mut scan = RecordScan::new(journal, &prefix, "");
+        let (mut scan, mut checked) = (RecordScan::new(journal, &prefix, ""), 0);
         while let Some(found) = scan.next::<EventCursor>().await? {
+            if checked == RECHECKED_MAX && !agenda.long_checks.begin(&prefix) {
+                return Ok(());
+            }
+            checked += 1;
             // A child stores the cursor in the effect that has the result of its wait.
             let before = Offset(found.offset.0.saturating_sub(1));
             let page = journal.page(before, &Filter::Names(&[COMPLETED]), 1).await?;

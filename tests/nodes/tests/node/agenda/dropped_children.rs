@@ -116,3 +116,53 @@ fn an_event_that_is_answered_used_named_or_not_awaited_again_is_no_finding() {
     ];
     assert_eq!(found, [false; 6]);
 }
+
+#[test]
+fn later_children_do_not_each_replay_all_dropped_ones() {
+    const CHILDREN: usize = 40;
+    let function = function!(|saga, partner, number| {
+        if number > 0 {
+            partner.call("replay").await?;
+            _ = join(saga.next::<Noted>("x"), saga.send(tell("hello"))).await;
+            return child(saga, Y).await;
+        }
+        for _ in 0..2 {
+            for_a_minute(saga, &[X; CHILDREN]).await;
+            saga.sleep(5 * SECOND).await;
+        }
+        ok("")
+    });
+    run(1, async |host| {
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.publish("x", "a").await;
+        app.pass(70 * SECOND).await;
+        let replays = app.partner.calls().iter().filter(|it| *it == "replay").count();
+        assert!(replays < 10 * CHILDREN, "{replays}");
+        assert!(app.finds("saga-event-dropped"));
+    });
+}
+
+#[test]
+fn a_long_loop_of_children_is_no_finding_until_its_join_loses() {
+    let function = function!(|saga, _, number| {
+        if number > 0 {
+            return child(saga, number).await;
+        }
+        loop {
+            for_a_minute(saga, &[X, Y]).await;
+        }
+    });
+    run(1, async |host| {
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        for book in ["x", "y"].repeat(100) {
+            app.publish(book, "a").await;
+            app.pass(SECOND / 20).await;
+        }
+        assert!(!app.finds("saga-events-unchecked") && !app.finds("saga-event-dropped"));
+        app.publish("x", "a").await;
+        app.pass(2 * MINUTE).await;
+        assert!(app.finds("saga-event-dropped"));
+    });
+}

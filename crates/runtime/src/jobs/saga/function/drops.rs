@@ -16,11 +16,34 @@ const TRIALS_MIN: usize = 8;
 /// The cost of the trials after one start of a function. A limit keeps it from growing with the square of the steps.
 #[derive(Debug, Default)]
 pub(super) struct DropTrials {
+    events: Budget,
+    /// For children beside which another was abandoned. Rounds whose `join` wins do not use it up.
+    parted_children: Budget,
+    other_children: Budget,
+}
+
+#[derive(Debug, Default)]
+struct Budget {
     count: usize,
     steps: usize,
 }
 
 impl DropTrials {
+    fn budget_of(&mut self, history: &RunHistory, wait: u32) -> &mut Budget {
+        let step = history.step(wait);
+        if step.plan.kind() == StepKind::Event {
+            return &mut self.events;
+        }
+        let (earlier, later) = history.steps.split_at(wait as usize);
+        let mut beside = earlier.iter().rev().take_while(|it| it.after == step.after).chain(later);
+        match beside.any(|it| it.is_abandoned && it.plan.kind() == StepKind::Child) {
+            true => &mut self.parted_children,
+            false => &mut self.other_children,
+        }
+    }
+}
+
+impl Budget {
     /// Counts a trial of `steps`. False beyond [`TRIALS_MIN`] trials and the steps of the longest run.
     fn admit(&mut self, steps: usize) -> bool {
         self.count += 1;
@@ -61,7 +84,11 @@ impl Function {
             _ if plan.name.is_some() => return,
             _ => format!("the event `{}` of {}", plan.operation, plan.target),
         };
-        if !self.drop_trials.admit(history.steps.len()) {
+        if !self.drop_trials.budget_of(history, number).admit(history.steps.len()) {
+            // A healthy loop of children with a timeout gets here too.
+            if plan.kind() == StepKind::Child {
+                return;
+            }
             let message = format!(
                 "saga {} may have dropped a future that had got {event}, and its run is too long to \
                  check that; call `saga.again` after fewer rounds, or give the wait a name",
