@@ -77,6 +77,7 @@ pub(crate) struct CatalogEntry {
     check: fn(&[u8]) -> Result<(), String>,
     reread: Reader,
     pub(crate) reread_reply: Reader,
+    pub(crate) reread_rejection: Reader,
     /// Describes an encoded rejection.
     pub(crate) rejection: fn(&[u8]) -> String,
     /// True if an encoded rejection is of the kind `Forbidden`.
@@ -160,6 +161,7 @@ impl Catalog {
             check: |payload| decode::<M>(payload).map(drop),
             reread: Reread::of::<M::Format, M>,
             reread_reply: Reread::of::<M::Format, M::Reply>,
+            reread_rejection: Reread::of::<M::Format, M::Error>,
             rejection: |error| match M::Format::decode_stored::<M::Error>(error) {
                 Ok(rejection) => rejection.to_string(),
                 Err(error) => error.to_string(),

@@ -42,19 +42,23 @@ pub(super) fn current_result(
     }
 }
 
-/// The findings about fields that this build may have renamed in the input, the replies or the compensations of a run.
+/// The findings about fields that this build may have renamed in the input, the answers or the compensations of a run.
 pub(super) fn fields_in_doubt(catalog: &Catalog, history: &RunHistory) -> Vec<Finding> {
-    let replies = history.steps.iter().filter_map(|step| {
+    let answers = history.steps.iter().filter_map(|step| {
         let name = step.plan.command()?;
         let result = step.completion.as_ref().map(|it| &it.result).or(step.deferred.as_ref())?;
-        let StepResult::Reply(reply) = current_result(catalog, &step.plan, result).ok()? else {
-            return None;
-        };
-        field_in_doubt(name, "reply", catalog.get(name).ok()?.reread_reply, &reply)
+        let entry = catalog.get(name).ok()?;
+        match current_result(catalog, &step.plan, result).ok()? {
+            StepResult::Reply(reply) => field_in_doubt(name, "reply", entry.reread_reply, &reply),
+            StepResult::Rejection(error) => {
+                field_in_doubt(name, "rejection", entry.reread_rejection, &error)
+            }
+            _ => None,
+        }
     });
     let compensations = history.steps.iter().filter_map(|it| it.plan.compensation.as_ref());
     let commands = compensations.chain([&history.began.input]);
-    commands.filter_map(|it| catalog.field_in_doubt(it)).chain(replies).collect()
+    commands.filter_map(|it| catalog.field_in_doubt(it)).chain(answers).collect()
 }
 
 /// The same for the result of a call or a wait, whose type only the `request` of the step `number` knows.

@@ -167,3 +167,57 @@ fn a_map_of_structs_is_not_decoded_again_for_each_of_them() {
         assert!(DECODED.get() < 2 * PRICES * PRICES, "{}", DECODED.get());
     });
 }
+
+/// A release whose saga gets a rejection with this field from a command and from a child.
+macro_rules! rejecting {
+    ($field:ident) => {{
+        #[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
+        enum Stock {
+            #[error("short")]
+            Short { $field: Option<u32> },
+        }
+
+        #[derive(Command, Serialize, Deserialize)]
+        #[command(name = "take", error = Stock)]
+        struct Take;
+
+        #[derive(Command, Serialize, Deserialize)]
+        #[command(name = "order", error = Stock)]
+        struct Order;
+
+        struct Store;
+
+        #[service]
+        impl Store {
+            async fn take(&self, _cmd: Take) -> Answer<(), Stock> {
+                Err(Stock::Short { $field: Some(7) }.into())
+            }
+
+            async fn order(&self, _cmd: Order, saga: &Saga) -> Answer<(), Stock> {
+                saga.send(Take).await
+            }
+        }
+
+        let function = function!(|saga, _, _| {
+            _ = join(saga.send(Take), saga.send(Order)).await;
+            saga.sleep(HOUR).await;
+            ok("")
+        });
+        (function, |builder: Builder| builder.service(|_| Store))
+    }};
+}
+
+#[test]
+fn a_renamed_field_in_the_rejection_of_a_command_or_a_child_is_reported() {
+    run(1, async |host| {
+        let (former, new) = (rejecting!(left), rejecting!(available));
+        let mut app = TestApp::start_with(&host, former.0, former.1).await;
+        app.begin().await;
+        app.release(former.0).await;
+        assert!(!app.finds("field-in-doubt"));
+        app.configure = new.1;
+        app.release(new.0).await;
+        app.assert_warns("a stored rejection of `take`").await;
+        app.assert_warns("a stored rejection of `order`").await;
+    });
+}
