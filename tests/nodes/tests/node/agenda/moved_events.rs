@@ -283,3 +283,40 @@ fn a_send_that_another_command_replaces_is_reported_unless_it_is_removed_first()
         assert_eq!(codes(app), ["send-name-shared"]);
     });
 }
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "written", stream = Book, key = book)]
+struct Written {
+    book: String,
+    text: String,
+}
+
+#[test]
+fn an_event_that_is_renamed_between_two_waits_pauses_and_an_added_wait_does_not() {
+    macro_rules! awaiting {
+        ($($event:ident),*) => {
+            function!(|saga, _, _| Ok([$(saga.next::<$event>("a").await?.text),*].concat()))
+        };
+    }
+    for (new, pauses, answer) in
+        [(awaiting!(Written, Written), true, "bc"), (awaiting!(Written, Noted), false, "ba")]
+    {
+        run(1, async |host| {
+            let mut app = TestApp::start(&host, awaiting!(Noted, Noted)).await;
+            app.begin().await;
+            app.publish("a", "a").await;
+            app.pass(SECOND).await;
+            app.release(new).await;
+            if pauses {
+                app.assert_blocked(SagaState::Paused, "the recorded event `noted`").await;
+                app.saga().accept().await.expect_err("no type reads the event");
+                app.saga().skip().await.expect("paused");
+            }
+            for text in ["b", "c"] {
+                let event = Written { book: "a".into(), text: text.into() };
+                app.node().publish(event).await.expect("published");
+            }
+            assert_eq!(app.answer().await, ok(answer));
+        });
+    }
+}

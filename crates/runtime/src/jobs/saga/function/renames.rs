@@ -94,7 +94,7 @@ impl Function {
                 if asked_later.contains(&number) || trials == TRIALS_MAX {
                     continue;
                 }
-                let Some(result) = result_of(catalog, step) else {
+                let Some(mut result) = result_of(catalog, step) else {
                     let is_child = |name| {
                         catalog.get(name).is_ok_and(|it| matches!(it.handler, Handler::Saga(_)))
                     };
@@ -111,6 +111,13 @@ impl Function {
                         false => continue,
                     }
                 };
+                if let (StepResult::Event(event), Action::Event(matcher)) =
+                    (&mut result, &request.action)
+                    && has_other_event(request, &step.plan)
+                {
+                    (event.name, event.schema) =
+                        (request.operation.into(), (matcher.shape)().version);
+                }
                 trials += 1;
                 let Some(trial) = self.try_result(request, &result, catalog, history) else {
                     continue;
@@ -126,7 +133,10 @@ impl Function {
                 let is_other =
                     is_moved && (trial.has_later_steps || !has_same_input(request, &step.plan));
                 if !asked_later.contains(&number) && !is_other {
-                    return Err(renamed(number, &step.plan, request));
+                    return Err(match has_other_event(request, &step.plan) {
+                        true => renamed_event(number, &step.plan, request),
+                        false => renamed(number, &step.plan, request),
+                    });
                 }
             }
         }
@@ -180,6 +190,9 @@ impl Function {
                 Action::Command(_) if precedes(self.result_before_new) => false,
                 Action::Call | Action::Command(_) => {
                     plan.has_effect() && !is_passed && (is_same_kind || step.has_succeeded())
+                }
+                Action::Event(_) if has_other_event(request, plan) => {
+                    !is_passed && step.has_succeeded()
                 }
                 Action::Timer(_) | Action::Event(_) => {
                     let are_named = request.name.is_some() && plan.name.is_some();
@@ -299,6 +312,14 @@ fn has_same_input(request: &StepRequest, plan: &Plan) -> bool {
         && plan.digest == request.digest
 }
 
+/// True if both wait for one stream, and the event of `request` has never had the recorded name.
+fn has_other_event(request: &StepRequest, plan: &Plan) -> bool {
+    let Action::Event(matcher) = &request.action else { return false };
+    plan.kind() == StepKind::Event
+        && plan.digest == request.digest
+        && matcher.names.iter().all(|name| *name != plan.operation)
+}
+
 /// Sorts the steps that are most like `request` first.
 fn unlikeness(request: &StepRequest, plan: &Plan) -> [bool; 3] {
     [
@@ -337,4 +358,20 @@ fn renamed(number: u32, plan: &Plan, request: &StepRequest) -> Blocker {
     let asked =
         Plan { kind: kind.into(), operation: request.operation.to_owned(), ..Plan::default() };
     Blocker { digest: Some(request.digest), asked: Some(Box::new(asked)), ..blocker }
+}
+
+/// Pauses a saga whose wait `number` may have got the event of `request` under a former name. Only a past schema reads
+/// that event, so the blocker has no digest to accept.
+fn renamed_event(number: u32, plan: &Plan, request: &StepRequest) -> Blocker {
+    let reason = format!(
+        "the function waits for `{}` and has not asked for the recorded event `{}`; declare that name in a `Past` \
+         if the event was renamed, or run `sagas skip` to wait for another event of {}",
+        request.operation, plan.operation, plan.target
+    );
+    Blocker {
+        step: Some(number),
+        name: Some(request.label().to_owned()),
+        asked: Some(Box::default()),
+        ..Blocker::by_code(reason)
+    }
 }
