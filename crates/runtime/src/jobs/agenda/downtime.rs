@@ -137,11 +137,11 @@ impl LastReading {
         let is_first_leader = commands.node.runs_here()
             && journal.term() == self.term
             && !Failpoint::DowntimeNotCounted.is_active();
-        if !is_first_leader
-            || self.downtime_ms(commands).is_none()
-            || !has_jobs(journal, &Clock::ALL).await?
-        {
+        let Some(ms) = self.downtime_ms(commands).filter(|_| is_first_leader) else {
             return Ok(());
+        };
+        if !has_jobs(journal, &Clock::ALL).await? {
+            return uncounted::dismiss(commands, ms).await;
         }
         if timeout(&*commands.node.host, CONFIRMATION_WAIT, commands.clock.confirm_wall())
             .await

@@ -100,3 +100,41 @@ fn timers_keep_their_order_after_a_downtime_that_is_longer_than_the_journal_is_o
         assert_eq!(app.answer().await, ok("earlier"));
     });
 }
+
+#[test]
+fn a_downtime_without_timers_is_not_reported_later() {
+    run(1, async |host| {
+        let (cluster, partner) = (TestCluster::on_raft(&host, 1, 3), Partner::new(&host));
+        let builder = |_| {
+            let office = Office { partner: partner.clone(), function: SLEEPER };
+            shop().service(|_| office)
+        };
+        let nodes = cluster.start_all(builder).await;
+        partner.set_transaction(|tx| {
+            tx.send(note("sent")).after(SECOND);
+            ok("")
+        });
+        nodes[0].send(Transact {}).await.expect("sent");
+        host.advance(2 * SECOND).await;
+        for number in 0..3 {
+            cluster.power_cycle(number).await;
+            cluster.host(number).step_wall(HOUR);
+        }
+        drop(nodes);
+        let nodes = cluster.start_all(builder).await;
+        host.advance(SECOND).await;
+        // A retry waits like a timer, but records no reading of the clocks.
+        partner.fail_only(&["a"]);
+        partner.set_transaction(|tx| {
+            tx.send(tell("a"));
+            ok("")
+        });
+        nodes[0].send(Transact {}).await.expect("sent");
+        host.advance(5 * SECOND).await;
+        let follower = (leader(&nodes) + 1) % 3;
+        cluster.power_cycle(follower).await;
+        let restarted = cluster.start(follower, builder(follower)).await;
+        host.advance(17 * SECOND).await;
+        assert!(!reports_downtime(&restarted));
+    });
+}

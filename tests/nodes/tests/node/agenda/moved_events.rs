@@ -133,8 +133,7 @@ fn ended_streams_do_not_hide_an_open_one_between_them() {
         let saga = waiting!(Noted, "a");
         let mut app = TestApp::start_with(&host, saga, |it| it.service(|_| Loading)).await;
         for (book, notes) in [("a", 300), ("b", 1), ("c", 300), ("d", 300)] {
-            let fill =
-                move |tx: &mut Tx| (0..notes).for_each(|_| tx.append_any(noted(book, "one")));
+            let fill = move |tx: &mut Tx| (0..notes).for_each(|_| tx.append(noted(book, "one")));
             app.transact(fill).await.expect("noted");
         }
         for (ended, found) in [(&["a", "c", "d"][..], &["events-moved"][..]), (&["b"], &[])] {

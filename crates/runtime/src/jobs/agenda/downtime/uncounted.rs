@@ -6,14 +6,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Fault;
+use catga_core::{Fault, NO_CONTEXT};
 use catga_host::timeout;
 
-use super::{DOWNTIMES, Downtimes, LastReading};
+use super::{DOWNTIMES, Downtimes, LastReading, Now, record_clocks};
 use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::incidents;
 use crate::base::supervisor::WorkKind::Task;
+use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::jobs::agenda::Agenda;
 
@@ -30,6 +31,16 @@ const SHOWN_FOR: Duration = Duration::from_hours(24);
 pub(super) fn report_unread(node: &NodeContext, fault: &Fault) {
     let message = format!("timers may be late by the time in which no node ran: {fault}");
     incidents::warn(node, Finding::new(CODE, message));
+}
+
+/// Replaces the reading before a downtime of `ms` that has delayed nothing, so that no peer reports it later.
+pub(super) async fn dismiss(commands: &Commands, ms: u64) -> Result<(), Fault> {
+    if commands.node.peers.is_none() || ms < REPORTED_MIN_MS {
+        return Ok(());
+    }
+    let mut writes = Writes::default();
+    record_clocks(Now::of(commands), &mut writes);
+    commands.committer.commit_writes(writes, &NO_CONTEXT).await.map(drop)
 }
 
 /// Shows a finding until the downtime since `reading` is recorded, for a day at most.
