@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_host::{BoxFuture, Host, Task};
+use catga_host::{BoxFuture, Host, Task, timeout};
 use catga_journal::Repairable;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
@@ -21,6 +21,10 @@ use crate::{Options, Peers, Raft, Recipient};
 
 /// How long to wait before retrying a segment that no peer could supply.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
+
+/// The longest time between two looks for corrupt segments. One that is noticed while a snapshot is installed is listed
+/// only afterwards.
+const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Repairs the history of a node, and serves parts of it to other nodes.
 pub(crate) struct HistoryRepair {
@@ -116,7 +120,7 @@ struct RepairTask {
 impl RepairTask {
     async fn run(self) {
         loop {
-            self.history.noticed().await;
+            let _ = timeout(&*self.host, LOOK_INTERVAL, self.history.noticed()).await;
             self.repair_all().await;
         }
     }

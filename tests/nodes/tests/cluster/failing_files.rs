@@ -387,3 +387,40 @@ fn a_joining_node_whose_log_fails_ends_its_start() {
         assert!(error.contains("the log has stopped"), "{error}");
     });
 }
+
+#[test]
+fn segments_that_fail_during_the_installation_of_a_snapshot_are_repaired() {
+    const EIO: i32 = 5;
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 2);
+        let lists = || {
+            let delivered = Arc::default();
+            Catga::builder().service(|n| Lists { _count: n.projection(), delivered })
+        };
+        let data = |dir| DataDir::new(dir).history_segment_bytes(8192);
+        let start = |it| cluster.start_with(it, lists(), cluster.config(it).data_dir(data("/new")));
+        let node = cluster.assign(0, lists()).data_dir(data("/data")).start().await.unwrap();
+        for _ in 0..3 {
+            node.send(Fill(0)).await.expect("it is filled");
+        }
+        node.send(End(0)).await.expect("the last segment has an effect");
+        node.backup("/backups").await.expect("a backup");
+        node.shutdown().await;
+        let host = cluster.host(0).clone() as _;
+        restore_on(&host, "/backups", Which::Latest, "/new", name(0)).await.expect("restored");
+        let _first = start(0).await.expect("it starts");
+
+        let disk = cluster.host(1).disk();
+        disk.set_sync_time(ms(30)..=ms(30));
+        disk.fail(every(Call::Read).os_error(EIO).on(|it| it.starts_with("/new/journal/history")));
+        let healed = async {
+            while disk.counts().faults == 0 {
+                test.sleep(ms(1)).await;
+            }
+            test.sleep(Duration::from_secs(2)).await;
+            disk.heal();
+        };
+        let started = catga_host::timeout(&*test, Duration::from_secs(30), start(1));
+        tokio::join!(started, healed).0.expect("its views catch up").expect("it starts");
+    });
+}
