@@ -48,7 +48,8 @@ impl Machine {
             match started {
                 Ok(node) => (process.node, process.has_left) = (Some(node), false),
                 Err(error) => {
-                    process.journal = None;
+                    // A failed start shuts its journal down.
+                    process.has_left |= process.journal.take().is_some();
                     process.failed = Some(error.to_string());
                 }
             }
