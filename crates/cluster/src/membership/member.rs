@@ -19,12 +19,12 @@ use futures_util::future::select;
 
 pub use self::options::MemberOptions;
 use self::peer_request_router::PeerRequestRouter;
+#[cfg(feature = "tls")]
 use crate::Credentials;
 use crate::membership::bootstrap::{Bootstrap, agree_on_membership};
 use crate::membership::change::MembershipChanger;
 use crate::membership::join::{JoinClient, JoinHandler, JoinedRole};
 use crate::membership::monitor::MembershipMonitor;
-#[cfg(feature = "tls")]
 use crate::raft::leader_retry::STEP_INTERVAL;
 use crate::storage::open::{open_journal, run_on_thread};
 use crate::storage::repair::SegmentFetcher;
