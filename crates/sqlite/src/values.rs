@@ -51,12 +51,14 @@ pub(crate) fn check_clock(sql: &str, values: &[SqlValue]) -> Result<()> {
     Ok(())
 }
 
-/// Returns `sql` with `'now'` in place of placeholder `number`.
+/// Returns `sql` with `'now'` in place of placeholder `number`, where that is a whole argument.
 fn with_now(sql: &str, number: usize) -> String {
     let (placeholder, mut replaced) = (format!("${number}"), sql.to_owned());
     for (start, _) in sql.rmatch_indices(&placeholder) {
         let end = start + placeholder.len();
-        if !sql[end..].starts_with(|it: char| it.is_ascii_digit()) {
+        if sql[..start].trim_end().ends_with(['(', ','])
+            && sql[end..].trim_start().starts_with([',', ')'])
+        {
             replaced.replace_range(start..end, "'now'");
         }
     }

@@ -257,6 +257,7 @@ async fn a_value_of_a_fold_cannot_read_the_clock() {
     };
     for rows in [
         rows!("insert into log values ($1, datetime($2, '+1 day'))", "now", "2026-01-01"),
+        rows!("update log set note = date(at, iif($1 = 'UTC', '+0 days', '+1 day'))", "UTC"),
         rows!("delete from log where date(note) < $1", "2020-01-01"),
         rows!("delete from log where date('now') is null or date(at, 'utc') is null"),
     ] {
