@@ -49,6 +49,14 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     /// Looks up a message id or an idempotency key in this node's current state.
     fn lookup(&self, id: MessageId, key: Option<&IdempotencyKey>, payload_hash: u64) -> Lookup;
 
+    /// Looks up an idempotency key alone. Unlike [`lookup`](Self::lookup), it tells an unknown key from a failed read.
+    ///
+    /// # Errors
+    /// When the index cannot be read, or the journal has stopped.
+    fn lookup_key(&self, key: &IdempotencyKey, payload_hash: u64) -> Result<Lookup, Fault> {
+        Ok(self.lookup(MessageId::default(), Some(key), payload_hash))
+    }
+
     /// The sequence below which this node's engine has forgotten the ids of `session`, except the
     /// [kept](Effect::kept) ones; none if the session is not open, or if this journal cannot tell.
     fn low_water(&self, session: SessionId) -> Option<u64> {

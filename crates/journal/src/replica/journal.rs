@@ -42,6 +42,10 @@ impl<L: Log> Journal for Replica<L> {
         commands::lookup(&self.shared, id, key, payload_hash).unwrap_or(Lookup::Expired)
     }
 
+    fn lookup_key(&self, key: &IdempotencyKey, payload_hash: u64) -> Result<Lookup, Fault> {
+        commands::lookup(&self.shared, MessageId::default(), Some(key), payload_hash)
+    }
+
     fn low_water(&self, session: SessionId) -> Option<u64> {
         self.shared.read(|state| Some(state.engine.session(session)?.low_water)).ok()?
     }

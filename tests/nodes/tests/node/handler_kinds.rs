@@ -4,6 +4,7 @@ use std::path::Path;
 
 use catga::prelude::*;
 use catga::{Builder, DataDir, FaultCode};
+use catga_testkit::disk::{Call, Fault as DiskFault};
 use catga_testkit::run;
 use catga_tests::{TestCluster, copy_dir, ms};
 
@@ -79,6 +80,24 @@ fn a_retry_is_refused_by_the_other_kind_and_answered_after_a_rollback() {
             assert_eq!(pay(&node, "new", 0).await, Err(FaultCode::WrongState));
         });
     }
+}
+
+#[test]
+fn a_saga_does_not_take_an_unreadable_key_for_a_new_one() {
+    run(1, async |host| {
+        let start = |is_saga| release(is_saga).host(host.clone()).data_dir("/data").start();
+        let node = start(false).await.unwrap();
+        pay(&node, "k", 0).await.unwrap();
+        node.shutdown().await;
+
+        let node = start(true).await.unwrap();
+        tokio::time::sleep(ms(1000)).await;
+        let is_index = |path: &Path| path.extension().is_some_and(|it| it == "index");
+        host.disk().fail(DiskFault::of(Call::Read).nth(1).on(is_index));
+        assert!(pay(&node, "k", 0).await.is_err());
+        assert_eq!(host.disk().counts().faults, 1);
+        assert_eq!(pay(&node, "k", 0).await, Err(FaultCode::WrongState));
+    });
 }
 
 #[test]

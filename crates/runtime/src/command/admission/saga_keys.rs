@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::saga::CATEGORY;
-use catga_core::{Condition, Fault, FaultCode, MessageId, StreamName};
+use catga_core::{Condition, Fault, FaultCode, StreamName};
 use catga_engine::{Effect, IdempotencyKey, Lookup};
 use catga_journal::{Journal, RecordWatch};
 use parking_lot::Mutex;
@@ -92,7 +92,7 @@ pub(crate) fn admit_forwarded(journal: &dyn Journal, effect: &Effect) -> Result<
 
 /// Reports a transaction that was being committed while the saga with its key began.
 pub(crate) fn report_overlap(node: &NodeContext, key: &IdempotencyKey) {
-    if check_no_tx(&*node.journal, key).is_err() {
+    if check_no_tx(&*node.journal, key).is_err_and(|it| it.code() == FaultCode::WrongState) {
         let (_, command) = owner_and_command(key);
         let message = format!(
             "`{command}` and its retry have run at the same moment in two releases, with a `Tx` and with a `Saga`; \
@@ -104,7 +104,7 @@ pub(crate) fn report_overlap(node: &NodeContext, key: &IdempotencyKey) {
 }
 
 fn check_no_tx(journal: &dyn Journal, key: &IdempotencyKey) -> Result<(), Fault> {
-    match journal.lookup(MessageId::default(), Some(key), 0) {
+    match journal.lookup_key(key, 0)? {
         Lookup::New | Lookup::Expired => Ok(()),
         Lookup::Known { .. } | Lookup::PayloadMismatch => Err(used_before(key, "Tx")),
     }

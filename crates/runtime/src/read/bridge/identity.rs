@@ -107,11 +107,11 @@ impl MessageKey {
     }
 
     pub(super) async fn look_up(&mut self, journal: &dyn Journal) -> Result<Seen, Fault> {
-        let (id, key) = (MessageId::default(), Some(&self.key));
-        let is_same = match journal.lookup(id, key, self.body) {
+        let (id, key) = (MessageId::default(), &self.key);
+        let is_same = match journal.lookup_key(key, self.body)? {
             Lookup::New | Lookup::Expired => return Ok(Seen::Never),
             Lookup::Known { .. } => {
-                let digest = journal.recorded(id, key).await?.map_or(0, |(_, digest)| digest);
+                let digest = journal.recorded(id, Some(key)).await?.map_or(0, |(_, digest)| digest);
                 let changed = digest ^ self.halves;
                 let has_half = changed <= LOW_HALF || changed & LOW_HALF == 0;
                 // An earlier release may have recorded no digest.
@@ -119,7 +119,7 @@ impl MessageKey {
             }
             // Some builds have recorded the content as the hash.
             Lookup::PayloadMismatch => {
-                matches!(journal.lookup(id, key, self.content), Lookup::Known { .. })
+                matches!(journal.lookup_key(key, self.content)?, Lookup::Known { .. })
             }
         };
         // These builds have also derived the key of a dead letter from the content.
@@ -127,9 +127,7 @@ impl MessageKey {
             scope: self.key.scope.clone(),
             key: derived_key(&format!("{}/{:x}", self.key.key, self.content)),
         };
-        if is_same
-            || matches!(journal.lookup(id, Some(&former()), self.content), Lookup::Known { .. })
-        {
+        if is_same || matches!(journal.lookup_key(&former(), self.content)?, Lookup::Known { .. }) {
             return Ok(Seen::Before);
         }
         self.key.key = derived_key(&format!("{}/{:x}", self.key.key, self.body));
