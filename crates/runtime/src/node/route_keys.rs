@@ -1,7 +1,8 @@
 //! Keeps the retry of a request from running again after a release has given its route to another command.
 //!
-//! A key belongs to the name of a command, and a client knows only the route. So each command that has recorded a key
-//! at a route leaves an empty record, `catga.agenda/route/HASH/COMMAND`.
+//! A key belongs to the name of a command, and a client knows only the route. So each command that gets a key at a route
+//! leaves an empty record, `catga.agenda/route/HASH/COMMAND`. It does so before it runs: a client that retries has
+//! often disconnected, or lost its node, before the response.
 
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
@@ -24,7 +25,7 @@ const PREFIX: &str = "catga.agenda/route/";
 
 const PAGE: usize = 256;
 
-/// How long the record of a route may delay a response. The next request tries again.
+/// How long the record of a route may delay a request. The next request tries again.
 const WRITE_WAIT: Duration = Duration::from_secs(1);
 
 /// The records of all routes, as a node knows them.
@@ -83,11 +84,12 @@ impl RouteKeys {
         Self { node: node.clone(), command, prefix, record, is_recorded: Mutex::new(false) }
     }
 
-    /// Checks the key of a call before it runs.
+    /// Records the route, and checks the key of a call before it runs.
     ///
     /// # Errors
     /// When only another command of the route has recorded the key, or the journal cannot be read.
     pub async fn admit(&self, context: &Context) -> Result<(), Fault> {
+        self.record_once().await;
         match self.other_with_key(context).await? {
             Some(other) if !Box::pin(self.has_key(self.command, context)).await? => {
                 let message = format!(
@@ -102,11 +104,7 @@ impl RouteKeys {
 
     /// Notes that a call has recorded its key. Reports it if a node of another release has run it meanwhile.
     pub async fn note(&self, context: &Context) {
-        if let Ok(mut is_recorded) = self.is_recorded.try_lock()
-            && !*is_recorded
-        {
-            *is_recorded = Box::pin(self.write_record()).await;
-        }
+        self.record_once().await;
         if let Ok(Some(other)) = self.other_with_key(context).await {
             let command = self.command;
             let message = format!(
@@ -115,6 +113,14 @@ impl RouteKeys {
             );
             let finding = Finding::new("retry-ran-twice", message).with("command", command);
             incidents::warn(&self.node.0.context, finding.with("other", other));
+        }
+    }
+
+    async fn record_once(&self) {
+        if let Ok(mut is_recorded) = self.is_recorded.try_lock()
+            && !*is_recorded
+        {
+            *is_recorded = Box::pin(self.write_record()).await;
         }
     }
 

@@ -1,7 +1,11 @@
 //! A release gives a route to a command with another name.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
+use catga::axum::body::Body;
+use catga::axum::http::Request;
 use catga::axum::serve;
 use catga::http::{Route, Routes, post};
 use catga::prelude::*;
@@ -10,6 +14,8 @@ use catga::{Builder, DataDir};
 use catga_tests::copy_dir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Notify;
+use tower::ServiceExt;
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "pay")]
@@ -98,4 +104,36 @@ async fn two_routers_of_a_node_share_no_keys() {
     let node = builder.start().await.expect("it starts");
     assert_eq!(status(&node, post::<Pay>(), "one").await, 204);
     assert_eq!(status(&node, post::<Settle>(), "one").await, 204);
+}
+
+/// Its saga tells that it has begun, and never answers.
+struct Endless(Arc<Notify>);
+
+#[service]
+impl Endless {
+    async fn pay(&self, _cmd: Pay, saga: &Saga) -> Answer<()> {
+        let charge = || async {
+            self.0.notify_one();
+            Answer::<()>::Ok(())
+        };
+        saga.run("charge", charge).await?;
+        saga.sleep(Duration::from_hours(1)).await;
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_route_is_known_although_its_first_client_got_no_response() {
+    let (dir, begun) = (tempfile::tempdir().expect("a directory"), Arc::new(Notify::new()));
+    let endless = Endless(begun.clone());
+    let node = start(dir.path(), Catga::builder().service(|_| endless)).await;
+    let router = Routes::new("Bank").route("/pay", post::<Pay>()).into_router(node.clone());
+    let request = Request::post("/pay").header("Idempotency-Key", "old").body(Body::empty());
+    tokio::select! {
+        response = router.unwrap().oneshot(request.unwrap()) => panic!("{response:?}"),
+        () = begun.notified() => {}
+    }
+    node.shutdown().await;
+    let node = start(dir.path(), Catga::builder().service(|_| Newer)).await;
+    assert_eq!(status(&node, post::<Settle>(), "old").await, 409);
 }
