@@ -80,6 +80,9 @@ pub(crate) async fn check_replaced(
             StagedSend::Send { .. } => {}
         }
     }
+    for name in named.keys().filter(|_| !ran_ahead) {
+        check_spelling(node, name).await;
+    }
     named.retain(|_, command| command.is_some() || context.tenant.is_some());
     let mut causes = Replaced::new();
     for (name, command) in named {
@@ -108,6 +111,30 @@ pub(crate) async fn check_replaced(
         incidents::warn(node, Finding::new("send-name-shared", message).with("command", lost));
     }
     causes
+}
+
+/// The name of the text `"a/b"` for that of the parts `("a", "b")`, and the reverse.
+fn other_spelling(name: &str) -> Option<String> {
+    let other = match name.contains('/') {
+        true => name.replace('/', "%2F"),
+        false => name.replace("%2F", "/"),
+    };
+    (other != name).then_some(other)
+}
+
+/// Reports a send that is neither removed nor replaced, since it has only the other spelling of `name`.
+async fn check_spelling(node: &NodeContext, name: &str) {
+    let (journal, Some(other)) = (&*node.journal, other_spelling(name)) else { return };
+    if let Ok(Some((_, waiting))) = read::<Waiting>(journal, &key(&other)).await
+        && matches!(journal.record(&key(name)).await, Ok(None))
+    {
+        let (command, text) = (waiting.command.name, name.replace("%2F", "/"));
+        let message = format!(
+            "the send `{text}` of `{command}` was neither removed nor replaced, since its name is once a tuple and \
+             once a text with `/`; write both in the same way"
+        );
+        incidents::warn(node, Finding::new("send-name-shared", message).with("command", command));
+    }
 }
 
 fn replaced(name: &str, lost: &str, command: &str) -> String {

@@ -283,6 +283,27 @@ fn a_send_that_another_command_replaces_is_reported_unless_it_is_removed_first()
     });
 }
 
+#[test]
+fn a_send_that_is_named_as_a_tuple_and_as_a_text_is_reported() {
+    let tuple = |tx: &mut Tx| _ = tx.send(note("remind")).after(HOUR).named(&("remind", 7));
+    let text = |tx: &mut Tx| _ = tx.send(note("remind")).after(HOUR).named("remind/7");
+    let cases: [[fn(&mut Tx); 2]; 3] = [
+        [tuple, |tx| tx.unsend("remind/7")],
+        [text, |tx| tx.unsend(&("remind", 7))],
+        [text, tuple],
+    ];
+    for [first, second] in cases {
+        after_restart(async |app| {
+            app.transact(first).await.expect("sent");
+            app.transact(first).await.expect("replaced");
+            app.node().sends().get("remind/7").await.expect("it is found by either spelling");
+            assert_eq!(codes(app), [""; 0]);
+            app.transact(second).await.expect("recorded");
+            assert_eq!(codes(app), ["send-name-shared"]);
+        });
+    }
+}
+
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "written", stream = Book, key = book)]
 struct Written {
@@ -318,4 +339,30 @@ fn an_event_that_is_renamed_between_two_waits_pauses_and_an_added_wait_does_not(
             assert_eq!(app.answer().await, ok(answer));
         });
     }
+}
+
+#[test]
+fn an_added_wait_with_further_steps_is_no_renamed_event() {
+    let old = function!(|saga, _, _| {
+        Ok(saga.next::<Noted>("a").await?.text + &saga.next::<Noted>("b").await?.text)
+    });
+    let new = function!(|saga, _, _| {
+        let written = saga.next::<Written>("a").await?.text;
+        saga.run("mail", || async { Answer::<(), Refused>::Ok(()) }).await?;
+        let written = written + &saga.next::<Written>("a").await?.text;
+        Ok(written + &saga.next::<Noted>("a").await?.text + &saga.next::<Noted>("b").await?.text)
+    });
+    run(1, async |host| {
+        let mut app = TestApp::start(&host, old).await;
+        app.begin().await;
+        app.publish("a", "c").await;
+        app.pass(SECOND).await;
+        app.release(new).await;
+        for text in ["a", "b"] {
+            let event = Written { book: "a".into(), text: text.into() };
+            app.node().publish(event).await.expect("published");
+        }
+        app.publish("b", "d").await;
+        assert_eq!(app.answer().await, ok("abcd"));
+    });
 }

@@ -111,12 +111,8 @@ impl Function {
                         false => continue,
                     }
                 };
-                if let (StepResult::Event(event), Action::Event(matcher)) =
-                    (&mut result, &request.action)
-                    && has_other_event(request, &step.plan)
-                {
-                    (event.name, event.schema) =
-                        (request.operation.into(), (matcher.shape)().version);
+                if has_other_event(request, &step.plan) {
+                    rename_event(&mut result, request);
                 }
                 trials += 1;
                 let Some(trial) = self.try_result(request, &result, catalog, history) else {
@@ -233,6 +229,9 @@ impl Function {
             return None;
         }
         let (mut has_later_steps, fired) = (false, StepResult::Reply(Default::default()));
+        // An event is no reply, so the steps that follow it get the most common one.
+        let is_event = matches!(result, StepResult::Event(_));
+        let (reply, mut waits) = (if is_event { unit_reply() } else { result.clone() }, Vec::new());
         for _ in 0..TRIAL_STEPS_MAX {
             if !matches!(trial.deliver_results(catalog, history), Ok(None)) {
                 break;
@@ -241,11 +240,21 @@ impl Function {
                 trial.open.iter().filter(|(_, (_, it))| matches!(it.action, Action::Timer(_)));
             let timer = timers.next().map(|(step, _)| *step);
             let next = trial.new.pop_first().or_else(|| trial.open.remove(&timer?));
-            let Some((id, next)) = next else { break };
+            let Some((id, next)) = next else {
+                // Last, so that a made-up event wins no `select`.
+                let Some((id, event)) = waits.pop() else { break };
+                trial.driver.deliver(id, event, history.began_at);
+                continue;
+            };
             match next.action {
                 Action::Call | Action::Command(_) => {
                     has_later_steps |= id > last;
-                    trial.driver.deliver(id, result.clone(), history.began_at);
+                    trial.driver.deliver(id, reply.clone(), history.began_at);
+                }
+                Action::Event(_) if is_event => {
+                    let mut event = result.clone();
+                    rename_event(&mut event, &next);
+                    waits.push((id, event));
                 }
                 Action::Timer(_) => trial.driver.deliver(id, fired.clone(), history.began_at),
                 _ => {}
@@ -318,6 +327,18 @@ fn has_other_event(request: &StepRequest, plan: &Plan) -> bool {
     plan.kind() == StepKind::Event
         && plan.digest == request.digest
         && matcher.names.iter().all(|name| *name != plan.operation)
+}
+
+/// Gives the event in `result` the name and the version that `wait` asks for.
+fn rename_event(result: &mut StepResult, wait: &StepRequest) {
+    if let (StepResult::Event(event), Action::Event(matcher)) = (result, &wait.action) {
+        (event.name, event.schema) = (wait.operation.into(), (matcher.shape)().version);
+    }
+}
+
+/// The reply `()` in MessagePack.
+fn unit_reply() -> StepResult {
+    StepResult::Reply(bytes::Bytes::from_static(&[0xc0]))
 }
 
 /// Sorts the steps that are most like `request` first.
