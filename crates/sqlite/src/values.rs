@@ -37,7 +37,7 @@ pub(crate) fn check_clock(sql: &str, values: &[SqlValue]) -> Result<()> {
     for (number, value) in (1..).zip(values) {
         if let SqlValue::Text(text) = value
             && WORDS.iter().any(|word| text.eq_ignore_ascii_case(word))
-            && let Some(function) = varying_sql("", &with_now(sql, number))
+            && let Some(function) = varying_sql("", &with_text(sql, number, text))
             // A statement that varies anyway is a finding.
             && varying_sql("", sql).is_none()
         {
@@ -51,15 +51,18 @@ pub(crate) fn check_clock(sql: &str, values: &[SqlValue]) -> Result<()> {
     Ok(())
 }
 
-/// Returns `sql` with `'now'` in place of placeholder `number`, where that is a whole argument.
-fn with_now(sql: &str, number: usize) -> String {
-    let (placeholder, mut replaced) = (format!("${number}"), sql.to_owned());
+/// Returns `sql` with `text` in place of placeholder `number`, where that is a whole argument, the operand of a `cast`
+/// or a result of a `case`.
+fn with_text(sql: &str, number: usize, text: &str) -> String {
+    let (sql, placeholder) = (sql.to_ascii_lowercase(), format!("${number}"));
+    let mut replaced = sql.clone();
     for (start, _) in sql.rmatch_indices(&placeholder) {
         let end = start + placeholder.len();
-        if sql[..start].trim_end().ends_with(['(', ','])
-            && sql[end..].trim_start().starts_with([',', ')'])
+        let (before, after) = (sql[..start].trim_end(), sql[end..].trim_start());
+        if ["(", ",", "then", "else"].iter().any(|it| before.ends_with(it))
+            && [",", ")", "as", "when", "else", "end"].iter().any(|it| after.starts_with(it))
         {
-            replaced.replace_range(start..end, "'now'");
+            replaced.replace_range(start..end, &format!("'{text}'"));
         }
     }
     replaced

@@ -93,12 +93,21 @@ fn find<'a>(statement: &[&'a str], views: &[&str]) -> Option<&'a str> {
 fn uses_clock(name: &str, rest: &[&str]) -> bool {
     let Some((_, least)) = TIME_FUNCTIONS.iter().find(|it| it.0 == name) else { return false };
     let (mut depth, mut arguments) = (0, 0);
+    // The depth of the clauses that choose the rows of a subquery. Their texts are not its value.
+    let mut clauses = None;
     for token in rest {
+        let is_time_value = arguments.max(1) == *least || name == "timediff";
         match *token {
             ")" if depth == 0 => break,
-            ")" => depth -= 1,
+            ")" => (clauses, depth) = (clauses.filter(|it| *it < depth), depth - 1),
             "(" => depth += 1,
             "," if depth == 0 => arguments += 1,
+            _ if clauses.is_some() => {}
+            "where" if depth > 0 => clauses = Some(depth),
+            // As a modifier, it only shows fractions of a second.
+            "'subsec'" | "'subsecond'" if is_time_value => return true,
+            // Only SQLite has modifiers. This one takes the time for a local one.
+            "'utc'" if arguments > *least && *least > 0 && name != "age" => return true,
             _ if TIME_TEXTS.contains(token) => return true,
             _ => {}
         }
@@ -144,6 +153,9 @@ mod tests {
             ("insert into log values (datetime('now', '+1 day'))", "datetime"),
             ("insert into log values (date(coalesce($1, 'NOW')))", "date"),
             ("insert into log values (unixepoch())", "unixepoch"),
+            ("insert into log values (unixepoch('subsec'))", "unixepoch"),
+            ("insert into log values (date($1, 'utc'))", "date"),
+            ("insert into log values (date((select a from b where c), 'localtime'))", "date"),
             ("insert into log values (strftime('%s'), 1)", "strftime"),
             ("insert into log values ('today'::date)", "'today'"),
             ("insert into log values (timestamp 'now')", "'now'"),
@@ -162,6 +174,9 @@ mod tests {
             "insert into log (a, serial) values ('now', 'random()') -- now()",
             "insert into log values (date($1), strftime('%Y', $1), age($1, $2))",
             "insert into log select *, 'today' from total",
+            "insert into log values (datetime($1, 'unixepoch', 'subsec'))",
+            "insert into log values (date($1 at time zone 'utc'), age($1, $2 at time zone 'utc'))",
+            "insert into log values (date((select at from days where name = lower('today'))))",
         ] {
             assert_eq!(varying_sql(VIEWS, sql), None, "{sql}");
         }
