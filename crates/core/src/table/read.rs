@@ -76,7 +76,8 @@ impl RowSet {
     pub fn read<R: DeserializeOwned>(&self) -> Result<Vec<R>, ReadRowError> {
         let rows = self.values.chunks(self.columns.len().max(1)).zip(1..);
         let rows = rows.map(|(values, number)| {
-            R::deserialize(Row { columns: &self.columns, values }).map_err(|error: ReadRowError| {
+            let row = Row { columns: &self.columns, values, is_first: number == 1 };
+            R::deserialize(row).map_err(|error: ReadRowError| {
                 ReadRowError::custom(format_args!("row {number}: {error}"))
             })
         });
@@ -164,6 +165,23 @@ mod tests {
             [&true, &id, &250, &3, &"new", &"open", &at, &vec![1u8, 2], &"ignored"];
         let order: Vec<Order> = result(&COLUMNS, &row).read().expect("an order");
         assert_eq!((order[0].at, order[0].note.as_deref()), (at, Some("new")));
+    }
+
+    #[test]
+    fn an_optional_field_does_not_hide_its_misnamed_column() {
+        #[derive(Debug, PartialEq, Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Line {
+            #[serde(alias = "ended_at")]
+            cancelled_at: Option<u32>,
+        }
+        let read = |column| result(&[column], &[&7]).read::<Line>();
+        for column in ["cancelled_at", "cancelledat", "max(o.cancelled_at)"] {
+            let error = read(column).expect_err(column).to_string();
+            assert!(error.contains("`cancelledAt`") && error.contains(column), "{error}");
+        }
+        assert_eq!(read("ended_at"), Ok(vec![Line { cancelled_at: Some(7) }]));
+        assert_eq!(read("cancelled"), Ok(vec![Line { cancelled_at: None }]));
     }
 
     #[test]

@@ -12,11 +12,27 @@ use crate::SqlValue;
 pub(super) struct Row<'a> {
     pub(super) columns: &'a [String],
     pub(super) values: &'a [SqlValue],
+    /// All rows have the same columns, so only the first one checks their names.
+    pub(super) is_first: bool,
 }
 
 impl<'a> Row<'a> {
     fn columns(self) -> impl ExactSizeIterator<Item = Column<'a>> {
         self.columns.iter().zip(self.values).map(|(name, value)| Column { name, value })
+    }
+
+    /// Fails if a field has got its default, while the column that was meant for it is not read.
+    fn check_spelling(self, fields: &[&str]) -> Result<(), ReadRowError> {
+        let unfilled = fields.iter().filter(|field| !self.columns.iter().any(|it| it == *field));
+        for column in self.columns.iter().filter(|it| !fields.contains(&it.as_str())) {
+            if let Some(field) = unfilled.clone().find(|field| is_meant_for(column, field)) {
+                return Err(ReadRowError::custom(format_args!(
+                    "no column is named `{field}`, and no field reads the column `{column}`; select it \
+                     `as \"{field}\"`, or leave it out"
+                )));
+            }
+        }
+        Ok(())
     }
 
     fn only_column(self) -> Result<Column<'a>, ReadRowError> {
@@ -29,6 +45,13 @@ impl<'a> Row<'a> {
             ))),
         }
     }
+}
+
+/// True if `column` is `field` in another case, or a function of it such as `max(field)`.
+fn is_meant_for(column: &str, field: &str) -> bool {
+    let letters = |name: &str| name.replace(['_', '-', '"'], "").to_lowercase();
+    let mut words = column.split(['(', ')', ',', '.']);
+    words.any(|word| letters(word.trim()) == letters(field))
 }
 
 macro_rules! only_column {
@@ -62,10 +85,14 @@ impl<'de> Deserializer<'de> for Row<'_> {
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         _name: &'static str,
-        _fields: &'static [&'static str],
+        fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, ReadRowError> {
-        self.deserialize_map(visitor)
+        let value = self.deserialize_map(visitor)?;
+        if self.is_first {
+            self.check_spelling(fields)?;
+        }
+        Ok(value)
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(
