@@ -21,6 +21,7 @@ use catga_journal::{EventScan, Journal, PAGE_BYTES, Search};
 
 pub use self::cursor::{HistoryCursor, ParseCursorError};
 pub use self::live::LiveEvents;
+pub(crate) use self::past_state::DELIVERY_WITH_TX;
 pub use self::past_state::{At, PastState, StateError, StateHistory};
 use self::selection::{EventKind, Selection};
 use crate::base::context::check_incarnation;
@@ -64,7 +65,7 @@ impl Events {
         Self { node, selection, after: None, before: None, is_back: false }
     }
 
-    /// The events of one stream.
+    /// The events of one stream, in place of a stream that was chosen before.
     pub fn stream<S: Stream>(self, key: &(impl StreamKey + ?Sized)) -> Self {
         self.stream_named(StreamName::of::<S>(key))
     }

@@ -39,6 +39,7 @@ mod subscribers;
 mod table_statements;
 mod tables;
 mod undeclared_changes;
+mod unguarded_states;
 mod void_guards;
 
 mod agenda;

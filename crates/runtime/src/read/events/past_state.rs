@@ -4,15 +4,22 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Boundary, Fault, FaultCode, Offset, Position, RecordedEvent, StreamName, Timestamp,
-    panic_message,
+    Aggregate, Boundary, CallSite, Fault, FaultCode, Offset, Position, RecordedEvent, StreamName,
+    Timestamp, panic_message,
 };
 
+use crate::Finding;
 use crate::base::context::check_incarnation;
+use crate::base::incidents;
 use crate::command::Running;
 
 /// The number of events per read.
 const PAGE: usize = 1000;
+
+tokio::task_local! {
+    /// Is set while a subscriber with a `Tx` runs. Its call site is that of any other attempt.
+    pub(crate) static DELIVERY_WITH_TX: ();
+}
 
 /// The states that an aggregate has had. [`Node::state`](crate::Node::state) returns it.
 #[must_use = "nothing is read before `at`"]
@@ -113,6 +120,9 @@ impl<A: Aggregate> StateHistory<A> {
     /// folded; and when the position belongs to another incarnation, or this node has not applied it yet.
     pub async fn at(&self, at: At) -> Result<PastState<A>, StateError> {
         let (stream, journal) = (&self.stream, &*self.node.commands().node.journal);
+        if at == At::Latest && has_tx() {
+            self.report_unguarded();
+        }
         let applied = journal.applied().get();
         if let At::Position(position) = at {
             check_incarnation(journal, position)?;
@@ -175,6 +185,23 @@ impl<A: Aggregate> StateHistory<A> {
         }
         folded.ok_or_else(|| StateError::NoStream { stream: stream.clone() })
     }
+
+    /// A condition in its place would make handlers conflict that have never done so, or that change the stream by a
+    /// nested command.
+    fn report_unguarded(&self) {
+        let category = self.stream.category();
+        let message = format!(
+            "a handler or a subscriber with a `Tx` has read the latest state of a `{category}` by `node.state`, \
+             which adds no condition, so two commands can decide from one state; use `tx.load`, or \
+             `At::Position(node.position())` if the decision needs no guard"
+        );
+        let finding = Finding::new("state-unguarded", message).with("category", category);
+        incidents::warn(&self.node.commands().node, finding);
+    }
+}
+
+fn has_tx() -> bool {
+    CallSite::current() == CallSite::Transaction || DELIVERY_WITH_TX.try_with(|()| ()).is_ok()
 }
 
 /// Folds one event. Catches a panic of the aggregate's method.

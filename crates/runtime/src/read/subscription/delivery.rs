@@ -19,6 +19,7 @@ use crate::command::sends::{Cause, SendOrigin};
 use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::{boundary_writes, not_ended};
 use crate::command::views::{Decider, GuardedViews};
+use crate::read::events::DELIVERY_WITH_TX;
 
 /// What a run of the subscriber has staged; none if there is nothing to commit.
 pub(super) type Handled = Result<Option<Staged>, DeliveryError>;
@@ -169,7 +170,7 @@ async fn handle_with_tx(
     let mut tx = Tx::for_delivery(name, &original, guard.offset, source);
     let delivery = target.deliver(event, (name, incarnation), attempt, Some(&mut tx));
     let delivery = subscription.attempt((commands, work), (event, attempt), delivery);
-    let (delivered, read) = ViewSet::read_by(delivery).await;
+    let (delivered, read) = ViewSet::read_by(DELIVERY_WITH_TX.scope((), delivery)).await;
     if let Err(error) = delivered {
         return Ok(Err(error));
     }
