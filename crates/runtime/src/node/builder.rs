@@ -6,6 +6,7 @@ mod features;
 mod module;
 mod overrides;
 mod start;
+mod unused_layers;
 mod wiring;
 
 use std::fmt;
@@ -19,12 +20,14 @@ use catga_host::{Host, StopSignals};
 use self::assembly::Assembly;
 pub use self::module::Module;
 pub use self::overrides::{AnyBackend, Overridable};
+use self::unused_layers::UnusedLayers;
 pub use self::wiring::Wiring;
 use crate::{Backend, Inbox, Limits, Memory, Schedule};
 
 /// Builds and starts a node.
 ///
-/// A layer wraps the services and subscribers that are added after it; the first layer is the outermost.
+/// A layer wraps the services and subscribers that are added after it; the first layer is the outermost. A layer
+/// after the last service is the finding `layer-unused`.
 /// [`start`](Self::start) reports all configuration errors at once.
 pub struct Builder<B = Memory, E = Identity, H = Identity> {
     options: Options,
@@ -49,6 +52,7 @@ struct Options {
     /// Run after all other steps.
     remote_steps: Vec<Step>,
     inboxes: Vec<Inbox>,
+    unused_layers: UnusedLayers,
 }
 
 const DEFAULT_NAME: &str = "node1";
@@ -152,14 +156,16 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
     /// Adds an edge layer, which runs once per call on the node that was called.
     pub fn edge<L: Layer>(self, layer: L) -> Builder<B, Stack<Arc<E>, L>, H> {
-        let Self { options, backend, edge, handlers, steps } = self;
+        let Self { mut options, backend, edge, handlers, steps } = self;
+        options.unused_layers.add_edge::<L>();
         let edge = Arc::new(Stack::new(edge, layer));
         Builder { options, backend, edge, handlers, steps }
     }
 
     /// Adds a handler layer, which wraps each attempt of a handler and each delivery.
     pub fn layer<L: Layer>(self, layer: L) -> Builder<B, E, Stack<Arc<H>, L>> {
-        let Self { options, backend, edge, handlers, steps } = self;
+        let Self { mut options, backend, edge, handlers, steps } = self;
+        options.unused_layers.add_handler_layer::<L>();
         let handlers = Arc::new(Stack::new(handlers, layer));
         Builder { options, backend, edge, handlers, steps }
     }
@@ -177,6 +183,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         make: impl FnOnce(&mut Wiring) -> Result<S, X> + Send + 'static,
     ) -> Self {
         let (edge, handlers) = (self.edge.clone(), self.handlers.clone());
+        self.options.unused_layers.add_service();
         let make = move |wiring: &mut Wiring| make(wiring).map(Arc::new);
         self.steps.push(Box::new(move |assembly| assembly.add_service(make, edge, handlers)));
         self
@@ -186,6 +193,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[must_use]
     pub fn subscriber<T: Subscriber>(mut self, subscriber: T) -> Self {
         let handlers = self.handlers.clone();
+        self.options.unused_layers.use_handler_layers();
         self.steps.push(Box::new(move |assembly| {
             let views = assembly.wiring.views.take_views();
             assembly.add_subscriber(subscriber, handlers, views)

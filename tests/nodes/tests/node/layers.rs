@@ -140,3 +140,21 @@ async fn layer_wraps_each_attempt_of_each_subscriber() {
     seen.sort();
     assert_eq!(seen, ["audit 1", "mail 1", "mail 2"]);
 }
+
+#[tokio::test]
+async fn a_layer_that_wraps_nothing_is_a_finding() {
+    let orders = || Catga::builder().service(|n| Orders { book: n.projection() });
+    let mail = |_: &mut catga::Wiring| Mail(Arc::default());
+    for (node, is_unused) in [
+        (orders().edge(OnlyAnn).start().await, true),
+        (orders().layer(OnlyAnn).start().await, true),
+        (orders().edge(OnlyAnn).service(mail).start().await, false),
+        (orders().layer(OnlyAnn).module("mail", |m| m.service(mail)).start().await, false),
+        (Catga::builder().module("mail", |m| m.service(mail).layer(OnlyAnn)).start().await, true),
+        (Catga::builder().layer(OnlyAnn).start().await, false),
+    ] {
+        let findings = node.expect("starts").health().findings;
+        let is_named = findings.iter().any(|it| it.message.contains("OnlyAnn` never runs"));
+        assert_eq!(is_named, is_unused, "{findings:?}");
+    }
+}

@@ -67,6 +67,7 @@ pub(super) struct Assembly {
     pub(super) table_projectors: Vec<TableProjector>,
     pub(super) person_cipher: Option<Arc<dyn PersonCipher>>,
     pub(super) person_ids_are_global: bool,
+    pub(super) checks: Checks,
 }
 
 /// Registers a durable handler.
@@ -103,6 +104,7 @@ impl Assembly {
             person_cipher: None,
             person_ids_are_global: false,
             saga_hook: None,
+            checks: Checks::default(),
         }
     }
 
@@ -289,7 +291,7 @@ impl Assembly {
             subscriptions: self.subscriptions,
             agenda,
             metrics,
-            checks: Checks::default(),
+            checks: self.checks,
             tasks: Mutex::new(tasks),
             endpoint: OnceLock::new(),
             data_dir: OnceLock::new(),

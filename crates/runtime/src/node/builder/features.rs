@@ -44,6 +44,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[must_use]
     pub fn remote<M: Command>(mut self) -> Self {
         let edge = self.edge.clone();
+        self.options.unused_layers.use_edge();
         self.options.remote_steps.push(Box::new(move |assembly| assembly.add_remote::<M, E>(edge)));
         self.balanced()
     }
@@ -105,6 +106,7 @@ impl<B, E: Layer, H: Layer> Builder<B, E, H> {
         hook: Arc<dyn SagaHook>,
     ) -> Self {
         let (edge, handlers) = (self.edge.clone(), self.handlers.clone());
+        self.options.unused_layers.add_service();
         self.steps.push(Box::new(move |assembly| {
             assembly.saga_hook = Some(hook);
             assembly.add_service(|wiring| Ok::<_, Infallible>(make(wiring)), edge, handlers);

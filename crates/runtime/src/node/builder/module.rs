@@ -44,6 +44,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         };
         let Module(Builder { options, steps, .. }) = add(Module(empty));
         self.options.schedules.extend(options.schedules);
+        self.options.unused_layers.add_module(options.unused_layers);
         self.steps.push(Box::new(move |assembly| {
             let before = ModuleParts::of(name, &assembly.subscribers, &mut assembly.wiring);
             steps.into_iter().for_each(|step| step(assembly));

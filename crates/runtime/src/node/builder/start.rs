@@ -126,11 +126,17 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             is_balanced,
             remote_steps,
             inboxes,
+            unused_layers,
             ..
         } = self.options;
         let name = name.unwrap_or_else(|| NodeName::new(DEFAULT_NAME));
         assembly.wiring.table_backend = tables;
         assembly.person_cipher = person_cipher;
+        let unused = unused_layers.findings();
+        if !unused.is_empty() {
+            unused.iter().for_each(|finding| tracing::error!("{finding}"));
+            assembly.checks.add(Arc::new(move || Some(unused.clone())));
+        }
         assembly.person_ids_are_global = person_ids_are_global;
         for step in self.steps.into_iter().chain(remote_steps) {
             step(&mut assembly);
