@@ -232,6 +232,20 @@ fn start_waits_while_the_disk_of_the_leader_is_full() {
     });
 }
 
+#[test]
+fn a_start_times_out_although_a_leader_without_a_quorum_answers() {
+    catga_testkit::run(1, async |test| {
+        let mut cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = cluster.start_all(|_| shop()).await;
+        nodes[0].cluster().lead("node1").await.expect("it leads");
+        cluster.wipe(1).await;
+        cluster.wipe(2).await;
+        let start = cluster.start_with(1, shop(), cluster.config(1).bootstrap_timeout(ms(20_000)));
+        let said = refusal(tokio::time::timeout(ms(60_000), start).await.expect("it ends"));
+        assert!(said.contains("a quorum of its voters"), "{said}");
+    });
+}
+
 /// Starts two of three nodes with conflicting configurations, and returns their errors.
 async fn disagreeing(
     test: &VirtualHost,

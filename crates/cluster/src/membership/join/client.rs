@@ -43,7 +43,7 @@ pub(crate) struct JoinClient {
     leader: Option<Address>,
     /// When a leader last confirmed the membership, or when this client started.
     confirmed_at: Duration,
-    /// When a leader last made a step for this node, or when `join` was called.
+    /// When a leader last said that this node is catching up, or when `join` was called.
     progress_at: Duration,
     /// True if this node is or was a member. If the leader does not know it, it was removed.
     was_member: bool,
@@ -118,7 +118,7 @@ impl JoinClient {
     }
 
     /// Joins the cluster and waits until this node has its final role. A node that is already a
-    /// member updates its address. None if no leader made a step for `wait_max`; catching up may
+    /// member updates its address. None if no leader has added it within `wait_max`; catching up may
     /// take longer.
     ///
     /// # Errors
@@ -170,10 +170,11 @@ impl JoinClient {
             }
             Ok(answer) => {
                 tracing::debug!(?answer, "joining");
+                // `Retry` is no progress: a leader without a quorum gives no other answer.
                 if matches!(answer, JoinAnswer::CatchingUp { .. }) {
                     self.confirm_membership();
+                    self.progress_at = self.host.now();
                 }
-                self.progress_at = self.host.now();
                 Ok(None)
             }
             Err(why) => {
