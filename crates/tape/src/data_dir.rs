@@ -13,7 +13,7 @@ use std::sync::Arc;
 use catga_core::{Fault, FaultCode};
 use catga_host::{Files, Host};
 use catga_journal::segment::{FileKind, SegmentError, read_whole, write_whole};
-use catga_journal::{DiskOptions, LockedFiles, LogIndex};
+use catga_journal::{Backups, DiskOptions, LockedFiles, LogIndex};
 
 use self::applied_point::{AfterAppliedPoint, AppliedPoint};
 pub(crate) use self::identity::Identity;
@@ -94,6 +94,13 @@ impl DataDir {
     }
 
     fn check_empty(&self) -> Result<(), Fault> {
+        if Backups::has_manifest_in(&*self.files, &self.dir) {
+            return Err(faults::unreadable(format!(
+                "the data directory {} contains backups, which a node cannot start from: run `restore`, and give the \
+                 node another directory",
+                self.dir.display()
+            )));
+        }
         for (part, extension) in PARTS.into_iter().chain([("log", ".log")]) {
             let names = self.names(part)?;
             let is_data = |name: &&String| match name.strip_suffix(extension) {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use catga_core::NodeName;
 use catga_host::{Files, Host, Open};
-use catga_journal::LockedFiles;
+use catga_journal::{Backups, LockedFiles};
 
 use self::contents::{data_in, has_log};
 use crate::NodeId;
@@ -96,6 +96,9 @@ impl DataDir {
             None => {
                 if let Some(other) = data_without_identity(&*files, dir, name)? {
                     return Err(DataDirError::NoIdentity { dir: dir.to_owned(), other });
+                }
+                if Backups::has_manifest_in(&*files, dir) {
+                    return Err(DataDirError::HasBackups { dir: dir.to_owned() });
                 }
                 let identity = Identity::generate(&**host, name);
                 identity.write(&*files, &path).await?;

@@ -266,3 +266,23 @@ fn restore_keeps_cursors_and_dead_letters() {
         assert_eq!(shipped, [1, 2, 3, 5], "what came after the backup is lost");
     });
 }
+
+#[test]
+fn no_node_starts_in_a_directory_of_backups() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_server(&test, 1, 1);
+        let start = |dir| shop().host(cluster.host(0).clone()).data_dir(dir).start();
+        start("/alone").await.expect("it starts").backup(BACKUPS).await.expect("it is made");
+        let paths = cluster.host(0).disk().paths();
+        let in_backups = |paths: Vec<_>| {
+            paths.into_iter().filter(|it: &std::path::PathBuf| it.starts_with(BACKUPS))
+        };
+        let on_servers = cluster.assign(0, shop()).servers(cluster.connect(0, "node1"));
+        let on_servers = on_servers.data_dir(BACKUPS).start().await;
+        for started in [start(BACKUPS).await, on_servers] {
+            let said = started.expect_err("it is refused").to_string();
+            assert!(said.contains("contains backups"), "{said}");
+        }
+        assert!(in_backups(paths).eq(in_backups(cluster.host(0).disk().paths())));
+    });
+}

@@ -76,6 +76,16 @@ pub enum DataDirError {
         /// The data that was found.
         other: String,
     },
+    /// It contains backups.
+    #[error(
+        "the data directory {} contains backups, which a node cannot start from: run `restore` into \
+         another directory, and give the node that one",
+        dir.display()
+    )]
+    HasBackups {
+        /// The directory.
+        dir: PathBuf,
+    },
     /// The directory to inspect contains no data of a node.
     #[error(
         "{} is not a data directory: it has no file `identity`; specify that of a node, such as \

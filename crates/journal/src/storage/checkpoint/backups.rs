@@ -112,6 +112,12 @@ impl Backups {
         Ok(store::are_backups(&files.list(dir)?))
     }
 
+    /// True if `dir` has the manifest of a backup, so that it must not become the directory of a node.
+    #[doc(hidden)]
+    pub fn has_manifest_in(files: &dyn Files, dir: &Path) -> bool {
+        files.list(dir).is_ok_and(|names| names.iter().any(|name| store::number(name).is_some()))
+    }
+
     /// Creates the directory if it is missing. True if it contains backups.
     ///
     /// # Errors
