@@ -42,7 +42,8 @@ pub(crate) async fn run(command: SubscribersCommand, target: &Target) -> Done {
     let path = |name: &str| format!("/cluster/subscribers/{}", encoded(name));
     let (call, done) = match command {
         SubscribersCommand::List => {
-            let columns = ["name", "each", "state", "behind", "deadLetters", "waiting", "error"];
+            let columns =
+                ["name", "each", "state", "behind", "deadLetters", "waiting", "deferred", "error"];
             return target.list("/cluster/subscribers", "subscribers", columns).await;
         }
         SubscribersCommand::Resume(Named { name }) => {

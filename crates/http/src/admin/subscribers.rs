@@ -35,7 +35,7 @@ const LIST: BuiltIn = BuiltIn {
     query: &[],
     takes_body: false,
     status: "200",
-    answer: "`items`, each with `name`, `each`, `state`, `behind`, `deadLetters`, `waiting` and `error`",
+    answer: "`items`, each with `name`, `each`, `state`, `behind`, `deadLetters`, `waiting`, `deferred` and `error`",
     reply: Some(object),
 };
 
@@ -101,7 +101,8 @@ fn item(status: &SubscriberStatus) -> Value {
         "behind": status.is_owner.then_some(status.behind),
         "deadLetters": known(status.dead_letters),
         "waiting": known(status.parked),
-        "error": error,
+        "deferred": status.deferred,
+        "error": error.or(status.deferred_error.as_ref().filter(|_| status.is_owner)),
     })
 }
 
@@ -113,6 +114,7 @@ fn ownerless_item(subscriber: OwnerlessSubscriber) -> Value {
         "behind": null,
         "deadLetters": subscriber.dead_letters,
         "waiting": subscriber.parked,
+        "deferred": 0,
         "error": null,
     })
 }

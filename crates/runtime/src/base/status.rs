@@ -116,7 +116,7 @@ pub struct SubscriberStatus {
     /// The number of events that have failed and are retried while other streams go on.
     pub deferred: usize,
     /// The last error of the newest of those events.
-    pub(crate) deferred_error: Option<String>,
+    pub deferred_error: Option<String>,
     /// The state of the subscriber.
     pub state: SubscriberState,
 }
