@@ -1,6 +1,9 @@
 //! Type-erased projections and tables.
 
-use catga_core::{Format, Projection, RecordedEvent, TableProjection};
+use catga_core::{
+    EventVisitor, Format, Projection, RecordedEvent, Stream, StreamEvent, StreamName, StreamPlace,
+    TableProjection,
+};
 
 use super::view_fold::ViewFold;
 use crate::MessagePack;
@@ -12,6 +15,7 @@ pub(super) struct ViewType {
     pub(super) kind: &'static str,
     pub(super) name: &'static str,
     pub(super) events: &'static [&'static str],
+    visit_events: fn(&mut Categories),
     /// Returns an empty state, or why the view cannot be compared.
     pub(super) begin: fn() -> Result<Box<dyn ViewFold>, String>,
 }
@@ -22,7 +26,13 @@ impl ViewType {
             let mut empty = ProjectionFold(P::default());
             empty.digest().map(|_| Box::new(empty) as Box<dyn ViewFold>)
         };
-        Self { kind: "projection", name: P::NAME, events: P::EVENTS, begin }
+        Self {
+            kind: "projection",
+            name: P::NAME,
+            events: P::EVENTS,
+            visit_events: P::visit_events,
+            begin,
+        }
     }
 
     pub(super) fn table<T: TableProjection>() -> Self {
@@ -30,7 +40,32 @@ impl ViewType {
         let begin = super::table_fold::begin::<T>;
         #[cfg(not(feature = "sqlite"))]
         let begin = || Err("tables are compared in SQLite: enable the feature `sqlite`".to_owned());
-        Self { kind: "table", name: T::NAME, events: T::EVENTS, begin }
+        Self {
+            kind: "table",
+            name: T::NAME,
+            events: T::EVENTS,
+            visit_events: T::visit_events,
+            begin,
+        }
+    }
+
+    /// True if the view may fold events of the streams of `category`.
+    pub(super) fn may_read(&self, category: &str) -> bool {
+        let mut categories = Categories::default();
+        (self.visit_events)(&mut categories);
+        let is_own = |own: &&str| StreamName::new(own, "").category() == category;
+        categories.0.is_empty() || categories.0.iter().any(is_own)
+    }
+}
+
+/// The categories of the events of a view, also former ones. A view that is implemented by hand may list none.
+#[derive(Default)]
+struct Categories(Vec<&'static str>);
+
+impl EventVisitor for Categories {
+    fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
+        self.0.push(E::Stream::CATEGORY);
+        self.0.extend(E::CATEGORIES);
     }
 }
 

@@ -1,4 +1,4 @@
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
@@ -36,6 +36,13 @@ pub enum Rebuild {
     Unknown(String),
 }
 
+/// The last end or new beginning of a stream.
+struct KeptFrom {
+    version: u64,
+    /// The number of earlier events that the directory has.
+    earlier: u64,
+}
+
 /// The state of a fold, or its first error.
 struct FallibleFold(Result<Box<dyn ViewFold>, String>);
 
@@ -44,7 +51,8 @@ struct FallibleFold(Result<Box<dyn ViewFold>, String>);
 /// [`check_events`](super::check_events).
 ///
 /// Both states of every view are in memory at once, as are the names of the affected streams. The order of the items
-/// in a list is not compared.
+/// in a list is not compared. If `dir` lacks forgotten events of a view's aggregates, equal states prove nothing, and
+/// the result is [`Unknown`](Rebuild::Unknown).
 ///
 /// ```no_run
 /// # fn readers() -> catga::tools::EventReaders { catga::tools::EventReaders::new() }
@@ -64,15 +72,17 @@ pub fn check_without_ended(
     let mut kept_from = HashMap::new();
     read_events(dir.as_ref(), which, |event| {
         if event.boundary().is_some() {
-            kept_from.insert(event.meta.stream, event.meta.version);
+            let version = event.meta.version;
+            kept_from.insert(event.meta.stream, KeptFrom { version, earlier: 0 });
         }
         true
     })?;
     let begin = |view: &'_ ViewType| (*view, [(); 2].map(|()| FallibleFold(caught(view.begin))));
     let mut views: Vec<_> = readers.views().iter().map(begin).collect();
     read_events(dir.as_ref(), which, |event| {
-        let is_left =
-            kept_from.get(&event.meta.stream).is_none_or(|kept| event.meta.version >= *kept);
+        let kept = kept_from.get_mut(&event.meta.stream);
+        let before = kept.filter(|kept| event.meta.version < kept.version);
+        let is_left = before.map(|kept| kept.earlier += 1).is_none();
         for (_, [all, left]) in
             views.iter_mut().filter(|(view, _)| view.events.contains(&&*event.name))
         {
@@ -83,11 +93,20 @@ pub fn check_without_ended(
         }
         true
     })?;
-    let compared = views.into_iter().map(|(ViewType { kind, name, .. }, folds)| {
+    let incomplete = kept_from.iter().filter(|(_, kept)| kept.earlier + 1 < kept.version);
+    let incomplete: BTreeSet<_> = incomplete.map(|(stream, _)| stream.category()).collect();
+    let compared = views.into_iter().map(|(view, folds)| {
+        let ViewType { kind, name, .. } = view;
         let rebuild = match folds.map(FallibleFold::digest) {
             [Err(why), _] => Rebuild::Unknown(why),
             [_, Err(why)] => Rebuild::Fails(why),
-            [Ok(all), Ok(left)] if all == left => Rebuild::Same,
+            [Ok(all), Ok(left)] if all == left => match incomplete.iter().find(|it| view.may_read(it)) {
+                Some(category) => Rebuild::Unknown(format!(
+                    "forgotten events of `{category}` are missing in both folds; check a backup from before they \
+                     were forgotten"
+                )),
+                None => Rebuild::Same,
+            },
             _ => Rebuild::Differs,
         };
         RebuiltView { kind, name, rebuild }

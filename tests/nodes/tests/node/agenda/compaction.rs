@@ -1,3 +1,4 @@
+use catga::tools::{EventReaders, Rebuild, check_without_ended};
 use catga::{DataDir, NodeState};
 use catga_host::Host;
 use catga_tests::TestCluster;
@@ -56,5 +57,39 @@ fn an_idle_cluster_compacts_alike_and_a_corrupt_segment_holds_no_node_up() {
             assert_eq!(change(node, 10, &[Load]).await, Ok((100, 101)));
             assert!(cluster.host(number).disk().paths().iter().any(|it| it.starts_with("/cold")));
         }
+    });
+}
+
+#[test]
+fn the_check_of_rebuilds_proves_nothing_by_a_compacted_history() {
+    run(1, async |host| {
+        let builder = with_ledger(shop()).host(host.clone()).limits(compacting_often());
+        let node = builder.data_dir(small_segments()).start().await.expect("it starts");
+        let check = async || {
+            node.backup("/backups").await.expect("it is made");
+            let dir = tempfile::tempdir().expect("a directory");
+            for path in host.disk().paths() {
+                if let (Ok(name), Ok(bytes)) =
+                    (path.strip_prefix("/backups"), host.disk().contents(&path))
+                {
+                    let copy = dir.path().join(name);
+                    std::fs::create_dir_all(copy.parent().expect("a directory")).expect("created");
+                    std::fs::write(copy, bytes).expect("written");
+                }
+            }
+            let readers = EventReaders::new().projection::<Deposits>();
+            check_without_ended(dir.path(), None, &readers).expect("readable").remove(0).rebuild
+        };
+        change(&node, 0, &[Create, Fill(100), End]).await.expect("ended");
+        change(&node, 1, &[Create, Fill(100), Fill(100)]).await.expect("filled");
+        assert_eq!(check().await, Rebuild::Differs);
+        host.sleep(5 * MINUTE).await;
+        change(&node, 2, &[Create]).await.expect("created");
+        assert!(has_compacted_segment(&host));
+        let rebuild = check().await;
+        assert!(
+            matches!(&rebuild, Rebuild::Unknown(why) if why.contains("`purse`")),
+            "{rebuild:?}"
+        );
     });
 }
