@@ -19,6 +19,7 @@ use self::digest::Digest;
 pub use self::encoded::encoded;
 pub use self::read_back::{ReadBack, ReadBackError, read_back, read_back_encoded};
 pub use self::reread::Reread;
+pub use self::skipped_fields::CONVERTED_ONE_WAY;
 pub use self::value_hash::has_unordered_data;
 use crate::{Decryption, payload_hash};
 

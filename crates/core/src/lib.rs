@@ -49,8 +49,8 @@ pub use event::{
 };
 pub use fault::{Fault, FaultCode, FaultKind, FieldFault, Outcome};
 pub use format::{
-    AlikeVariants, DecodeError, EncodeError, Format, ReadBack, ReadBackError, Reread, Wire,
-    encoded, has_unordered_data, read_back, read_back_encoded,
+    AlikeVariants, CONVERTED_ONE_WAY, DecodeError, EncodeError, Format, ReadBack, ReadBackError,
+    Reread, Wire, encoded, has_unordered_data, read_back, read_back_encoded,
 };
 pub use handle::{Durable, Handle, Journalled, Plain, Scope, ScopeFor};
 pub use id::{

@@ -27,6 +27,9 @@ impl SnapshotCodec {
                     let bytes = state.save_as::<F>()?;
                     match A::unsaved_struct_as::<F>(&bytes) {
                         None => Ok(bytes),
+                        Some(crate::CONVERTED_ONE_WAY) => Err(EncodeError::new(
+                            "a field has `serialize_with` and no `deserialize_with`, so a snapshot may change it",
+                        )),
                         Some(name) => Err(EncodeError::new(format_args!(
                             "`{name}` has a field that serde skips or an `untagged` variant, which a snapshot would lack"
                         ))),

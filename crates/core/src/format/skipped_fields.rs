@@ -2,9 +2,11 @@
 //!
 //! Serde does not show such a field, but the struct is larger than the fields that it decodes. The compiler orders
 //! fields so that a struct has padding only at its end. A small field that fits into that padding is not found.
+//!
+//! A field with `serialize_with` and no `deserialize_with` counts too: its function may round or mask the value.
 
 use std::any::type_name;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::marker::PhantomData;
 
@@ -14,8 +16,12 @@ use serde::de::{
 };
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::format::value_hash::omitted_fields;
+use crate::format::value_hash::{converted_fields, omitted_fields};
 use crate::{AlikeVariants, Format};
+
+/// Stands for the struct of a field that is converted when it is written, and not when it is read.
+#[doc(hidden)]
+pub const CONVERTED_ONE_WAY: &str = "serialize_with";
 
 /// Names a struct within the `T` in `bytes` that has a field which the bytes lack, or gives the path of a type
 /// whose variant they lack.
@@ -25,7 +31,11 @@ pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwn
     if let Some(alike) = AlikeVariants::of::<T>() {
         return Some(alike.within);
     }
-    let Probe(short, value) = F::decode_stored::<Probe<T>>(bytes).ok()?;
+    let Probe(found, value) = F::decode_stored::<Probe<T>>(bytes).ok()?;
+    if !found.has_unwatched.get() && converted_fields(&value) > found.converted.get() {
+        return Some(CONVERTED_ONE_WAY);
+    }
+    let short = found.short.into_inner();
     if short.is_empty() {
         return None;
     }
@@ -37,9 +47,16 @@ pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwn
 /// A struct that is larger than its decoded values, and those of its fields that may be left out on purpose.
 type Short = (&'static str, &'static [&'static str]);
 
-type Found = RefCell<Vec<Short>>;
+#[derive(Default)]
+struct Found {
+    short: RefCell<Vec<Short>>,
+    /// The number of values that a function of `deserialize_with` or `with` has read.
+    converted: Cell<usize>,
+    /// True if serde has buffered a value, as for `flatten` and `tag`.
+    has_unwatched: Cell<bool>,
+}
 
-struct Probe<T>(Vec<Short>, T);
+struct Probe<T>(Found, T);
 
 /// What serde tells of a struct. Its `fields` include aliases, and a tuple struct has none.
 #[derive(Clone, Copy)]
@@ -53,7 +70,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Probe<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let found = Found::default();
         let value = Watched(PhantomData::<T>, &found).deserialize(deserializer)?;
-        Ok(Self(found.into_inner(), value))
+        Ok(Self(found, value))
     }
 }
 
@@ -107,7 +124,7 @@ impl<'a, A> Values<'a, A> {
             && self.bytes.next_multiple_of(align_of::<T>()) < size_of::<T>()
         {
             let short = (name, if len == self.count { &[][..] } else { fields });
-            let mut found = self.found.borrow_mut();
+            let mut found = self.found.short.borrow_mut();
             if !found.contains(&short) {
                 found.push(short);
             }
@@ -123,7 +140,7 @@ macro_rules! forward_deserialize {
     )*};
 }
 
-/// For values that contain no others, or that serde buffers.
+/// For values that contain no others.
 macro_rules! forward_plain {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
@@ -136,7 +153,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
     type Error = D::Error;
 
     forward_plain! {
-        deserialize_any deserialize_bool deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
+        deserialize_bool deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
         deserialize_i128 deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
         deserialize_f32 deserialize_f64 deserialize_char deserialize_str deserialize_string deserialize_bytes
         deserialize_byte_buf deserialize_unit deserialize_identifier deserialize_ignored_any
@@ -146,6 +163,11 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         deserialize_option() deserialize_seq() deserialize_map() deserialize_tuple(len: usize)
         deserialize_unit_struct(name: &'static str) deserialize_newtype_struct(name: &'static str)
         deserialize_enum(name: &'static str, variants: &'static [&'static str])
+    }
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.1.has_unwatched.update(|it| it || type_name::<V>().contains("ContentVisitor"));
+        self.0.deserialize_any(visitor)
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -221,6 +243,8 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<'_, S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
+        let is_converted = type_name::<S::Value>().contains("::__DeserializeWith");
+        self.1.converted.set(self.1.converted.get() + usize::from(is_converted));
         self.0.deserialize(Watched(deserializer, self.1))
     }
 }

@@ -3,6 +3,7 @@
 
 mod serializer;
 
+use std::any::type_name;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
@@ -49,6 +50,13 @@ pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<BTreeSe
     Some(inspection.omitted.into_inner())
 }
 
+/// The number of fields in `value` that a function of `serialize_with` or `with` writes as a single value.
+#[cold]
+pub(crate) fn converted_fields<T: Serialize + ?Sized>(value: &T) -> usize {
+    let inspection = Inspection::default();
+    hash(value, Some(&inspection)).map_or(0, |_| inspection.converted.get())
+}
+
 /// The details that the serializer collects besides the hash.
 #[derive(Default)]
 struct Inspection {
@@ -58,9 +66,19 @@ struct Inspection {
     /// The name and hash of each field and map entry, inner ones first. None if they are not needed.
     fields: Option<RefCell<Vec<(String, u64)>>>,
     omitted: RefCell<BTreeSet<&'static str>>,
+    /// True if the last value that has ended is a sequence or a map. Sorting one by `serialize_with` loses nothing.
+    is_after_collection: Cell<bool>,
+    converted: Cell<usize>,
 }
 
 impl Inspection {
+    /// Notes an element of a struct or a tuple, once it is hashed.
+    fn add_element<T: ?Sized>(&self) {
+        if !self.is_after_collection.take() && type_name::<T>().contains("::__SerializeWith") {
+            self.converted.set(self.converted.get() + 1);
+        }
+    }
+
     fn add_field(&self, name: &str, hash: u64) {
         if let Some(fields) = &self.fields {
             fields.borrow_mut().push((name.to_owned(), hash));

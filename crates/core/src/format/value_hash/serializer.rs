@@ -94,6 +94,13 @@ impl<'a> CompoundHasher<'a> {
         }
     }
 
+    fn finish_collection(self) -> u64 {
+        if let Some(inspection) = self.inspection {
+            inspection.is_after_collection.set(true);
+        }
+        self.finish()
+    }
+
     fn finish(self) -> u64 {
         mix(mix(self.hash, self.count), self.variant ^ self.kind as u64)
     }
@@ -274,7 +281,7 @@ impl ser::SerializeSeq for CompoundHasher<'_> {
     }
 
     fn end(self) -> Result<u64, Unserializable> {
-        Ok(self.finish())
+        Ok(self.finish_collection())
     }
 }
 
@@ -292,12 +299,11 @@ macro_rules! ordered {
                 element: &T,
             ) -> Result<(), Unserializable> {
                 let element = hash(element, self.inspection)?;
-                $(
-                    if let Some(inspection) = self.inspection {
-                        inspection.add_field($name, element);
-                    }
-                    let element = mix(element, xxh3_64($name.as_bytes()));
-                )?
+                if let Some(inspection) = self.inspection {
+                    inspection.add_element::<T>();
+                    $(inspection.add_field($name, element);)?
+                }
+                $(let element = mix(element, xxh3_64($name.as_bytes()));)?
                 self.add_ordered(element);
                 Ok(())
             }
@@ -349,6 +355,6 @@ impl ser::SerializeMap for CompoundHasher<'_> {
     }
 
     fn end(self) -> Result<u64, Unserializable> {
-        Ok(self.finish())
+        Ok(self.finish_collection())
     }
 }

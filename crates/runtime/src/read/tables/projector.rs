@@ -393,6 +393,6 @@ impl TableProjector {
 fn other_journal(position: Offset) -> String {
     format!(
         "its rows up to offset {position} come from effects that the journal does not have, as after its store has \
-         lost the newest ones; save the rows that you need, {REBUILD}"
+         lost the newest ones, or if a copy of a data directory uses the same database; save the rows that you need, {REBUILD}"
     )
 }

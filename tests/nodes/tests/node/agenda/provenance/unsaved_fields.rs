@@ -71,3 +71,29 @@ fn types_that_are_only_larger_than_their_stored_values_lack_no_field() {
     assert_eq!(variants.each_ref().map(lacking), [None; 3]);
     assert_eq!(lacking(&Boxed(Box::new(1))), None);
 }
+
+#[test]
+fn a_value_that_is_converted_only_when_it_is_written_is_found() {
+    use catga::{Checkpointed, MessagePack};
+    fn rounded<S: serde::Serializer>(value: &f64, out: S) -> Result<S::Ok, S::Error> {
+        out.serialize_f64(value.round())
+    }
+    fn sorted<S: serde::Serializer>(values: &[u32], out: S) -> Result<S::Ok, S::Error> {
+        out.collect_seq(std::collections::BTreeSet::from_iter(values))
+    }
+    macro_rules! rows {
+        ($($item:item)*) => {$(#[derive(Default, Serialize, Deserialize)] $item)*};
+    }
+    rows! {
+        struct Rounded { ids: Vec<u32>, #[serde(serialize_with = "rounded")] fees: f64 }
+        struct Sorted { #[serde(serialize_with = "sorted")] ids: Vec<u32> }
+        struct Text { #[serde(with = "catga::text")] cents: u128 }
+        struct Flat { #[serde(flatten)] text: Text }
+    }
+    fn is_lacking<T: Checkpointed + Default>() -> bool {
+        let bytes = T::default().save_as::<MessagePack>().expect("encoded");
+        T::unsaved_struct_as::<MessagePack>(&bytes).is_some()
+    }
+    assert!(is_lacking::<Rounded>() && is_lacking::<(Text, Rounded)>());
+    assert_eq!([is_lacking::<Sorted>(), is_lacking::<Text>(), is_lacking::<Flat>()], [false; 3]);
+}
