@@ -286,6 +286,15 @@ impl Fault {
         self.0.calls.0 = self.0.calls.0.saturating_add(calls);
     }
 
+    /// Makes this the fault of a call, such as one about a saga or a send. It may quote a name that the program has made,
+    /// so a caller does not read its text if a handler passes it on.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_call(mut self) -> Self {
+        self.add_ended_calls(1);
+        self
+    }
+
     /// True if a retry with the same id may succeed.
     pub fn is_retryable(&self) -> bool {
         matches!(

@@ -26,12 +26,27 @@ struct Look {
     depth: u32,
 }
 
+/// Names something that does not exist by data of another person.
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "relay.manage")]
+struct Manage {
+    what: String,
+}
+
 struct Relay(NodeHandle);
 
 #[service]
 impl Relay {
     async fn mail(&self, cmd: Mail) -> Answer<()> {
         self.0.get()?.send(Mail { depth: cmd.depth - 1 }).await
+    }
+
+    async fn manage(&self, cmd: Manage) -> Answer<()> {
+        let node = self.0.get()?;
+        Ok(match &*cmd.what {
+            "saga" => node.sagas().get("flow", SECRET, None).cancel("").await,
+            _ => node.sends().discard(SECRET).await,
+        }?)
     }
 
     async fn look(&self, query: Look) -> Answer<u32> {
@@ -59,5 +74,17 @@ async fn the_fault_of_a_nested_call_keeps_its_status_and_loses_its_text() {
                 assert_eq!(got.text().contains(SECRET), depth == 0, "{line}: {got:?}");
             }
         }
+    }
+}
+
+#[tokio::test]
+async fn a_fault_about_a_saga_or_a_send_loses_the_name_that_the_program_has_made() {
+    let routes = Routes::new("Relay").callers(by_header).route("/manage/{what}", post::<Manage>());
+    let builder = Catga::builder().service(|n| Relay(n.node_handle()));
+    let served = Served::start_with(builder, routes, |server| server).await;
+    for line in ["POST /manage/saga", "POST /manage/send"] {
+        let got = served.send(line, &[("x-user", "bob")], "").await;
+        assert_eq!(got.status, 404, "{line}");
+        assert!(!got.text().contains("there is no"), "{line}: {got:?}");
     }
 }

@@ -102,5 +102,5 @@ pub(crate) async fn person(commands: &Commands, id: &str) -> Result<Option<Perso
 }
 
 pub(crate) fn no_data(id: &str) -> Fault {
-    Fault::invalid(format!("there is no data of a person `{id}`"))
+    Fault::invalid(format!("there is no data of a person `{id}`")).of_call()
 }

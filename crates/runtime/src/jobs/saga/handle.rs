@@ -143,7 +143,7 @@ impl SagaHandle<'_> {
     async fn request_cancel(&self, reason: &str) -> Result<(), Fault> {
         let (commands, saga) = (&self.agenda.commands, self.load().await?);
         if saga.history.answer().is_some() {
-            // Any caller may read the text of this fault, so it does not quote the answer.
+            // An axum handler may show this text to any caller, so it does not quote the answer.
             return Err(self.wrong_state("cancel", "it has answered; see its status"));
         }
         let mut writes = Writes::default();
@@ -157,7 +157,9 @@ impl SagaHandle<'_> {
             (None, Some(former)) => Instance::load(journal, &former).await?,
             (saga, _) => saga,
         };
-        saga.ok_or_else(|| Fault::new(FaultCode::NotFound, format!("there is no saga {}", self.id)))
+        saga.ok_or_else(|| {
+            Fault::new(FaultCode::NotFound, format!("there is no saga {}", self.id)).of_call()
+        })
     }
 
     pub(super) fn wrong_state(&self, request: &str, why: &str) -> Fault {
@@ -165,5 +167,6 @@ impl SagaHandle<'_> {
             FaultCode::WrongState,
             format!("`{request}` does not apply to saga {}: {why}", self.id),
         )
+        .of_call()
     }
 }

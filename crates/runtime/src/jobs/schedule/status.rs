@@ -40,10 +40,12 @@ impl Schedules<'_> {
         if self.0.schedules.iter().any(|schedule| schedule.name == name) {
             let message =
                 format!("cannot remove schedule {name}: remove it from the program first");
-            return Err(Fault::new(FaultCode::WrongState, message));
+            return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
         if self.0.commands.node.current_journal().await?.record(&key(name)).await?.is_none() {
-            return Err(Fault::new(FaultCode::NotFound, format!("there is no schedule {name}")));
+            return Err(
+                Fault::new(FaultCode::NotFound, format!("there is no schedule {name}")).of_call()
+            );
         }
         let mut writes = Writes::default();
         writes.delete(key(name));

@@ -82,7 +82,7 @@ impl Sends<'_> {
         let (commands, mut send) = (&self.0.commands, self.read(name).await?);
         if send.record.failures.attempts == 0 {
             let message = format!("cannot retry send {name}: no attempt has failed");
-            return Err(Fault::new(FaultCode::WrongState, message));
+            return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
         send.record.failures = Failures::default();
         commands.request_writes(send.rewrite(commands, Some(Now::of(commands).ready()))).await
@@ -124,9 +124,16 @@ impl Sends<'_> {
     }
 
     async fn read(self, name: &str) -> Result<StoredSend, Fault> {
-        let found = StoredSend::read(self.0.commands.node.current_journal().await?, name).await?;
+        let journal = self.0.commands.node.current_journal().await?;
+        let mut found = StoredSend::read(journal, name).await?;
+        if found.is_none() && name.contains(['/', '%']) {
+            // The program may have named it by one text, which is stored escaped.
+            found =
+                StoredSend::read(journal, &name.replace('%', "%25").replace('/', "%2F")).await?;
+        }
         found.ok_or_else(|| {
             Fault::new(FaultCode::NotFound, format!("there is no send {name}; it may have run"))
+                .of_call()
         })
     }
 

@@ -29,7 +29,8 @@ pub(crate) async fn find_person(commands: &Commands, typed: &str) -> Result<Stri
                 return Err(Fault::invalid(format!(
                     "`{typed}` is the id of two people, as one text and as several parts: write \
                      `{prefix}{text}` or `{prefix}{parts}`"
-                )));
+                ))
+                .of_call());
             }
             [id, ..] => return Ok(id.to_owned()),
         }
