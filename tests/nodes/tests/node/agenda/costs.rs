@@ -1,7 +1,9 @@
 //! A wake-up of a long saga costs neither a replay nor a look at each of its waits.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use catga_testkit::disk::{Call, Fault as DiskFault};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
@@ -86,4 +88,43 @@ fn many_children_end_one_by_one_and_a_resting_parent_is_cancelled() {
         app.reach(SagaState::Ended).await;
         assert_eq!(app.notes().await.len(), 10);
     });
+}
+
+/// Its sagas wait for it in a stream of many other events.
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "book.shelved", stream = Book, key = book)]
+struct Shelved {
+    book: String,
+}
+
+#[test]
+fn sagas_that_one_event_wakes_share_their_search() {
+    let reads = |sagas: u64| {
+        let reads = Arc::new(AtomicUsize::new(0));
+        run(1, async |host| {
+            let wait = function!(|saga, partner, _| partner
+                .call(&saga.next::<Shelved>("a").await?.book)
+                .await);
+            let office = Office { partner: Partner::new(&host), function: wait };
+            let (partner, builder) = (office.partner.clone(), Catga::builder().host(host.clone()));
+            let data = crate::agenda::ledger::small_segments();
+            let node = builder.service(|_| office).data_dir(data).start().await.expect("it starts");
+            let begin = |number| node.send(Flow { number }).deadline(SECOND).into_future();
+            join_all((0..sagas).map(begin)).await;
+            for _ in 0..8000 {
+                node.publish(noted("a", "other")).await.expect("published");
+            }
+            let counted = reads.clone();
+            host.disk().fail(DiskFault::of(Call::Read).on(move |_| {
+                counted.fetch_add(1, Relaxed);
+                false
+            }));
+            node.publish(Shelved { book: "a".into() }).await.expect("published");
+            tokio::time::sleep(10 * SECOND).await;
+            assert_eq!(partner.calls().len() as u64, sagas);
+        });
+        reads.load(Relaxed)
+    };
+    let (one, many) = (reads(1), reads(50));
+    assert!(many < 30 * one, "{one} reads for one saga, and {many} for 50");
 }

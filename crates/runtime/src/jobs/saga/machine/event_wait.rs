@@ -79,6 +79,8 @@ impl EventWait {
         let (mut scan, mut limit, mut first) = (EventScan::default(), READ_MIN, None);
         (scan.stream, scan.after_version) = (Some(self.stream.clone()), self.cursor.version);
         scan.at = Offset(self.cursor.offset.saturating_sub(1));
+        let may_be_long = end.0.saturating_sub(scan.at.0) > READ_MAX as u64;
+        let _turn = if may_be_long { Some(searched.turn(&self.stream).await) } else { None };
         loop {
             let mut others = journal.scan(&mut scan, limit).await?;
             let found =
