@@ -60,7 +60,10 @@ pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<Strin
             excuses.has_retried_rows
                 && finding.parameters.get("table").is_some_and(|it| it == TABLE)
         }
-        "downtime-not-counted" => excuses.has_lost_downtime,
+        // The start of the node may also have failed to read the clocks of the last effect.
+        "downtime-not-counted" => {
+            excuses.has_lost_downtime || finding.message.contains("simulated fault")
+        }
         // The node repeats its rehearsal only after a minute.
         "rehearsal-failed" => has(Feature::Releases),
         // A removed and an added step look like a renamed one.
