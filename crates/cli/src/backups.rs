@@ -122,7 +122,7 @@ pub(crate) async fn restore(
              A program with the launcher needs `--nodes 1` for a single node. In its cluster, the name must be that of \
              a member, such as node1: otherwise restore again with such a name.\n\
              A program without `.config(…)` ignores DATA_DIR: move the directory to its `.data_dir(…)`.\n\
-             Erase again the people who were erased after the newest backup.\n\
+             Erase again the people who were erased while no node could write to the backups.\n\
              Its sagas, sends and schedules are held until you run `{} resume`.",
             into.display(),
             backup.number,

@@ -80,6 +80,7 @@ impl BackupDirectory {
             false
         });
         backups.warn_of_other_journals(&node.host().files(), node.position().incarnation);
+        node.list_erasures_in(backups.dir());
         Self { backups, had_backups: Arc::new(had_backups.into()), unusable }
     }
 

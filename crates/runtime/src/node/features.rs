@@ -199,6 +199,14 @@ impl Node {
         self.0.backups.make(into.into()).await
     }
 
+    /// Lists each erasure of a person in `dir`, which has backups of this journal, so that a restore repeats it.
+    ///
+    /// A [`backup`](Self::backup) and a server with a backup directory call this. Call it after each start if the
+    /// program makes its backups itself.
+    pub fn list_erasures_in(&self, dir: impl AsRef<Path>) {
+        self.0.backups.erasures.list_in(&self.0.commands, dir.as_ref());
+    }
+
     /// Logs and counts a backup into `dir` that was not started.
     #[doc(hidden)]
     pub fn backup_not_started(&self, dir: &Path, why: &str) {

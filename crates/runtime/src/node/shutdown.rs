@@ -84,6 +84,7 @@ impl Node {
             tracing::error!(node = %inner.context.name, "a subscriber or a fold blocks its thread: the node stops without it");
             drained = false;
         }
+        inner.backups.erasures.finish().await;
         inner.subscriptions.finish(&inner.context.host).await;
         inner.projections.finish(&inner.context.host).await;
         inner.tables.close(&inner.context.host).await;

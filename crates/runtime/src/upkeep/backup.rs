@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 
 use crate::base::metrics::{Metrics, gauge_value};
 use crate::command::Commands;
-use crate::upkeep::people::with_erased;
+use crate::upkeep::people::{LaterErasures, with_erased};
 use crate::{Backup, BackupError, Backups};
 
 /// The backups of one node.
@@ -20,18 +20,25 @@ pub(crate) struct BackupMaker {
     failed: Counter,
     /// Registered with the first backup.
     last: OnceLock<Gauge>,
+    pub(crate) erasures: LaterErasures,
 }
 
 impl BackupMaker {
     pub(crate) fn new(commands: Arc<Commands>, metrics: Arc<Metrics>) -> Arc<Self> {
         let failed = metrics.add("backups_failed", "Backups that failed", None);
-        Arc::new(Self { commands, metrics, failed, last: OnceLock::new() })
+        Arc::new(Self {
+            commands,
+            metrics,
+            failed,
+            last: OnceLock::new(),
+            erasures: LaterErasures::default(),
+        })
     }
 
     pub(crate) async fn make(self: &Arc<Self>, into: Backups) -> Result<Backup, BackupError> {
         let commands = &self.commands;
         commands.node.lifecycle.check()?;
-        let dir = into.dir().display().to_string();
+        let dir = into.dir().to_owned();
         let prepared = async {
             let head = commands.node.confirmed_head(commands.node.limits.deadline).await?;
             Ok((with_erased(commands, into).await?, head.offset))
@@ -45,10 +52,13 @@ impl BackupMaker {
         let task = async move {
             let made = backup.await;
             if let Err(error) = &made {
-                tracing::error!(%error, dir, "no backup was made");
+                tracing::error!(%error, dir = %dir.display(), "no backup was made");
             }
             if let Some(maker) = maker.upgrade() {
                 maker.count(made.is_ok());
+                if made.is_ok() {
+                    maker.erasures.list_in(&maker.commands, &dir);
+                }
             }
             let _ = result.send(made);
         };

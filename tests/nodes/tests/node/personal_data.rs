@@ -158,7 +158,44 @@ async fn an_erased_person_stays_erased_after_a_restore() -> Result<(), Box<dyn E
     Ok(())
 }
 
-/// The test above has written the directory, with `GOLDEN_BACKUPS` set to it.
+/// `GOLDEN_LATER_ERASURES=DIR` writes the directory.
+#[tokio::test]
+async fn an_erasure_after_the_last_backup_is_repeated() -> Result<(), Box<dyn Error>> {
+    let temp = tempfile::tempdir()?;
+    let (data, backups) = (temp.path().join("data"), temp.path().join("backups"));
+    let node = start(&data, OLD).await?;
+    for customer in 1..=3 {
+        rename(&node, customer, "Bob").await.expect("renamed");
+    }
+    node.backup(&*backups).await?;
+    node.people().erase(&1_u64, "a letter").await?;
+    node.shutdown().await;
+    let node = start(&data, OLD).await?;
+    node.people().erase(&2_u64, "a letter").await?;
+    node.list_erasures_in(&backups);
+    node.shutdown().await;
+    if let Some(golden) = std::env::var_os("GOLDEN_LATER_ERASURES") {
+        copy_dir(&backups, golden.as_ref());
+    }
+    let golden = temp.path().join("golden");
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/later-erasures"), &golden);
+    for backups in [backups, golden] {
+        let restored = backups.with_extension("restored");
+        restore(&backups, Which::Latest, &restored, "node1").await?;
+        let node = start(&restored, OLD).await?;
+        assert_eq!(node.ask(GetNames {}).await, Ok(vec![None, None, Some("Bob".to_owned())]));
+        // The erasures of a restored copy are not those of the original.
+        node.list_erasures_in(&backups);
+        node.people().erase(&3_u64, "a trial").await?;
+        node.shutdown().await;
+        let again =
+            restore(&backups, Which::Latest, backups.with_extension("again"), "node1").await?;
+        assert_eq!(again.erased_people, ["1", "2"]);
+    }
+    Ok(())
+}
+
+/// `an_erased_person_stays_erased_after_a_restore` has written the directory, with `GOLDEN_BACKUPS` set to it.
 #[tokio::test]
 async fn backups_of_an_earlier_release_keep_their_erasures() -> Result<(), Box<dyn Error>> {
     let temp = tempfile::tempdir()?;

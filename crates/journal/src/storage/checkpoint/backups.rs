@@ -5,6 +5,7 @@
 //! 00000001.backup   the manifest of one backup; written last
 //! pieces/           the pieces of all backups, each stored once, named by hash and length
 //! erased-people     the people whose data a restore erases again
+//! erased-since-HASH those whom one node has seen erased after a backup
 //! ```
 //!
 //! A backup is a snapshot for another node: a [manifest](super::Manifest) and its pieces. Sealed

@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
-use catga_core::{Offset, person_record};
+use catga_core::{Offset, payload_hash, person_record};
 use catga_host::Files;
 use prost::Message;
 
@@ -14,6 +14,10 @@ pub(super) const ERASED_PEOPLE: &str = "erased-people";
 
 /// The temporary file that an interrupted write of the list leaves behind.
 pub(super) const UNFINISHED: &str = "erased-people.new";
+
+/// Begins the name of the list that one node has written since the last backup. Only that node writes the file, so it
+/// needs no lock, for which a backup would fail.
+pub(super) const OF_NODE: &str = "erased-since-";
 
 /// The people whose personal data was erased. Backups from before the erasure still have their keys.
 ///
@@ -52,8 +56,35 @@ impl ErasedPeople {
         dir: &Path,
         journal: &dyn Journal,
     ) -> Result<Self, BackupError> {
+        Self::read_or_rebuild(files, dir)?.with_later(journal).await
+    }
+
+    /// Lists the erasures since the last backup in `dir`, in a file of `node`. `last` is an offset after which the
+    /// journal has none. Does nothing unless that backup is of this journal, so that a restored copy erases nobody in
+    /// the backups of the original.
+    ///
+    /// # Errors
+    /// When a list or the history cannot be read, or the file cannot be written.
+    #[doc(hidden)]
+    pub async fn list_since_backup(
+        files: &dyn Files,
+        (dir, node): (&Path, &str),
+        (journal, last): (&dyn Journal, Offset),
+    ) -> Result<(), BackupError> {
+        let path = dir.join(format!("{OF_NODE}{:016x}", payload_hash(node.as_bytes())));
+        let backed_up = Self::read(files, dir)?.upto(journal.incarnation());
+        let mut own = Self::rebuilt_if_corrupt(Self::read_file(files, &path))?;
+        let upto = own.upto(journal.incarnation()).max(backed_up);
+        if backed_up > Offset::ZERO && upto < last {
+            own.position = (journal.incarnation(), upto);
+            own.with_later(journal).await?.write_file(files, &path).await?;
+        }
+        Ok(())
+    }
+
+    async fn with_later(self, journal: &dyn Journal) -> Result<Self, BackupError> {
         const PAGE: usize = 500;
-        let (mut list, incarnation) = (Self::read_or_rebuild(files, dir)?, journal.incarnation());
+        let (mut list, incarnation) = (self, journal.incarnation());
         let (category, mut after) = (person_record(""), list.upto(incarnation));
         while after < journal.applied().get() {
             let page = journal
@@ -73,10 +104,14 @@ impl ErasedPeople {
     /// # Errors
     /// When it cannot be read, or is corrupt.
     pub fn read(files: &dyn Files, dir: &Path) -> Result<Self, SegmentError> {
-        let path = dir.join(ERASED_PEOPLE);
-        let Some((_, payload)) = read_whole(files, &path, FileKind::ErasedPeople)? else {
+        Self::read_file(files, &dir.join(ERASED_PEOPLE))
+    }
+
+    pub(super) fn read_file(files: &dyn Files, path: &Path) -> Result<Self, SegmentError> {
+        let Some((_, payload)) = read_whole(files, path, FileKind::ErasedPeople)? else {
             return Ok(Self::default());
         };
+        let path = path.to_owned();
         let list = ListMessage::decode(payload)
             .map_err(|_| SegmentError::Foreign { path, what: "cannot decode the list" })?;
         let position = (list.incarnation, Offset(list.offset));
@@ -89,7 +124,11 @@ impl ErasedPeople {
     /// # Errors
     /// When it cannot be read.
     pub fn read_or_rebuild(files: &dyn Files, dir: &Path) -> Result<Self, SegmentError> {
-        match Self::read(files, dir) {
+        Self::rebuilt_if_corrupt(Self::read(files, dir))
+    }
+
+    fn rebuilt_if_corrupt(read: Result<Self, SegmentError>) -> Result<Self, SegmentError> {
+        match read {
             Err(error) if error.is_corruption() => {
                 tracing::warn!(%error, "the list of erased people is corrupt: making it again");
                 Ok(Self::default())
@@ -106,11 +145,14 @@ impl ErasedPeople {
     /// # Cancel safety
     /// After dropping the future, `dir` has the former list or this one.
     pub async fn write(&self, files: &dyn Files, dir: &Path) -> Result<(), SegmentError> {
+        self.write_file(files, &dir.join(ERASED_PEOPLE)).await
+    }
+
+    async fn write_file(&self, files: &dyn Files, path: &Path) -> Result<(), SegmentError> {
         let (incarnation, offset) = self.position;
         let list =
             ListMessage { incarnation, offset: offset.0, ids: self.ids.iter().cloned().collect() };
-        let (path, payload) = (dir.join(ERASED_PEOPLE), list.encode_to_vec());
-        write_whole(files, &path, FileKind::ErasedPeople, 0, &payload).await
+        write_whole(files, path, FileKind::ErasedPeople, 0, &list.encode_to_vec()).await
     }
 
     /// Removes the list from `dir`.
@@ -157,6 +199,11 @@ impl ErasedPeople {
         self.position = (incarnation, upto);
     }
 
+    /// Adds the people of another list.
+    pub(super) fn add(&mut self, other: Self) {
+        self.ids.extend(other.ids);
+    }
+
     /// Merges this list into the list in `dir`, unless this list is empty. The directory must be locked. Returns the
     /// number of people in the list there.
     pub(super) async fn merge_into(
@@ -175,6 +222,11 @@ impl ErasedPeople {
         }
         Ok(self.count())
     }
+}
+
+/// True for the complete list of a node.
+pub(super) fn is_of_node(name: &str) -> bool {
+    name.starts_with(OF_NODE) && !name.contains('.')
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use catga_host::{Files, Lock, Open};
 use sha2::{Digest, Sha256};
 
-use super::erased_people::ERASED_PEOPLE;
+use super::erased_people::{ERASED_PEOPLE, is_of_node};
 use super::manifest::BackupManifest;
 use super::store::BackupStore;
 use super::stored_piece::{READ, StoredPiece};
@@ -54,7 +54,7 @@ impl WholeBackup {
         self.backup_manifest.backup()
     }
 
-    /// The people who were erased up to the newest backup in the directory.
+    /// The people whom the directory lists as erased.
     ///
     /// # Errors
     /// None: the list was read when the backup was verified.
@@ -182,7 +182,7 @@ fn erased_people(
     store: &BackupStore,
     backup: &BackupManifest,
 ) -> Result<ErasedPeople, BackupError> {
-    let list = ErasedPeople::read(&*store.files, &store.dir)?;
+    let mut list = ErasedPeople::read(&*store.files, &store.dir)?;
     // A backup contains all earlier erasures, so the newest backup can be restored without the list.
     let (number, known) = (backup.number, list.count().max(backup.erased));
     for later in store.numbers()?.into_iter().rev().take_while(|later| *later > number) {
@@ -197,6 +197,9 @@ fn erased_people(
             }
             _ => {}
         }
+    }
+    for name in store.list(&store.dir)?.iter().filter(|name| is_of_node(name)) {
+        list.add(ErasedPeople::read_file(&*store.files, &store.dir.join(name))?);
     }
     Ok(list)
 }

@@ -53,6 +53,7 @@ fn file_name(number: u64) -> String {
 /// `.gitkeep`).
 pub(super) fn is_neutral(name: &str) -> bool {
     [PIECES, LOCK, ERASED_PEOPLE, erased_people::UNFINISHED, LOST_AND_FOUND].contains(&name)
+        || name.starts_with(erased_people::OF_NODE)
         || name.starts_with('.')
 }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use catga_engine::{Engine, Limits};
 use catga_host::Open;
 
-use super::erased_people::{ERASED_PEOPLE, ErasedPeople};
+use super::erased_people::{ERASED_PEOPLE, ErasedPeople, is_of_node};
 use super::manifest::BackupManifest;
 use super::store::{BackupStore, is_neutral, number};
 use super::stored_piece::StoredPiece;
@@ -40,6 +40,11 @@ pub(super) fn verify(store: &BackupStore) -> Vec<FileReport> {
     let is_listed = names.iter().any(|name| name == ERASED_PEOPLE);
     let most_erased = records.iter().map(|(_, backup)| (backup.erased, backup.number)).max();
     reports.extend(erased_people(store, is_listed, most_erased.unwrap_or_default()));
+    for path in names.iter().filter(|name| is_of_node(name)).map(|name| store.dir.join(name)) {
+        let found = ErasedPeople::read_file(&*store.files, &path);
+        reports
+            .push(FileReport::new(path, found.map(|it| counted_noun(it.count(), "erased person"))));
+    }
     for (_, backup_manifest) in &records {
         for (piece, stored) in backup_manifest.pieces() {
             references.entry(stored).or_default().push((backup_manifest.number, piece));
