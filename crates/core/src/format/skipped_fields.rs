@@ -7,6 +7,7 @@
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
@@ -16,7 +17,7 @@ use serde::de::{
 };
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::format::value_hash::{converted_fields, omitted_fields};
+use crate::format::value_hash::{Converted, converted_fields, omitted_fields};
 use crate::{AlikeVariants, Format};
 
 /// Stands for the struct of a field that is converted when it is written, and not when it is read.
@@ -32,7 +33,14 @@ pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwn
         return Some(alike.within);
     }
     let Probe(found, value) = F::decode_stored::<Probe<T>>(bytes).ok()?;
-    if !found.has_unwatched.get() && converted_fields(&value) > found.converted.get() {
+    let is_one_way = |(wrapper, written): (&'static str, Converted)| {
+        let read = deriving_type(wrapper).and_then(|it| found.converted.borrow().get(it).copied());
+        written.has_single
+            && read.is_some_and(|read| {
+                read == 0 || (read < written.count && !found.has_unwatched.get())
+            })
+    };
+    if converted_fields(&value).into_iter().any(is_one_way) {
         return Some(CONVERTED_ONE_WAY);
     }
     let short = found.short.into_inner();
@@ -44,16 +52,29 @@ pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwn
     short.into_iter().find(|(_, fields)| !is_omitted(fields)).map(|(name, _)| name)
 }
 
+/// The type for which a derive of serde has generated the type `name`, as in `_::<impl Serialize for Row>::…`.
+fn deriving_type(name: &'static str) -> Option<&'static str> {
+    name.split_once(" for ")?.1.split(['<', '>']).next()
+}
+
 /// A struct that is larger than its decoded values, and those of its fields that may be left out on purpose.
 type Short = (&'static str, &'static [&'static str]);
 
 #[derive(Default)]
 struct Found {
     short: RefCell<Vec<Short>>,
-    /// The number of values that a function of `deserialize_with` or `with` has read.
-    converted: Cell<usize>,
+    /// For each watched struct, the number of values that a function of `deserialize_with` or `with` has read.
+    converted: RefCell<BTreeMap<&'static str, usize>>,
     /// True if serde has buffered a value, as for `flatten` and `tag`.
     has_unwatched: Cell<bool>,
+}
+
+impl Found {
+    fn add_converted(&self, generated: &'static str, count: usize) {
+        if let Some(name) = deriving_type(generated) {
+            *self.converted.borrow_mut().entry(name).or_default() += count;
+        }
+    }
 }
 
 struct Probe<T>(Found, T);
@@ -102,6 +123,7 @@ impl<'a, V> WatchedVisitor<'a, V> {
     fn of_struct(visitor: V, found: &'a Found, shape: Shape) -> Self {
         // A visitor that the program wrote may compute the other fields.
         let is_derived = type_name::<V>().contains("__Visitor");
+        found.add_converted(type_name::<V>(), 0);
         Self { visitor, found, shape: is_derived.then_some(shape) }
     }
 }
@@ -243,8 +265,10 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<'_, S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
-        let is_converted = type_name::<S::Value>().contains("::__DeserializeWith");
-        self.1.converted.set(self.1.converted.get() + usize::from(is_converted));
+        let name = type_name::<S::Value>();
+        if name.contains("::__DeserializeWith") {
+            self.1.add_converted(name, 1);
+        }
         self.0.deserialize(Watched(deserializer, self.1))
     }
 }
@@ -268,7 +292,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Values<'_, A> {
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, A::Error> {
-        self.access.next_key_seed(seed)
+        self.access.next_key_seed(Watched(seed, self.found))
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {

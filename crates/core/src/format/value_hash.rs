@@ -5,7 +5,7 @@ mod serializer;
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -50,11 +50,21 @@ pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<BTreeSe
     Some(inspection.omitted.into_inner())
 }
 
-/// The number of fields in `value` that a function of `serialize_with` or `with` writes as a single value.
+/// The fields that a function of `serialize_with` or `with` has written.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Converted {
+    pub(crate) count: usize,
+    /// True if one is a single value. Sorting a collection loses nothing.
+    pub(crate) has_single: bool,
+}
+
+/// The converted fields of `value`, by the Rust name of serde's wrapper for those of one type.
 #[cold]
-pub(crate) fn converted_fields<T: Serialize + ?Sized>(value: &T) -> usize {
+pub(crate) fn converted_fields<T: Serialize + ?Sized>(
+    value: &T,
+) -> BTreeMap<&'static str, Converted> {
     let inspection = Inspection::default();
-    hash(value, Some(&inspection)).map_or(0, |_| inspection.converted.get())
+    hash(value, Some(&inspection)).map(|_| inspection.converted.take()).unwrap_or_default()
 }
 
 /// The details that the serializer collects besides the hash.
@@ -66,16 +76,20 @@ struct Inspection {
     /// The name and hash of each field and map entry, inner ones first. None if they are not needed.
     fields: Option<RefCell<Vec<(String, u64)>>>,
     omitted: RefCell<BTreeSet<&'static str>>,
-    /// True if the last value that has ended is a sequence or a map. Sorting one by `serialize_with` loses nothing.
+    /// True if the last value that has ended is a sequence, a map or `None`.
     is_after_collection: Cell<bool>,
-    converted: Cell<usize>,
+    converted: RefCell<BTreeMap<&'static str, Converted>>,
 }
 
 impl Inspection {
     /// Notes an element of a struct or a tuple, once it is hashed.
     fn add_element<T: ?Sized>(&self) {
-        if !self.is_after_collection.take() && type_name::<T>().contains("::__SerializeWith") {
-            self.converted.set(self.converted.get() + 1);
+        let (name, is_single) = (type_name::<T>(), !self.is_after_collection.take());
+        if name.contains("::__SerializeWith") {
+            let mut all = self.converted.borrow_mut();
+            let converted = all.entry(name).or_default();
+            converted.count += 1;
+            converted.has_single |= is_single;
         }
     }
 
@@ -88,7 +102,7 @@ impl Inspection {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::{BTreeMap, HashMap, HashSet};
+    use std::collections::{HashMap, HashSet};
 
     use super::*;
 

@@ -167,6 +167,9 @@ impl<'a> Serializer for ValueHasher<'a> {
     }
 
     fn serialize_none(self) -> Result<u64, Unserializable> {
+        if let Some(inspection) = self.0 {
+            inspection.is_after_collection.set(true);
+        }
         Ok(mix(0, Kind::Nothing as u64))
     }
 

@@ -88,6 +88,7 @@ fn a_value_that_is_converted_only_when_it_is_written_is_found() {
         struct Rounded { ids: Vec<u32>, #[serde(serialize_with = "rounded")] fees: f64 }
         struct Sorted { #[serde(serialize_with = "sorted")] ids: Vec<u32> }
         struct Text { #[serde(with = "catga::text")] cents: u128 }
+        struct Absent { #[serde(serialize_with = "serde::Serialize::serialize")] ids: Option<Vec<u32>> }
         struct Flat { #[serde(flatten)] text: Text }
     }
     fn is_lacking<T: Checkpointed + Default>() -> bool {
@@ -95,5 +96,6 @@ fn a_value_that_is_converted_only_when_it_is_written_is_found() {
         T::unsaved_struct_as::<MessagePack>(&bytes).is_some()
     }
     assert!(is_lacking::<Rounded>() && is_lacking::<(Text, Rounded)>());
+    assert!(is_lacking::<(Flat, Rounded)>() && !is_lacking::<(Flat, Text, Absent)>());
     assert_eq!([is_lacking::<Sorted>(), is_lacking::<Text>(), is_lacking::<Flat>()], [false; 3]);
 }
