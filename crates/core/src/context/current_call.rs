@@ -20,9 +20,13 @@ thread_local! {
 /// Returns the time until a deadline. This crate has no clock.
 type Remaining = Box<dyn Fn() -> Duration + Send + Sync>;
 
+/// Gets each key that a nested call shares with all callers.
+type OnSharedKey = Box<dyn Fn(&str) + Send + Sync>;
+
 struct Inherited {
     context: Context,
     remaining: Option<Remaining>,
+    on_shared_key: Option<OnSharedKey>,
 }
 
 /// Makes the context of a call the [current](Context::current) one while its handler runs.
@@ -39,12 +43,18 @@ impl CurrentCall {
         if context == Context::default() && context.job.is_none() && !Self::is_set() {
             return Self::NONE;
         }
-        Self(Some(Arc::new(Inherited { context, remaining: None })))
+        Self(Some(Arc::new(Inherited { context, remaining: None, on_shared_key: None })))
     }
 
     /// An empty call, unless one is current.
     pub(crate) fn any() -> Self {
-        let empty = || Arc::new(Inherited { context: Context::default(), remaining: None });
+        let empty = || {
+            Arc::new(Inherited {
+                context: Context::default(),
+                remaining: None,
+                on_shared_key: None,
+            })
+        };
         Self((!Self::is_set()).then(empty))
     }
 
@@ -54,7 +64,18 @@ impl CurrentCall {
         remaining: impl Fn() -> Duration + Send + Sync + 'static,
     ) -> Self {
         let remaining: Option<Remaining> = Some(Box::new(remaining));
-        Self(Some(Arc::new(Inherited { context: inheritable(context), remaining })))
+        Self(Some(Arc::new(Inherited {
+            context: inheritable(context),
+            remaining,
+            on_shared_key: None,
+        })))
+    }
+
+    /// The call with `context`, which passes the key of each nested call to `watch` if all callers share that key.
+    #[doc(hidden)]
+    pub fn watching_keys(context: &Context, watch: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        let (context, on_shared_key) = (inheritable(context), Some(Box::new(watch) as OnSharedKey));
+        Self(Some(Arc::new(Inherited { context, remaining: None, on_shared_key })))
     }
 
     /// True while this thread polls the handler of a call that has a context.
@@ -183,6 +204,12 @@ impl Context {
         self.deadline = self.deadline.or(current.deadline);
         if self.job.is_none() {
             self.job = current.job;
+        }
+        if let (Some(key), None) = (&self.key, self.owner_of_key())
+            && let Some(current) = CURRENT.with_borrow(Clone::clone)
+            && let Some(watch) = &current.on_shared_key
+        {
+            watch(key);
         }
     }
 }

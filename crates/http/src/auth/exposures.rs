@@ -18,6 +18,7 @@ pub(crate) enum Exposure {
     Events(Arc<str>),
     Key(&'static str),
     CrossSite(&'static str),
+    ClientKey(Arc<str>),
     LostCookie,
 }
 
@@ -46,6 +47,13 @@ impl Exposure {
                      application/json`"
                 );
                 Finding::new("command-cross-site", message).with("command", command)
+            }
+            Self::ClientKey(path) => {
+                let message = format!(
+                    "the handler of {path} has used the `Idempotency-Key` of its request as a key of the program, so \
+                     another caller with that key gets the same answer; add `.context(caller.into())` to the call"
+                );
+                Finding::new("key-shared", message).with("path", path)
             }
             Self::LostCookie => Finding::new(
                 "cookie-lost",

@@ -6,7 +6,8 @@ use std::task::{Context, Poll};
 
 use axum::Router;
 use axum::body::{Body, Bytes, HttpBody};
-use axum::extract::{Request, State};
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::request::Parts;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use catga_core::CurrentCall;
@@ -14,6 +15,7 @@ use hyper::body::Frame;
 
 use super::caller::AuthenticatedCaller;
 use super::{AccessError, AdmittedClient, Guard};
+use crate::auth::exposures::Exposure;
 use crate::request::call_headers::CallHeaders;
 use crate::response::reply::keep_private;
 use crate::server::observer::{new_trace, trace_in};
@@ -58,7 +60,10 @@ async fn admit(State(guard): State<Arc<Guard>>, request: Request, next: Next) ->
     if let Some((tracer, trace)) = guard.access.tracer.as_ref().zip(headers.context().trace) {
         headers.set_trace(tracer.admit(trace));
     }
-    let call = CurrentCall::of(headers.context());
+    let call = match watch_client_key(&parts, &guard) {
+        Some(watch) => CurrentCall::watching_keys(headers.context(), watch),
+        None => CurrentCall::of(headers.context()),
+    };
     parts.extensions.insert(AuthenticatedCaller { principal, guard });
     let mut response = call.scope(next.run(Request::from_parts(parts, body))).await;
     keep_private(&mut response);
@@ -67,6 +72,20 @@ async fn admit(State(guard): State<Arc<Guard>>, request: Request, next: Next) ->
     }
     let call = CurrentCall::of(headers.context());
     response.map(|body| Body::new(BodyInCall { body, call }))
+}
+
+/// Reports a handler that uses the `Idempotency-Key` of its request as a key of the program. Making the key the
+/// caller's own would run the retry of an earlier build's request again.
+fn watch_client_key(parts: &Parts, guard: &Guard) -> Option<impl Fn(&str) + use<>> {
+    let (header, access) = (parts.headers.get("idempotency-key")?.clone(), guard.access.clone());
+    let path = parts.extensions.get::<MatchedPath>().cloned();
+    Some(move |key: &str| {
+        if header.to_str().is_ok_and(|it| it.trim_matches('"') == key.trim_matches('"')) {
+            access.report(Exposure::ClientKey(
+                path.as_ref().map_or("/*", MatchedPath::as_str).into(),
+            ));
+        }
+    })
 }
 
 /// A streamed body that is polled within the call, so that messages sent from it inherit the caller.

@@ -1,8 +1,9 @@
 //! A caller gets only its own data, also if another tenant has a caller with the same id.
 
+use axum::extract::{Path, State};
 use catga::prelude::*;
 use catga::{Context, SagaState};
-use catga_http::{Routes, get, post};
+use catga_http::{Caller, Routes, get, post};
 use serde_json::json;
 
 use crate::store::{Draw, GetAccount, Served, Track, by_header, routes};
@@ -116,4 +117,24 @@ async fn the_key_of_an_anonymous_saga_does_not_follow_from_the_id_of_its_call() 
     let began = events.iter().find(|event| event.meta.stream.category() == "catga.saga");
     let derived = served.node.sagas().key_of_call(began.expect("it has begun").meta.message_id);
     assert_ne!(begun.json()["key"], derived);
+}
+
+#[tokio::test]
+async fn a_key_of_the_client_that_a_handler_shares_with_all_callers_is_reported() {
+    let draw = async |State(node): State<Node>, Path(how): Path<String>, caller: Caller| {
+        let call = match &*how {
+            "own" => node.send(Draw {}).context(caller.into()).key("k"),
+            "program" => node.send(Draw {}).key("daily"),
+            _ => node.send(Draw {}).key("k"),
+        };
+        axum::Json(call.await.expect("it is drawn"))
+    };
+    let merged = axum::Router::new().route("/draw/{how}", axum::routing::post(draw));
+    let served = Served::start(routes().callers(by_header).merge(merged)).await;
+    for (how, expected) in [("own", &[][..]), ("program", &[]), ("shared", &["key-shared"])] {
+        let headers = [("x-user", "7"), ("idempotency-key", "k")];
+        assert_eq!(served.send(&format!("POST /draw/{how}"), &headers, "").await.status, 200);
+        let codes: Vec<_> = served.node.health().findings.iter().map(|it| it.code).collect();
+        assert_eq!(codes, expected, "{how}");
+    }
 }
