@@ -101,7 +101,7 @@ fn item(status: &SubscriberStatus) -> Value {
         "behind": status.is_owner.then_some(status.behind),
         "deadLetters": known(status.dead_letters),
         "waiting": known(status.parked),
-        "deferred": status.deferred,
+        "deferred": known(status.deferred),
         "error": error.or(status.deferred_error.as_ref().filter(|_| status.is_owner)),
     })
 }

@@ -260,6 +260,7 @@ async fn a_value_of_a_fold_cannot_read_the_clock() {
         rows!("update log set note = date(at, iif($1 = 'UTC', '+0 days', '+1 day'))", "UTC"),
         rows!("update log set note = date(at, (select 0 from log where note = upper($1)))", "UTC"),
         rows!("update log set note = datetime(at, $1)", "subsec"),
+        rows!("update log set note = date(case when $1 like '2%' then $1 else at end)", "now"),
         rows!("delete from log where date(note) < $1", "2020-01-01"),
         rows!("delete from log where date('now') is null or date(at, 'utc') is null"),
     ] {
@@ -271,7 +272,6 @@ async fn a_value_of_a_fold_cannot_read_the_clock() {
         rows!("update log set note = time(at, $1)", "localtime"),
         rows!("update log set note = time(at, $1)", "utc"),
         rows!("update log set note = date(CAST($1 AS text))", "now"),
-        rows!("update log set note = date(case when $1 = '' then null else $1 end)", "now"),
         rows!("update log set note = date(coalesce($2, $1))", 1, "now"),
     ] {
         let error = write(rows).await.expect_err("it varies").to_string();

@@ -95,7 +95,9 @@ fn uses_clock(name: &str, rest: &[&str]) -> bool {
     let (mut depth, mut arguments) = (0, 0);
     // The depth of the clauses that choose the rows of a subquery. Their texts are not its value.
     let mut clauses = None;
-    for token in rest {
+    for (at, token) in rest.iter().enumerate() {
+        // A text that is only compared is no value of the function.
+        let is_compared = rest[..at].last().is_some_and(|it| ["when", "="].contains(it));
         let is_time_value = arguments.max(1) == *least || name == "timediff";
         match *token {
             ")" if depth == 0 => break,
@@ -107,7 +109,9 @@ fn uses_clock(name: &str, rest: &[&str]) -> bool {
             // As a modifier, it only shows fractions of a second.
             "'subsec'" | "'subsecond'" if is_time_value => return true,
             // Only SQLite has modifiers. This one takes the time for a local one.
-            "'utc'" if arguments > *least && *least > 0 && name != "age" => return true,
+            "'utc'" if !is_compared && arguments > *least && *least > 0 && name != "age" => {
+                return true;
+            }
             _ if TIME_TEXTS.contains(token) => return true,
             _ => {}
         }
@@ -175,6 +179,7 @@ mod tests {
             "insert into log values (date($1), strftime('%Y', $1), age($1, $2))",
             "insert into log select *, 'today' from total",
             "insert into log values (datetime($1, 'unixepoch', 'subsec'))",
+            "insert into log values (date($1, case $2 when 'UTC' then '+0 hours' end))",
             "insert into log values (date($1 at time zone 'utc'), age($1, $2 at time zone 'utc'))",
             "insert into log values (date((select at from days where name = lower('today'))))",
         ] {

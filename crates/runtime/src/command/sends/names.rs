@@ -81,7 +81,9 @@ pub(crate) async fn check_replaced(
         }
     }
     for name in named.keys().filter(|_| !ran_ahead) {
-        check_spelling(node, name).await;
+        if let Some(other) = other_spelling(name).filter(|it| !named.contains_key(it)) {
+            check_spelling(node, name, &other).await;
+        }
     }
     named.retain(|_, command| command.is_some() || context.tenant.is_some());
     let mut causes = Replaced::new();
@@ -122,10 +124,10 @@ fn other_spelling(name: &str) -> Option<String> {
     (other != name).then_some(other)
 }
 
-/// Reports a send that is neither removed nor replaced, since it has only the other spelling of `name`.
-async fn check_spelling(node: &NodeContext, name: &str) {
-    let (journal, Some(other)) = (&*node.journal, other_spelling(name)) else { return };
-    if let Ok(Some((_, waiting))) = read::<Waiting>(journal, &key(&other)).await
+/// Reports a send that is neither removed nor replaced, since it has only the `other` spelling of `name`.
+async fn check_spelling(node: &NodeContext, name: &str, other: &str) {
+    let journal = &*node.journal;
+    if let Ok(Some((_, waiting))) = read::<Waiting>(journal, &key(other)).await
         && matches!(journal.record(&key(name)).await, Ok(None))
     {
         let (command, text) = (waiting.command.name, name.replace("%2F", "/"));

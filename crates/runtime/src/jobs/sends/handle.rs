@@ -68,7 +68,14 @@ impl Sends<'_> {
     /// # Errors
     /// `not-found` if it has run or never existed.
     pub async fn get(self, name: &str) -> Result<SendStatus, Fault> {
-        let send = self.read(name).await?;
+        let escaped = name.replace('%', "%25").replace('/', "%2F");
+        let (name, send) = match self.read(name).await {
+            // The program may have named it by one text, which is stored escaped. Changes need the stored name.
+            Err(fault) if fault.code() == FaultCode::NotFound && escaped != name => {
+                (&*escaped, self.read(&escaped).await.map_err(|_| fault)?)
+            }
+            send => (name, send?),
+        };
         let (payload, due) = (Some(payload_json(&send.record.command.payload)), send.due());
         let downtimes = Downtimes::read(&*self.0.commands.node.journal).await?;
         Ok(SendStatus { payload, ..self.status(name, send.record, due, &downtimes) })
@@ -125,12 +132,7 @@ impl Sends<'_> {
 
     async fn read(self, name: &str) -> Result<StoredSend, Fault> {
         let journal = self.0.commands.node.current_journal().await?;
-        let mut found = StoredSend::read(journal, name).await?;
-        if found.is_none() && name.contains(['/', '%']) {
-            // The program may have named it by one text, which is stored escaped.
-            found =
-                StoredSend::read(journal, &name.replace('%', "%25").replace('/', "%2F")).await?;
-        }
+        let found = StoredSend::read(journal, name).await?;
         found.ok_or_else(|| {
             Fault::new(FaultCode::NotFound, format!("there is no send {name}; it may have run"))
                 .of_call()

@@ -37,7 +37,7 @@ impl Provenance {
         let is_known = self.lacks.get().or(self.waived.get()).is_some();
         if !is_known && self.has_forgotten(journal, range, wants).await? {
             self.set_lacks(format!(
-                "{FORGOTTEN}; copy its files from a node that has it complete, or write `needs_forgotten = false` if \
+                "{FORGOTTEN}; copy its files from a member that has it complete, unless the journal was restored since, or write `needs_forgotten = false` if \
                  `events check --without-ended` finds no difference"
             ));
         }
