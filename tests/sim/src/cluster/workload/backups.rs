@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use catga::prelude::*;
 use catga::tools::{Which, restore_on, restore_to_on};
@@ -18,6 +19,9 @@ use crate::{Invariant, Log, Violation};
 
 /// The directory of the backups on the disk of each machine.
 const BACKUPS: &str = "/backups";
+
+/// The time that a node gets to list its erasures there.
+const LISTING_WAIT: Duration = Duration::from_secs(3);
 
 pub(super) struct MadeBackup {
     machine: usize,
@@ -49,12 +53,19 @@ pub(super) async fn restore_one(
     let kept = made.iter().filter(|made| made.disk == machines[made.machine].replacements());
     let chosen = rng.choice(kept.collect::<Vec<_>>());
     let machine = &machines[chosen.map_or(0, |made| made.machine)];
-    // The last backup in a directory tells the earlier ones who has been erased since.
     let failed = |what| Invariant::Durability.broken(format!("{} {what}", machine.name()));
     let node = machine.endpoint(&simulation.host).ok_or_else(|| failed("is down".to_owned()))?;
-    let last = make(run, &node).await.ok_or_else(|| failed("makes no backup".to_owned()))?;
+    // A last backup tells the earlier ones who has been erased since, or else the list of the node does.
+    let last = match chosen {
+        Some(_) if rng.bool() => {
+            node.call(async |node: Node| node.list_erasures_in(BACKUPS)).await;
+            simulation.host.sleep(LISTING_WAIT).await;
+            None
+        }
+        _ => Some(make(run, &node).await.ok_or_else(|| failed("makes no backup".to_owned()))?),
+    };
     drop(node);
-    let backup = &chosen.unwrap_or(&last).backup;
+    let backup = &chosen.or(last.as_ref()).expect("a backup was made").backup;
     run.power_off().await;
     let (host, name): (Arc<dyn Host>, _) = (machine.host.clone(), machine.name());
     let which = Which::Number(backup.number);
