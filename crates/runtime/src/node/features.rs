@@ -201,10 +201,10 @@ impl Node {
 
     /// Lists each erasure of a person in `dir`, which has backups of this journal, so that a restore repeats it.
     ///
-    /// A [`backup`](Self::backup) and a server with a backup directory call this. Call it after each start if the
-    /// program makes its backups itself.
+    /// A server with a backup directory calls this. Call it after each start if the program makes its backups itself.
+    /// An erasure that cannot be listed is the finding `work-failing`.
     pub fn list_erasures_in(&self, dir: impl AsRef<Path>) {
-        self.0.backups.erasures.list_in(&self.0.commands, dir.as_ref());
+        self.0.backups.erasures.list_in(&self.0.commands, dir.as_ref(), true);
     }
 
     /// Logs and counts a backup into `dir` that was not started.

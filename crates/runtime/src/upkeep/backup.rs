@@ -57,7 +57,7 @@ impl BackupMaker {
             if let Some(maker) = maker.upgrade() {
                 maker.count(made.is_ok());
                 if made.is_ok() {
-                    maker.erasures.list_in(&maker.commands, &dir);
+                    maker.erasures.list_in(&maker.commands, &dir, false);
                 }
             }
             let _ = result.send(made);

@@ -195,6 +195,29 @@ async fn an_erasure_after_the_last_backup_is_repeated() -> Result<(), Box<dyn Er
     Ok(())
 }
 
+#[tokio::test]
+async fn an_erasure_is_listed_once_the_backups_are_back() -> Result<(), Box<dyn Error>> {
+    let temp = tempfile::tempdir()?;
+    let [backups, away, other] = ["backups", "away", "other"].map(|it| temp.path().join(it));
+    let node = start(&temp.path().join("data"), OLD).await?;
+    rename(&node, 1, "Ann").await.expect("renamed");
+    node.list_erasures_in(&backups);
+    node.backup(&*backups).await?;
+    node.backup(&*other).await?;
+    fs::rename(&backups, &away)?;
+    node.people().erase(&1_u64, "a letter").await?;
+    let is_reported = || node.health().degraded.concat().contains("has lost its backups");
+    catga_tests::wait_until("it is a finding", is_reported).await;
+    fs::rename(&away, &backups)?;
+    node.shutdown().await;
+    for dir in [backups, other] {
+        let restored =
+            restore(&dir, Which::Latest, dir.with_extension("restored"), "node1").await?;
+        assert_eq!(restored.erased_people, ["1"]);
+    }
+    Ok(())
+}
+
 /// `an_erased_person_stays_erased_after_a_restore` has written the directory, with `GOLDEN_BACKUPS` set to it.
 #[tokio::test]
 async fn backups_of_an_earlier_release_keep_their_erasures() -> Result<(), Box<dyn Error>> {
@@ -405,4 +428,37 @@ fn no_node_serves_before_the_restored_one_has_repeated_the_erasures() {
         };
         tokio::join!(interrupted, other(1), other(2));
     });
+}
+
+struct MailingList(std::sync::mpsc::Sender<()>);
+
+#[service]
+impl MailingList {
+    #[subscriber(name = "list", each = "cluster", from = "now")]
+    async fn list(&self, _event: &catga::PersonErased) -> Result<(), Fault> {
+        self.0.send(()).map_err(|_| Fault::internal("the test has ended"))
+    }
+
+    #[subscriber(name = "files", each = "node", from = "now")]
+    async fn files(&self, event: &catga::PersonErased) -> Result<(), Fault> {
+        self.list(event).await
+    }
+}
+
+#[tokio::test]
+async fn new_subscribers_get_the_erasures_that_a_restore_repeats() -> Result<(), Box<dyn Error>> {
+    let temp = tempfile::tempdir()?;
+    let (backups, restored) = (temp.path().join("backups"), temp.path().join("restored"));
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/backups"), &backups);
+    restore(&backups, Which::Number(1), &restored, "node1").await?;
+    let ((erased, deliveries), mut count) = (std::sync::mpsc::channel(), 0);
+    let builder = Catga::builder().personal_data(RootKeys::parse(OLD)?);
+    let node = builder.service(|_| MailingList(erased)).data_dir(&*restored).start().await?;
+    let have_both = || {
+        count += deliveries.try_iter().count();
+        count == 2
+    };
+    catga_tests::wait_until("both have the erasure", have_both).await;
+    node.shutdown().await;
+    Ok(())
 }

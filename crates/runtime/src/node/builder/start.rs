@@ -238,13 +238,14 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             }
         };
         let subscriptions = &assembly.subscriptions;
+        let mut before_erasures = None;
         let prepared = async {
             Box::pin(activate_version(&commands)).await?;
             check_root_keys(&commands).await?;
             let upgrade = EngineUpgrade(commands.clone());
             Box::pin(upgrade.close_restored_sessions(data_dir.as_deref())).await?;
             if let Some(dir) = &data_dir {
-                erase_again(&commands, &*host.files(), dir).await?;
+                before_erasures = erase_again(&commands, &*host.files(), dir).await?;
             }
             // Last, since it removes the restore point, and other nodes can join then.
             Box::pin(subscriptions.resume_lineage(&commands, data_dir.as_deref())).await
@@ -280,7 +281,8 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
                 let _ = commands.streams.snapshots.set(snapshots);
             }
         }
-        let now = journal.applied().get();
+        // New subscribers get the repeated erasures, since they may delete copies outside of the journal.
+        let now = before_erasures.unwrap_or_else(|| journal.applied().get());
         if let Some(cursors) = cursors
             && let Err(error) =
                 assembly.subscriptions.resume_cursors(&host, &cursors, (&journal, now)).await

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use catga_core::{Fault, FaultCode, person_record};
+use catga_core::{Fault, FaultCode, Offset, person_record};
 use catga_host::Files;
 use catga_journal::segment::SegmentError;
 use catga_journal::{BackupError, Backups, ErasedPeople, Journal, RecordPage};
@@ -33,17 +33,18 @@ async fn may_have_people(journal: &dyn Journal) -> bool {
         && journal.records(prefix.as_str(), prefix.as_str(), 1).await != Ok(RecordPage::default())
 }
 
-/// Erases the people whom the restore of a backup has brought back into the data directory `dir`.
+/// Erases the people whom the restore of a backup has brought back into the data directory `dir`. Returns the offset
+/// before these erasures, if there were any.
 pub(crate) async fn erase_again(
     commands: &Commands,
     files: &dyn Files,
     dir: &Path,
-) -> Result<(), Fault> {
+) -> Result<Option<Offset>, Fault> {
     let list = ErasedPeople::read(files, dir).map_err(unusable)?;
     if list.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
-    let mut count = 0;
+    let (before, mut count) = (commands.node.journal.applied().get(), 0);
     for id in list.ids() {
         if !matches!(commands.people.recorded_person(id).await?, RecordedPerson::Erased) {
             let (event, records) = person_erased(id, "erased again after a restore");
@@ -52,7 +53,8 @@ pub(crate) async fn erase_again(
         }
     }
     tracing::info!(count, "repeated the erasures of people after a restore");
-    ErasedPeople::remove(files, dir).map_err(unusable)
+    ErasedPeople::remove(files, dir).map_err(unusable)?;
+    Ok((count > 0).then_some(before))
 }
 
 fn unusable(error: SegmentError) -> Fault {

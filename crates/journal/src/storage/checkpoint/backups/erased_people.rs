@@ -60,8 +60,8 @@ impl ErasedPeople {
     }
 
     /// Lists the erasures since the last backup in `dir`, in a file of `node`. `last` is an offset after which the
-    /// journal has none. Does nothing unless that backup is of this journal, so that a restored copy erases nobody in
-    /// the backups of the original.
+    /// journal has none. Returns the incarnation of that backup; none if `dir` has no list. Writes nothing unless that is
+    /// this journal's, so that a restored copy erases nobody in the backups of the original.
     ///
     /// # Errors
     /// When a list or the history cannot be read, or the file cannot be written.
@@ -70,16 +70,20 @@ impl ErasedPeople {
         files: &dyn Files,
         (dir, node): (&Path, &str),
         (journal, last): (&dyn Journal, Offset),
-    ) -> Result<(), BackupError> {
+    ) -> Result<Option<u64>, BackupError> {
         let path = dir.join(format!("{OF_NODE}{:016x}", payload_hash(node.as_bytes())));
-        let backed_up = Self::read(files, dir)?.upto(journal.incarnation());
-        let mut own = Self::rebuilt_if_corrupt(Self::read_file(files, &path))?;
-        let upto = own.upto(journal.incarnation()).max(backed_up);
-        if backed_up > Offset::ZERO && upto < last {
-            own.position = (journal.incarnation(), upto);
+        let list = Self::read(files, dir)?;
+        let (incarnation, backed_up) = list.position;
+        if list.is_empty() || incarnation != journal.incarnation() {
+            return Ok((!list.is_empty()).then_some(incarnation));
+        }
+        let own = Self::read_file(files, &path);
+        let (is_corrupt, mut own) = (own.is_err(), Self::rebuilt_if_corrupt(own)?);
+        own.position = (incarnation, own.upto(incarnation).max(backed_up));
+        if is_corrupt || own.position.1 < last {
             own.with_later(journal).await?.write_file(files, &path).await?;
         }
-        Ok(())
+        Ok(Some(incarnation))
     }
 
     async fn with_later(self, journal: &dyn Journal) -> Result<Self, BackupError> {
