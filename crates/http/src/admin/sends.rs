@@ -4,7 +4,6 @@ use axum::extract::Path;
 use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post};
-use catga_core::{FaultCode, StreamName};
 use catga_runtime::Node;
 use utoipa::openapi::schema::Type;
 
@@ -95,14 +94,5 @@ async fn discard(Path(name): Path<String>, request: AdminRequest) -> Response {
 
 /// The name under which a send is listed: `name`, unless only the send whose name has that text exists.
 async fn listed_name(node: &Node, name: String) -> String {
-    // The name of a send is escaped like the key of a stream.
-    let escaped = StreamName::new("", &name).as_str()[1..].to_owned();
-    let is_missing = async |name: &str| {
-        node.sends().get(name).await.is_err_and(|fault| fault.code() == FaultCode::NotFound)
-    };
-    if escaped != name && is_missing(&name).await && !is_missing(&escaped).await {
-        escaped
-    } else {
-        name
-    }
+    node.sends().get(&name).await.map_or(name, |send| send.name)
 }

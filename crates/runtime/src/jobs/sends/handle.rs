@@ -72,7 +72,7 @@ impl Sends<'_> {
         let (name, send) = match self.read(name).await {
             // The program may have named it by one text, which is stored escaped. Changes need the stored name.
             Err(fault) if fault.code() == FaultCode::NotFound && escaped != name => {
-                (&*escaped, self.read(&escaped).await.map_err(|_| fault)?)
+                (&*escaped, self.read(&escaped).await?)
             }
             send => (name, send?),
         };
