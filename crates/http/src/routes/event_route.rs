@@ -50,6 +50,7 @@ pub(crate) struct EventRoute {
 /// A request that is admitted.
 struct AdmittedRequest {
     route: Arc<EventRoute>,
+    stream: StreamName,
     request: Parts,
     admitted: AdmittedClient,
     context: Context,
@@ -141,8 +142,8 @@ impl EventRoute {
         }
         let is_stream = request.method == Method::GET && sse::is_accepted(&request.headers);
         let request = if is_stream { streams::detached(request) } else { request };
-        let reader = AdmittedRequest { route: Arc::clone(self), request, admitted, context, trace };
-        let events = self.node().events().stream_named(stream);
+        let (route, events) = (Arc::clone(self), self.node().events().stream_named(stream.clone()));
+        let reader = AdmittedRequest { route, stream, request, admitted, context, trace };
         let events = match after.filter(|_| !(is_reset && is_stream)) {
             Some(after) => events.after(after),
             None => events,
@@ -165,7 +166,7 @@ impl AdmittedRequest {
     /// Authorizes the reader by views that include the events `upto`, since these may create the stream or change its
     /// owner.
     async fn check(&self, upto: Option<Position>) -> Result<(), Problem> {
-        let Self { route, request, admitted, context, trace } = self;
+        let Self { route, request, admitted, context, trace, .. } = self;
         let Some(check) = &route.check else { return Ok(()) };
         let mut context = context.clone();
         if let Some(upto) = upto {
@@ -183,7 +184,22 @@ impl AdmittedRequest {
             let why = "the query that admits readers has read a view that lacks events; try again";
             return Err(self.problem(&Fault::new(FaultCode::PositionNotReached, why)));
         }
-        checked
+        self.check_stream(&checked?).await
+    }
+
+    /// Fails if the query has decided about another stream that exists, whose key it has decoded from the same path.
+    async fn check_stream(&self, decoded: &[String]) -> Result<(), Problem> {
+        let (route, decoded) = (&self.route, Vec::from_iter(decoded.iter().map(String::as_str)));
+        let other =
+            route.key.key(&decoded).map(|key| StreamName::new(route.writers.category, &key));
+        let Some(other) = other.ok().filter(|other| *other != self.stream) else { return Ok(()) };
+        let page = route.node().events().stream_named(other).page(1).await;
+        if page.map_err(|fault| self.problem(&fault))?.events.is_empty() {
+            return Ok(());
+        }
+        let why = "the query that admits readers takes this path for the key of another stream; the service must \
+                   give its fields the types of the key";
+        Err(self.problem(&Fault::denied(why)))
     }
 
     fn problem(&self, fault: &Fault) -> Problem {

@@ -244,3 +244,32 @@ async fn personal_data_that_a_spawned_task_reads_is_a_finding() {
     assert!(text(call(&router, "POST", "/spawn", ENCRYPTED).await).await.contains("true"));
     assert!(is_found());
 }
+
+/// Its number stands for the title of a note.
+#[derive(Query, Serialize, Deserialize, utoipa::ToSchema)]
+#[query(name = "note.numbered", reply = bool)]
+struct IsSeven {
+    title: u32,
+}
+
+struct Numbers;
+
+#[service]
+impl Numbers {
+    async fn is_seven(&self, query: IsSeven) -> Answer<bool> {
+        Ok(query.title == 7)
+    }
+}
+
+#[tokio::test]
+async fn a_query_admits_no_reader_to_a_stream_whose_key_it_takes_for_another() {
+    let node = builder().service(|_| Numbers).start().await.expect("it starts");
+    let routes =
+        Routes::new("").events_where::<Note, _>("/n/{title}", get::<IsSeven>(), |may| *may);
+    let router = routes.into_router(node.clone()).expect("routes");
+    let status = async |path| call(&router, "GET", path, "").await.status();
+    node.send(Write::new("007", "ann")).await.expect("written");
+    assert_eq!(status("/n/007").await, 200, "a program may pad all its keys");
+    node.send(Write::new("7", "bob")).await.expect("written");
+    assert_eq!([status("/n/7").await, status("/n/007").await], [200, 403]);
+}

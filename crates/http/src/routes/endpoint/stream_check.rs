@@ -1,10 +1,12 @@
 //! A query that decides who may read the events of a stream.
 
+use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::Uri;
 use axum::http::request::Parts;
 use catga_core::{Context, DomainError, Failure, FaultCode, Query};
 use catga_host::BoxFuture;
 use catga_runtime::CallOptions;
+use serde_json::Value;
 
 use super::{CallError, Endpoint};
 use crate::Problem;
@@ -16,14 +18,15 @@ const STRANGERS: [&str; 2] = ["ffffffff-ffff-4fff-bfff-ffffffffffff", "214748364
 
 /// A type-erased query that authorizes the readers of a stream.
 pub(crate) trait StreamCheck: Send + Sync {
-    /// Succeeds if the query has a reply that admits this caller.
+    /// Succeeds if the query has a reply that admits this caller. Returns the parameters of the path as the query
+    /// has decoded them: a number makes `7` of `007`.
     fn check<'a>(
         &'a self,
         request: &'a Parts,
         admitted: &'a AdmittedClient,
         context: Context,
         trace: u128,
-    ) -> BoxFuture<'a, Result<(), Problem>>;
+    ) -> BoxFuture<'a, Result<Vec<String>, Problem>>;
 }
 
 /// A query, and the rule that tells from its reply whether the reader is admitted.
@@ -92,7 +95,7 @@ impl<M: Query> StreamCheck for ReplyCheck<M> {
         admitted: &'a AdmittedClient,
         context: Context,
         trace: u128,
-    ) -> BoxFuture<'a, Result<(), Problem>> {
+    ) -> BoxFuture<'a, Result<Vec<String>, Problem>> {
         // The query string is left out: with it a client could have the query check another stream.
         let mut request = request.clone();
         request.uri = Uri::default();
@@ -101,6 +104,7 @@ impl<M: Query> StreamCheck for ReplyCheck<M> {
             let checked = async {
                 let query =
                     endpoint.message::<AskQuery>(&mut request, &[], admitted, Vec::new()).await?;
+                let parameters = decoded_parameters(&query, &mut request).await;
                 let reply = endpoint.observer.node.ask(query).context(context.clone()).await?;
                 if !(self.admits)(&reply) {
                     let why = format!("`{}` has nothing for this caller at this path", M::NAME);
@@ -113,9 +117,20 @@ impl<M: Query> StreamCheck for ReplyCheck<M> {
                     );
                     return Err(AccessError::Denied(why).into());
                 }
-                Ok::<_, CallError<M::Error>>(())
+                Ok::<_, CallError<M::Error>>(parameters)
             };
             checked.await.map_err(|error| endpoint.problem(error, false, trace))
         })
     }
+}
+
+async fn decoded_parameters<M: Query>(query: &M, request: &mut Parts) -> Vec<String> {
+    let fields = serde_json::to_value(query).unwrap_or_default();
+    let decoded = |(name, text): (&str, &str)| match fields.get(name) {
+        Some(Value::String(text)) => text.clone(),
+        Some(Value::Number(number)) => number.to_string(),
+        _ => text.to_owned(),
+    };
+    let path = RawPathParams::from_request_parts(request, &()).await;
+    path.map(|path| path.iter().map(decoded).collect()).unwrap_or_default()
 }
