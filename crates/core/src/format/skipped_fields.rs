@@ -17,7 +17,7 @@ use serde::de::{
 };
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::format::value_hash::{Converted, converted_fields, omitted_fields};
+use crate::format::value_hash::{converted_fields, omitted_fields};
 use crate::{AlikeVariants, Format};
 
 /// Stands for the struct of a field that is converted when it is written, and not when it is read.
@@ -33,12 +33,9 @@ pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwn
         return Some(alike.within);
     }
     let Probe(found, value) = F::decode_stored::<Probe<T>>(bytes).ok()?;
-    let is_one_way = |(wrapper, written): (&'static str, Converted)| {
+    let is_one_way = |(wrapper, written): (&'static str, usize)| {
         let read = deriving_type(wrapper).and_then(|it| found.converted.borrow().get(it).copied());
-        written.has_single
-            && read.is_some_and(|read| {
-                read == 0 || (read < written.count && !found.has_unwatched.get())
-            })
+        read.is_some_and(|read| read == 0 || (read < written && !found.has_unwatched.get()))
     };
     if converted_fields(&value).into_iter().any(is_one_way) {
         return Some(CONVERTED_ONE_WAY);
@@ -333,6 +330,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watched<'_, A> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, A::Error> {
+        self.1.add_converted(type_name::<V>(), 0);
         self.0.struct_variant(fields, WatchedVisitor::new(visitor, self.1))
     }
 }

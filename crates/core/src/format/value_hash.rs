@@ -50,19 +50,10 @@ pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<BTreeSe
     Some(inspection.omitted.into_inner())
 }
 
-/// The fields that a function of `serialize_with` or `with` has written.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Converted {
-    pub(crate) count: usize,
-    /// True if one is a single value. Sorting a collection loses nothing.
-    pub(crate) has_single: bool,
-}
-
-/// The converted fields of `value`, by the Rust name of serde's wrapper for those of one type.
+/// The number of single values that a function of `serialize_with` or `with` has written, by the Rust name of serde's
+/// wrapper for those of one type. Collections do not count, since sorting one loses nothing.
 #[cold]
-pub(crate) fn converted_fields<T: Serialize + ?Sized>(
-    value: &T,
-) -> BTreeMap<&'static str, Converted> {
+pub(crate) fn converted_fields<T: Serialize + ?Sized>(value: &T) -> BTreeMap<&'static str, usize> {
     let inspection = Inspection::default();
     hash(value, Some(&inspection)).map(|_| inspection.converted.take()).unwrap_or_default()
 }
@@ -78,18 +69,15 @@ struct Inspection {
     omitted: RefCell<BTreeSet<&'static str>>,
     /// True if the last value that has ended is a sequence, a map or `None`.
     is_after_collection: Cell<bool>,
-    converted: RefCell<BTreeMap<&'static str, Converted>>,
+    converted: RefCell<BTreeMap<&'static str, usize>>,
 }
 
 impl Inspection {
     /// Notes an element of a struct or a tuple, once it is hashed.
     fn add_element<T: ?Sized>(&self) {
-        let (name, is_single) = (type_name::<T>(), !self.is_after_collection.take());
-        if name.contains("::__SerializeWith") {
-            let mut all = self.converted.borrow_mut();
-            let converted = all.entry(name).or_default();
-            converted.count += 1;
-            converted.has_single |= is_single;
+        let name = type_name::<T>();
+        if !self.is_after_collection.take() && name.contains("::__SerializeWith") {
+            *self.converted.borrow_mut().entry(name).or_default() += 1;
         }
     }
 

@@ -89,6 +89,7 @@ fn a_value_that_is_converted_only_when_it_is_written_is_found() {
         struct Sorted { #[serde(serialize_with = "sorted")] ids: Vec<u32> }
         struct Text { #[serde(with = "catga::text")] cents: u128 }
         struct Absent { #[serde(serialize_with = "serde::Serialize::serialize")] ids: Option<Vec<u32>> }
+        struct Both { #[serde(serialize_with = "sorted")] ids: Vec<u32>, #[serde(with = "catga::text")] cents: u128 }
         struct Flat { #[serde(flatten)] text: Text }
     }
     fn is_lacking<T: Checkpointed + Default>() -> bool {
@@ -96,6 +97,10 @@ fn a_value_that_is_converted_only_when_it_is_written_is_found() {
         T::unsaved_struct_as::<MessagePack>(&bytes).is_some()
     }
     assert!(is_lacking::<Rounded>() && is_lacking::<(Text, Rounded)>());
-    assert!(is_lacking::<(Flat, Rounded)>() && !is_lacking::<(Flat, Text, Absent)>());
+    assert!(
+        is_lacking::<(Flat, Rounded)>()
+            && !is_lacking::<(Flat, Text, Absent)>()
+            && !is_lacking::<Both>()
+    );
     assert_eq!([is_lacking::<Sorted>(), is_lacking::<Text>(), is_lacking::<Flat>()], [false; 3]);
 }
