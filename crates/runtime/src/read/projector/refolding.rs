@@ -108,6 +108,14 @@ impl Projector {
             self.cell.swap(&mut *copy);
             checkpointer.is_view_inherited.store(false, Ordering::Relaxed);
             tracing::info!(projection, "this executable has folded all events again");
+        } else if checkpointer.is_view_inherited.load(Ordering::Relaxed)
+            && self.provenance.digest_to_compare().is_none()
+        {
+            tracing::warn!(
+                projection,
+                "another executable has folded the checkpoint, and events are forgotten, so this one cannot check \
+                 it; raise `version` if what its folds do has changed"
+            );
         }
         Ok(Replaced::Done)
     }
