@@ -249,7 +249,7 @@ async fn personal_data_that_a_spawned_task_reads_is_a_finding() {
 #[derive(Query, Serialize, Deserialize, utoipa::ToSchema)]
 #[query(name = "note.numbered", reply = bool)]
 struct IsSeven {
-    title: u32,
+    title: u128,
 }
 
 struct Numbers;
@@ -257,7 +257,7 @@ struct Numbers;
 #[service]
 impl Numbers {
     async fn is_seven(&self, query: IsSeven) -> Answer<bool> {
-        Ok(query.title == 7)
+        Ok(query.title % 10 == 7)
     }
 }
 
@@ -272,4 +272,6 @@ async fn a_query_admits_no_reader_to_a_stream_whose_key_it_takes_for_another() {
     assert_eq!(status("/n/007").await, 200, "a program may pad all its keys");
     node.send(Write::new("7", "bob")).await.expect("written");
     assert_eq!([status("/n/7").await, status("/n/007").await], [200, 403]);
+    node.send(Write::new("100000000000000000007", "bob")).await.expect("written");
+    assert_eq!(status("/n/0100000000000000000007").await, 403);
 }

@@ -129,6 +129,10 @@ async fn decoded_parameters<M: Query>(query: &M, request: &mut Parts) -> Vec<Str
     let decoded = |(name, text): (&str, &str)| match fields.get(name) {
         Some(Value::String(text)) => text.clone(),
         Some(Value::Number(number)) => number.to_string(),
+        // A `Value` cannot hold a query with a number of more than 64 bits.
+        _ if fields.is_null() => {
+            text.parse::<u128>().map_or_else(|_| text.to_owned(), |it| it.to_string())
+        }
         _ => text.to_owned(),
     };
     let path = RawPathParams::from_request_parts(request, &()).await;
