@@ -186,6 +186,8 @@ async fn an_erasure_after_the_last_backup_is_repeated() -> Result<(), Box<dyn Er
         assert_eq!(node.ask(GetNames {}).await, Ok(vec![None, None, Some("Bob".to_owned())]));
         // The erasures of a restored copy are not those of the original.
         node.list_erasures_in(&backups);
+        let is_reported = || node.health().degraded.concat().contains("of another journal");
+        catga_tests::wait_until("it asks for a backup", is_reported).await;
         node.people().erase(&3_u64, "a trial").await?;
         node.shutdown().await;
         let again =

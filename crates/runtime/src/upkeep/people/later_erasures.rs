@@ -1,5 +1,6 @@
 //! Lists each erasure in the directories of the backups at once, so that a restore repeats it without a later backup.
 
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +18,9 @@ use crate::command::Commands;
 
 /// The pause after each write, so that many erasures share one.
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// The pause before a directory is tried again whose failure is no finding.
+const QUIET_RETRY: Duration = Duration::from_secs(10);
 
 /// How long a shutdown waits for the last write. The volume of the backups may hang.
 const FINISH_WAIT: Duration = Duration::from_secs(5);
@@ -41,10 +45,15 @@ struct Directory {
     path: PathBuf,
     /// False if only a backup was made there. The program may remove such a directory, once it has uploaded it.
     is_named: bool,
-    /// True if it had a list when it was added.
+    /// True once this process has seen or made its list.
     had_list: bool,
-    /// The applied offset at that time.
-    since: Offset,
+}
+
+/// Why a directory does not get the erasures.
+enum Unlisted {
+    /// It may be a volume that is not mounted yet, or the directory of a node that makes no backups.
+    NoBackupsYet,
+    Failed(String),
 }
 
 impl LaterErasures {
@@ -54,13 +63,7 @@ impl LaterErasures {
         if commands.people.person_cipher().is_err() || node.lifecycle.check().is_err() {
             return;
         }
-        let had_list = !ErasedPeople::read(&*node.host.files(), dir).is_ok_and(|it| it.is_empty());
-        let directory = Directory {
-            path: dir.to_owned(),
-            is_named,
-            had_list,
-            since: node.journal.applied().get(),
-        };
+        let directory = Directory { path: dir.to_owned(), is_named, had_list: !is_named };
         let mut running = self.0.lock();
         let (listing, _) = running.get_or_insert_with(|| {
             let (directories, added, stop) = Default::default();
@@ -84,7 +87,9 @@ impl Listing {
     fn add(&self, mut directory: Directory) {
         let mut all = self.directories.lock();
         if let Some(index) = all.iter().position(|it| it.path == directory.path) {
-            directory.is_named |= all.remove(index).is_named;
+            let former = all.remove(index);
+            directory.is_named |= former.is_named;
+            directory.had_list |= former.had_list;
         }
         all.push(directory);
         if all.iter().filter(|it| !it.is_named).count() > UNNAMED_MAX
@@ -99,61 +104,70 @@ impl Listing {
         let node = &self.commands.node;
         let watch = node.journal.watch_records(person_record(ANY_PERSON).as_str());
         let work = node.supervisor.work(WorkKind::Task, "list of erasures");
+        let mut warned = Vec::new();
         loop {
-            let (is_last, mut error) = (self.stop.initialized(), None);
-            let directories = self.directories.lock().clone();
+            let (is_last, mut pause) = (self.stop.initialized(), None);
+            let (directories, mut warnings) = (self.directories.lock().clone(), Vec::new());
+            let mut error = None;
             for directory in &directories {
-                error = error.or(self.write(directory).await.err());
+                let Err(unlisted) = self.write(directory).await else { continue };
+                pause = Some(QUIET_RETRY);
+                let Unlisted::Failed(why) = unlisted else { continue };
+                let dir = directory.path.display();
+                let message = format!("a restore from {dir} would not repeat new erasures: {why}");
+                if directory.is_named {
+                    error = Some(message);
+                    continue;
+                }
+                if !warned.contains(&directory.path) {
+                    tracing::warn!("{message}");
+                }
+                warnings.push(directory.path.clone());
             }
-            let pause = error.map(|error| work.failed(&error));
+            warned = warnings;
+            match error {
+                Some(error) => pause = Some(work.failed(&error)),
+                None => work.recovered(),
+            }
             if is_last {
                 return;
             }
             let next = async {
-                if let Some(pause) = pause {
-                    return node.host.sleep(pause).await;
-                }
-                work.recovered();
-                // A new directory does not wait for the pause.
-                let erased = async {
-                    node.host.sleep(PAUSE).await;
+                node.host.sleep(pause.unwrap_or(PAUSE)).await;
+                if pause.is_none() {
                     watch.changed().await;
-                };
-                unless(self.added.notified(), erased).await;
+                }
             };
-            unless(self.stop.wait(), next).await;
+            unless(self.stop.wait(), unless(self.added.notified(), next)).await;
         }
     }
 
-    async fn write(&self, directory: &Directory) -> Result<(), String> {
-        let (node, Directory { path, is_named, had_list, since }) =
-            (&self.commands.node, directory);
+    async fn write(&self, directory: &Directory) -> Result<(), Unlisted> {
+        let (node, journal) = (&self.commands.node, &*self.commands.node.journal);
+        let failed = |why: &dyn Display| Unlisted::Failed(why.to_string());
         // Each erasure writes this record.
-        let last =
-            node.journal.record(&person_record(ANY_PERSON)).await.map_err(|it| it.to_string())?;
-        let Some(last) = last.map(|head| head.offset) else { return Ok(()) };
+        let head = journal.record(&person_record(ANY_PERSON)).await.map_err(|it| failed(&it))?;
+        let last = head.map_or(Offset::ZERO, |head| head.offset);
         // The records of a snapshot are visible before its history.
-        node.journal.applied().reach(last).await;
-        let (place, journal) = ((&**path, node.name.as_str()), (&*node.journal, last));
-        let listed = ErasedPeople::list_since_backup(&*node.host.files(), place, journal).await;
-        let why = match listed.map_err(|error| error.to_string())? {
-            _ if last <= *since => return Ok(()),
-            None if *had_list => {
-                "it has lost its backups; mount its volume again, or make a backup"
-            }
-            Some(other) if other != node.journal.incarnation() => {
-                "its last backup is of another journal, as after a restore; make a backup"
-            }
-            _ => return Ok(()),
-        };
-        let message = format!(
-            "a restore from {} would not repeat the last erasure, since {why}",
-            path.display()
-        );
-        if *is_named {
-            return Err(message);
+        journal.applied().reach(last).await;
+        let place = (&*directory.path, node.name.as_str());
+        let listed =
+            ErasedPeople::list_since_backup(&*node.host.files(), place, (journal, last)).await;
+        if let Ok(Some(_)) = listed {
+            let mut all = self.directories.lock();
+            all.iter_mut().filter(|it| it.path == directory.path).for_each(|it| it.had_list = true);
         }
-        tracing::warn!("{message}");
-        Ok(())
+        match listed {
+            _ if last == Offset::ZERO => Ok(()),
+            Ok(Some(incarnation)) if incarnation == journal.incarnation() => Ok(()),
+            Ok(Some(_)) => Err(failed(
+                &"its last backup is of another journal, as after a restore; make a backup",
+            )),
+            Ok(None) if directory.had_list => {
+                Err(failed(&"it has lost its backups; mount its volume again, or make a backup"))
+            }
+            Ok(None) => Err(Unlisted::NoBackupsYet),
+            Err(error) => Err(failed(&error)),
+        }
     }
 }
