@@ -52,7 +52,7 @@ impl BackupMaker {
         let task = async move {
             let made = backup.await;
             if let Err(error) = &made {
-                tracing::error!(%error, dir = %dir.display(), "no backup was made");
+                tracing::error!(%error, dir = dir.display().to_string(), "no backup was made");
             }
             if let Some(maker) = maker.upgrade() {
                 maker.count(made.is_ok());
