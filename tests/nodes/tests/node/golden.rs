@@ -77,6 +77,7 @@ fn golden() -> Vec<PathBuf> {
         "bridges-origins",
         "held-time",
         "keyed-sagas",
+        "later-erasures",
         "receipts",
         "handed-over-keys",
         "handed-over-node-keys",
