@@ -104,8 +104,9 @@ impl ReplicaApplier {
             let message = format!("cannot apply the entry at {:?}: {error}", delivered.index);
             Fault::new(FaultCode::Unreadable, message)
         })?;
-        if !is_own {
-            self.shared.clock.entry_applied(state.engine.time_ms());
+        match is_own {
+            true => self.shared.clock.own_entry_applied(state.engine.time_ms()),
+            false => self.shared.clock.entry_applied(state.engine.time_ms()),
         }
         let mut versions = &*self.outcome.versions;
         let no_waiters = self.shared.effect_waiters.is_empty();

@@ -97,6 +97,13 @@ impl EntryClock {
         state.generation += 1;
     }
 
+    /// Catches up with the journal time `time_ms` after an entry of this node. An older entry of another node may have
+    /// reset the clock since its stamp. Timers from a clock that lags would fire early under the next leader.
+    pub(super) fn own_entry_applied(&self, time_ms: u64) {
+        let mut state = self.state.lock();
+        state.time_ms = state.time_ms.max(time_ms);
+    }
+
     fn since(&self, state: &ClockState) -> u64 {
         self.host.now().saturating_sub(state.counted).as_millis() as u64
     }

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
-use catga_core::{FaultCode, MessageId, NodeName, Offset, Outcome};
-use catga_engine::{Lookup, Verdict};
+use catga_core::{FaultCode, MessageId, NodeName, Offset, Outcome, Timestamp};
+use catga_engine::{Entry, Lookup, Verdict};
 use catga_host::{TokioHost, timeout};
 
 use super::replica::options;
@@ -113,4 +113,20 @@ async fn installed_snapshot_completes_a_commit_in_doubt() {
     assert!(is_pending(&mut lost).await);
     journal.log().deliver(withheld[1].clone()).unwrap();
     assert_eq!(counted(&lost.await.unwrap()), Ok(Offset(3)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_clock_keeps_the_time_of_an_entry_that_follows_one_of_a_former_leader() {
+    let journal = scripted_replica(options()).await;
+    let session = open_session(&*journal, 1).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    journal.log().script([Step::DoubtWithheld]);
+    let own = journal.commit(append(session, 1, "a"));
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    let (engine, wall) = (journal.engine().active, Timestamp::from_millis(0));
+    let former = Entry { engine, elapsed_ms: 0, wall, effects: Vec::new() };
+    journal.log().deliver(former.encode()).unwrap();
+    assert_eq!(journal.log().deliver_withheld(), 1);
+    own.await.unwrap();
+    assert!(journal.time_ms() >= Some(5000), "{:?}", journal.time_ms());
 }
