@@ -202,7 +202,8 @@ impl Node {
     /// Lists each erasure of a person in `dir`, which has backups of this journal, so that a restore repeats it.
     ///
     /// A server with a backup directory calls this. Call it after each start if the program makes its backups itself.
-    /// An erasure that cannot be listed is the finding `work-failing`.
+    /// An erasure that cannot be listed is the finding `work-failing`, or a warning in the log while `dir` has had no
+    /// backups since the start.
     pub fn list_erasures_in(&self, dir: impl AsRef<Path>) {
         self.0.backups.erasures.list_in(&self.0.commands, dir.as_ref(), true);
     }

@@ -112,10 +112,13 @@ impl Listing {
             for directory in &directories {
                 let Err(unlisted) = self.write(directory).await else { continue };
                 pause = Some(QUIET_RETRY);
-                let Unlisted::Failed(why) = unlisted else { continue };
+                let (why, is_finding) = match unlisted {
+                    Unlisted::NoBackupsYet => ("it has no backups yet".to_owned(), false),
+                    Unlisted::Failed(why) => (why, directory.is_named),
+                };
                 let dir = directory.path.display();
                 let message = format!("a restore from {dir} would not repeat new erasures: {why}");
-                if directory.is_named {
+                if is_finding {
                     error = Some(message);
                     continue;
                 }
@@ -133,9 +136,11 @@ impl Listing {
                 return;
             }
             let next = async {
-                node.host.sleep(pause.unwrap_or(PAUSE)).await;
-                if pause.is_none() {
-                    watch.changed().await;
+                node.host.sleep(PAUSE).await;
+                // The other directories get an erasure at once, while one is tried again.
+                match pause {
+                    Some(pause) => _ = timeout(&*node.host, pause, watch.changed()).await,
+                    None => watch.changed().await,
                 }
             };
             unless(self.stop.wait(), unless(self.added.notified(), next)).await;
