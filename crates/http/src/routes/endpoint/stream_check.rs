@@ -1,12 +1,14 @@
 //! A query that decides who may read the events of a stream.
 
+use std::collections::BTreeMap;
+
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::Uri;
 use axum::http::request::Parts;
 use catga_core::{Context, DomainError, Failure, FaultCode, Query};
 use catga_host::BoxFuture;
 use catga_runtime::CallOptions;
-use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::{CallError, Endpoint};
 use crate::Problem;
@@ -125,15 +127,15 @@ impl<M: Query> StreamCheck for ReplyCheck<M> {
 }
 
 async fn decoded_parameters<M: Query>(query: &M, request: &mut Parts) -> Vec<String> {
-    let fields = serde_json::to_value(query).unwrap_or_default();
-    let decoded = |(name, text): (&str, &str)| match fields.get(name) {
-        Some(Value::String(text)) => text.clone(),
-        Some(Value::Number(number)) => number.to_string(),
-        // A `Value` cannot hold a query with a number of more than 64 bits.
-        _ if fields.is_null() => {
-            text.parse::<u128>().map_or_else(|_| text.to_owned(), |it| it.to_string())
+    // As texts, since a `Value` holds no number of more than 64 bits.
+    let json = serde_json::to_string(query).unwrap_or_default();
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(&json).unwrap_or_default();
+    let decoded = |(name, text): (&str, &str)| {
+        let field = fields.get(name).map_or("", |it| it.get());
+        match field.starts_with(|it: char| it == '-' || it.is_ascii_digit()) {
+            true => field.to_owned(),
+            false => serde_json::from_str(field).unwrap_or_else(|_| text.to_owned()),
         }
-        _ => text.to_owned(),
     };
     let path = RawPathParams::from_request_parts(request, &()).await;
     path.map(|path| path.iter().map(decoded).collect()).unwrap_or_default()
