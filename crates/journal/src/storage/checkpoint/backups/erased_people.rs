@@ -61,7 +61,7 @@ impl ErasedPeople {
 
     /// Lists the erasures since the last backup in `dir`, in a file of `node`. `last` is an offset after which the
     /// journal has none. Returns the incarnation of that backup; none if `dir` has no list. Writes nothing unless that is
-    /// this journal's, so that a restored copy erases nobody in the backups of the original.
+    /// this journal's, so that a restored copy erases no person in the backups of the original.
     ///
     /// # Errors
     /// When a list or the history cannot be read, or the file cannot be written.
