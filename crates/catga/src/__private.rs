@@ -1,6 +1,6 @@
 //! Used by code that the macros generate. It may change in any release.
 
 pub use catga_core::{
-    KeyKind, KindOf, NotAKey, check_command_shapes, check_folded_names, check_shapes, count_names,
-    join_names,
+    DebugDigest, DebugOf, KeyKind, KindOf, NotAKey, NotDebug, check_command_shapes,
+    check_folded_names, check_shapes, count_names, join_names,
 };

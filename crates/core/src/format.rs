@@ -2,6 +2,7 @@
 //! values, and the check that a value can be read back before it is recorded.
 
 mod alike_variants;
+mod debug_digest;
 mod digest;
 pub(crate) mod encoded;
 pub(crate) mod read_back;
@@ -15,6 +16,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use self::alike_variants::AlikeVariants;
+pub use self::debug_digest::{DebugDigest, DebugOf, NotDebug};
 use self::digest::Digest;
 pub use self::encoded::encoded;
 pub use self::read_back::{ReadBack, ReadBackError, read_back, read_back_encoded};

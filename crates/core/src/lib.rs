@@ -49,8 +49,9 @@ pub use event::{
 };
 pub use fault::{Fault, FaultCode, FaultKind, FieldFault, Outcome};
 pub use format::{
-    AlikeVariants, CONVERTED_ONE_WAY, DecodeError, EncodeError, Format, ReadBack, ReadBackError,
-    Reread, Wire, encoded, has_unordered_data, read_back, read_back_encoded,
+    AlikeVariants, CONVERTED_ONE_WAY, DebugDigest, DebugOf, DecodeError, EncodeError, Format,
+    NotDebug, ReadBack, ReadBackError, Reread, Wire, encoded, has_unordered_data, read_back,
+    read_back_encoded,
 };
 pub use handle::{Durable, Handle, Journalled, Plain, Scope, ScopeFor};
 pub use id::{

@@ -45,6 +45,8 @@ pub trait Projection: Default + Send + Sync + 'static {
     const NEEDS_FORGOTTEN: bool = true;
     /// The [digest](Format::digest) of a saved state, by which a node notices another `Default`. None if unknown.
     const STATE_DIGEST: Option<fn(&[u8]) -> u64> = None;
+    /// Shows a node whether a checkpoint brings the state back. None if it lacks `Debug`.
+    const DEBUG_DIGEST: Option<crate::DebugDigest> = None;
 
     /// Folds `event` into the read model.
     ///

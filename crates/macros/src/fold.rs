@@ -34,6 +34,14 @@ pub(crate) struct FoldKind {
     pub(crate) returns_rows: bool,
 }
 
+/// An expression for the digest of `Self`, which is none unless it implements `Debug`.
+fn debug_digest(root: &TokenStream) -> TokenStream {
+    quote! {{
+        use #root::__private::NotDebug as _;
+        #root::__private::DebugOf::<Self>::DIGEST
+    }}
+}
+
 /// Parses the methods of `block` and reports invalid ones.
 pub(crate) fn steps(block: &ItemImpl, fold: FoldKind, errors: &mut Errors) -> Vec<FoldMethod> {
     if !block.generics.params.is_empty() {

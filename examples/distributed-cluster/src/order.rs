@@ -79,7 +79,7 @@ impl Order {
 }
 
 /// All orders. Each node folds them from the events, so each node answers queries by itself.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct OrderBook {
     orders: BTreeMap<Uuid, Order>,
     by_customer: BTreeMap<String, Vec<Uuid>>,

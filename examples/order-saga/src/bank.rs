@@ -67,7 +67,7 @@ impl Payment {
     }
 }
 
-#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Money {
     pub(crate) charged: u64,
     pub(crate) refunded: u64,

@@ -98,7 +98,7 @@ impl Reservation {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Inventory(BTreeMap<String, u64>);
 
 #[projection(name = "inventory", version = 1)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::{Checkpointed, DecodeError, EncodeError, Format};
+use crate::{Checkpointed, DebugDigest, DecodeError, EncodeError, Format};
 
 type AnyState = dyn Any + Send + Sync;
 
@@ -15,6 +15,7 @@ pub struct SnapshotCodec {
     type_name: fn() -> &'static str,
     encode: fn(&AnyState) -> Result<Vec<u8>, EncodeError>,
     decode: fn(&[u8]) -> Result<Arc<AnyState>, DecodeError>,
+    digest: Option<DebugDigest>,
 }
 
 impl SnapshotCodec {
@@ -38,7 +39,14 @@ impl SnapshotCodec {
                 None => Err(EncodeError::new("the state has another type")),
             },
             decode: |bytes| Ok(Arc::new(A::restore_as::<F>(bytes)?)),
+            digest: None,
         }
+    }
+
+    /// Encodes only states whose decoded copy has the same `digest`.
+    #[must_use]
+    pub const fn compared_by(self, digest: Option<DebugDigest>) -> Self {
+        Self { digest, ..self }
     }
 
     /// Distinguishes the types of states within one build.
@@ -51,7 +59,14 @@ impl SnapshotCodec {
     /// # Errors
     /// When it cannot be encoded, or would be decoded as another value.
     pub fn encode(&self, state: &AnyState) -> Result<Vec<u8>, EncodeError> {
-        (self.encode)(state)
+        let bytes = (self.encode)(state)?;
+        let differs = |digest: DebugDigest| {
+            self.decode(&bytes).is_ok_and(|copy| digest(&*copy) != digest(state))
+        };
+        if self.digest.is_some_and(differs) {
+            return Err(EncodeError::new("serde skips or converts a value that `Debug` shows"));
+        }
+        Ok(bytes)
     }
 
     /// Decodes a state. Panics of the program are not caught.

@@ -201,11 +201,23 @@ impl<P: Projection> ViewCell<P> {
     /// # Errors
     /// When the state cannot be encoded.
     pub fn save(&self) -> Result<Option<(Offset, Vec<u8>)>, EncodeError> {
+        Ok(self.save_and_compare()?.map(|(offset, bytes, _)| (offset, bytes)))
+    }
+
+    /// As [`save`](Self::save), and also returns false if the restored state has another `Debug` output.
+    ///
+    /// # Errors
+    /// When the state cannot be encoded.
+    pub fn save_and_compare(&self) -> Result<Option<(Offset, Vec<u8>, bool)>, EncodeError> {
         let state = self.state.read();
         if !self.is_whole() {
             return Ok(None);
         }
-        Ok(state.save()?.map(|bytes| (self.offset(), bytes)))
+        let Some(bytes) = state.save()? else { return Ok(None) };
+        let is_faithful = P::DEBUG_DIGEST.is_none_or(|digest| {
+            matches!(P::restore(&bytes), Ok(Some(copy)) if digest(&copy) == digest(&*state))
+        });
+        Ok(Some((self.offset(), bytes, is_faithful)))
     }
 
     /// Replaces the state by the one that is encoded as `bytes`, folded up to `offset`. Returns false if the

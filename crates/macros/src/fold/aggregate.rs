@@ -95,9 +95,10 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let snapshots = snapshots.map(|span| {
         // The span makes missing derives of serde point at the option.
         let codec = quote_spanned!(span=> of::<Self, #root::MessagePack>());
+        let digest = super::debug_digest(&root);
         quote! {
             const SNAPSHOTS: ::core::option::Option<#root::SnapshotCodec> =
-                ::core::option::Option::Some(#root::SnapshotCodec::#codec);
+                ::core::option::Option::Some(#root::SnapshotCodec::#codec.compared_by(#digest));
         }
     });
     quote! {

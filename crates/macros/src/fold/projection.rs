@@ -113,7 +113,9 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
 /// Generates the methods for checkpoints. All use the span of the state's type, so that a missing serde trait is
 /// reported there, and only once.
 fn checkpoint(root: &TokenStream, state: &Type) -> TokenStream {
+    let digest = super::debug_digest(root);
     quote! {
+        const DEBUG_DIGEST: ::core::option::Option<#root::__private::DebugDigest> = #digest;
         const STATE_DIGEST: ::core::option::Option<fn(&[u8]) -> u64> =
             ::core::option::Option::Some(<#root::MessagePack as #root::Format>::digest);
         fn save(
@@ -210,6 +212,10 @@ mod tests {
                     #[cfg(feature = "cancel")]
                     visitor.visit::<OrderCancelled>(::catga::StreamPlace::Any);
                 }
+                const DEBUG_DIGEST: ::core::option::Option<::catga::__private::DebugDigest> = {
+                    use ::catga::__private::NotDebug as _;
+                    ::catga::__private::DebugOf::<Self>::DIGEST
+                };
                 const STATE_DIGEST: ::core::option::Option<fn(&[u8]) -> u64> =
                     ::core::option::Option::Some(<::catga::MessagePack as ::catga::Format>::digest);
                 fn save(

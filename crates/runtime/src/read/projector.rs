@@ -13,6 +13,7 @@ mod restoring;
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -63,12 +64,20 @@ pub(crate) struct Projector {
     pub(crate) provenance: Arc<Provenance>,
     /// Set before it runs, if the node stores checkpoints.
     checkpointer: Arc<OnceLock<Arc<Checkpointer>>>,
+    /// True while it serves a checkpoint that a copy is going to replace.
+    is_refolding: Arc<AtomicBool>,
 }
 
 impl Projector {
     pub(crate) fn new<P: Projection>(cell: Arc<ViewCell<P>>) -> Self {
         let provenance = Arc::new(Provenance::of_projection::<P>());
-        Self { cell, folded: Arc::default(), provenance, checkpointer: Arc::default() }
+        Self {
+            cell,
+            folded: Arc::default(),
+            provenance,
+            checkpointer: Arc::default(),
+            is_refolding: Arc::default(),
+        }
     }
 
     pub(crate) fn name(&self) -> &'static str {
@@ -337,6 +346,7 @@ impl Projections {
             }
             None => projector.checkpointer.get().and_then(|checkpointer| checkpointer.warning()),
         });
+        let failing = failing.chain(self.0.iter().filter_map(Projector::refolding));
         failing.chain(self.0.iter().flat_map(|projector| projector.provenance.findings()))
     }
 }

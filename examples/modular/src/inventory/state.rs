@@ -22,7 +22,7 @@ impl Stock {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Levels(BTreeMap<String, u64>);
 
 #[projection(name = "inventory.levels", version = 1)]

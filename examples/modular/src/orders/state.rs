@@ -29,7 +29,7 @@ impl Order {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Count(u64);
 
 #[projection(name = "orders.count", version = 1)]

@@ -33,7 +33,7 @@ impl Payment {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Revenue(u64);
 
 #[projection(name = "payments.revenue", version = 1)]

@@ -6,7 +6,7 @@ use catga::prelude::*;
 use utoipa::ToSchema;
 
 /// What is ordered.
-#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Item {
     pub(crate) sku: String,
     pub(crate) pieces: u32,
@@ -14,7 +14,7 @@ pub(crate) struct Item {
     pub(crate) cents: u32,
 }
 
-#[derive(Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Status {
     Unpaid,
@@ -42,7 +42,7 @@ pub(crate) struct Cancelled {
     pub(crate) order: u64,
 }
 
-#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Order {
     pub(crate) order: u64,
     pub(crate) item: Item,
@@ -64,7 +64,7 @@ impl Order {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct OrderBook(BTreeMap<u64, Order>);
 
 #[projection(name = "orders", version = 1)]
@@ -93,7 +93,7 @@ impl OrderBook {
     }
 }
 
-#[derive(Clone, Copy, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Sales {
     pub(crate) orders: u64,
     pub(crate) pieces: u64,

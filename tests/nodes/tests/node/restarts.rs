@@ -69,7 +69,7 @@ thread_local! {
     static RARE_FEE: Cell<u64> = const { Cell::new(0) };
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Fees(u64);
 
 #[projection(name = "fees")]
@@ -277,10 +277,10 @@ fn a_view_serves_and_misses_no_event_while_a_slow_copy_is_made() {
         RARE_FEE.set(1000);
         host.disk().set_sync_time(Duration::from_secs(1)..=Duration::from_secs(1));
         let (node, _) = start(&host, Catga::builder()).await;
-        assert_eq!(node.ask(GetFees {}).await, Ok(40));
+        assert_eq!((node.ask(GetFees {}).await, codes(&node)), (Ok(40), vec!["view-refolding"]));
         for _ in 0..10 {
             node.send(File(Case::Usual)).await.expect("filed");
         }
-        assert_eq!(node.ask(GetFees {}).await, Ok(1050));
+        assert_eq!((node.ask(GetFees {}).await, codes(&node)), (Ok(1050), vec![]));
     });
 }

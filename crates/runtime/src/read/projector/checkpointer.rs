@@ -11,8 +11,9 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, oneshot};
 
 use super::checkpoint_schedule::CheckpointSchedule;
+use super::erased::Saved;
 use super::forced_pace::ForcedPace;
-use super::restoring::{Stored, restore};
+use super::restoring::{Stored, restore, unsaved_field};
 use super::{ErasedProjection, PAGE};
 use crate::Finding;
 use crate::read::provenance::Provenance;
@@ -28,6 +29,9 @@ const LARGE_RETRY_PAUSE: Duration = Duration::from_mins(10);
 /// The number of failures in a row that are a finding.
 const LASTING_FAILURES: u32 = 3;
 
+const LOSSY: &str =
+    "serde skips or converts a value that `Debug` shows, so its checkpoint differs from its state";
+
 /// Writes the checkpoints of one projection.
 pub(super) struct Checkpointer {
     cell: Arc<dyn ErasedProjection>,
@@ -42,6 +46,8 @@ pub(super) struct Checkpointer {
     pub(super) is_view_inherited: AtomicBool,
     /// The same for the last checkpoint on disk.
     is_inherited: AtomicBool,
+    /// True once a checkpoint was restored as another state. Later ones may be made from it.
+    is_lossy: AtomicBool,
     /// The offset of the last checkpoint on disk; zero if there is none.
     checkpointed: AtomicU64,
     schedule: Mutex<CheckpointSchedule>,
@@ -80,6 +86,7 @@ impl Checkpointer {
             build,
             is_view_inherited: AtomicBool::new(is_inherited),
             is_inherited: AtomicBool::new(is_inherited),
+            is_lossy: AtomicBool::new(false),
             checkpointed: AtomicU64::new(offset.0),
             schedule: Mutex::new(CheckpointSchedule::new(len)),
             forced: Mutex::default(),
@@ -247,10 +254,7 @@ impl Checkpointer {
     }
 
     /// Encodes the state of `cell`; none if the projection has no checkpoints.
-    pub(super) fn encode(
-        &self,
-        cell: &dyn ErasedProjection,
-    ) -> Result<Option<(Offset, Vec<u8>)>, String> {
+    pub(super) fn encode(&self, cell: &dyn ErasedProjection) -> Result<Option<Saved>, String> {
         let state = match catch_unwind(AssertUnwindSafe(|| cell.save())) {
             Ok(state) => state.map_err(|error| error.to_string()),
             Err(panic) => Err(format!("its `save` panicked: {}", panic_message(&*panic))),
@@ -262,16 +266,22 @@ impl Checkpointer {
         state
     }
 
-    async fn write(&self, state: Result<Option<(Offset, Vec<u8>)>, String>, is_inherited: bool) {
-        let (offset, state) = match state {
+    async fn write(&self, state: Result<Option<Saved>, String>, is_inherited: bool) {
+        let Saved { offset, state, is_faithful } = match state {
             Ok(Some(state)) => state,
             Ok(None) => return self.unsupported.store(true, Ordering::Relaxed),
             Err(error) => return self.note_failure(&error),
         };
         self.schedule().saved(state.len() as u64);
+        let is_lossy = self.is_lossy.fetch_or(!is_faithful, Ordering::Relaxed) || !is_faithful;
         let written = async {
             let mut proof = self.provenance.proof(&*self.journal, offset).await;
             proof.build = if is_inherited { Some(0) } else { self.build };
+            // The live view is right, so only a start from this checkpoint has the doubt. A field that the stored
+            // bytes reveal keeps its own text, which the program may have accepted.
+            if is_lossy && proof.doubt.is_none() && unsaved_field(&*self.cell, &state).is_none() {
+                proof.doubt = Some(LOSSY.to_owned());
+            }
             match self.checkpointed() {
                 None => self.store.write_first(&self.key, &proof, &state).await,
                 Some(_) => self.store.write_next(&self.key, &proof, &state).await,

@@ -5,6 +5,14 @@ use catga_core::{
 };
 use catga_journal::Filter;
 
+/// An encoded state.
+pub(super) struct Saved {
+    pub(super) offset: Offset,
+    pub(super) state: Vec<u8>,
+    /// False if it is known to be restored as another state.
+    pub(super) is_faithful: bool,
+}
+
 /// A [`ViewCell`] without the type of its projection.
 pub(super) trait ErasedProjection: Any + Send + Sync {
     fn name(&self) -> &'static str;
@@ -14,7 +22,7 @@ pub(super) trait ErasedProjection: Any + Send + Sync {
     fn quarantine(&self, why: Quarantined);
     fn quarantined(&self) -> Option<&Quarantined>;
     fn offset(&self) -> Offset;
-    fn save(&self) -> Result<Option<(Offset, Vec<u8>)>, EncodeError>;
+    fn save(&self) -> Result<Option<Saved>, EncodeError>;
     fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError>;
     fn unsaved_struct(&self, bytes: &[u8]) -> Option<&'static str>;
     fn swap(&self, copy: &mut dyn Any);
@@ -58,8 +66,9 @@ impl<P: Projection> ErasedProjection for ViewCell<P> {
         ViewCell::offset(self)
     }
 
-    fn save(&self) -> Result<Option<(Offset, Vec<u8>)>, EncodeError> {
-        ViewCell::save(self)
+    fn save(&self) -> Result<Option<Saved>, EncodeError> {
+        let saved = self.save_and_compare()?;
+        Ok(saved.map(|(offset, state, is_faithful)| Saved { offset, state, is_faithful }))
     }
 
     fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError> {

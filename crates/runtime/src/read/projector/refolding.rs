@@ -45,6 +45,17 @@ impl Projector {
         self.checkpointer.get().filter(|it| it.is_view_inherited.load(Ordering::Relaxed)).cloned()
     }
 
+    /// Says so while the view of the checkpoint is served in place of the copy.
+    pub(super) fn refolding(&self) -> Option<Finding> {
+        self.is_refolding.load(Ordering::Relaxed).then(|| {
+            let name = self.name();
+            let text = format!(
+                "projection `{name}` serves what another executable has folded, while this one folds all events again"
+            );
+            Finding::new("view-refolding", text).with("projection", name)
+        })
+    }
+
     /// As [`run`](Self::run), and replaces the view once its copy has caught up. After an outage, it begins again.
     pub(super) async fn run_and_refold(
         self,
@@ -56,7 +67,7 @@ impl Projector {
         let mut start_wait = START_WAIT;
         let error = loop {
             let error = match self.replace_by_copy(&checkpointer, &commands, start_wait).await {
-                Ok(Replaced::Stopped) => return,
+                Ok(Replaced::Stopped) => return self.is_refolding.store(false, Ordering::Relaxed),
                 Ok(Replaced::Done) => break None,
                 Err(error) if error.code() == FaultCode::Unreadable => break Some(error),
                 Err(error) => error,
@@ -68,6 +79,7 @@ impl Projector {
             start_wait = Duration::ZERO;
         };
         work.recovered();
+        self.is_refolding.store(false, Ordering::Relaxed);
         if let Some(error) = error {
             tracing::warn!(projection, %error, "cannot fold all events again; the checkpoint stays in use");
             let text = format!(
@@ -99,7 +111,10 @@ impl Projector {
         let _task = AbortOnDrop(host.spawn_behind("refold", Box::pin(refold)));
         let refolded = match timeout(host, start_wait, &mut receiver).await {
             Ok(refolded) => Some(refolded),
-            Err(_) => unless(self.clone().run(commands.clone()), receiver).await,
+            Err(_) => {
+                self.is_refolding.store(true, Ordering::Relaxed);
+                unless(self.clone().run(commands.clone()), receiver).await
+            }
         };
         let Some(refolded) = refolded else { return Ok(Replaced::Stopped) };
         if let Some((mut copy, _lock)) = refolded.unwrap_or(Ok(None))?
@@ -149,7 +164,7 @@ impl Projector {
         let digest_of = |copy: Box<dyn ErasedProjection>| {
             checkpointer
                 .encode(&*copy)
-                .map(|it| it.map(|(_, state)| digest(&state)))
+                .map(|it| it.map(|saved| digest(&saved.state)))
                 .map_err(unreadable)
         };
         let (copy, applied) = (self.cell.empty(), commands.node.journal.applied());

@@ -125,7 +125,7 @@ pub(super) async fn restore(
 }
 
 /// Says so if `state` lacks a field of the projection.
-fn unsaved_field(cell: &dyn ErasedProjection, state: &[u8]) -> Option<String> {
+pub(super) fn unsaved_field(cell: &dyn ErasedProjection, state: &[u8]) -> Option<String> {
     let name = catch_unwind(AssertUnwindSafe(|| cell.unsaved_struct(state))).ok()??;
     if name == catga_core::CONVERTED_ONE_WAY {
         let why = "a field has `serialize_with` and no `deserialize_with`, so its checkpoint may have changed it";

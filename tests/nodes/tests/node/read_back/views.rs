@@ -32,12 +32,12 @@ struct Last {
 }
 
 /// A state that MessagePack alone cannot read back.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Greetings {
     counts: HashMap<String, u64>,
     #[serde(flatten)]
     last: Last,
-    /// Events folded since the start of the process.
+    /// Events folded since the start of the process. With `Debug`, a node would notice it and fold all events.
     #[serde(skip)]
     here: u64,
 }

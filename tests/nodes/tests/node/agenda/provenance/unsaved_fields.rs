@@ -104,3 +104,54 @@ fn a_value_that_is_converted_only_when_it_is_written_is_found() {
     );
     assert_eq!([is_lacking::<Sorted>(), is_lacking::<Text>(), is_lacking::<Flat>()], [false; 3]);
 }
+
+/// Only `Debug` reveals its skipped field.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Shown(Vec<Coin>);
+
+impl Shown {
+    fn worth(&self) -> u64 {
+        self.0.iter().map(|Coin::Gold { worth }| worth).sum()
+    }
+}
+
+#[projection(name = "hiding")]
+impl Shown {
+    fn filled(&mut self, _event: &Filled) {
+        self.0.push(Coin::Gold { worth: 5 });
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Coin {
+    Gold {
+        #[serde(skip)]
+        worth: u64,
+    },
+}
+
+#[test]
+fn a_checkpoint_that_is_restored_with_another_debug_output_is_rebuilt() {
+    run(1, async |host| {
+        release(&host, &[Create, Fill(2)], Shown::worth).await;
+        assert_eq!(release(&host, &[], Shown::worth).await, (10, vec![]));
+    });
+}
+
+#[test]
+fn such_a_checkpoint_is_a_finding_once_events_are_forgotten() {
+    run(1, async |host| {
+        release(&host, &[Create, Fill(2), BeginAgain, Fill(1)], Shown::worth).await;
+        assert_eq!(release(&host, &[], Shown::worth).await.1, ["view-unproven"]);
+    });
+}
+
+#[aggregate(name = "hiding", snapshots)]
+impl Shown {}
+
+#[test]
+fn an_aggregate_that_is_restored_with_another_debug_output_gets_no_snapshot() {
+    let codec = <Shown as catga::Aggregate>::SNAPSHOTS.expect("it has the option");
+    let encodes = |worth| codec.encode(&Shown(vec![Coin::Gold { worth }])).is_ok();
+    assert_eq!([0, 5].map(encodes), [true, false]);
+}
