@@ -198,6 +198,23 @@ async fn an_erasure_after_the_last_backup_is_repeated() -> Result<(), Box<dyn Er
 }
 
 #[tokio::test]
+async fn an_erasure_between_a_restore_and_its_start_is_a_finding() -> Result<(), Box<dyn Error>> {
+    let temp = tempfile::tempdir()?;
+    let [data, backups, restored] = ["data", "backups", "restored"].map(|it| temp.path().join(it));
+    let node = start(&data, OLD).await?;
+    rename(&node, 1, "Ann").await.expect("renamed");
+    node.backup(&*backups).await?;
+    restore(&backups, Which::Latest, &restored, "node1").await?;
+    node.people().erase(&1_u64, "a letter").await?;
+    node.shutdown().await;
+    let node = start(&restored, OLD).await?;
+    node.list_erasures_in(&backups);
+    let is_reported = || node.health().degraded.concat().contains("erase them again: 1");
+    catga_tests::wait_until("it names the person", is_reported).await;
+    Ok(())
+}
+
+#[tokio::test]
 async fn an_erasure_is_listed_once_the_backups_are_back() -> Result<(), Box<dyn Error>> {
     let temp = tempfile::tempdir()?;
     let [backups, away, other] = ["backups", "away", "other"].map(|it| temp.path().join(it));

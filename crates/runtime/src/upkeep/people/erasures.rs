@@ -8,8 +8,13 @@ use catga_host::Files;
 use catga_journal::segment::SegmentError;
 use catga_journal::{BackupError, Backups, ErasedPeople, Journal, RecordPage};
 
+use crate::Finding;
+use crate::base::incidents;
 use crate::command::Commands;
 use crate::command::people::keys::{RecordedPerson, person_erased};
+
+/// The most people that a finding names.
+const NAMED_MAX: usize = 100;
 
 /// Adds the erased people to the next backup in `into`.
 pub(crate) async fn with_erased(
@@ -55,6 +60,30 @@ pub(crate) async fn erase_again(
     tracing::info!(count, "repeated the erasures of people after a restore");
     ErasedPeople::remove(files, dir).map_err(unusable)?;
     Ok((count > 0).then_some(before))
+}
+
+/// Reports the people whom the backups in `dir` list as erased, and whose keys this journal has. They are not erased
+/// here, since the list may be that of an unrelated journal.
+pub(super) async fn report_missed(commands: &Commands, dir: &Path) -> Result<(), Fault> {
+    let node = &commands.node;
+    let list = ErasedPeople::read_with_later(&*node.host.files(), dir).map_err(unusable)?;
+    let mut missed = Vec::new();
+    for id in list.ids() {
+        if let RecordedPerson::Known { .. } = commands.people.recorded_person(id).await? {
+            missed.push(id);
+        }
+    }
+    if !missed.is_empty() {
+        let message = format!(
+            "the backups in {} list people as erased whose data this journal has ({} in all), as after an erasure \
+             between `restore` and the first start; erase them again: {}",
+            dir.display(),
+            missed.len(),
+            missed[..missed.len().min(NAMED_MAX)].join(", ")
+        );
+        incidents::warn(node, Finding::new("erasure-missed", message));
+    }
+    Ok(())
 }
 
 fn unusable(error: SegmentError) -> Fault {

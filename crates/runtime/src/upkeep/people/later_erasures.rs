@@ -11,6 +11,7 @@ use catga_journal::ErasedPeople;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
 
+use super::erasures::report_missed;
 use crate::base::error_texts::ANY_PERSON;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
@@ -161,6 +162,9 @@ impl Listing {
         if let Ok(Some(_)) = listed {
             let mut all = self.directories.lock();
             all.iter_mut().filter(|it| it.path == directory.path).for_each(|it| it.had_list = true);
+        }
+        if matches!(listed, Ok(Some(incarnation)) if incarnation != journal.incarnation()) {
+            report_missed(&self.commands, &directory.path).await.map_err(|it| failed(&it))?;
         }
         match listed {
             _ if last == Offset::ZERO => Ok(()),

@@ -111,6 +111,20 @@ impl ErasedPeople {
         Self::read_file(files, &dir.join(ERASED_PEOPLE))
     }
 
+    /// As [`read`](Self::read), with the erasures that nodes have listed since the last backup.
+    ///
+    /// # Errors
+    /// When a list cannot be read, or is corrupt.
+    #[doc(hidden)]
+    pub fn read_with_later(files: &dyn Files, dir: &Path) -> Result<Self, SegmentError> {
+        let mut list = Self::read(files, dir)?;
+        let names = files.list(dir).map_err(|error| SegmentError::io(dir, error))?;
+        for name in names.iter().filter(|name| is_of_node(name)) {
+            list.add(Self::read_file(files, &dir.join(name))?);
+        }
+        Ok(list)
+    }
+
     pub(super) fn read_file(files: &dyn Files, path: &Path) -> Result<Self, SegmentError> {
         let Some((_, payload)) = read_whole(files, path, FileKind::ErasedPeople)? else {
             return Ok(Self::default());
