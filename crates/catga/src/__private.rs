@@ -1,6 +1,6 @@
 //! Used by code that the macros generate. It may change in any release.
 
 pub use catga_core::{
-    DebugDigest, DebugOf, KeyKind, KindOf, NotAKey, NotDebug, check_command_shapes,
-    check_folded_names, check_shapes, count_names, join_names,
+    DebugDigest, DebugOf, DeclaredContract, KeyKind, KindOf, NotAKey, NotDebug, RequestVisitor,
+    check_command_shapes, check_folded_names, check_shapes, count_names, join_names,
 };

@@ -65,6 +65,7 @@
 //! | `http` | routes from messages, authentication, and the server that `serve` runs |
 //! | [`history`] | reads of past events and states |
 //! | [`resilience`] | retries, circuit breakers and rate limits for the calls of an [`Outside`] system |
+//! | [`applications`] | imports and exports, for services that are deployed on their own |
 //! | [`bridges`] | outboxes and inboxes for message brokers |
 //! | [`status`] | what a node reports about itself, its cluster and its work |
 //! | [`admin`] | operator actions on a running node |
@@ -109,6 +110,7 @@ mod saga;
 mod serve;
 
 pub mod admin;
+pub mod applications;
 pub mod bridges;
 #[cfg(feature = "config")]
 pub mod config;

@@ -15,7 +15,7 @@ pub use self::current_call::{CurrentCall, CurrentCallScope};
 pub use self::grants::Grants;
 pub use self::job::JobHandle;
 pub use self::view_set::{ViewSet, ViewsReadBy};
-use crate::{MessageId, Position, Report};
+use crate::{MessageId, Position, ReadLevel, Report};
 
 /// The metadata of a call. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -84,6 +84,8 @@ pub struct Envelope {
     pub report: Option<Arc<OnceLock<Report>>>,
     /// True if the context inherits nothing from the current call.
     pub is_complete: bool,
+    /// The level of a query that another application answers.
+    pub level: ReadLevel,
 }
 
 /// The W3C trace context of a call (<https://www.w3.org/TR/trace-context/>).

@@ -1,3 +1,7 @@
+//! The errors of the framework. It owns their codes, and what each says about a retry.
+
+mod for_callers;
+
 use std::fmt;
 use std::time::Duration;
 

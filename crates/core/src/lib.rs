@@ -68,8 +68,9 @@ pub use personal::{
 pub use position::{Offset, ParsePositionError, Position};
 pub use projection::{Checkpointed, Projection, Quarantined, View, ViewCell};
 pub use service::{
-    Call, Class, Contract, ContractList, Delivery, Each, Identity, Layer, Offers, OnFailure,
-    Registrar, Service, Settled, Stack, StartFrom, Subscriber, SubscriberError,
+    Call, Class, Contract, ContractList, DeclaredContract, Delivery, Each, Identity, Layer, Offers,
+    OnFailure, Registrar, RequestVisitor, Service, Settled, Stack, StartFrom, Subscriber,
+    SubscriberError,
 };
 #[doc(hidden)]
 pub use stream::{KeyKind, KindOf, NotAKey};

@@ -48,6 +48,12 @@ impl<T, F> Personal<T, F> {
     pub fn stored_person(&self) -> &str {
         &self.person.stored
     }
+
+    /// The ciphertext.
+    #[doc(hidden)]
+    pub fn encrypted(&self) -> &Bytes {
+        &self.encrypted
+    }
 }
 
 impl<T, F> Clone for Personal<T, F> {

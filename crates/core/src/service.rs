@@ -7,7 +7,7 @@ mod subscriber;
 
 use std::sync::Arc;
 
-pub use self::contract::{Contract, ContractList, Offers};
+pub use self::contract::{Contract, ContractList, DeclaredContract, Offers, RequestVisitor};
 pub use self::layer::{Call, Class, Identity, Layer, Settled, Stack};
 pub use self::subscriber::{Delivery, Each, OnFailure, StartFrom, Subscriber, SubscriberError};
 use crate::{Durable, Format, Handle, Journalled, Plain, Request};

@@ -133,6 +133,36 @@ pub enum Failpoint {
     RejectionByLostClaim,
     /// A node takes the genesis record from the tape, where trimming may have removed it.
     BirthOnlyOnTape,
+    /// The key of a job for another application changes with each attempt.
+    JobKeyOfAttempt,
+    /// The key of a direct call omits its owner.
+    CallKeyWithoutOwner,
+    /// A step of another application is compensated without a withdrawal.
+    CompensatedWithoutWithdrawal,
+    /// A compensation of another application is replaced without a withdrawal.
+    ReplacedWithoutWithdrawal,
+    /// A withdrawal looks its key up, and records nothing.
+    WithdrawalUnrecorded,
+    /// A rejection that the callee has not recorded ends a job.
+    UnrecordedRejectionEndsJob,
+    /// A callee runs a job whose key it may have forgotten.
+    JobTimeUnchecked,
+    /// The saga of a job begins without recording the key of that job.
+    SagaWithoutJobKey,
+    /// A call is reported as not executed because its last attempt was not sent.
+    NotSentHidesDoubt,
+    /// The retry of a compensation that another application has rejected keeps its key.
+    RejectedCompensationKeepsKey,
+    /// A command of another application is not upcast.
+    CallNotUpcast,
+    /// The cursor of a copy moves without its condition.
+    CopyWithoutCondition,
+    /// A copy moves past the events that only another release imports.
+    CopySkipsName,
+    /// Events are forgotten before an importer has copied them.
+    ForgetsPastImporter,
+    /// A job runs on a callee that was restored.
+    IncarnationIgnored,
 }
 
 impl Failpoint {
@@ -160,8 +190,27 @@ impl Failpoint {
         Self::BirthOnlyOnTape,
     ];
 
+    /// The failpoints of calls between applications, which simulated runs of three applications detect.
+    pub const OF_CALLS: [Self; 15] = [
+        Self::JobKeyOfAttempt,
+        Self::CallKeyWithoutOwner,
+        Self::CompensatedWithoutWithdrawal,
+        Self::ReplacedWithoutWithdrawal,
+        Self::WithdrawalUnrecorded,
+        Self::UnrecordedRejectionEndsJob,
+        Self::JobTimeUnchecked,
+        Self::SagaWithoutJobKey,
+        Self::NotSentHidesDoubt,
+        Self::RejectedCompensationKeepsKey,
+        Self::CallNotUpcast,
+        Self::CopyWithoutCondition,
+        Self::CopySkipsName,
+        Self::ForgetsPastImporter,
+        Self::IncarnationIgnored,
+    ];
+
     /// The failpoints that the simulator can inject. The tests of `catga-cluster` detect the failpoints that are in
-    /// neither list.
+    /// no list.
     pub const ALL: [Self; 50] = [
         Self::AckBeforeSync,
         Self::VoteAroundAppends,
@@ -282,6 +331,21 @@ impl Failpoint {
             Self::PartsJoinedAcrossRewrite => "parts-joined-across-rewrite",
             Self::RejectionByLostClaim => "refusal-by-lost-claim",
             Self::BirthOnlyOnTape => "birth-only-on-tape",
+            Self::JobKeyOfAttempt => "job-key-of-attempt",
+            Self::CallKeyWithoutOwner => "call-key-without-owner",
+            Self::CompensatedWithoutWithdrawal => "compensated-without-withdrawal",
+            Self::ReplacedWithoutWithdrawal => "replaced-without-withdrawal",
+            Self::WithdrawalUnrecorded => "withdrawal-unrecorded",
+            Self::UnrecordedRejectionEndsJob => "unrecorded-rejection-ends-job",
+            Self::JobTimeUnchecked => "job-time-unchecked",
+            Self::SagaWithoutJobKey => "saga-without-job-key",
+            Self::NotSentHidesDoubt => "not-sent-hides-doubt",
+            Self::RejectedCompensationKeepsKey => "rejected-compensation-keeps-key",
+            Self::CallNotUpcast => "call-not-upcast",
+            Self::CopyWithoutCondition => "copy-without-condition",
+            Self::CopySkipsName => "copy-skips-name",
+            Self::ForgetsPastImporter => "forgets-past-importer",
+            Self::IncarnationIgnored => "incarnation-ignored",
         }
     }
 

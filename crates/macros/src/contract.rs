@@ -61,6 +61,11 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
                 #(list.push::<#offered>();)*
             }
         }
+        impl ::catga::__private::DeclaredContract for #name {
+            fn visit(#list: &mut impl ::catga::__private::RequestVisitor) {
+                #(list.visit::<#offered>();)*
+            }
+        }
         #(impl ::catga::Offers<#offered> for #name {})*
         impl #name {
             #[doc(hidden)]
@@ -93,6 +98,12 @@ mod tests {
                 fn messages(list: &mut ::catga::ContractList) {
                     list.push::<CreateOrder>();
                     list.push::<api::GetOrder>();
+                }
+            }
+            impl ::catga::__private::DeclaredContract for OrdersApi {
+                fn visit(list: &mut impl ::catga::__private::RequestVisitor) {
+                    list.visit::<CreateOrder>();
+                    list.visit::<api::GetOrder>();
                 }
             }
             impl ::catga::Offers<CreateOrder> for OrdersApi {}

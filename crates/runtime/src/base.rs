@@ -1,6 +1,7 @@
 //! What all other layers use: the context of a node, its limits, the types of its status, and the supervisor.
 
 pub(crate) mod context;
+pub(crate) mod copied_streams;
 pub(crate) mod error_texts;
 pub(crate) mod followers;
 pub(crate) mod guarded_tags;

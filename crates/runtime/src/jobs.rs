@@ -1,6 +1,7 @@
 //! Work that is due now or later. Records in the journal go in; sends, saga steps and scheduled commands come out.
 
 pub(crate) mod agenda;
+pub(crate) mod calls;
 pub(crate) mod outside;
 pub(crate) mod saga;
 pub(crate) mod schedule;

@@ -34,13 +34,16 @@ pub use jobs::outside::{Breaker, Outside, OutsideError, Rate, Retry};
 #[doc(hidden)]
 pub use jobs::saga::hook::{AttemptFuture, DueAttempt, Moment, SagaHook};
 pub use jobs::saga::{
-    CompensationState, Rehearsal, SagaAnswer, SagaHandle, SagaState, SagaStatus, SagaSummary,
-    Sagas, StepState, StepStatus,
+    CompensationState, LostStep, Rehearsal, SagaAnswer, SagaHandle, SagaState, SagaStatus,
+    SagaSummary, Sagas, StepState, StepStatus,
 };
 pub use jobs::schedule::{Missed, Schedule, ScheduleStatus};
 pub use jobs::sends::{SendStatus, Sends};
 #[allow(deprecated, reason = "programs may still use the old name")]
 pub use node::OwnNode;
+pub use node::applications::{
+    APPLICATION_PREFIX, Export, Exports, Import, ImportHandle, Lost, NoMessages,
+};
 pub use node::backend::{Backend, Memory, OpenListener, Parts};
 #[doc(hidden)]
 pub use node::builder::{AnyBackend, Overridable};

@@ -1,6 +1,7 @@
 //! `Node` and its builder: the only layer that programs call. Services and a backend go in; a running node comes out,
 //! which hands each call to the layer that owns it.
 
+pub(crate) mod applications;
 pub(crate) mod backend;
 pub(crate) mod builder;
 pub(crate) mod call;
@@ -83,6 +84,7 @@ pub(crate) struct NodeInner {
     pub(crate) settings: Option<Arc<Settings>>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) agenda: Arc<Agenda>,
+    pub(crate) applications: applications::Applications,
     pub(crate) backups: Arc<BackupMaker>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) gauges: Gauges,
@@ -344,9 +346,12 @@ impl NodeInner {
     pub(crate) async fn read<M: Request>(
         &self,
         message: M,
-        envelope: Option<Box<Envelope>>,
-        level: ReadLevel,
+        mut envelope: Option<Box<Envelope>>,
+        mut level: ReadLevel,
     ) -> Answer<M::Reply, M::Error> {
+        if self.applications.imported.contains(&TypeId::of::<M>()) {
+            level = applications::pass_level(envelope.get_or_insert_default(), level);
+        }
         let context = envelope.as_ref().map(|envelope| &envelope.context);
         let limit = context
             .and_then(|context| context.deadline)

@@ -73,7 +73,7 @@ pub(super) const RULES: &[Rule] = &[
         why: "the state machine must be deterministic: no I/O, clocks or randomness",
     },
     Rule {
-        of: &["catga-journal", "catga-tape", "catga-broker"],
+        of: &["catga-journal", "catga-tape", "catga-broker", "catga-calls"],
         never: &[&["catga", "catga-runtime", "catga-cluster", "catga-http"], ADAPTERS, CLIENTS],
         why: "it defines interfaces, not clients",
     },

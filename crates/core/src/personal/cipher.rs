@@ -133,14 +133,21 @@ impl Person {
     /// # Errors
     /// When this node lacks the root key, the data is damaged, or it cannot be decoded as a `T`.
     pub fn decrypt<T: Wire, F: Format>(&self, data: &Personal<T, F>) -> Result<T, Fault> {
-        let text = self.cipher.decrypt(&self.id.stored, &self.key, &data.encrypted);
-        let text = text.map_err(|error| self.fault(&error))?;
+        let text = self.decrypt_bytes(&data.encrypted)?;
         decryption::suspended(|| self.cipher.compare(type_name::<T>(), Reread::of::<F, T>, &text));
         F::decode_stored(&text).map_err(|_| {
             let (id, expected) = (self.id(), type_name::<T>());
             let message = format!("cannot decode data of person `{id}` as `{expected}`");
             Fault::new(FaultCode::Unreadable, message)
         })
+    }
+
+    /// Decrypts a value without decoding it.
+    #[doc(hidden)]
+    pub fn decrypt_bytes(&self, encrypted: &[u8]) -> Result<Vec<u8>, Fault> {
+        self.cipher
+            .decrypt(&self.id.stored, &self.key, encrypted)
+            .map_err(|error| self.fault(&error))
     }
 
     #[cold]

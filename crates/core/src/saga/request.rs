@@ -27,6 +27,8 @@ pub struct StepRequest {
     pub compensation: Option<EncodedCommand>,
     /// The time after which the step ends with a fault.
     pub within: Option<Duration>,
+    /// True if the saga does not wait for the other application that runs the step.
+    pub is_detached: bool,
     /// Reads the reply of a call.
     #[doc(hidden)]
     pub reread: Option<Reader>,
@@ -76,6 +78,7 @@ impl StepRequest {
             name: None,
             compensation: None,
             within: None,
+            is_detached: false,
             reread: None,
         }
     }

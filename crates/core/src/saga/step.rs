@@ -79,6 +79,15 @@ impl<'s, T> Step<'s, T> {
         })
     }
 
+    /// Lets the saga go on while the application that runs this command cannot say whether it has run. The step then
+    /// times out at once, and is compensated after the other steps. A step within one application never has to wait.
+    pub fn detached(self) -> Self {
+        self.change(|request| {
+            request.is_detached = true;
+            Ok(())
+        })
+    }
+
     fn change(mut self, change: impl FnOnce(&mut StepRequest) -> Result<(), String>) -> Self {
         let UntypedStep { link, request, label, .. } = &mut self.untyped;
         let (changed, label) = match request {

@@ -28,6 +28,22 @@ pub trait Contract: 'static {
 )]
 pub trait Offers<M: Request>: Contract {}
 
+/// A contract that `contract!` has declared. Only such a contract can cross between applications.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be exported or imported",
+    note = "declare the messages that both applications share: `contract! {{ pub PaymentsApi: Charge, Refund }}`"
+)]
+pub trait DeclaredContract: Contract {
+    /// Passes the type of each message to `visitor`.
+    fn visit(visitor: &mut impl RequestVisitor);
+}
+
+/// Receives the types of the messages of a contract.
+pub trait RequestVisitor {
+    /// Receives one type.
+    fn visit<M: Request>(&mut self);
+}
+
 /// The messages of a contract.
 #[derive(Debug, Default)]
 pub struct ContractList {

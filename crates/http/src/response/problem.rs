@@ -1,7 +1,6 @@
 //! Turns faults, rejections and invalid requests into responses with problem details.
 
 pub(crate) mod fault_status;
-mod public_text;
 
 use std::fmt;
 use std::time::Duration;
@@ -97,7 +96,7 @@ impl Problem {
     #[cold]
     pub(crate) fn fault_for_caller(fault: &Fault, has_key: bool, trace: u128) -> Self {
         let mut problem = Self::fault(fault, has_key, trace);
-        let Some(detail) = public_text::replacement(fault) else { return problem };
+        let Some(detail) = fault.text_for_callers() else { return problem };
         problem.body.errors.clear();
         if problem.body.detail == fault.message() {
             let (trace_id, shown) = (&problem.body.trace_id, logged(fault));

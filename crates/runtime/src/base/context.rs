@@ -14,6 +14,7 @@ use catga_journal::{EventScan, Journal, RecordedOutcome, Role};
 use catga_telemetry::NodeTracer;
 
 pub(crate) use self::engine::Feature;
+use crate::base::copied_streams::CopiedStreams;
 use crate::base::error_texts::ErrorTexts;
 use crate::base::followers::Followers;
 use crate::base::guarded_tags::GuardedTags;
@@ -39,6 +40,7 @@ pub(crate) struct NodeContext {
     pub(crate) lifecycle: Lifecycle,
     pub(crate) supervisor: Arc<Supervisor>,
     pub(crate) misses: Misses,
+    pub(crate) copied: CopiedStreams,
     pub(crate) incidents: Incidents,
     pub(crate) guarded_tags: GuardedTags,
     pub(crate) followers: Followers,

@@ -5,6 +5,7 @@ mod admitted_command;
 mod backlog;
 pub(crate) mod call_context;
 mod in_flight;
+pub(crate) mod job_keys;
 mod key_retention;
 mod lookup;
 mod overload;

@@ -11,7 +11,8 @@ use bytes::Bytes;
 use catga_core::saga::{AttemptError, Driver, SagaInfo, StepResult};
 use catga_core::{
     Context, CurrentCall, Decryption, Dispatch, DomainError, EncodedCommand, Envelope, Failure,
-    Fault, Format, Handle, Journalled, Offset, RejectionKind, Request, Reread, Slot, panic_message,
+    Fault, Format, Handle, Journalled, Offset, RejectionKind, Request, Reread, Slot, encoded,
+    panic_message,
 };
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
@@ -60,6 +61,14 @@ pub(crate) enum Handler {
     Durable,
     Plain(Box<RunPlain>),
     Saga(SagaHandler),
+    /// Runs in another application.
+    Imported(ImportedHandler),
+}
+
+pub(crate) struct ImportedHandler {
+    pub(crate) application: String,
+    /// Encodes a reply from the JSON of an operator.
+    pub(crate) reply_from_json: fn(&str) -> Result<Bytes, Fault>,
 }
 
 pub(crate) struct SagaHandler {
@@ -152,6 +161,21 @@ impl Catalog {
         self.add::<M>(Handler::Saga(SagaHandler { start, views }));
     }
 
+    pub(crate) fn add_imported<M: Request>(&mut self, application: String) {
+        let reply_from_json = |json: &str| {
+            let invalid = |why: &dyn std::fmt::Display| {
+                Fault::invalid(format!(
+                    "cannot decode the JSON as the reply of `{}`: {why}",
+                    M::NAME
+                ))
+                .of_call()
+            };
+            let reply = Decryption::allow_stored_in(|| serde_json::from_str::<M::Reply>(json));
+            encoded::<M::Format, _>(&reply.map_err(|it| invalid(&it))?).map_err(|it| invalid(&it))
+        };
+        self.add::<M>(Handler::Imported(ImportedHandler { application, reply_from_json }));
+    }
+
     fn add<M: Request>(&mut self, handler: Handler) {
         let entry = CatalogEntry {
             handler,
@@ -237,7 +261,7 @@ impl Catalog {
                 "the compensation `{}` is a saga; begin it with `tx.send` in another command",
                 command.name
             )),
-            Handler::Durable | Handler::Plain(_) => Ok(entry),
+            Handler::Durable | Handler::Plain(_) | Handler::Imported(_) => Ok(entry),
         }
     }
 

@@ -2,6 +2,7 @@
 //! message types.
 
 mod append;
+mod chain;
 mod internal_effect;
 mod writes;
 

@@ -74,6 +74,11 @@ impl MessageIds {
         SessionGuard { ids: self, id, is_local: true, in_doubt: false }
     }
 
+    /// A new id that no effect of this journal gets.
+    pub(crate) fn unrecorded(&self) -> MessageId {
+        self.take(None).id
+    }
+
     /// An id of the session of a peer.
     pub(super) fn of_peer(&self, id: MessageId) -> SessionGuard<'_> {
         SessionGuard { ids: self, id, is_local: false, in_doubt: false }

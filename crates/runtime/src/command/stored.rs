@@ -14,9 +14,16 @@ use xxhash_rust::xxh3::xxh3_128;
 /// The first byte of each value. An incompatible format needs a higher number.
 const FORMAT: u8 = 1;
 
+/// The format of a send that is bound to another application. An older build would run it a second time.
+pub(crate) const FORMAT_OF_CALLS: u8 = 2;
+
 pub(crate) fn encode(value: &impl Message) -> Bytes {
+    encode_as(FORMAT, value)
+}
+
+pub(crate) fn encode_as(format: u8, value: &impl Message) -> Bytes {
     let mut bytes = Vec::with_capacity(1 + value.encoded_len());
-    bytes.push(FORMAT);
+    bytes.push(format);
     value.encode(&mut bytes).expect("a vector grows");
     bytes.into()
 }
@@ -24,7 +31,9 @@ pub(crate) fn encode(value: &impl Message) -> Bytes {
 /// Decodes the value of the record `key`, or an event of that stream.
 pub(crate) fn decode<T: Message + Default>(key: &StreamName, value: &Bytes) -> Result<T, Fault> {
     match value.first() {
-        Some(&FORMAT) => T::decode(value.slice(1..)).map_err(|error| unreadable(key, error)),
+        Some(&(FORMAT | FORMAT_OF_CALLS)) => {
+            T::decode(value.slice(1..)).map_err(|error| unreadable(key, error))
+        }
         Some(format) => Err(unreadable(key, format!("unknown format {format}; upgrade this node"))),
         None => Err(unreadable(key, "it is empty")),
     }

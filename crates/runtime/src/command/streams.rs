@@ -167,7 +167,10 @@ impl Source for Streams {
         &'a self,
         stream: &'a StreamName,
     ) -> BoxFuture<'a, Result<StreamSlice, Fault>> {
-        self.node.journal.stream(stream)
+        match self.node.copied.check_own(stream) {
+            Ok(()) => self.node.journal.stream(stream),
+            Err(fault) => Box::pin(std::future::ready(Err(fault))),
+        }
     }
 
     fn read_aggregate<'a>(
@@ -180,6 +183,7 @@ impl Source for Streams {
                 let later = self.node.journal.stream_after(stream, state.version).await?;
                 return Ok(AggregateSlice { state: Some(state), later, next: None });
             }
+            self.node.copied.check_own(stream)?;
             let types = self.releases.namesakes.get();
             if let Some(check) = types.and_then(|it| it.move_check(aggregate.id, aggregate.events))
             {

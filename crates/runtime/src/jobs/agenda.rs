@@ -39,6 +39,7 @@ pub(crate) use self::supervision::NO_TIME_LIMIT;
 use crate::base::metrics::Metrics;
 use crate::command::Commands;
 use crate::command::catalog::{Catalog, Handlers, JoinedHandlers};
+use crate::jobs::calls::Links;
 use crate::jobs::saga::{CrashedReplays, Handovers, LongChecks};
 use crate::jobs::schedule::{CheckedSchedule, LATE_MAX_MS};
 use crate::{Finding, SagaHook};
@@ -52,6 +53,7 @@ pub(crate) struct Agenda {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) joined_handlers: Arc<JoinedHandlers>,
     pub(crate) schedules: Vec<CheckedSchedule>,
+    pub(crate) links: Links,
     pub(crate) metrics: AgendaMetrics,
     pub(crate) hook: Option<Arc<dyn SagaHook>>,
     pub(crate) handovers: Handovers,
@@ -88,7 +90,7 @@ impl Agenda {
         commands: Arc<Commands>,
         catalog: Catalog,
         joined_handlers: JoinedHandlers,
-        schedules: Vec<CheckedSchedule>,
+        (schedules, links): (Vec<CheckedSchedule>, Links),
         hook: Option<Arc<dyn SagaHook>>,
         metrics: &Metrics,
     ) -> Arc<Self> {
@@ -97,6 +99,7 @@ impl Agenda {
             catalog: Arc::new(catalog),
             joined_handlers: Arc::new(joined_handlers),
             schedules,
+            links,
             hook,
             metrics: AgendaMetrics::register(metrics),
             handovers: Handovers::default(),

@@ -5,6 +5,7 @@
 
 mod handle;
 mod record;
+mod remote;
 mod staging;
 pub(crate) mod stored;
 mod worker;

@@ -1,5 +1,6 @@
 //! Collects the services, layers and options of a node, checks them, and starts it.
 
+mod applications;
 mod assembly;
 mod balancing;
 mod features;
@@ -22,7 +23,7 @@ pub use self::module::Module;
 pub use self::overrides::{AnyBackend, Overridable};
 use self::unused_layers::UnusedLayers;
 pub use self::wiring::Wiring;
-use crate::{Backend, Inbox, Limits, Memory, Schedule};
+use crate::{Backend, Export, Inbox, Limits, Memory, Schedule};
 
 /// Builds and starts a node.
 ///
@@ -52,6 +53,7 @@ struct Options {
     /// Run after all other steps.
     remote_steps: Vec<Step>,
     inboxes: Vec<Inbox>,
+    exports: Vec<Export>,
     unused_layers: UnusedLayers,
 }
 

@@ -15,8 +15,8 @@ use crate::command::people::{erase, person};
 use crate::jobs::schedule::Schedules;
 use crate::upkeep::people::{find_person, rotate_keys};
 use crate::{
-    Backup, BackupError, Backups, Events, People, SagaHandle, Sagas, ScheduleStatus, Sends,
-    StateHistory,
+    Backup, BackupError, Backups, Events, Exports, ImportHandle, People, SagaHandle, Sagas,
+    ScheduleStatus, Sends, StateHistory,
 };
 
 impl Node {
@@ -79,6 +79,16 @@ impl Node {
     /// Shows the sends that have not run, and retries or discards them.
     pub fn sends(&self) -> Sends<'_> {
         Sends(&self.0.agenda)
+    }
+
+    /// The import of `application`.
+    pub fn import(&self, application: &str) -> ImportHandle {
+        ImportHandle { node: Late::of(&self.0), application: application.to_owned() }
+    }
+
+    /// Shows the applications that copy events of this one.
+    pub fn exports(&self) -> Exports<'_> {
+        Exports(self)
     }
 
     /// Lists the schedules.

@@ -77,7 +77,7 @@ use tokio::sync::Notify;
 use self::cursor::Cursor;
 use self::dead_letter_queue::DeadLetterQueue;
 use self::delivery_target::{LayeredSubscriber, SubscriptionTarget};
-use self::lineage::Lineage;
+pub(crate) use self::lineage::Lineage;
 use self::node_cursor::NodeCursor;
 use self::node_cursors::NodeCursors;
 use self::node_subscriber::NodeSubscriber;

@@ -1,73 +1,27 @@
 use axum::http::StatusCode;
-use catga_core::{Fault, FaultCode, Outcome, RejectionKind};
+use catga_core::{Fault, FaultCode, RejectionKind};
 
-/// `docs/reference/faults.md` lists the same statuses.
 pub(crate) fn of_fault(fault: &Fault) -> StatusCode {
-    let status = of_code(fault.code());
-    // The final answer of a saga, which a client must not take for a timeout.
-    if matches!(fault.code(), FaultCode::SagaCancelled | FaultCode::SagaFailed) {
-        return status;
-    }
-    // Only 503 promises that nothing ran, and a failure of the node itself stays 500.
-    if fault.outcome() == Outcome::Unknown && status != StatusCode::INTERNAL_SERVER_ERROR {
-        return StatusCode::GATEWAY_TIMEOUT;
-    }
-    status
+    of_number(fault.status())
 }
 
 /// The status of a fault with the usual outcome of its code.
 pub(crate) fn of_code(code: FaultCode) -> StatusCode {
-    match code {
-        FaultCode::InvalidMessage => StatusCode::BAD_REQUEST,
-        FaultCode::NoHandler => StatusCode::NOT_IMPLEMENTED,
-        FaultCode::Denied => StatusCode::FORBIDDEN,
-        FaultCode::PayloadMismatch | FaultCode::PositionUnknown => StatusCode::UNPROCESSABLE_ENTITY,
-        FaultCode::CommandTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
-        FaultCode::KeysExhausted => StatusCode::TOO_MANY_REQUESTS,
-        FaultCode::StreamExists
-        | FaultCode::StreamEnded
-        | FaultCode::SagaCancelled
-        | FaultCode::SagaFailed
-        | FaultCode::WrongState => StatusCode::CONFLICT,
-        FaultCode::NotFound | FaultCode::Forgotten => StatusCode::NOT_FOUND,
-        // Applies only to the saga's own route. If a handler propagates this fault, its outcome is unknown: 504.
-        FaultCode::SagaRunning => StatusCode::ACCEPTED,
-        FaultCode::PersonErased => StatusCode::GONE,
-        FaultCode::Overloaded
-        | FaultCode::Starting
-        | FaultCode::ShuttingDown
-        | FaultCode::PositionNotReached
-        | FaultCode::Contention
-        | FaultCode::ProjectionQuarantined
-        | FaultCode::HistoryDamaged
-        | FaultCode::NotLeader
-        | FaultCode::UpgradePending
-        | FaultCode::LogUnavailable
-        | FaultCode::DependencyUnavailable
-        | FaultCode::DeadlineBeforeStart => StatusCode::SERVICE_UNAVAILABLE,
-        FaultCode::DeadlineInDoubt
-        | FaultCode::Expired
-        | FaultCode::InDoubt
-        | FaultCode::StepTimedOut => StatusCode::GATEWAY_TIMEOUT,
-        FaultCode::StorageFull => StatusCode::INSUFFICIENT_STORAGE,
-        // BackupFailed, Panicked, Unreadable, Internal, AnswerTooLarge, and codes that this build does not
-        // know.
-        _ => StatusCode::INTERNAL_SERVER_ERROR,
-    }
+    of_number(code.status())
 }
 
 pub(crate) fn of_domain_error(kind: RejectionKind) -> StatusCode {
-    match kind {
-        RejectionKind::NotFound => StatusCode::NOT_FOUND,
-        RejectionKind::Invalid => StatusCode::BAD_REQUEST,
-        RejectionKind::Forbidden => StatusCode::FORBIDDEN,
-        RejectionKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
-        _ => StatusCode::CONFLICT,
-    }
+    of_number(kind.status())
+}
+
+pub(crate) fn of_number(status: u16) -> StatusCode {
+    StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
 }
 
 #[cfg(test)]
 mod tests {
+    use catga_core::Outcome;
+
     use super::*;
 
     #[test]

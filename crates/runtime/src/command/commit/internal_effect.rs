@@ -4,6 +4,7 @@ use catga_engine::{Directive, Effect, InvalidEffect, RecordWrite, Verdict};
 use super::Committer;
 use crate::command::admission::call_context::metadata;
 use crate::command::faults::in_doubt;
+use crate::command::ids::SessionGuard;
 use crate::command::sends::Cause;
 
 /// An effect that comes from this node and not from a command: the events of a subscriber, the move of
@@ -29,23 +30,13 @@ impl Committer {
         &self,
         internal: InternalEffect<'_>,
     ) -> (MessageId, Result<Verdict, Fault>) {
-        let InternalEffect { at, context, events, records, conditions, directive, cause } =
-            internal;
         if let Err(fault) = self.ids.check_session() {
             return (MessageId::default(), Err(fault));
         }
         // The id is never retried, so it must not displace the ids in doubt that callers may retry.
         let session_guard = self.ids.take(None);
         let id = session_guard.id;
-        let mut effect = Effect::new(id, self.next_attempt(id));
-        let acks = session_guard.acks();
-        (effect.low_water, effect.kept) = (acks.low_water, acks.kept);
-        (effect.at, effect.events) = (at, events);
-        (effect.records, effect.conditions) = (records, conditions);
-        effect.directive = directive;
-        effect.answer = cause.as_ref().map(Cause::to_answer).unwrap_or_default();
-        effect.metadata = metadata(context);
-        self.node.check_metadata(&effect);
+        let effect = self.internal_effect(internal, &session_guard);
         let until = self.node.host.now().saturating_add(self.node.limits.deadline);
         let verdict =
             if self.forwarder.balancer.is_balanced_follower() && effect.directive.is_none() {
@@ -61,5 +52,25 @@ impl Committer {
             self.ids.note_unknown(id);
         }
         (id, verdict)
+    }
+
+    pub(super) fn internal_effect(
+        &self,
+        internal: InternalEffect<'_>,
+        session_guard: &SessionGuard<'_>,
+    ) -> Effect {
+        let InternalEffect { at, context, events, records, conditions, directive, cause } =
+            internal;
+        let id = session_guard.id;
+        let mut effect = Effect::new(id, self.next_attempt(id));
+        let acks = session_guard.acks();
+        (effect.low_water, effect.kept) = (acks.low_water, acks.kept);
+        (effect.at, effect.events) = (at, events);
+        (effect.records, effect.conditions) = (records, conditions);
+        effect.directive = directive;
+        effect.answer = cause.as_ref().map(Cause::to_answer).unwrap_or_default();
+        effect.metadata = metadata(context);
+        self.node.check_metadata(&effect);
+        effect
     }
 }

@@ -105,6 +105,21 @@ impl Committer {
         let Writes { events, records, conditions } = writes;
         let mut effect = self.effect(call, context, RecordedAnswer::None, events, conditions);
         effect.records = records;
+        self.append(call, effect).await
+    }
+
+    /// Records `answer` under the key of `call` from any node, unless that key has an effect.
+    pub(crate) async fn append_answer(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        answer: RecordedAnswer,
+        context: &Context,
+    ) -> Result<(), Fault> {
+        let effect = self.effect(call, context, answer, Vec::new(), Vec::new());
+        self.append(call, effect).await
+    }
+
+    async fn append(&self, call: &mut AdmittedCommand<'_>, effect: Effect) -> Result<(), Fault> {
         let appended = if self.node.peers.is_some() {
             Box::pin(self.append_at_leader(call, effect)).await
         } else {

@@ -80,6 +80,11 @@ impl ReleaseGate {
         tx: &Tx,
         is_reply: bool,
     ) -> Result<(), Fault> {
+        if is_reply && self.node.copied.has_any() {
+            let copies =
+                tx.filter_map_events(|event| self.node.copied.check_own(&event.stream).err());
+            copies.into_iter().next().map_or(Ok(()), Err)?;
+        }
         if !self.node.has(Feature::Agenda) && tx.has_sends() {
             call.enter(Stage::Queue);
             Box::pin(self.node.wait_for(Feature::Agenda, call.until)).await;
@@ -108,6 +113,12 @@ impl ReleaseGate {
 
     /// Ready once a subscriber may record `events`.
     pub(crate) async fn admit_delivered(&self, events: &[NewEvent]) -> Result<(), Fault> {
+        events.iter().try_for_each(|event| self.node.copied.check_own(&event.stream))?;
+        self.admit_copied(events).await
+    }
+
+    /// Ready once a job may record `events`, which may be those of another application.
+    pub(crate) async fn admit_copied(&self, events: &[NewEvent]) -> Result<(), Fault> {
         if !self.releases.has_unregistered() {
             return Ok(());
         }
@@ -122,6 +133,7 @@ impl ReleaseGate {
 
     /// Ready once `event` may be published.
     pub(crate) async fn admit_published(&self, event: &NewEvent) -> Result<(), Fault> {
+        self.node.copied.check_own(&event.stream)?;
         if !self.releases.has_unregistered() {
             return Ok(());
         }

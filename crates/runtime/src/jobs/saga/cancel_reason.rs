@@ -6,8 +6,9 @@ use crate::base::error_texts::shortened;
 
 pub(super) const BY_DEADLINE: &str = "its deadline has passed";
 pub(super) const BY_PARENT: &str = "its parent does not wait for it any more";
+pub(super) const BY_CALLER: &str = "the application that has called it has withdrawn its step";
 
-/// Follows one of those two if the saga was retrying a step, or was paused.
+/// Follows one of the first two if the saga was retrying a step, or was paused.
 pub(super) const WHILE_FAILING: &str = ", and it was failing";
 
 const CANCELLED: &str = " was cancelled";

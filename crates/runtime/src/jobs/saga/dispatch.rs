@@ -14,6 +14,7 @@ use catga_core::{
 };
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
+use catga_journal::failpoints::Failpoint;
 
 use super::event::{RunStart, StoredResult};
 use super::handover::{AnswerWithOffset, Offer};
@@ -25,6 +26,7 @@ use crate::base::context::{Feature, check_incarnation};
 use crate::base::metrics::HandlerMetrics;
 use crate::base::race::unless;
 use crate::command::admission::call_context::{check_tenant, tenant_beside_key};
+use crate::command::admission::job_keys::{JobMark, is_job};
 use crate::command::admission::{AdmittedCommand, PayloadHashes, saga_keys};
 use crate::command::commit::Writes;
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
@@ -161,6 +163,10 @@ impl<'a> Caller<'a> {
             let mut call =
                 commands.admission.admit(&input.name, &input.payload, hashes, context).await?;
             let key = call.key.take();
+            if is_job(context) && !Failpoint::SagaWithoutJobKey.is_active() {
+                // The engine decides between this effect and a withdrawal.
+                (call.key, call.hashes) = (key.clone(), JobMark::SagaBegun.hashes());
+            }
             let (mut report, until) = (Report::new(call.id), call.until);
             *self.report = Some(report);
             let id = self.saga_id(&input.name, call.id).await?;
@@ -178,7 +184,7 @@ impl<'a> Caller<'a> {
             // A waiting caller does not count against `limits.in_flight`, which the steps need.
             drop(call);
             let answered = self.answer(&id, asked, until, offer).await;
-            if let (Some(key), Some(_)) = (&key, &commands.node.peers) {
+            if let (Some(key), Some(_), false) = (&key, &commands.node.peers, is_job(context)) {
                 saga_keys::report_overlap(&commands.node, key);
             }
             let (answer, offset) = answered?;

@@ -6,12 +6,14 @@ use bytes::Bytes;
 use catga_core::{NewEvent, StreamName, Timestamp, payload_hash};
 use prost::{Enumeration, Message, Oneof};
 
+use super::remote_step::Settlement;
 pub(super) use super::stored_result::ResultKind;
 pub(crate) use super::stored_result::StoredResult;
 use crate::command::payload_order::PayloadOrder;
 use crate::command::sends::Cause;
 use crate::command::stored::{StoredCommand, StoredContext, encode};
 use crate::jobs::agenda::time::Time;
+use crate::jobs::calls::RemoteJob;
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct SagaEvent {
@@ -23,7 +25,7 @@ pub(crate) struct SagaEvent {
     pub(crate) step: u32,
     #[prost(
         oneof = "SagaChange",
-        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 24"
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 24, 25, 26"
     )]
     pub(crate) change: Option<SagaChange>,
     /// Set in the last event, unless it was written by a build without saga retention.
@@ -39,6 +41,9 @@ pub(super) const PLANNED: &str = "catga.saga.step-planned";
 
 /// The name of the event with the result of a step.
 pub(super) const COMPLETED: &str = "catga.saga.step-completed";
+
+/// The name of the event that says whether another application has run a job.
+pub(super) const SETTLED: &str = "catga.saga.settled";
 
 /// The fields of the last run's start that outlive retention.
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -86,6 +91,11 @@ pub(crate) enum SagaChange {
     /// rejects this event, instead of delivering events again.
     #[prost(message, tag = "24")]
     CursorsStored(()),
+    /// Binds the step to another application, or its compensation once the function has ended.
+    #[prost(message, tag = "25")]
+    Called(Box<RemoteJob>),
+    #[prost(message, tag = "26")]
+    Settled(Settlement),
     // The requests of operators.
     #[prost(message, tag = "12")]
     Retried(()),
@@ -274,6 +284,8 @@ impl SagaEvent {
             SagaChange::Compensated(()) => "catga.saga.step-compensated",
             SagaChange::Ended(_) => "catga.saga.ended",
             SagaChange::CursorsStored(()) => "catga.saga.cursors-stored",
+            SagaChange::Called(_) => "catga.saga.called",
+            SagaChange::Settled(_) => SETTLED,
             SagaChange::Retried(()) => "catga.saga.retried",
             SagaChange::CompensationSkipped(()) => "catga.saga.compensation-skipped",
             SagaChange::CompensationReplaced(_) => "catga.saga.compensation-replaced",

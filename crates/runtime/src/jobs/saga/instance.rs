@@ -172,14 +172,12 @@ impl Instance {
     /// Identifies a step or its compensation for the jobs that it creates. It is not the number of the step, which
     /// depends on the order in which parallel steps end.
     pub(super) fn origin(&self, step: u32, identity: u64) -> String {
-        let RunHistory { began, outcome, .. } = &self.history;
-        let equal_ones = self.history.repetition(step, identity);
-        format!(
-            "{}/{}/{identity:x}/{equal_ones}/{}",
-            self.id.stream(),
-            began.run,
-            outcome.is_some()
-        )
+        self.origin_as(step, identity, self.history.outcome.is_some())
+    }
+
+    pub(super) fn origin_as(&self, step: u32, identity: u64, is_compensation: bool) -> String {
+        let (run, equal_ones) = (self.history.began.run, self.history.repetition(step, identity));
+        format!("{}/{run}/{identity:x}/{equal_ones}/{is_compensation}", self.id.stream())
     }
 
     /// Adds an event to the history and to the next effect.

@@ -11,6 +11,7 @@ mod injection;
 mod open_steps;
 mod planning;
 mod postponed;
+mod remote_calls;
 mod result_index;
 pub(super) mod rounds;
 mod runnable;
@@ -26,6 +27,7 @@ use catga_core::{Context, Fault, FaultCode, StreamName, Timestamp};
 
 use self::attempt::Attempt;
 use self::open_steps::OpenSteps;
+use self::remote_calls::RemoteCalls;
 use self::signals::Signals;
 use super::EventWaits;
 use super::cancel_reason::BY_DEADLINE;
@@ -57,6 +59,7 @@ pub(super) struct Machine {
     cancel_key: Option<StreamName>,
     /// The running attempts at calls and at commands without a `Tx`, by step.
     attempts: BTreeMap<u32, Attempt>,
+    remote_calls: RemoteCalls,
     /// The results that are not recorded yet.
     results: VecDeque<(u32, AttemptResult)>,
     pub(super) signals: Signals,
@@ -87,6 +90,7 @@ impl Machine {
             cancel: None,
             cancel_key: None,
             attempts: BTreeMap::new(),
+            remote_calls: RemoteCalls::default(),
             results: VecDeque::new(),
             is_woken: false,
             has_more: false,
@@ -157,6 +161,9 @@ impl Machine {
                 Err(block) => self.block(block),
             }
         }
+        if !self.remote_calls.is_empty() {
+            self.drop_stale_calls();
+        }
         self.set_alarms();
     }
 
@@ -188,6 +195,9 @@ impl Machine {
         }
         self.check_signals();
         self.has_more = self.saga.pending_bytes > BATCH_BYTES;
+        if !self.has_more && self.finish_call()? {
+            return Ok(true);
+        }
         let next = if self.has_more { None } else { self.next_result() };
         let Some((step, attempted)) = next else { return Ok(false) };
         self.finish(step, attempted);
@@ -240,13 +250,13 @@ impl Machine {
     }
 
     fn push(&mut self, step: u32, change: SagaChange) {
-        use SagaChange::{Abandoned, ChildEnded, Completed, Deferred, Planned};
+        use SagaChange::{Abandoned, Called, ChildEnded, Completed, Deferred, Planned};
         if matches!(&change, Planned(plan) if plan.due.is_some()) {
             record_clocks(self.now, &mut self.saga.pending);
         }
         let moves_step = matches!(
             change,
-            Planned(_) | Completed(_) | Deferred(_) | Abandoned(()) | ChildEnded(_)
+            Planned(_) | Completed(_) | Deferred(_) | Abandoned(()) | ChildEnded(_) | Called(_)
         );
         if moves_step && let Some(former) = self.saga.history.steps.get(step as usize) {
             self.open.remove(step, former);
@@ -286,6 +296,7 @@ impl Machine {
         }
         (self.function, self.saga.record.block) = (None, Some(block));
         self.attempts.clear();
+        self.remote_calls = RemoteCalls::default();
         self.results.clear();
         self.signals.stream_ends.clear();
     }
@@ -326,8 +337,11 @@ impl Machine {
     fn timers(&self) -> impl Iterator<Item = (u32, Time)> {
         self.open.timers.iter().filter(|timers| !timers.is_empty()).filter_map(|timers| {
             let function = self.function.as_ref()?;
-            let (_, step) = timers.iter().find(|(_, step)| function.awaits(*step))?;
-            Some((*step, self.saga.history.step(*step).plan.due?))
+            let awaited = timers.iter().filter(|(_, step)| function.awaits(*step));
+            let mut awaited = awaited
+                .filter_map(|(_, step)| Some((*step, self.saga.history.step(*step).plan.due?)));
+            awaited
+                .find(|(step, due)| !(self.is_withdrawn_first(*step) && self.now.has_reached(*due)))
         })
     }
 
@@ -367,7 +381,8 @@ impl Machine {
         let has_work = self.has_more
             || self.signals.is_unread
             || self.is_calling()
-            || self.runnable().next().is_some();
+            || self.runnable().next().is_some()
+            || (self.saga.history.has_remote_steps && self.due_calls().next().is_some());
         self.saga.record.alarms = match has_work {
             true if self.saga.record.is_running() => return,
             true => vec![self.now.ready()],

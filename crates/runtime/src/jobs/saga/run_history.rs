@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::dropped_events::DroppedEvents;
 use super::event::{Plan, ResultKind, RunStart, SagaChange, SagaEvent, StepKind, StoredResult};
+use super::remote_step::RemoteStep;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::time::Time;
@@ -25,6 +26,12 @@ pub(crate) struct RunHistory {
     pub(super) ended_at: Option<Timestamp>,
     /// The steps whose children have not ended.
     pub(super) children: BTreeSet<u32>,
+    /// The steps of which it is not known whether another application has run them, or will.
+    pub(super) unsettled: BTreeSet<u32>,
+    /// True if another application runs a step or a compensation.
+    pub(super) has_remote_steps: bool,
+    /// True if a step may be compensated out of order.
+    has_detached_steps: bool,
     /// The earliest deadline.
     pub(super) deadline: Option<Time>,
     /// The size of the events.
@@ -80,6 +87,8 @@ pub(super) struct RecordedStep {
     /// None while the compensation may still run.
     pub(super) compensation: Option<CompensationState>,
     has_child_replied: bool,
+    /// None unless another application runs it or its compensation.
+    pub(super) remote: Option<Box<RemoteStep>>,
 }
 
 #[derive(Debug)]
@@ -99,7 +108,8 @@ impl RunHistory {
         if let Some(SagaChange::Compensated(()) | SagaChange::CompensationSkipped(())) =
             event.change
         {
-            self.last_compensated = Some(number as usize).filter(|_| step.is_some());
+            self.last_compensated =
+                Some(number as usize).filter(|_| step.is_some() && !self.has_detached_steps);
         }
         match event.change? {
             SagaChange::Began(began) => {
@@ -139,11 +149,30 @@ impl RunHistory {
             SagaChange::Compensated(()) => step?.compensation = Some(CompensationState::Done),
             SagaChange::Ended(_) => self.ended_at = Some(at),
             SagaChange::CursorsStored(()) => self.has_stored_cursors = true,
+            SagaChange::Called(job) => {
+                let remote = step?.remote.get_or_insert_default();
+                self.has_remote_steps = true;
+                self.has_detached_steps |= job.is_detached;
+                if self.outcome.is_some() {
+                    remote.undo = Some(*job);
+                } else {
+                    (remote.job, remote.is_unsettled) = (Some(*job), true);
+                    self.unsettled.insert(number);
+                }
+            }
+            SagaChange::Settled(settlement) => {
+                step?.remote.as_mut()?.settle(&settlement);
+                self.unsettled.remove(&number);
+            }
             SagaChange::Retried(()) => {}
             SagaChange::CompensationSkipped(()) => {
                 step?.compensation = Some(CompensationState::Skipped)
             }
-            SagaChange::CompensationReplaced(command) => step?.plan.compensation = Some(command),
+            SagaChange::CompensationReplaced(command) => {
+                let step = step?;
+                step.plan.compensation = Some(command);
+                step.remote.iter_mut().for_each(|it| it.is_undo_replaced = it.undo.is_some());
+            }
             SagaChange::InputAccepted(digest) => {
                 let step = step?;
                 (step.plan.digest, step.is_input_accepted) = (digest, true);
@@ -199,6 +228,13 @@ impl RunHistory {
                 self.deadline = self.deadline.into_iter().chain(plan.due).min_by_key(|due| due.ms)
             }
             _ => {}
+        }
+        // A new release awaits an abandoned step again, and gets the answer that the callee has recorded.
+        if let Some(remote) =
+            step.remote.as_mut().filter(|_| step.is_abandoned && step.deferred.is_none())
+        {
+            remote.is_unsettled = true;
+            self.unsettled.insert(number);
         }
         (step.plan, step.is_abandoned) = (plan, false);
         Some(())
@@ -261,9 +297,14 @@ impl RunHistory {
         }
     }
 
-    /// The step to compensate next, once the function and all children have ended.
+    /// The step to compensate next, once the function and all children have ended, and remote steps are settled.
     pub(super) fn next_compensation(&self) -> Option<(u32, &StoredCommand)> {
-        if self.outcome.is_none() || !self.children.is_empty() {
+        let holds_up =
+            |step: &u32| self.step(*step).remote.as_ref().is_some_and(|it| it.holds_up());
+        if self.outcome.is_none()
+            || !self.children.is_empty()
+            || self.unsettled.iter().any(holds_up)
+        {
             return None;
         }
         let is_due = |step| self.needs_compensation(step);
@@ -292,11 +333,13 @@ impl RunHistory {
         let may_have_effect = has_succeeded
             || kind.is_external()
             || step.has_child_replied
+            || step.remote.as_ref().is_some_and(|it| it.has_run)
             || (Failpoint::UncountedTxCompensated.is_active() && kind == StepKind::Command);
         let is_wanted = has_succeeded && self.answer().is_none_or(StoredResult::is_success);
         step.plan.compensation.is_some()
             && step.compensation.is_none()
             && may_have_effect
+            && step.remote.as_ref().is_none_or(|it| !it.is_unsettled)
             && !is_wanted
     }
 }
@@ -304,6 +347,16 @@ impl RunHistory {
 impl RecordedStep {
     pub(super) fn has_succeeded(&self) -> bool {
         self.completion.as_ref().is_some_and(|completion| completion.result.is_success())
+    }
+
+    /// True if another application runs the step.
+    pub(super) fn is_remote(&self) -> bool {
+        self.remote.as_ref().is_some_and(|it| it.job.is_some())
+    }
+
+    /// True if its compensation is bound to another application.
+    pub(super) fn has_remote_compensation(&self) -> bool {
+        self.remote.as_ref().is_some_and(|it| it.undo.is_some())
     }
 
     /// True until the step has a result or is abandoned.

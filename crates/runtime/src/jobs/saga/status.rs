@@ -107,8 +107,11 @@ pub struct StepStatus {
     pub ended: Option<Timestamp>,
     /// When it fires or times out; none once it has a result or is abandoned.
     pub due: Option<Timestamp>,
-    /// The stream of the awaited event, or the command and key of the child.
+    /// The stream of the awaited event, the command and key of the child, or the application that runs the command.
     pub target: Option<String>,
+    /// True until another application has said whether it runs the step or its compensation.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unsettled: bool,
     /// Its command, if it is one and has at most 512 bytes.
     pub input: Option<Value>,
     /// Its result.
@@ -249,11 +252,16 @@ impl StepStatus {
     fn of(saga: &Instance, step: &RecordedStep, number: u32, now: Now) -> Self {
         let (history, plan, failures) = (&saga.history, &step.plan, saga.failures.get(number));
         let block = saga.record.block.as_ref().filter(|block| block.step == Some(number));
+        let job = step.remote.as_ref().and_then(|it| it.job.as_ref());
         let is_over = history.outcome.is_some() || step.is_abandoned;
         let compensation_state = step.compensation.unwrap_or(match &history.outcome {
             Some(_) if block.is_some() => CompensationState::Stuck,
             Some(_) if history.needs_compensation(step) => CompensationState::Due,
-            Some(_) if !history.children.contains(&number) => CompensationState::NotNeeded,
+            Some(_)
+                if !history.children.contains(&number) && !history.unsettled.contains(&number) =>
+            {
+                CompensationState::NotNeeded
+            }
             _ => CompensationState::Recorded,
         });
         Self {
@@ -280,7 +288,13 @@ impl StepStatus {
                 .due
                 .filter(|_| !is_over && step.completion.is_none())
                 .map(|due| now.wall_at(due)),
-            target: Some(plan.target.clone()).filter(|target| !target.is_empty()),
+            target: job
+                .map(|it| it.application.clone())
+                .or(Some(plan.target.clone()))
+                .filter(|target| !target.is_empty()),
+            unsettled: step.remote.as_ref().is_some_and(|it| {
+                it.is_unsettled || (it.undo.is_some() && step.compensation.is_none())
+            }),
             input: (!plan.input.is_empty()).then(|| payload_json(&plan.input)),
             result: step.completion.as_ref().map(|completion| SagaAnswer::of(&completion.result)),
             attempts: failures.map_or(0, |failures| failures.attempts),

@@ -6,11 +6,14 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::sends::Cause;
 pub(crate) use crate::command::sends::names::{PREFIX, key};
-use crate::command::stored::{StoredCommand, StoredContext, derived_key, encode};
+use crate::command::stored::{
+    FORMAT_OF_CALLS, StoredCommand, StoredContext, derived_key, encode, encode_as,
+};
 use crate::jobs::agenda::downtime::record_clocks;
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
 use crate::jobs::agenda::time::{Now, Time};
+use crate::jobs::calls::RemoteJob;
 
 /// A send that has not run. A handler replaces or removes it without a condition, so the former pointer stays until it
 /// is due.
@@ -42,6 +45,9 @@ pub(crate) struct SendRecord {
     /// The cause of the series to which this send belongs. It is a round unless it has a `cause` too.
     #[prost(message, optional, boxed, tag = "16")]
     pub(super) series: Option<Box<Cause>>,
+    /// Set before the first attempt, if another application runs the command.
+    #[prost(message, optional, boxed, tag = "17")]
+    pub(super) job: Option<Box<RemoteJob>>,
 }
 
 impl SendRecord {
@@ -103,7 +109,9 @@ impl SendRecord {
         writes: &mut Writes,
     ) {
         (self.due, self.nonce) = (due, commands.node.host.random());
-        writes.put(key(name), encode(&self));
+        let value =
+            if self.job.is_some() { encode_as(FORMAT_OF_CALLS, &self) } else { encode(&self) };
+        writes.put(key(name), value);
         if let Some((pointer, due)) = self.pointer(name).zip(due) {
             writes.put(pointer, PointerValue::of(due, &self.command.name));
             if due.set_after.is_some() {

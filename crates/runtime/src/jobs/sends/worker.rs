@@ -7,13 +7,15 @@ use catga_core::{Context, Failure, Fault, NO_CONTEXT, StreamName};
 use parking_lot::Mutex;
 use tracing::Instrument;
 
+use super::remote;
 use super::stored::{StoredSend, failures_key};
 use crate::base::supervisor::{Interrupted, Setback, Subject, Work};
 use crate::command::balance::Workload;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::command::sends::{CurrentJob, report_forbidden};
-use crate::command::stored::{StoredContext, derived_key};
+use crate::command::stored::{StoredCommand, StoredContext, derived_key};
+use crate::jobs::agenda::time::Now;
 use crate::jobs::agenda::workers::Mailbox;
 use crate::jobs::agenda::{Agenda, NO_TIME_LIMIT};
 use crate::jobs::saga;
@@ -104,6 +106,12 @@ struct Handled {
 impl DueSend<'_> {
     /// Makes one attempt, and records its success or its failure.
     async fn run(mut self) -> Result<(), Fault> {
+        if let Some(job) = remote::unrecorded_job(self.agenda, &self.send.record) {
+            let commands = &self.agenda.commands;
+            self.send.record.job = Some(Box::new(job));
+            let writes = self.send.rewrite(commands, Some(Now::of(commands).ready()));
+            return commands.committer.commit_writes(writes, &self.context).await.map(drop);
+        }
         let occurrence =
             Occurrence::find(self.agenda, &self.send.record.command.name, self.name).await?;
         let texts = &self.agenda.commands.node.error_texts;
@@ -111,10 +119,13 @@ impl DueSend<'_> {
         let given_name = (self.name != self.send.record.id).then_some(self.name);
         let mut is_by_crash = false;
         let attempted = self.attempt(&mut is_by_crash).await;
-        if matches!(&attempted, Err(AttemptError::Permanent(error)) if error == SAGA_EXISTS) {
-            // The key of the saga that a retry begins.
+        let is_remote = self.send.record.job.is_some() && !is_by_crash;
+        if let Err(AttemptError::Permanent(error)) = &attempted
+            && (error == SAGA_EXISTS || (is_remote && remote::is_recorded(error)))
+        {
+            // The key of the saga or of the job that a retry begins.
             let StoredSend { record, offset, .. } = &mut self.send;
-            record.id = derived_key(&format!("{}/{offset}", record.id));
+            (record.id, record.job) = (derived_key(&format!("{}/{offset}", record.id)), None);
         }
         let attempted = attempted.map_err(|error| texts.clean_attempt(watch, error));
         self.send.record.failures.is_by_crash = is_by_crash;
@@ -219,8 +230,16 @@ impl DueSend<'_> {
         // Another release may decode the command.
         let (entry, payload) = agenda.catalog.entry_of(command).map_err(AttemptError::Transient)?;
         agenda.catalog.check_fields(&commands.node, command);
-        let (answer, uncommitted): (AttemptResult, _) = match &entry.handler {
-            Handler::Durable => {
+        let (answer, uncommitted): (AttemptResult, _) = match (&record.job, &entry.handler) {
+            (Some(job), _) => {
+                let command =
+                    StoredCommand { schema: entry.schemas.version, payload, ..command.clone() };
+                let answer =
+                    Box::pin(remote::attempt(agenda, (&record.id, job), command, context)).await;
+                (answer, Some(removal.clone()))
+            }
+            (None, Handler::Imported(_)) => unreachable!("the send has recorded its job"),
+            (None, Handler::Durable) => {
                 let last = Mutex::new(StepResult::Reply(Bytes::new()));
                 let joined = |answer| {
                     *last.lock() = answer;
@@ -237,14 +256,14 @@ impl DueSend<'_> {
                     Err(error) => (Err(AttemptError::Transient(error.to_string())), None),
                 }
             }
-            Handler::Plain(run) => {
+            (None, Handler::Plain(run)) => {
                 let applied = commands.node.journal.applied().get();
                 let job =
                     CurrentJob::of_handler(&*commands.node.journal, record.cause_of_handler());
                 let answer = run(payload, context.clone(), applied, job).await;
                 (answer, Some(removal.clone()))
             }
-            Handler::Saga(_) => {
+            (None, Handler::Saga(_)) => {
                 let mut writes = removal.clone();
                 let digest = (entry.schemas.digest)(&command.payload);
                 let begin = saga::begin_by_send(commands, record, record.sent_at, digest).await;

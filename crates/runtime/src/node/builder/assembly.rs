@@ -12,6 +12,7 @@ use catga_host::Task;
 use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;
+use crate::base::copied_streams::CopiedStreams;
 use crate::base::metrics::Metrics;
 use crate::command::balance::Announcement;
 use crate::command::catalog::{Catalog, Handler, JoinedHandlers};
@@ -25,6 +26,7 @@ use crate::jobs::agenda::Agenda;
 use crate::jobs::saga::SagaDispatch;
 use crate::jobs::schedule::CheckedSchedule;
 use crate::node::NodeInner;
+use crate::node::applications::Applications;
 use crate::node::health::checks::Checks;
 use crate::node::metrics::Gauges;
 use crate::node::modules::ModuleParts;
@@ -56,7 +58,7 @@ pub(super) struct Assembly {
     registry: Registry,
     /// Handlers that are registered once the journal is open.
     durable: Vec<RegisterDurable>,
-    sagas: Vec<RegisterSaga>,
+    pub(super) sagas: Vec<RegisterSaga>,
     ephemeral: Vec<RegisterEphemeral>,
     /// The commands whose handlers are on other nodes.
     pub(super) remote: Vec<&'static str>,
@@ -68,6 +70,8 @@ pub(super) struct Assembly {
     pub(super) person_cipher: Option<Arc<dyn PersonCipher>>,
     pub(super) person_ids_are_global: bool,
     pub(super) checks: Checks,
+    pub(super) applications: Applications,
+    pub(super) copied: CopiedStreams,
 }
 
 /// Registers a durable handler.
@@ -76,7 +80,7 @@ type RegisterDurable = Box<
         + Send,
 >;
 
-/// Registers a saga or a remote command. A remote command may be a saga.
+/// Registers a saga, a remote command or an imported message. All need the agenda.
 type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Arc<Agenda>, &Metrics) + Send>;
 
 /// Registers a subscriber of ephemeral events.
@@ -105,6 +109,8 @@ impl Assembly {
             person_ids_are_global: false,
             saga_hook: None,
             checks: Checks::default(),
+            applications: Applications::default(),
+            copied: CopiedStreams::default(),
         }
     }
 
@@ -192,7 +198,7 @@ impl Assembly {
         for (name, handler) in self.catalog.handlers() {
             let names = match handler {
                 Handler::Durable => &mut own.durable,
-                Handler::Plain(_) => &mut own.plain,
+                Handler::Plain(_) | Handler::Imported(_) => &mut own.plain,
                 Handler::Saga(_) => &mut own.sagas,
             };
             names.push(name.to_owned());
@@ -241,7 +247,7 @@ impl Assembly {
             commands.clone(),
             self.catalog,
             joined,
-            self.schedules,
+            (self.schedules, self.applications.links()),
             self.saga_hook,
             &metrics,
         );
@@ -290,6 +296,7 @@ impl Assembly {
             settings: self.settings,
             subscriptions: self.subscriptions,
             agenda,
+            applications: self.applications,
             metrics,
             checks: self.checks,
             tasks: Mutex::new(tasks),

@@ -21,6 +21,7 @@ use crate::command::streams::snapshots::Snapshots;
 use crate::jobs::agenda::downtime::{LastReading, report_if_uncounted};
 use crate::jobs::saga::{rehearse, rehearse_at_start};
 use crate::jobs::sends::stage;
+use crate::node::applications;
 use crate::node::health::keep_checking;
 use crate::read::projector::resume;
 use crate::read::tables::open as open_tables;
@@ -126,6 +127,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             is_balanced,
             remote_steps,
             inboxes,
+            exports,
             unused_layers,
             ..
         } = self.options;
@@ -142,6 +144,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             step(&mut assembly);
         }
         inboxes.into_iter().for_each(|inbox| assembly.add_inbox(inbox));
+        assembly.add_exports(exports);
         for schedule in schedules {
             match schedule.check(&assembly.catalog, &assembly.schedules) {
                 Ok(schedule) => assembly.schedules.push(schedule),
@@ -224,6 +227,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             incidents: Default::default(),
             guarded_tags: Default::default(),
             misses: Misses::default(),
+            copied: std::mem::take(&mut assembly.copied),
             followers: Default::default(),
             error_texts: ErrorTexts::new(journal.clone(), person_cipher.clone()),
         });
@@ -321,6 +325,8 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         let downtime = last_reading.map(|it| report_if_uncounted(node.0.agenda.clone(), it));
         let downtime = downtime.map(|check| node.0.context.host.spawn("downtime", Box::pin(check)));
         let tasks = rehearsals.into_iter().chain(downtime).chain([agenda, retention, checks]);
+        node.0.tasks.lock().extend(tasks);
+        let tasks = applications::start(&node.0).await;
         node.0.tasks.lock().extend(tasks);
         Ok(node)
     })

@@ -19,7 +19,7 @@ use crate::jobs::outside::Dependencies;
 use crate::node::NodeInner;
 use crate::read::projector::Projector;
 use crate::read::tables::TableState;
-use crate::{Client, NodeHandle, Outside, People, StartFault};
+use crate::{Client, ImportHandle, NodeHandle, Outside, People, StartFault};
 
 /// Gives a service its dependencies while it is built: views of projections, tables, and clients of other
 /// services.
@@ -170,6 +170,11 @@ impl Wiring {
     /// Returns a handle that decrypts personal data and erases people. It works once the node runs.
     pub fn people(&self) -> People {
         People(self.running.clone())
+    }
+
+    /// Returns the import of `application`, which decrypts its personal data. It works once the node runs.
+    pub fn import(&self, application: &str) -> ImportHandle {
+        ImportHandle { node: self.node.clone(), application: application.to_owned() }
     }
 
     /// Returns a handle to the node that is being built. It works once the node runs.

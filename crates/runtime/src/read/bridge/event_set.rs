@@ -1,8 +1,8 @@
-use catga_core::StreamEvent;
+use catga_core::{EventVisitor, StreamEvent, StreamPlace};
 
 use crate::Outbox;
 
-/// A tuple of up to twelve types of recorded events, for [`Outbox::events`].
+/// A tuple of up to twelve types of recorded events, for [`Outbox::events`], imports and exports.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a tuple of recorded events",
     note = "use `.event::<E>()` for one event; an ephemeral event cannot be published"
@@ -10,6 +10,12 @@ use crate::Outbox;
 pub trait EventSet {
     /// Adds each type to `outbox`.
     fn add_to(outbox: Outbox) -> Outbox;
+
+    /// Passes each type to `visitor`.
+    #[doc(hidden)]
+    fn visit(visitor: &mut impl EventVisitor) {
+        let _ = visitor;
+    }
 }
 
 macro_rules! event_sets {
@@ -18,6 +24,11 @@ macro_rules! event_sets {
         impl<$first: StreamEvent, $($rest: StreamEvent),*> EventSet for ($first, $($rest,)*) {
             fn add_to(outbox: Outbox) -> Outbox {
                 outbox.event::<$first>()$(.event::<$rest>())*
+            }
+
+            fn visit(visitor: &mut impl EventVisitor) {
+                visitor.visit::<$first>(StreamPlace::Any);
+                $(visitor.visit::<$rest>(StreamPlace::Any);)*
             }
         }
         event_sets!($($rest)*);

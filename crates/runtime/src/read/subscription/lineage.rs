@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use catga_core::{Fault, FaultCode, NO_CONTEXT, Position, StreamName};
+use catga_core::{Fault, FaultCode, NO_CONTEXT, Offset, Position, StreamName};
 use catga_journal::{Journal, RestorePoint};
 use prost::Message;
 
@@ -18,16 +18,26 @@ const KEY: &str = "catga.subscriber/restores";
 
 /// The restores that have led to this journal, oldest first.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct Lineage {
+pub(crate) struct Lineage {
     #[prost(message, repeated, tag = "1")]
     restores: Vec<RestorePoint>,
 }
 
 impl Lineage {
-    pub(super) async fn read(journal: &dyn Journal) -> Result<Self, Fault> {
+    pub(crate) async fn read(journal: &dyn Journal) -> Result<Self, Fault> {
         let key = StreamName::from_stored(KEY);
         let value = journal.record(&key).await?.map(|it| it.value).unwrap_or_default();
         Self::decode(value).map_err(|error| unreadable(&key, error))
+    }
+
+    /// The position of the backup of each restore.
+    pub(crate) fn restores(&self) -> Vec<Position> {
+        let of_backup = |it: &RestorePoint| Position {
+            incarnation: it.from,
+            partition: 0,
+            offset: Offset(it.upto),
+        };
+        self.restores.iter().map(of_backup).collect()
     }
 
     /// The incarnation in which the effect at `position` was recorded. A restore by an earlier build ends the search,

@@ -9,6 +9,7 @@ use crate::command::Commands;
 use crate::read::projector::Projector;
 use crate::read::subscription::{Subscription, ownerless_cursors};
 use crate::read::tables::TableState;
+use crate::upkeep::copies::importers;
 
 /// The projectors, tables and subscriptions of this node.
 pub(crate) struct Readers {
@@ -38,6 +39,11 @@ impl Readers {
         if commands.node.runs_here() {
             for (name, upto) in ownerless_cursors(commands, &subscribers).await? {
                 note("subscriber without an owner", &name, upto);
+            }
+        }
+        if commands.node.runs_here() && !Failpoint::ForgetsPastImporter.is_active() {
+            for (name, upto) in importers::all(&**journal).await? {
+                note("importer", &name, upto);
             }
         }
         for projector in &self.projectors {

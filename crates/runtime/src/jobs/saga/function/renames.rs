@@ -105,6 +105,7 @@ impl Function {
                         && self.ids.in_place_of(&step.plan.ids).is_some();
                     match is_open_child
                         || has_other_id
+                        || step.is_remote()
                         || step.plan.kind() == StepKind::Compensation
                     {
                         true => return Err(renamed(number, &step.plan, request)),

@@ -28,6 +28,9 @@ impl Machine {
         if self.attempts.is_empty() {
             self.error_watch = self.agenda.commands.node.error_texts.watch();
         }
+        if self.saga.history.has_remote_steps {
+            self.start_calls();
+        }
         for step in self.runnable().collect::<Vec<_>>() {
             if let Some(function) = &mut self.function {
                 self.is_woken = true;
@@ -114,7 +117,12 @@ impl Machine {
                 cx.waker().wake_by_ref();
             }
         }
-        if self.is_woken || !self.results.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+        let has_answer = !self.remote_calls.is_empty() && self.remote_calls.poll(cx).is_ready();
+        if self.is_woken || has_answer || !self.results.is_empty() {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
     }
 
     /// Lets the supervisor watch each awaited attempt. One with a `within` stalls only when another would time out.
@@ -131,12 +139,12 @@ impl Machine {
 
     /// True while an awaited attempt is running.
     pub(in crate::jobs::saga) fn is_calling(&self) -> bool {
-        self.running().next().is_some()
+        self.running().next().is_some() || !self.remote_calls.is_empty()
     }
 
     /// True if dropping the machine would repeat no attempt.
     pub(in crate::jobs::saga) fn is_idle(&self) -> bool {
-        self.attempts.is_empty()
+        self.attempts.is_empty() && self.remote_calls.is_empty()
     }
 
     pub(super) fn attempt_timeouts(&self) -> impl Iterator<Item = Time> {
@@ -346,7 +354,7 @@ impl Machine {
         }
     }
 
-    fn fail(&mut self, step: u32, error: &str) -> Result<(), Blocker> {
+    pub(super) fn fail(&mut self, step: u32, error: &str) -> Result<(), Blocker> {
         self.agenda.metrics.count_step("failed");
         let what = self.describe(step);
         let (is_retried, attempts) = self

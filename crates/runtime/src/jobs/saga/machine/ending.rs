@@ -42,7 +42,10 @@ impl Machine {
 
     /// Answers a cancelled saga once its running attempts have ended, and the function has the results that it awaits.
     pub(super) fn cancel_if_idle(&mut self) -> bool {
-        if self.is_calling() || self.next_deferred().is_some() {
+        if self.running().next().is_some()
+            || self.next_deferred().is_some()
+            || self.cancel_waits_for_withdrawal()
+        {
             return false;
         }
         let reason = self.cancel.as_deref().unwrap_or_default();
@@ -79,16 +82,17 @@ impl Machine {
         self.push(0, outcome);
     }
 
-    /// Ends the saga or begins its next run, if no child and no compensation is left.
+    /// Ends the saga or begins its next run, if no child, no remote step and no compensation is left.
     pub(super) fn end_if_compensated(&mut self) -> Result<bool, Blocker> {
         let history = &self.saga.history;
         if let Some((step, command)) = history.next_compensation() {
             let checked = self.agenda.catalog.check_compensation(command);
-            return checked
-                .map(|()| false)
-                .map_err(|why| Blocker { step: Some(step), ..Blocker::by_code(why) });
+            checked.map_err(|why| Blocker { step: Some(step), ..Blocker::by_code(why) })?;
+            let is_bound =
+                self.agenda.links.0.is_empty() || history.step(step).has_remote_compensation();
+            return Ok(!is_bound && self.bind_if_imported(step, &command.name.clone(), false));
         }
-        if !history.children.is_empty() {
+        if !history.children.is_empty() || !history.unsettled.is_empty() {
             return Ok(false);
         }
         if let Some(RunOutcome::Continued(input)) = &history.outcome {

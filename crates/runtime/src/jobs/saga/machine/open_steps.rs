@@ -75,6 +75,7 @@ impl OpenSteps {
     fn group_of(&mut self, step: &RecordedStep) -> Option<&mut BTreeSet<u32>> {
         match step.plan.kind() {
             _ if step.deferred.is_some() => Some(&mut self.deferred),
+            _ if step.is_remote() => None,
             StepKind::Command => Some(&mut self.commands),
             kind => kind.is_external().then_some(&mut self.external),
         }

@@ -98,6 +98,7 @@ impl Machine {
         let build = self.agenda.commands.node.host.build_id();
         self.saga.record.build = build.filter(|_| step == 0 || self.is_same_build());
         self.record_plan(step, plan, &request);
+        self.bind_step(step, &request);
         function.bind(id, request, step, &self.saga.history);
         Ok(())
     }
@@ -141,7 +142,8 @@ impl Machine {
             due: request.within.map(|within| self.now.time_of(Due::After(within))),
             ..Plan::default()
         };
-        plan.is_queued = request.within.is_some() && self.may_be_queued(plan.kind());
+        plan.is_queued =
+            request.within.is_some() && self.may_be_queued(plan.kind(), request.operation);
         let mut compensation = request.compensation.as_ref();
         match &request.action {
             Action::Command(command) => {
@@ -195,7 +197,21 @@ impl Machine {
             self.record_plan(step, plan, request);
         }
         self.saga.has_former_waits |= kind == StepKind::Event;
+        self.bind_step(step, request);
         Ok(())
+    }
+
+    /// Binds an open step that has neither a callee, a child nor a result, if its command is imported.
+    fn bind_step(&mut self, step: u32, request: &StepRequest) {
+        let recorded = self.saga.history.step(step);
+        if let Action::Command(command) = &request.action
+            && !self.agenda.links.0.is_empty()
+            && recorded.plan.kind() != StepKind::Child
+            && recorded.deferred.is_none()
+            && !recorded.is_remote()
+        {
+            self.bind_if_imported(step, &command.name, request.is_detached);
+        }
     }
 
     /// Records a plan together with the wait for its event, or the start of its child.
@@ -236,7 +252,7 @@ impl Machine {
         let entry = self.agenda.catalog.get(&command.name)?;
         entry.check_type(&self.agenda.commands.node, command);
         Ok(match entry.handler {
-            Handler::Durable => StepKind::Command,
+            Handler::Durable | Handler::Imported(_) => StepKind::Command,
             Handler::Plain(_) => StepKind::PlainCommand,
             Handler::Saga(_) => StepKind::Child,
         })

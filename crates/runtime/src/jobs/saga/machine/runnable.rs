@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use catga_core::Due;
 
 use super::Machine;
+use crate::command::catalog::Handler;
 use crate::jobs::saga::event::{Plan, SagaChange, StepKind};
 
 /// The maximum number of a saga's steps that run at once. A step that waits for its retry does not count.
-const PARALLEL_MAX: usize = 256;
+pub(super) const PARALLEL_MAX: usize = 256;
 
 impl Machine {
     /// The steps or the compensation for which an attempt is due. Commands with a `Tx` run one by one.
@@ -28,7 +29,8 @@ impl Machine {
             (command, PARALLEL_MAX.saturating_sub(taken))
         } else {
             let compensation = history.next_compensation().filter(|_| record.block.is_none());
-            (compensation.map(|(step, _)| step).filter(is_due), 0)
+            let is_local = |step: &u32| !history.step(*step).has_remote_compensation();
+            (compensation.map(|(step, _)| step).filter(is_local).filter(is_due), 0)
         };
         first.into_iter().chain(self.awaited_in(&self.open.external).filter(is_due).take(free))
     }
@@ -41,8 +43,15 @@ impl Machine {
     }
 
     /// True if a new step may have to wait for its first attempt: behind other steps, or for the next owner.
-    pub(super) fn may_be_queued(&self, kind: StepKind) -> bool {
+    pub(super) fn may_be_queued(&self, kind: StepKind, operation: &str) -> bool {
+        let is_imported = || {
+            self.agenda
+                .catalog
+                .get(operation)
+                .is_ok_and(|it| matches!(it.handler, Handler::Imported(_)))
+        };
         let is_crowded = match kind {
+            StepKind::Command if is_imported() => self.saga.history.unsettled.len() >= PARALLEL_MAX,
             StepKind::Command => !self.open.commands.is_empty() || !self.open.retries.is_empty(),
             // A command may take one of the slots.
             _ if kind.is_external() => {

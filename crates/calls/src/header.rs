@@ -1,0 +1,40 @@
+//! The names of the headers. They are a format: applications of different releases depend on them.
+
+/// The encoding of the body.
+pub const CONTENT_TYPE: &str = "Content-Type";
+/// The key of a command.
+pub const KEY: &str = "Idempotency-Key";
+/// How long the callee remembers the key of a direct call, in milliseconds.
+pub const REMEMBERED: &str = "Catga-Remembered-Ms";
+/// Marks the repetition of a command that may have run.
+pub const REPEATED: &str = "Catga-Repeated";
+/// The position that the caller has seen, or that of the callee's effect.
+pub const POSITION: &str = "Catga-Position";
+/// The read level of a query.
+pub const READ: &str = "Catga-Read";
+/// The W3C trace context.
+pub const TRACE: &str = "traceparent";
+/// The correlation id.
+pub const CORRELATION: &str = "X-Correlation-Id";
+/// The version of the message.
+pub const VERSION: &str = "Catga-Version";
+/// The time that is left, in milliseconds.
+pub const DEADLINE: &str = "Catga-Deadline-Ms";
+/// The user, percent-encoded.
+pub const PRINCIPAL: &str = "Catga-Principal";
+/// The tenant, percent-encoded.
+pub const TENANT: &str = "Catga-Tenant";
+/// Marks a job, and has the wall time before its first attempt, in milliseconds.
+pub const JOB_SINCE: &str = "Catga-Job-Since";
+/// Makes the request of a job a withdrawal.
+pub const WITHDRAW: &str = "Catga-Withdraw";
+/// Lets the callee answer a job as soon as its saga has begun.
+pub const NO_WAIT: &str = "Catga-No-Wait";
+/// The incarnation of the callee that a job is meant for, in hexadecimal.
+pub const INCARNATION: &str = "Catga-Incarnation";
+/// The status of a response, on a transport that has none.
+pub const STATUS: &str = "Catga-Status";
+/// Marks an answer that the callee has recorded under the key.
+pub const RECORDED: &str = "Catga-Recorded";
+/// Marks the answer of a job whose handler takes no `Tx`. It may have had an effect, whatever the answer is.
+pub const EXTERNAL: &str = "Catga-External";

@@ -1,0 +1,70 @@
+use std::fmt;
+use std::sync::Arc;
+
+use catga_host::{BoxFuture, Host};
+
+use crate::{CallRequest, CallResponse};
+
+/// Carries calls between applications. It is displayed as the medium and this application's name there, without
+/// credentials.
+///
+/// # Contract
+/// 1. A request reaches at most one handler of the callee, with the name of the caller. The transport proves that name,
+///    or the program trusts the network.
+/// 2. [`NotSent`](CallError::NotSent) and [`TooLarge`](CallError::TooLarge) prove that no handler has got the request.
+///    A callee without a handler is `NotSent`.
+/// 3. Names, bodies, statuses and headers arrive unchanged. A transport may add headers.
+/// 4. A call may never end. Its caller drops it at the deadline, which frees all that it holds.
+/// 5. A lost connection is opened again, also for a handler that is served.
+pub trait CallTransport: fmt::Debug + fmt::Display + Send + Sync + 'static {
+    /// Checks the options, without a connection.
+    ///
+    /// # Errors
+    /// Says what is wrong.
+    fn check(&self) -> Result<(), String>;
+
+    /// Sends `request` to one node of the application `callee`.
+    fn call(
+        &self,
+        host: &Arc<dyn Host>,
+        callee: &str,
+        request: CallRequest,
+    ) -> BoxFuture<'static, Result<CallResponse, CallError>>;
+
+    /// Passes the calls of this application to `handler`, from the time at which the future is ready.
+    fn serve(&self, handler: Arc<dyn CallHandler>) -> BoxFuture<'static, Result<Serving, String>>;
+
+    /// Why requests do not arrive now, if the transport knows: it has lost its connection, or its server denies them.
+    fn problem(&self) -> Option<String> {
+        None
+    }
+}
+
+/// Answers the calls of other applications.
+pub trait CallHandler: Send + Sync + 'static {
+    /// Begins to handle `request`. The future only waits, so it may be polled on any thread, and dropping it cancels
+    /// nothing. It gives none if the node has stopped meanwhile.
+    fn handle(
+        &self,
+        caller: &str,
+        request: CallRequest,
+    ) -> BoxFuture<'static, Option<CallResponse>>;
+}
+
+/// A handler gets calls until this is dropped.
+pub type Serving = Box<dyn Send + Sync>;
+
+/// Why a call has no response.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum CallError {
+    /// No handler has got the request.
+    #[error("{0}")]
+    NotSent(String),
+    /// The same, and the transport will never carry a request of this size.
+    #[error("{0}")]
+    TooLarge(String),
+    /// A handler may have got the request, or may still get it.
+    #[error("{0}")]
+    Unknown(String),
+}

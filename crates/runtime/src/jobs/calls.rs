@@ -1,0 +1,47 @@
+//! Calls to other applications. It owns the link to each import, and the format of requests and answers.
+//!
+//! A direct call, a job or a read goes in; it is repeated until it has an answer or its time is over.
+//! `docs/internals/calls.md` has the rules.
+
+pub(crate) mod answer;
+pub(crate) mod decryption;
+pub(crate) mod description;
+#[cfg(test)]
+mod fuzz;
+mod import_record;
+mod job;
+mod link;
+pub(crate) mod request;
+
+use std::sync::Arc;
+
+use catga_core::{Fault, FaultCode};
+
+pub(crate) use self::import_record::ImportRecord;
+pub(crate) use self::job::{JobAnswer, JobCall, RemoteJob};
+pub(crate) use self::link::{Link, Repeat};
+use crate::jobs::agenda::Agenda;
+use crate::read::subscription::Lineage;
+
+/// The links of a node, one for each import.
+#[derive(Debug, Default)]
+pub(crate) struct Links(pub(crate) Vec<Arc<Link>>);
+
+impl Links {
+    pub(crate) fn get(&self, application: &str) -> Result<&Arc<Link>, String> {
+        let link = self.0.iter().find(|link| link.application == application);
+        link.ok_or_else(|| format!("this release does not import the application `{application}`"))
+    }
+}
+
+/// Fails while the journal is a restored one that no operator has resumed. It may be a copy for tests, so it neither
+/// makes nor serves calls.
+pub(crate) async fn check_resumed(agenda: &Agenda) -> Result<(), Fault> {
+    let journal = &*agenda.commands.node.journal;
+    if Lineage::read(journal).await?.restores().is_empty() || agenda.is_resumed().await? {
+        return Ok(());
+    }
+    let message =
+        "the journal was restored from a backup, and makes and serves no calls until `resume`";
+    Err(Fault::new(FaultCode::DependencyUnavailable, message))
+}

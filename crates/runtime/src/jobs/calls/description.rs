@@ -1,0 +1,80 @@
+//! The reply to the query `catga.contract`: what an application exports to its caller. It is always JSON.
+
+use serde::{Deserialize, Serialize};
+
+/// The name of the query.
+pub(crate) const NAME: &str = "catga.contract";
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Description {
+    pub(crate) messages: Vec<MessageDescription>,
+    pub(crate) events: Vec<EventDescription>,
+    /// True if the caller may decrypt personal data, and read erasures.
+    pub(crate) people: bool,
+    /// The position of the node that has answered.
+    pub(crate) position: catga_core::Position,
+    /// False for a journal in memory, which has a new incarnation after each start.
+    pub(crate) durable: bool,
+    /// For each restore, oldest first, the position of its backup.
+    pub(crate) restored_from: Vec<catga_core::Position>,
+    /// No later event is forgotten.
+    pub(crate) forgotten_upto: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct MessageDescription {
+    pub(crate) name: String,
+    /// `command` or `query`.
+    pub(crate) kind: String,
+    pub(crate) version: u32,
+    /// The lowest version that can read the current reply.
+    pub(crate) oldest_version: u32,
+    pub(crate) format: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct EventDescription {
+    /// The current name, and then the former ones.
+    pub(crate) names: Vec<String>,
+    pub(crate) version: u32,
+}
+
+impl MessageDescription {
+    pub(crate) fn of<M: catga_core::Request>() -> Self {
+        use catga_core::{Format, Kind};
+        Self {
+            name: M::NAME.to_owned(),
+            kind: M::Kind::WORD.to_owned(),
+            version: M::VERSION,
+            oldest_version: crate::command::schemas::reply_since::<M>().max(1),
+            format: M::Format::NAME.to_owned(),
+        }
+    }
+}
+
+impl Description {
+    /// Why this export cannot answer a caller that has the message `own`.
+    pub(crate) fn mismatch(&self, own: &MessageDescription) -> Option<String> {
+        let MessageDescription { name, version, .. } = own;
+        let Some(other) = self.messages.iter().find(|it| it.name == *name) else {
+            return Some(format!("it does not export `{name}` to this application"));
+        };
+        let (oldest, newest) = (other.oldest_version, other.version);
+        if (&other.kind, &other.format) != (&own.kind, &own.format) {
+            return Some(format!("its `{name}` is a {} in {}", other.kind, other.format));
+        }
+        (!(oldest..=newest).contains(version)).then(|| {
+            format!("it takes `{name}` in the versions {oldest} to {newest}, and this release has {version}")
+        })
+    }
+
+    /// The last offset that this journal has in common with its former `incarnation`.
+    pub(crate) fn common_offset(&self, incarnation: u64) -> u64 {
+        let first = self.restored_from.iter().position(|it| it.incarnation == incarnation);
+        // Otherwise the last backup is of an ancestor of both, or the journal is a new one.
+        let since = first.unwrap_or(self.restored_from.len().saturating_sub(1));
+        self.restored_from[since..].iter().map(|it| it.offset.0).min().unwrap_or_default()
+    }
+}

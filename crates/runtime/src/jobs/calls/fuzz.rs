@@ -1,0 +1,71 @@
+use bytes::Bytes;
+use catga_calls::header;
+use catga_core::{Context, Fault, FaultCode, Offset, Outcome, Position};
+use catga_fuzz::Choices;
+
+use super::answer::{CallAnswer, Rejected, Said};
+use super::request::{self, CallHeaders};
+
+#[test]
+fn the_user_of_a_call_crosses_unchanged_and_a_malformed_header_is_named() {
+    const NAMES: [&str; 6] = [
+        header::KEY,
+        header::VERSION,
+        header::JOB_SINCE,
+        header::TENANT,
+        header::READ,
+        header::DEADLINE,
+    ];
+    catga_fuzz::target!(2_000, 256, |input: &[u8]| {
+        let (mut choices, mut context) = (Choices::new(input), Context::default());
+        context.principal = choices.flip().then(|| choices.text(20).into());
+        context.tenant = choices.flip().then(|| choices.text(20).into());
+        let mut headers = request::new(("a.b", 3), Bytes::new(), &context).headers;
+        let read = CallHeaders::read(&headers).expect("it is well-formed");
+        assert_eq!((read.context, read.version, read.is_json), (context, 3, false));
+        headers.set(*choices.one_of(&NAMES), choices.text(20));
+        if let Err(fault) = CallHeaders::read(&headers) {
+            assert!(NAMES.iter().any(|name| fault.message().contains(name)), "{fault}");
+        }
+    });
+}
+
+#[test]
+fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
+    catga_fuzz::target!(2_000, 256, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let outcome = *choices.one_of(&[Outcome::NotExecuted, Outcome::Unknown]);
+        let fault =
+            Fault::new(*choices.one_of(FaultCode::ALL), choices.text(30)).with_outcome(outcome);
+        let payload = Bytes::copy_from_slice(choices.bytes(30));
+        let all = [
+            Said::Reply(payload.clone()),
+            Said::Rejection(payload),
+            Said::Fault(fault),
+            Said::Withdrawn,
+        ];
+        let position = Position {
+            incarnation: choices.number(),
+            partition: 0,
+            offset: Offset(choices.number()),
+        };
+        let (said, recorded_at) =
+            (choices.one_of(&all).clone(), choices.flip().then_some(position));
+        let answer = CallAnswer { said, recorded_at, is_external: choices.flip() };
+        let rejected = Rejected {
+            code: "no",
+            text: choices.text(30),
+            status: 409,
+            is_transient: false,
+            value: None,
+        };
+        let mut response = answer.clone().into_response(false, Some(rejected));
+        assert_eq!(CallAnswer::read(response.clone()), Ok(answer));
+        let (status, mut body) = (response.status, response.body.to_vec());
+        choices.change(&mut body);
+        response.body = body.into();
+        let is_reply =
+            matches!(CallAnswer::read(response), Ok(CallAnswer { said: Said::Reply(_), .. }));
+        assert_eq!(is_reply, status == 200);
+    });
+}

@@ -1,0 +1,145 @@
+//! One attempt at a send, a step or a compensation that another application runs, or at its withdrawal.
+
+use std::time::Duration;
+
+use catga_calls::header;
+use catga_core::saga::{AttemptError, StepResult};
+use catga_core::{Context, Fault, FaultCode, Position};
+use catga_journal::failpoints::Failpoint;
+use prost::Message;
+
+use super::answer::{CallAnswer, Said};
+use super::{ImportRecord, Link, Repeat, request};
+use crate::command::stored::StoredCommand;
+use crate::jobs::agenda::Agenda;
+
+/// The time of one attempt.
+const ATTEMPT_TIME: Duration = Duration::from_secs(10);
+
+/// The same while the callee is down, so that waiting jobs take no workers.
+const PROBE_TIME: Duration = Duration::from_millis(250);
+
+/// The bounds of a postponement, which costs an effect. Within them it is a tenth of the job's age.
+const WAIT_MIN: Duration = Duration::from_secs(5);
+const WAIT_MAX: Duration = Duration::from_mins(10);
+
+/// Binds a job to its callee. It is recorded before the first attempt, and the job never runs elsewhere afterwards.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct RemoteJob {
+    #[prost(string, tag = "1")]
+    pub(crate) application: String,
+    /// The name of the command, which scopes the key.
+    #[prost(string, tag = "2")]
+    pub(crate) command: String,
+    /// The wall time before the first attempt.
+    #[prost(uint64, tag = "3")]
+    pub(crate) since_ms: u64,
+    /// The number of its former keys, which were all rejected or withdrawn.
+    #[prost(uint32, tag = "4")]
+    pub(crate) round: u32,
+    /// True if its saga does not wait for its withdrawal.
+    #[prost(bool, tag = "5")]
+    pub(crate) is_detached: bool,
+}
+
+/// What ends a job. Anything else is an [`AttemptError`].
+#[derive(Clone, Debug)]
+pub(crate) enum JobAnswer {
+    Recorded {
+        result: StepResult,
+        /// True if it has had an effect, or may have had one.
+        has_run: bool,
+        at: Position,
+    },
+    Withdrawn,
+    /// The callee may have forgotten the key.
+    Expired,
+}
+
+/// The request of a job.
+pub(crate) struct JobCall {
+    pub(crate) job: RemoteJob,
+    /// Identifies the job within its journal, also after a restore.
+    pub(crate) origin: String,
+    /// For a withdrawal, only its version counts.
+    pub(crate) command: StoredCommand,
+    pub(crate) context: Context,
+    pub(crate) is_withdrawal: bool,
+    /// False if a saga that has begun is an answer. That is the fault `saga-running`.
+    pub(crate) waits_for_saga: bool,
+}
+
+impl JobCall {
+    /// Makes one attempt. It never fails permanently.
+    pub(crate) async fn attempt(self, agenda: &Agenda) -> Result<JobAnswer, AttemptError> {
+        let link = agenda.links.get(&self.job.application).map_err(AttemptError::Transient)?;
+        let age_ms = agenda.commands.node.host.wall_ms().saturating_sub(self.job.since_ms);
+        let wait = (Duration::from_millis(age_ms) / 10).min(WAIT_MAX);
+        let waits_for_saga = self.waits_for_saga;
+        let answer = self.send(link, agenda).await.unwrap_or_else(CallAnswer::from);
+        let is_unrecorded_final = Failpoint::UnrecordedRejectionEndsJob.is_active();
+        let (result, at) = match (answer.said, answer.recorded_at) {
+            (Said::Withdrawn, _) => return Ok(JobAnswer::Withdrawn),
+            (Said::Reply(reply), Some(at)) => (StepResult::Reply(reply), at),
+            (Said::Rejection(error), Some(at)) => (StepResult::Rejection(error), at),
+            (Said::Rejection(error), None) if is_unrecorded_final => {
+                (StepResult::Rejection(error), Position::default())
+            }
+            (Said::Fault(fault), Some(_))
+                if waits_for_saga && fault.code() == FaultCode::SagaRunning =>
+            {
+                return Err(AttemptError::Postponed { error: fault.to_string(), wait });
+            }
+            (Said::Fault(fault), Some(at)) => (StepResult::Fault(fault), at),
+            (Said::Fault(fault), None) if fault.code() == FaultCode::Expired => {
+                return Ok(JobAnswer::Expired);
+            }
+            (Said::Fault(fault), None) => return Err(setback(link, &fault, wait)),
+            _ => {
+                let error = format!("`{}` has rejected the command for now", link.application);
+                return Err(AttemptError::Transient(error));
+            }
+        };
+        let has_run = answer.is_external || matches!(result, StepResult::Reply(_));
+        Ok(JobAnswer::Recorded { result, has_run, at })
+    }
+
+    async fn send(self, link: &Link, agenda: &Agenda) -> Result<CallAnswer, Fault> {
+        let Self { job, origin, command, context, is_withdrawal, waits_for_saga } = self;
+        let (_, record) = ImportRecord::bound(link, agenda).await?;
+        link.wait_for_first_read(&agenda.commands.node, ATTEMPT_TIME).await?;
+        let round = match Failpoint::JobKeyOfAttempt.is_active() {
+            true => agenda.commands.node.host.random() as u32,
+            false => job.round,
+        };
+        let key = request::key_of(&[&record.secret, origin.as_bytes(), &round.to_le_bytes()]);
+        let mut request = request::new((&job.command, command.schema), command.payload, &context);
+        request.headers.set(header::KEY, key);
+        request.headers.set(header::JOB_SINCE, job.since_ms);
+        let incarnation = record.incarnation.unwrap_or_default();
+        request.headers.set(header::INCARNATION, format_args!("{incarnation:x}"));
+        if is_withdrawal {
+            request.headers.set(header::WITHDRAW, true);
+        }
+        if !waits_for_saga {
+            request.headers.set(header::NO_WAIT, true);
+        }
+        let time = if link.is_down() { PROBE_TIME } else { ATTEMPT_TIME };
+        Ok(link.call(agenda, request, Repeat::Command, time).await)
+    }
+}
+
+/// An attempt does not count while the callee is down or restored.
+fn setback(link: &Link, fault: &Fault, wait: Duration) -> AttemptError {
+    let error = fault.to_string();
+    match fault.code() {
+        FaultCode::DependencyUnavailable | FaultCode::DeadlineInDoubt | FaultCode::Overloaded => {
+            AttemptError::Postponed { error, wait: wait.max(WAIT_MIN) }
+        }
+        FaultCode::PositionUnknown => {
+            link.changed.notify_one();
+            AttemptError::Postponed { error, wait: wait.max(WAIT_MIN) }
+        }
+        _ => AttemptError::Transient(error),
+    }
+}

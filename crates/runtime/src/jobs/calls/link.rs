@@ -1,0 +1,311 @@
+//! Repeats a request to one application until it has an answer.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_calls::{CallError, CallRequest, CallTransport, header};
+use catga_core::{CallSite, Fault, FaultCode, NO_CONTEXT, Outcome, Position, StreamName};
+use catga_host::Backoff;
+use catga_journal::failpoints::Failpoint;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, Semaphore};
+
+use super::answer::{CallAnswer, Said};
+use super::description::{self, Description};
+use super::{check_resumed, request};
+use crate::base::context::{NodeContext, last_event};
+use crate::jobs::agenda::Agenda;
+
+/// The most calls that wait for one application.
+const IN_FLIGHT_MAX: usize = 1024;
+
+/// How long the first attempt may be silent before another one begins beside it. It doubles for each further one.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The pauses after attempts that have failed.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
+
+/// The most by which the callee's deadline precedes the caller's, so that its fault arrives in time.
+const RETURN_TIME_MAX: Duration = Duration::from_millis(100);
+
+/// The way to one imported application.
+#[derive(Debug)]
+pub(crate) struct Link {
+    pub(crate) application: String,
+    transport: Arc<dyn CallTransport>,
+    /// The stream of the copy's cursor, if the copy begins at its first read.
+    first_read: Option<StreamName>,
+    in_flight: Semaphore,
+    /// The latest position that this node has seen of the callee.
+    seen: Mutex<Option<Position>>,
+    /// True from a call without any response until the next response.
+    is_down: AtomicBool,
+    /// Notified when the callee may have gone, come back or changed.
+    pub(crate) changed: Notify,
+}
+
+/// Whether a request is sent again within its time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Repeat {
+    /// A command, which its key makes safe to repeat.
+    Command,
+    Query,
+    /// The caller repeats it. It has no effect.
+    Never,
+}
+
+/// What the attempts of one call have shown.
+#[derive(Default)]
+struct Attempts {
+    /// True if one that has ended may have run.
+    is_in_doubt: bool,
+    has_response: bool,
+    failures: u32,
+    last_error: Option<Fault>,
+}
+
+impl Link {
+    pub(crate) fn new(
+        application: String,
+        transport: Arc<dyn CallTransport>,
+        first_read: Option<StreamName>,
+    ) -> Self {
+        let (seen, is_down, changed) = Default::default();
+        Self {
+            application,
+            transport,
+            first_read,
+            in_flight: Semaphore::new(IN_FLIGHT_MAX),
+            seen,
+            is_down,
+            changed,
+        }
+    }
+
+    pub(crate) fn seen(&self) -> Option<Position> {
+        *self.seen.lock()
+    }
+
+    pub(crate) fn is_down(&self) -> bool {
+        self.is_down.load(Ordering::Relaxed)
+    }
+
+    /// The time of a direct call. While the callee is down, an attempt of a job fails early and is postponed.
+    pub(crate) fn patience(&self, within: Duration) -> Duration {
+        match CallSite::current() == CallSite::Attempt && self.is_down() {
+            true => within.min(PATIENCE),
+            false => within,
+        }
+    }
+
+    /// Ready once the copy would get the events of a job. A saga could miss the event of its own step otherwise.
+    pub(super) async fn wait_for_first_read(
+        &self,
+        node: &NodeContext,
+        within: Duration,
+    ) -> Result<(), Fault> {
+        let (Some(cursor), until) = (&self.first_read, node.host.now() + within) else {
+            return Ok(());
+        };
+        loop {
+            let applied = node.journal.applied().get();
+            if last_event(&*node.journal, cursor).await?.is_some() {
+                return Ok(());
+            }
+            if node.deadlines.by(until, node.journal.applied().reach(applied.next())).await
+                != Ok(true)
+            {
+                let message =
+                    format!("the copy of the events of `{}` has not begun", self.application);
+                return Err(Fault::new(FaultCode::DependencyUnavailable, message));
+            }
+        }
+    }
+
+    /// Asks what the callee exports.
+    pub(crate) async fn describe(&self, agenda: &Agenda) -> Result<Description, Fault> {
+        let request = request::new((description::NAME, 1), Bytes::new(), &NO_CONTEXT);
+        let repeat = if self.is_down() { Repeat::Never } else { Repeat::Query };
+        let body = self.reply(agenda, request, repeat, PATIENCE * 2).await?;
+        serde_json::from_slice(&body).map_err(|error| self.unreadable(&error))
+    }
+
+    /// The reply to one of Catga's own queries.
+    pub(crate) async fn reply(
+        &self,
+        agenda: &Agenda,
+        request: CallRequest,
+        repeat: Repeat,
+        within: Duration,
+    ) -> Result<Bytes, Fault> {
+        match self.call(agenda, request, repeat, within).await.said {
+            Said::Reply(body) => Ok(body),
+            Said::Fault(fault) => Err(fault),
+            other => Err(self.unreadable(&format_args!("it is {other:?}"))),
+        }
+    }
+
+    pub(crate) fn unreadable(&self, why: &dyn std::fmt::Display) -> Fault {
+        let message = format!("cannot decode the answer of `{}`: {why}", self.application);
+        Fault::new(FaultCode::Unreadable, message)
+    }
+
+    /// Sends `request` until it has an answer. The fault of a command says `NotExecuted` only if each attempt has
+    /// proved that.
+    pub(crate) async fn call(
+        &self,
+        agenda: &Agenda,
+        request: CallRequest,
+        repeat: Repeat,
+        within: Duration,
+    ) -> CallAnswer {
+        if let Err(fault) = check_resumed(agenda).await {
+            return fault.into();
+        }
+        let Ok(_permit) = self.in_flight.try_acquire() else {
+            let message =
+                format!("{IN_FLIGHT_MAX} calls wait for `{}`; try again later", self.application);
+            return Fault::new(FaultCode::Overloaded, message).into();
+        };
+        let mut attempts = Attempts::default();
+        let answer =
+            self.attempt(&agenda.commands.node, request, (repeat, within), &mut attempts).await;
+        let is_down = !attempts.has_response;
+        // The short deadline of one caller says nothing about the callee.
+        if (!is_down || within >= PATIENCE)
+            && self.is_down.swap(is_down, Ordering::Relaxed) != is_down
+        {
+            self.changed.notify_one();
+        }
+        let is_in_doubt = attempts.is_in_doubt && repeat == Repeat::Command;
+        match answer {
+            Some(answer @ CallAnswer { recorded_at: Some(position), .. }) => {
+                let mut seen = self.seen.lock();
+                *seen =
+                    seen.filter(|it| it.incarnation == position.incarnation).max(Some(position));
+                answer
+            }
+            Some(CallAnswer { said: Said::Fault(fault), .. }) if is_in_doubt => {
+                fault.with_outcome(Outcome::Unknown).into()
+            }
+            // It says nothing about the other attempts.
+            Some(CallAnswer { said: Said::Rejection(_), .. })
+                if is_in_doubt && !Failpoint::UnrecordedRejectionEndsJob.is_active() =>
+            {
+                let message = format!(
+                    "`{}` has rejected one attempt, and another one may have run",
+                    self.application
+                );
+                Fault::new(FaultCode::InDoubt, message).into()
+            }
+            Some(answer) => answer,
+            None => self.unanswered(attempts.last_error, is_in_doubt).into(),
+        }
+    }
+
+    /// Makes attempts until one has a final answer, or the time is over.
+    async fn attempt(
+        &self,
+        node: &NodeContext,
+        mut request: CallRequest,
+        (repeat, within): (Repeat, Duration),
+        attempts: &mut Attempts,
+    ) -> Option<CallAnswer> {
+        let (host, mut running) = (&node.host, FuturesUnordered::new());
+        let (mut next_at, until) = (Some(host.now()), host.now().saturating_add(within));
+        let (mut patience, mut may_repeat) = (PATIENCE, repeat != Repeat::Never);
+        let answer = loop {
+            let now = host.now();
+            if now >= until || (next_at.is_none() && running.is_empty()) {
+                break None;
+            }
+            if next_at.is_some_and(|at| at <= now) {
+                if repeat == Repeat::Command && (attempts.is_in_doubt || !running.is_empty()) {
+                    request.headers.set(header::REPEATED, true);
+                }
+                let left = until - now;
+                request
+                    .headers
+                    .set(header::DEADLINE, (left - RETURN_TIME_MAX.min(left / 10)).as_millis());
+                running.push(self.transport.call(host, &self.application, request.clone()));
+                patience = if running.len() > 1 { patience * 2 } else { patience };
+                next_at = may_repeat.then(|| now + patience);
+            }
+            let ended = async {
+                match running.next().await {
+                    Some(ended) => ended,
+                    None => pending().await,
+                }
+            };
+            let wake_at = next_at.map_or(until, |at| at.min(until));
+            let Ok(ended) = node.deadlines.by(wake_at, ended).await else { continue };
+            let answer = ended.and_then(|it| CallAnswer::read(it).map_err(CallError::Unknown));
+            attempts.has_response |= answer.is_ok();
+            let error = match answer {
+                Ok(CallAnswer { said: Said::NotRepeated, .. }) => {
+                    (may_repeat, next_at) = (false, None);
+                    continue;
+                }
+                Ok(CallAnswer { said: Said::Fault(fault), recorded_at: None, .. })
+                    if is_of_one_node(&fault) =>
+                {
+                    fault
+                }
+                Ok(answer) => break Some(answer),
+                Err(CallError::TooLarge(why)) => {
+                    attempts.has_response = true;
+                    break Some(Fault::new(FaultCode::CommandTooLarge, why).into());
+                }
+                Err(CallError::NotSent(why)) => Fault::new(FaultCode::DependencyUnavailable, why),
+                Err(error) => Fault::new(FaultCode::InDoubt, error.to_string()),
+            };
+            attempts.is_in_doubt |= error.outcome() == Outcome::Unknown;
+            let pause = BACKOFF.delay(attempts.failures, host.random());
+            next_at = may_repeat.then(|| host.now() + pause);
+            (attempts.failures, attempts.last_error) = (attempts.failures + 1, Some(error));
+        };
+        attempts.is_in_doubt |= !running.is_empty();
+        let was_not_sent =
+            attempts.last_error.as_ref().is_some_and(|it| it.outcome() == Outcome::NotExecuted);
+        attempts.is_in_doubt &= !(was_not_sent && Failpoint::NotSentHidesDoubt.is_active());
+        answer
+    }
+
+    fn unanswered(&self, last_error: Option<Fault>, is_in_doubt: bool) -> Fault {
+        let why = self.transport.problem().or(last_error.map(|it| it.message().to_owned()));
+        let (application, why) = (&self.application, why.as_deref().unwrap_or("no response came"));
+        match is_in_doubt {
+            true => Fault::new(
+                FaultCode::DeadlineInDoubt,
+                format!("`{application}` has not answered, and may have run the command: {why}"),
+            ),
+            false => Fault::new(
+                FaultCode::DependencyUnavailable,
+                format!("`{application}` has not answered: {why}"),
+            ),
+        }
+    }
+}
+
+/// True if another node, or the same one after an election, would not fail in this way.
+fn is_of_one_node(fault: &Fault) -> bool {
+    use FaultCode::{
+        HistoryDamaged, InDoubt, LogUnavailable, NotLeader, PositionNotReached, ShuttingDown,
+        Starting,
+    };
+    matches!(
+        fault.code(),
+        Starting
+            | ShuttingDown
+            | NotLeader
+            | LogUnavailable
+            | PositionNotReached
+            | HistoryDamaged
+            | InDoubt
+    )
+}

@@ -1,0 +1,153 @@
+//! Writes the context of a call into the headers of its request, and reads it back.
+
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_calls::{CallRequest, Headers, header};
+use catga_core::{Context, Fault, ReadLevel, TraceContext};
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use sha2::{Digest, Sha256};
+
+/// The media type of a body in the format of its message.
+const OWN_FORMAT: &str = "application/vnd.catga.message";
+
+/// The longest key, principal, tenant and correlation id.
+const TEXT_BYTES_MAX: usize = 255;
+
+/// The longest deadline that a callee grants.
+const DEADLINE_MAX: Duration = Duration::from_mins(5);
+
+const LEVELS: [(&str, ReadLevel); 3] = [
+    ("local", ReadLevel::Local),
+    ("session", ReadLevel::Session),
+    ("linearizable", ReadLevel::Linearizable),
+];
+
+/// The request for the message `name` on behalf of the caller in `context`. Grants never cross.
+pub(crate) fn new((name, version): (&str, u32), body: Bytes, context: &Context) -> CallRequest {
+    let mut headers = Headers::default();
+    headers.set(header::CONTENT_TYPE, OWN_FORMAT);
+    headers.set(header::VERSION, version);
+    for (name, text) in [(header::PRINCIPAL, &context.principal), (header::TENANT, &context.tenant)]
+    {
+        text.iter().for_each(|it| headers.set(name, utf8_percent_encode(it, NON_ALPHANUMERIC)));
+    }
+    context.correlation.iter().for_each(|it| headers.set(header::CORRELATION, it));
+    context.trace.iter().for_each(|it| headers.set(header::TRACE, it.to_traceparent()));
+    CallRequest { name: name.to_owned(), headers, body }
+}
+
+pub(crate) fn set_level(request: &mut CallRequest, level: ReadLevel) {
+    let name = LEVELS.iter().find(|(_, it)| *it == level).map_or("linearizable", |(name, _)| name);
+    request.headers.set(header::READ, name);
+}
+
+/// A key that differs if any of its `parts` does.
+pub(crate) fn key_of(parts: &[&[u8]]) -> String {
+    let mut hash = Sha256::new();
+    for part in parts {
+        hash.update((part.len() as u64).to_le_bytes());
+        hash.update(part);
+    }
+    format!("{:x}", hash.finalize())
+}
+
+/// The headers of a request, as the callee reads them.
+#[derive(Debug, PartialEq)]
+pub(crate) struct CallHeaders {
+    /// With the user that the caller has named. The callee decides whether to trust it.
+    pub(crate) context: Context,
+    pub(crate) version: u32,
+    pub(crate) is_json: bool,
+    pub(crate) level: ReadLevel,
+    pub(crate) is_repeated: bool,
+    /// The wall time of a job; none for a direct call.
+    pub(crate) job_since: Option<u64>,
+    pub(crate) is_withdrawal: bool,
+    pub(crate) waits_for_saga: bool,
+    pub(crate) incarnation: Option<u64>,
+}
+
+impl CallHeaders {
+    /// # Errors
+    /// Names the first header that is malformed.
+    pub(crate) fn read(headers: &Headers) -> Result<Self, Fault> {
+        let text = |text: &str| (1..=TEXT_BYTES_MAX).contains(&text.len()).then(|| Arc::from(text));
+        let decoded = |it: &str| percent_decode_str(it).decode_utf8().ok().map(Arc::from);
+        let millis = |it: &str| it.parse().ok().map(Duration::from_millis);
+        let mut context = Context::default();
+        context.key = parsed(headers, header::KEY, "1 to 255 characters", text)?;
+        context.key_retention = parsed(headers, header::REMEMBERED, "milliseconds", millis)?;
+        context.principal = parsed(headers, header::PRINCIPAL, "percent-encoded UTF-8", decoded)?;
+        context.tenant = parsed(headers, header::TENANT, "percent-encoded UTF-8", decoded)?;
+        context.after = parsed(headers, header::POSITION, "a position", from_str)?;
+        context.deadline = parsed(headers, header::DEADLINE, "milliseconds", millis)?
+            .map(|it| it.min(DEADLINE_MAX));
+        context.trace = headers.get(header::TRACE).and_then(TraceContext::parse);
+        let correlation = headers.get(header::CORRELATION);
+        context.correlation =
+            correlation.and_then(|it| text(it.get(..TEXT_BYTES_MAX).unwrap_or(it)));
+        let level =
+            |it: &str| Some(LEVELS.iter().find(|(name, _)| it.eq_ignore_ascii_case(name))?.1);
+        let flag = |name| {
+            let flag =
+                parsed(headers, name, "`true` or `false`", |it| from_str(&it.to_lowercase()));
+            flag.map(Option::unwrap_or_default)
+        };
+        let hex = |it: &str| u64::from_str_radix(it, 16).ok();
+        let version = |it: &str| from_str(it).filter(|version| *version > 0);
+        let read = Self {
+            context,
+            version: parsed(headers, header::VERSION, "a number from 1", version)?.unwrap_or(1),
+            is_json: parsed(headers, header::CONTENT_TYPE, "`application/json`", is_json)?
+                .unwrap_or(true),
+            // The caller does not know the level that the query declares.
+            level: parsed(headers, header::READ, "`local`, `session` or `linearizable`", level)?
+                .unwrap_or(ReadLevel::Linearizable),
+            is_repeated: flag(header::REPEATED)?,
+            job_since: parsed(headers, header::JOB_SINCE, "milliseconds", from_str)?,
+            is_withdrawal: flag(header::WITHDRAW)?,
+            waits_for_saga: !flag(header::NO_WAIT)?,
+            incarnation: parsed(headers, header::INCARNATION, "a hexadecimal number", hex)?,
+        };
+        read.check_job().map(|()| read)
+    }
+
+    /// The keys of the jobs of all callers share one scope, so they must be hashes.
+    fn check_job(&self) -> Result<(), Fault> {
+        let is_hash = |key: &str| key.len() == 64 && key.bytes().all(|it| it.is_ascii_hexdigit());
+        match (self.job_since, self.context.key.as_deref()) {
+            (Some(_), key) if !key.is_some_and(is_hash) => {
+                Err(malformed(header::KEY, "64 hexadecimal digits for a job"))
+            }
+            (None, _) if self.is_withdrawal => {
+                Err(malformed(header::JOB_SINCE, "the time of the job that is withdrawn"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn is_json(content_type: &str) -> Option<bool> {
+    let media = content_type.split(';').next()?.trim().to_ascii_lowercase();
+    [OWN_FORMAT, "application/json"].contains(&&*media).then(|| media != OWN_FORMAT)
+}
+
+fn from_str<T: FromStr>(text: &str) -> Option<T> {
+    text.parse().ok()
+}
+
+fn parsed<T>(
+    headers: &Headers,
+    name: &str,
+    expected: &str,
+    parse: impl Fn(&str) -> Option<T>,
+) -> Result<Option<T>, Fault> {
+    headers.get(name).map(|text| parse(text).ok_or_else(|| malformed(name, expected))).transpose()
+}
+
+fn malformed(name: &str, expected: &str) -> Fault {
+    Fault::invalid(format!("the header `{name}` must be {expected}"))
+}

@@ -1,0 +1,70 @@
+//! Lets an operator answer for another application.
+
+use catga_core::saga::StepResult;
+use catga_core::{Fault, FaultCode};
+
+use super::SagaHandle;
+use super::event::SagaChange;
+use super::remote_step::Settlement;
+use super::upcast::stored_result;
+use crate::command::catalog::Handler;
+use crate::jobs::agenda::time::Now;
+
+impl SagaHandle<'_> {
+    /// Says whether a step or its compensation has run in another application that cannot say it: the job has expired,
+    /// or the application is gone for good. `step` is an index into [`SagaStatus::steps`](super::SagaStatus::steps).
+    ///
+    /// `reply` is none if it has not run. A step then times out, and a compensation is sent again. Otherwise it is the
+    /// JSON of the reply, which is read only if the function still waits for it.
+    ///
+    /// # Errors
+    /// `wrong-state` if the step waits for no other application, and `invalid-message` if the reply does not fit.
+    pub async fn settle(&self, step: usize, reply: Option<&str>) -> Result<(), Fault> {
+        let (agenda, mut saga) = (self.agenda, self.load().await?);
+        let (now, history) = (Now::of(&agenda.commands), &saga.history);
+        let recorded = history.steps.get(step).filter(|_| !saga.has_ended());
+        let is_waiting = |it: &&super::run_history::RecordedStep| {
+            it.remote.as_ref().is_some_and(|remote| {
+                remote.is_unsettled || (remote.undo.is_some() && it.compensation.is_none())
+            })
+        };
+        let Some(recorded) = recorded.filter(is_waiting) else {
+            return Err(
+                self.wrong_state("settle", &format!("step {step} waits for no other application"))
+            );
+        };
+        let is_compensation = !history.unsettled.contains(&(step as u32));
+        let result = match reply {
+            Some(_) if is_compensation => Some(SagaChange::Compensated(())),
+            _ if history.outcome.is_some() || !recorded.is_open() => None,
+            Some(json) => {
+                let name = &recorded.plan.operation;
+                let Ok(Handler::Imported(imported)) =
+                    agenda.catalog.get(name).map(|it| &it.handler)
+                else {
+                    return Err(Fault::invalid(format!(
+                        "this node does not import `{name}`, so it cannot read its reply"
+                    )));
+                };
+                let reply = StepResult::Reply((imported.reply_from_json)(json)?);
+                Some(SagaChange::Completed(stored_result(&agenda.catalog, Some(name), reply)))
+            }
+            None => {
+                let fault = Fault::new(
+                    FaultCode::StepTimedOut,
+                    "an operator has said that the step has not run",
+                );
+                Some(SagaChange::Completed(StepResult::Fault(fault).into()))
+            }
+        };
+        let settled = SagaChange::Settled(Settlement::new(reply.is_some(), is_compensation));
+        [settled]
+            .into_iter()
+            .chain(result)
+            .for_each(|change| saga.push(now.wall, step as u32, change));
+        saga.unblock(now);
+        agenda.commands.request_writes(saga.take_writes()).await?;
+        tracing::info!(saga = %self.id, step, has_run = reply.is_some(), "an operator has settled a step");
+        Ok(())
+    }
+}

@@ -1,0 +1,66 @@
+//! A send that another application runs.
+
+use catga_core::saga::StepResult;
+use catga_core::{Context, Fault, FaultCode};
+
+use super::SendRecord;
+use crate::command::catalog::{AttemptResult, Handler};
+use crate::command::stored::StoredCommand;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::calls::{JobAnswer, JobCall, RemoteJob};
+
+/// The job that `send` must record before its first attempt; none if it has one, or runs in this application.
+pub(super) fn unrecorded_job(agenda: &Agenda, send: &SendRecord) -> Option<RemoteJob> {
+    let entry = agenda.catalog.get(&send.command.name).ok().filter(|_| send.job.is_none())?;
+    let Handler::Imported(imported) = &entry.handler else { return None };
+    let (application, command) = (imported.application.clone(), send.command.name.clone());
+    Some(RemoteJob {
+        application,
+        command,
+        since_ms: agenda.commands.node.host.wall_ms(),
+        ..RemoteJob::default()
+    })
+}
+
+/// Makes one attempt. As within one application, a send is done once its saga has begun.
+pub(super) async fn attempt(
+    agenda: &Agenda,
+    (id, job): (&str, &RemoteJob),
+    command: StoredCommand,
+    context: &Context,
+) -> AttemptResult {
+    let (origin, context) = (id.to_owned(), context.clone());
+    let call = JobCall {
+        job: job.clone(),
+        origin,
+        command,
+        context,
+        is_withdrawal: false,
+        waits_for_saga: false,
+    };
+    let fault = match call.attempt(agenda).await? {
+        JobAnswer::Recorded { result: StepResult::Fault(fault), .. }
+            if matches!(
+                fault.code(),
+                FaultCode::SagaRunning | FaultCode::SagaFailed | FaultCode::SagaCancelled
+            ) =>
+        {
+            return Ok(StepResult::Reply(Default::default()));
+        }
+        JobAnswer::Recorded { result, .. } => return Ok(result),
+        JobAnswer::Withdrawn => Fault::new(FaultCode::WrongState, "the send was withdrawn"),
+        JobAnswer::Expired => Fault::new(
+            FaultCode::Expired,
+            format!(
+                "the send has had no answer from `{}` for a week; check there whether it has run, and then discard it",
+                job.application
+            ),
+        ),
+    };
+    Ok(StepResult::Fault(fault))
+}
+
+/// True if the callee has recorded the `error` of a dead letter under its key, so that a retry needs another one.
+pub(super) fn is_recorded(error: &str) -> bool {
+    !error.starts_with(FaultCode::Expired.as_str())
+}

@@ -1,0 +1,68 @@
+//! The imports and the exports of a node. It owns their declarations, their checks and their tasks.
+//!
+//! An [`Import`] gives each of its messages a [dispatch](import_dispatch), and is [watched](import_watch). The
+//! [`server`] takes the requests for all [`Export`]s, and passes each to its [`audience`]. That runs [messages](exported),
+//! and [settles](callee_job) jobs.
+
+mod audience;
+mod callee_job;
+mod export;
+mod exported;
+mod exports;
+mod import;
+mod import_dispatch;
+mod import_handle;
+mod import_watch;
+mod server;
+
+use std::any::TypeId;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use catga_host::Task;
+
+pub use self::export::Export;
+pub use self::exports::{APPLICATION_PREFIX, Exports};
+pub(crate) use self::import::{CheckedImport, bad_import};
+pub use self::import::{Import, NoMessages};
+pub(crate) use self::import_dispatch::{Callee, ImportDispatch, is_command, pass_level};
+pub use self::import_handle::{ImportHandle, Lost};
+use self::server::ExportServer;
+use crate::jobs::calls::Links;
+use crate::node::NodeInner;
+
+/// What a node imports and exports.
+#[derive(Default)]
+pub(crate) struct Applications {
+    pub(crate) imports: Vec<Arc<CheckedImport>>,
+    /// The types of the imported commands and queries.
+    pub(crate) imported: HashSet<TypeId>,
+    pub(crate) server: Option<Arc<ExportServer>>,
+}
+
+impl Applications {
+    pub(crate) fn links(&self) -> Links {
+        Links(self.imports.iter().map(|it| it.link.clone()).collect())
+    }
+
+    pub(crate) fn set_exports(&mut self, exports: Vec<Export>) {
+        self.server = (!exports.is_empty()).then(|| Arc::new(ExportServer::new(exports)));
+    }
+}
+
+/// Starts the tasks of the imports, and serves the exports. It waits for one attempt at each transport of an export.
+pub(crate) async fn start(node: &Arc<NodeInner>) -> Vec<Task> {
+    let (host, mut tasks) = (&node.context.host, Vec::new());
+    for import in &node.applications.imports {
+        tasks.push(
+            host.spawn("import", Box::pin(import_watch::run(import.clone(), node.agenda.clone()))),
+        );
+        if let Some(copy) = import.copy.clone() {
+            tasks.push(host.spawn("copy", Box::pin(copy.run(node.agenda.clone()))));
+        }
+    }
+    if let Some(server) = &node.applications.server {
+        tasks.push(server.serve(node).await);
+    }
+    tasks
+}

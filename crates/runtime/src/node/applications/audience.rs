@@ -1,0 +1,173 @@
+//! Answers one request for an export.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catga_calls::{CallRequest, CallResponse};
+use catga_core::{Fault, FaultCode, Outcome};
+use catga_journal::Survives;
+
+use super::callee_job::{CalleeJob, RunningJobs};
+use super::exported::{ExportedMessage, for_caller};
+use super::{APPLICATION_PREFIX, Export};
+use crate::base::context::check_incarnation;
+use crate::command::catalog::Handler;
+use crate::command::people::person;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::calls::answer::{CallAnswer, Said};
+use crate::jobs::calls::description::{self, Description, EventDescription};
+use crate::jobs::calls::request::CallHeaders;
+use crate::jobs::calls::{check_resumed, decryption};
+use crate::node::NodeInner;
+use crate::read::subscription::Lineage;
+use crate::upkeep::copies::page;
+use crate::upkeep::copies::source::Source;
+
+/// An export of a running node.
+pub(super) struct Audience {
+    /// None for HTTP.
+    pub(super) medium: Option<String>,
+    /// Each with whether it may name the user.
+    pub(super) callers: BTreeMap<String, bool>,
+    messages: BTreeMap<&'static str, ExportedMessage>,
+    source: Source,
+}
+
+impl Audience {
+    pub(super) fn new(export: Export) -> Self {
+        let medium = export.medium();
+        let messages = export.messages.0.into_iter().map(|it| (it.message.name, it)).collect();
+        Self {
+            medium,
+            callers: export.callers,
+            messages,
+            source: Source::new(export.events, export.has_people),
+        }
+    }
+
+    pub(super) async fn respond(
+        &self,
+        (node, running): (Arc<NodeInner>, &RunningJobs),
+        caller: &str,
+        request: CallRequest,
+    ) -> Result<CallResponse, Fault> {
+        let CallRequest { name, headers, body } = request;
+        let headers = self.read_headers(caller, &headers)?;
+        node.context.lifecycle.check()?;
+        check_resumed(&node.agenda).await?;
+        let Some(message) = self.messages.get(&*name) else {
+            // A long poll must not keep the node running.
+            let agenda = node.agenda.clone();
+            drop(node);
+            let reply = self.own_query(&agenda, caller, &name, body).await?;
+            return Ok(CallAnswer::unrecorded(Said::Reply(reply))
+                .into_response(name == description::NAME, None));
+        };
+        let mut answer = match headers.job_since {
+            Some(_) if !message.is_command => {
+                return Err(Fault::invalid(format!("`{name}` is a query, and no job")));
+            }
+            Some(_) => {
+                Box::pin(CalleeJob::new(&node, message, &headers).answer(running, body)).await?
+            }
+            None => direct_call(&node, message, &headers, body).await?,
+        };
+        let mut rejected = None;
+        match &mut answer.said {
+            Said::Reply(reply) if headers.is_json => {
+                let unwritable = || {
+                    Fault::internal("the reply cannot be written as JSON")
+                        .with_outcome(Outcome::Unknown)
+                };
+                *reply = (message.reply_json)(reply).ok_or_else(unwritable)?.into();
+            }
+            Said::Rejection(error) => rejected = (message.rejected)(error, headers.is_json),
+            _ => {}
+        }
+        Ok(answer.into_response(headers.is_json, rejected))
+    }
+
+    /// The headers, with the principal as whom the call runs.
+    fn read_headers(
+        &self,
+        caller: &str,
+        headers: &catga_calls::Headers,
+    ) -> Result<CallHeaders, Fault> {
+        let (mut headers, own) =
+            (CallHeaders::read(headers)?, Arc::from([APPLICATION_PREFIX, caller].concat()));
+        let context = &mut headers.context;
+        if self.callers.get(caller) != Some(&true) {
+            (context.principal, context.tenant) = (None, None);
+        }
+        context.principal.get_or_insert_with(|| Arc::clone(&own));
+        context.key_owner = Some(own);
+        Ok(headers)
+    }
+
+    async fn own_query(
+        &self,
+        agenda: &Agenda,
+        caller: &str,
+        name: &str,
+        body: Bytes,
+    ) -> Result<Bytes, Fault> {
+        match name {
+            description::NAME => {
+                let description = serde_json::to_vec(&self.describe(agenda).await?);
+                Ok(description.expect("a description can be written as JSON").into())
+            }
+            page::NAME => self.source.answer(agenda, caller, body).await,
+            decryption::NAME if self.source.has_people => {
+                let (id, encrypted) = decryption::decode_request(body)?;
+                // An erasure counts from its acknowledgement.
+                agenda.commands.node.current_journal().await?;
+                let person = person(&agenda.commands, &id).await.map_err(for_caller)?;
+                let text = person.map(|it| it.decrypt_bytes(&encrypted)).transpose();
+                Ok(decryption::encode_reply(text.map_err(for_caller)?))
+            }
+            decryption::NAME => Err(Fault::denied(format!(
+                "`{caller}` may not decrypt personal data: its export lacks `.people()`"
+            ))),
+            _ => {
+                let names: Vec<_> = self.messages.keys().collect();
+                let message =
+                    format!("`{name}` is not exported to `{caller}`, which may call {names:?}");
+                Err(Fault::new(FaultCode::NoHandler, message))
+            }
+        }
+    }
+
+    async fn describe(&self, agenda: &Agenda) -> Result<Description, Fault> {
+        let (node, journal) = (&agenda.commands.node, &*agenda.commands.node.journal);
+        let events = self.source.events.0.iter().map(|it| EventDescription {
+            names: it.names.iter().map(|name| (*name).to_owned()).collect(),
+            version: it.version,
+        });
+        Ok(Description {
+            messages: self.messages.values().map(|it| it.description.clone()).collect(),
+            events: events.collect(),
+            people: self.source.has_people,
+            position: node.position(journal.applied().get()),
+            durable: journal.guarantees().survives > Survives::Nothing,
+            restored_from: Lineage::read(journal).await?.restores(),
+            forgotten_upto: journal.forgotten_upto().0,
+        })
+    }
+}
+
+async fn direct_call(
+    node: &NodeInner,
+    message: &ExportedMessage,
+    headers: &CallHeaders,
+    body: Bytes,
+) -> Result<CallAnswer, Fault> {
+    let entry = node.agenda.catalog.get(message.message.name);
+    if headers.is_repeated && entry.is_ok_and(|it| matches!(it.handler, Handler::Plain(_))) {
+        return Ok(CallAnswer::unrecorded(Said::NotRepeated));
+    }
+    let (payload, mut context) =
+        (message.payload(&node.context, headers, body)?, headers.context.clone());
+    context.after.take_if(|seen| check_incarnation(&*node.context.journal, *seen).is_err());
+    Ok(message.run(node, &payload, context, headers.level).await)
+}

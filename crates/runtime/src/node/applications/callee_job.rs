@@ -1,0 +1,342 @@
+//! Runs or withdraws the job of another application. The first effect with its key decides which.
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::{Context, Fault, FaultCode, MessageId, NO_CONTEXT, Offset, Outcome};
+use catga_engine::{Lookup, RecordedAnswer};
+use catga_host::timeout;
+use catga_journal::Survives;
+use catga_journal::failpoints::Failpoint;
+use parking_lot::Mutex;
+
+use super::exported::{ExportedMessage, for_caller};
+use crate::base::race::unless;
+use crate::command::admission::job_keys::{JobMark, OWNER, job_key};
+use crate::command::catalog::Handler;
+use crate::jobs::calls::answer::{CallAnswer, Said};
+use crate::jobs::calls::request::CallHeaders;
+use crate::jobs::saga::SagaOfJob;
+use crate::node::NodeInner;
+
+/// How long a key is remembered. The last day is for clocks that differ.
+const KEY_RETENTION: Duration = Duration::from_hours(8 * 24);
+const AGE_MAX: Duration = Duration::from_hours(7 * 24);
+
+/// How far the caller's clock may be ahead.
+const AHEAD_MAX: Duration = Duration::from_hours(1);
+
+/// The keys of the jobs whose handlers take no `Tx`, while they run on this node.
+#[derive(Default)]
+pub(super) struct RunningJobs(Mutex<BTreeSet<String>>);
+
+struct Running<'a>(&'a RunningJobs, String);
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        self.0.0.lock().remove(&self.1);
+    }
+}
+
+pub(super) struct CalleeJob<'a> {
+    node: &'a NodeInner,
+    message: &'a ExportedMessage,
+    headers: &'a CallHeaders,
+    /// With the key under which the answer is recorded.
+    context: Context,
+    /// True once a handler without a `Tx` may have run.
+    is_external: bool,
+    until: Duration,
+}
+
+/// What the journal has under a key.
+enum Recorded {
+    Answer(Said, Offset),
+    HandlerBegun,
+    SagaBegun,
+}
+
+impl<'a> CalleeJob<'a> {
+    pub(super) fn new(
+        node: &'a NodeInner,
+        message: &'a ExportedMessage,
+        headers: &'a CallHeaders,
+    ) -> Self {
+        let mut context = headers.context.clone();
+        (context.key_owner, context.key_retention) = (Some(OWNER.into()), Some(KEY_RETENTION));
+        let until =
+            node.context.host.now() + context.deadline.unwrap_or(node.context.limits.deadline);
+        Self { node, message, headers, context, is_external: false, until }
+    }
+
+    pub(super) async fn answer(
+        mut self,
+        running: &RunningJobs,
+        body: Bytes,
+    ) -> Result<CallAnswer, Fault> {
+        self.check_incarnation()?;
+        if let Some(answer) = self.recorded_answer().await? {
+            return Ok(answer);
+        }
+        if !self.is_external && self.is_old()? {
+            return self.answer_old().await;
+        }
+        let handler =
+            self.node.agenda.catalog.get(self.message.message.name).ok().map(|it| &it.handler);
+        let (is_plain, is_durable) =
+            (matches!(handler, Some(Handler::Plain(_))), matches!(handler, Some(Handler::Durable)));
+        let key = self.headers.context.key.as_deref().unwrap_or_default();
+        let is_taken = is_plain && !running.0.lock().insert(key.to_owned());
+        let _running = (is_plain && !is_taken).then(|| Running(running, key.to_owned()));
+        // The caller waits for its former attempt, which may run on another node.
+        if is_taken || (self.is_external && self.headers.is_repeated && !self.headers.is_withdrawal)
+        {
+            return Ok(CallAnswer::unrecorded(Said::NotRepeated));
+        }
+        if self.headers.is_withdrawal {
+            if Failpoint::WithdrawalUnrecorded.is_active() {
+                return Ok(CallAnswer::unrecorded(Said::Withdrawn));
+            }
+            return self.record(JobMark::Withdrawn, RecordedAnswer::None).await;
+        }
+        let payload = self.message.payload(&self.node.context, self.headers, body)?;
+        if is_plain && !self.is_external {
+            self.claim(JobMark::HandlerBegun, RecordedAnswer::None).await?;
+            if let Some(answer) = self.recorded_answer().await? {
+                return Ok(answer);
+            }
+        }
+        match self.run(&payload, is_plain).await {
+            answer if is_durable && answer.recorded_at.is_some() => {
+                Ok(CallAnswer { is_external: self.is_external, ..answer })
+            }
+            answer => self.conclude(answer).await,
+        }
+    }
+
+    fn check_incarnation(&self) -> Result<(), Fault> {
+        let journal = &self.node.context.journal;
+        if self.headers.incarnation.is_none_or(|it| it == journal.incarnation())
+            || journal.guarantees().survives == Survives::Nothing
+            || Failpoint::IncarnationIgnored.is_active()
+        {
+            return Ok(());
+        }
+        let message = "the callee was restored or has a new journal, so jobs wait until `imports resume` at the caller";
+        Err(Fault::new(FaultCode::PositionUnknown, message))
+    }
+
+    /// True if the key of the job may be forgotten.
+    fn is_old(&self) -> Result<bool, Fault> {
+        let (since, now) =
+            (self.headers.job_since.unwrap_or_default(), self.node.context.host.wall_ms());
+        if Duration::from_millis(since.saturating_sub(now)) > AHEAD_MAX {
+            let message = "the time of the job is more than an hour ahead; check the clocks of both applications";
+            return Err(Fault::internal(message));
+        }
+        Ok(Duration::from_millis(now.saturating_sub(since)) > AGE_MAX
+            && !Failpoint::JobTimeUnchecked.is_active())
+    }
+
+    /// The stream of a saga outlasts its key.
+    async fn answer_old(mut self) -> Result<CallAnswer, Fault> {
+        self.node.context.confirmed_head(self.time_left()).await?;
+        if let Some(answer) = self.recorded_answer().await? {
+            return Ok(answer);
+        }
+        let answer = self.join_saga().await?;
+        answer.ok_or_else(|| {
+            Fault::new(FaultCode::Expired, "the job is over a week old, and its key is not known")
+        })
+    }
+
+    async fn run(&self, payload: &[u8], is_plain: bool) -> CallAnswer {
+        let (node, mut context) = (self.node, self.context.clone());
+        context.deadline = (!is_plain).then(|| self.time_left());
+        let run = pin!(self.message.run(node, payload, context, self.headers.level));
+        let running =
+            || Fault::new(FaultCode::DeadlineInDoubt, "the handler has not returned").into();
+        if is_plain {
+            let limit = node.context.limits.attempt_timeout;
+            return timeout(&*node.context.host, limit, run).await.unwrap_or_else(|_| running());
+        }
+        if self.headers.waits_for_saga {
+            return run.await;
+        }
+        let watch = node.context.journal.watch_records(self.saga().stream().as_str());
+        unless(watch.changed(), run).await.unwrap_or_else(running)
+    }
+
+    /// Records `answer` if it is final, unless the key has another one.
+    async fn conclude(mut self, answer: CallAnswer) -> Result<CallAnswer, Fault> {
+        if let Some(position) = answer.recorded_at {
+            self.node.context.wait_applied(position.offset).await;
+        }
+        if let Some(recorded) = self.recorded_answer().await? {
+            return Ok(recorded);
+        }
+        match answer.said {
+            _ if answer.recorded_at.is_some() => Err(unseen()),
+            Said::Reply(reply) => {
+                self.record(JobMark::Answered, RecordedAnswer::Reply(reply)).await
+            }
+            Said::Rejection(error)
+                if (self.message.rejected)(&error, false).is_some_and(|it| !it.is_transient)
+                    && !Failpoint::UnrecordedRejectionEndsJob.is_active() =>
+            {
+                self.record(JobMark::Answered, RecordedAnswer::Rejection(error)).await
+            }
+            // Its text may quote personal data, so only this response has it.
+            Said::Fault(fault) if fault.is_permanent() => {
+                let code = Bytes::from_static(fault.code().as_str().as_bytes());
+                let mut recorded =
+                    self.record(JobMark::Failed, RecordedAnswer::Rejection(code)).await?;
+                if matches!(&recorded.said, Said::Fault(it) if it.code() == fault.code()) {
+                    recorded.said = Said::Fault(fault);
+                }
+                Ok(recorded)
+            }
+            // It would say that this job has expired.
+            Said::Fault(fault) if fault.code() == FaultCode::Expired => Err(unseen()),
+            _ => Ok(answer),
+        }
+    }
+
+    /// Claims the key, and returns the answer that it has then.
+    async fn record(mut self, mark: JobMark, answer: RecordedAnswer) -> Result<CallAnswer, Fault> {
+        self.claim(mark, answer).await?;
+        self.recorded_answer().await?.ok_or_else(unseen)
+    }
+
+    /// Ready once this node has applied an effect with the key.
+    async fn claim(&self, mark: JobMark, answer: RecordedAnswer) -> Result<(), Fault> {
+        let (commands, mut context) = (&self.node.commands, NO_CONTEXT.clone());
+        let Context { key, key_owner, key_retention, .. } = self.context.clone();
+        (context.key, context.key_owner, context.key_retention) = (key, key_owner, key_retention);
+        if answer.bytes().len() > commands.node.limits.answer_bytes {
+            return Err(Fault::new(
+                FaultCode::AnswerTooLarge,
+                "the answer exceeds `limits.answer_bytes` of the callee",
+            ));
+        }
+        let mut call = commands
+            .admission
+            .admit(self.message.message.name, &[], mark.hashes(), &context)
+            .await?;
+        match commands.committer.append_answer(&mut call, answer, &context).await {
+            Err(fault) if fault.code() == FaultCode::PayloadMismatch => {
+                commands.node.confirmed_head(commands.node.limits.deadline).await.map(drop)
+            }
+            // It would say that this job has expired.
+            Err(fault) if fault.code() == FaultCode::Expired => Err(unseen()),
+            appended => appended,
+        }
+    }
+
+    /// The answer that this node has applied. It moves on to the second key if a handler without a `Tx` has begun.
+    async fn recorded_answer(&mut self) -> Result<Option<CallAnswer>, Fault> {
+        loop {
+            match self.recorded().await? {
+                None => return Ok(None),
+                Some(Recorded::Answer(said, offset)) => {
+                    return self.answer_at(said, offset).map(Some);
+                }
+                Some(Recorded::SagaBegun) => {
+                    return self.join_saga().await?.ok_or_else(unseen).map(Some);
+                }
+                Some(Recorded::HandlerBegun) => {
+                    self.context.key = Some(format!("{}/answer", self.key()).into());
+                    self.is_external = true;
+                }
+            }
+        }
+    }
+
+    async fn recorded(&self) -> Result<Option<Recorded>, Fault> {
+        let (node, key) = (&self.node.context, job_key(self.message.message.name, self.key()));
+        let Some((offset, _)) = node.journal.recorded(MessageId::default(), Some(&key)).await?
+        else {
+            return Ok(None);
+        };
+        let is = |mark: JobMark| {
+            Ok::<_, Fault>(matches!(
+                node.journal.lookup_key(&key, mark.hashes().exact)?,
+                Lookup::Known { .. }
+            ))
+        };
+        let said = match () {
+            () if is(JobMark::SagaBegun)? => return Ok(Some(Recorded::SagaBegun)),
+            () if is(JobMark::HandlerBegun)? => return Ok(Some(Recorded::HandlerBegun)),
+            () if is(JobMark::Withdrawn)? => Said::Withdrawn,
+            () if is(JobMark::Failed)? => {
+                let code = FaultCode::parse(&String::from_utf8_lossy(
+                    &node.outcome(offset).await?.payload,
+                ));
+                Said::Fault(Fault::new(
+                    code.unwrap_or(FaultCode::InvalidMessage),
+                    "an earlier attempt has failed for good",
+                ))
+            }
+            () => match (self.message.recorded)(&node.outcome(offset).await?, offset) {
+                Said::Fault(unreadable) => return Err(for_caller(unreadable)),
+                said => said,
+            },
+        };
+        Ok(Some(Recorded::Answer(said, offset)))
+    }
+
+    /// Waits for the end of the job's saga, which a withdrawal cancels; none if there is no such saga.
+    async fn join_saga(&self) -> Result<Option<CallAnswer>, Fault> {
+        let CallHeaders { is_withdrawal, waits_for_saga, .. } = *self.headers;
+        let (saga, schemas) = (self.saga(), &self.message.schemas);
+        let until = if waits_for_saga { self.until } else { Duration::ZERO };
+        let Some((result, offset)) = saga.join(schemas, is_withdrawal, until).await? else {
+            return Ok(None);
+        };
+        let said = match Said::from(result) {
+            Said::Fault(fault) if is_withdrawal && fault.code() == FaultCode::SagaCancelled => {
+                Said::Withdrawn
+            }
+            Said::Fault(fault) => Said::Fault(for_caller(fault)),
+            said => said,
+        };
+        self.answer_at(said, offset).map(Some)
+    }
+
+    fn answer_at(&self, said: Said, offset: Offset) -> Result<CallAnswer, Fault> {
+        let said = match said {
+            Said::Reply(_) if self.headers.version < self.message.description.version => {
+                self.message.check_version(self.headers.version).map(|()| said)?
+            }
+            Said::Withdrawn if self.is_external => Said::Fault(Fault::new(
+                FaultCode::StepTimedOut,
+                "the job was withdrawn after its handler had begun",
+            )),
+            said => said,
+        };
+        Ok(CallAnswer {
+            said,
+            recorded_at: Some(self.node.context.position(offset)),
+            is_external: self.is_external,
+        })
+    }
+
+    fn saga(&self) -> SagaOfJob<'a> {
+        SagaOfJob::new(&self.node.agenda, self.message.message.name, self.key())
+    }
+
+    fn key(&self) -> &str {
+        self.context.key.as_deref().unwrap_or_default()
+    }
+
+    fn time_left(&self) -> Duration {
+        self.until.saturating_sub(self.node.context.host.now())
+    }
+}
+
+fn unseen() -> Fault {
+    Fault::new(FaultCode::InDoubt, "this node cannot read the answer of the job yet")
+        .with_outcome(Outcome::Unknown)
+}

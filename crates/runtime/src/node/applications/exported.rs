@@ -1,0 +1,241 @@
+//! The parts of serving a message that need its type.
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use catga_core::saga::StepResult;
+use catga_core::{
+    Answer, Context, Decryption, DomainError, Envelope, Fault, FaultCode, Format, Offset, Outcome,
+    Position, ReadLevel, Request, encoded, read_back,
+};
+use catga_host::BoxFuture;
+use catga_journal::RecordedOutcome;
+use catga_journal::failpoints::Failpoint;
+use serde_json::Value;
+
+use super::import_dispatch::is_command;
+use crate::base::context::NodeContext;
+use crate::base::message_type::MessageType;
+use crate::command::durable::CommandVersions;
+use crate::command::releases::peer_fields;
+use crate::command::schemas::{CommandSchemas, upcast};
+use crate::jobs::calls::answer::{CallAnswer, Rejected, Said};
+use crate::jobs::calls::description::MessageDescription;
+use crate::jobs::calls::request::CallHeaders;
+use crate::node::NodeInner;
+use crate::node::call::future::CallFuture;
+
+type Run = for<'a> fn(
+    &'a NodeInner,
+    &'a [u8],
+    Context,
+    ReadLevel,
+) -> BoxFuture<'a, (Said, Option<Position>)>;
+
+pub(crate) struct ExportedMessage {
+    pub(crate) message: MessageType,
+    pub(super) description: MessageDescription,
+    pub(super) is_command: bool,
+    pub(super) schemas: CommandSchemas,
+    payload: fn(&NodeContext, &CallHeaders, Bytes) -> Result<Bytes, Fault>,
+    run: Run,
+    /// A recorded answer in the current schema.
+    pub(super) recorded: fn(&RecordedOutcome, Offset) -> Said,
+    pub(super) rejected: fn(&[u8], bool) -> Option<Rejected>,
+    pub(super) reply_json: fn(&[u8]) -> Option<Vec<u8>>,
+}
+
+impl ExportedMessage {
+    pub(super) fn of<M: Request>() -> Self {
+        Self {
+            message: MessageType::of::<M>(),
+            description: MessageDescription::of::<M>(),
+            is_command: is_command::<M>(),
+            schemas: CommandSchemas::of::<M>(),
+            payload: payload::<M>,
+            run: run::<M>,
+            recorded: |outcome, offset| {
+                said::<M>(CommandVersions::of::<M>().decode::<M>(&[], outcome, Some(offset)))
+            },
+            rejected: |encoded, is_json| {
+                let error = M::Format::decode_stored::<M::Error>(encoded).ok()?;
+                let value = is_json.then(|| serde_json::to_value(&error).ok()).flatten();
+                let (code, status) = (error.code(), error.kind().status());
+                Some(Rejected {
+                    code,
+                    text: error.to_string(),
+                    status,
+                    is_transient: error.is_transient(),
+                    value,
+                })
+            },
+            reply_json: |reply| {
+                serde_json::to_vec(&M::Format::decode_stored::<M::Reply>(reply).ok()?).ok()
+            },
+        }
+    }
+
+    /// Fails unless a caller with this version can be answered.
+    pub(super) fn check_version(&self, version: u32) -> Result<(), Fault> {
+        let MessageDescription { name, oldest_version, version: newest, .. } = &self.description;
+        if (*oldest_version..=*newest).contains(&version) {
+            return Ok(());
+        }
+        let behind = if version > *newest {
+            "the callee"
+        } else {
+            "the caller, since the reply has changed"
+        };
+        let message = format!(
+            "the caller has `{name}` in version {version}, and the callee takes {oldest_version} to {newest}; upgrade \
+             {behind}"
+        );
+        Err(Fault::new(FaultCode::UpgradePending, message))
+    }
+
+    /// The message in `body`, in its format and its current schema.
+    pub(super) fn payload(
+        &self,
+        node: &NodeContext,
+        headers: &CallHeaders,
+        body: Bytes,
+    ) -> Result<Bytes, Fault> {
+        self.check_version(headers.version)?;
+        if body.len() > node.limits.command_bytes {
+            let (name, most) = (self.message.name, node.limits.command_bytes);
+            let message =
+                format!("`{name}` has {} bytes, and the limit of the callee is {most}", body.len());
+            return Err(Fault::new(FaultCode::CommandTooLarge, message));
+        }
+        (self.payload)(node, headers, body)
+    }
+
+    /// Runs the message through the edge layers and its handler.
+    pub(super) async fn run(
+        &self,
+        node: &NodeInner,
+        payload: &[u8],
+        context: Context,
+        level: ReadLevel,
+    ) -> CallAnswer {
+        match (self.run)(node, payload, context, level).await {
+            (Said::Fault(fault), _) => {
+                if fault.status() == 500 {
+                    tracing::warn!(message = self.message.name, fault = %node.context.error_texts.in_logs().logged(&fault), "a call failed");
+                }
+                for_caller(fault).into()
+            }
+            (said, recorded_at) => CallAnswer { said, recorded_at, is_external: false },
+        }
+    }
+}
+
+/// `fault` without the texts that only this application may read.
+pub(super) fn for_caller(fault: Fault) -> Fault {
+    let Some(text) = fault.text_for_callers() else { return fault };
+    let public = Fault::new(fault.code(), text).with_outcome(fault.outcome());
+    fault.retry_after().into_iter().fold(public, Fault::with_retry_after)
+}
+
+fn run<'a, M: Request>(
+    node: &'a NodeInner,
+    payload: &'a [u8],
+    context: Context,
+    level: ReadLevel,
+) -> BoxFuture<'a, (Said, Option<Position>)> {
+    Box::pin(async move {
+        let message = match M::Format::decode_stored::<M>(payload) {
+            Ok(message) => message,
+            Err(error) => return (Said::Fault(malformed::<M>(&error)), None),
+        };
+        let report = Arc::new(OnceLock::new());
+        let envelope = Some(Box::new(Envelope {
+            context,
+            report: Some(report.clone()),
+            is_complete: true,
+            level,
+        }));
+        let answer = match const { is_command::<M>() } {
+            true => CallFuture::new(node, message, envelope).await,
+            false => node.read(message, envelope, level).await,
+        };
+        (said::<M>(answer), report.get().and_then(|it| it.position))
+    })
+}
+
+fn said<M: Request>(answer: Answer<M::Reply, M::Error>) -> Said {
+    match StepResult::of::<M::Format, _, _>(answer) {
+        Ok(result) => Said::from(result),
+        Err(why) => {
+            Said::Fault(Fault::new(FaultCode::Unreadable, why).with_outcome(Outcome::Unknown))
+        }
+    }
+}
+
+fn payload<M: Request>(
+    node: &NodeContext,
+    headers: &CallHeaders,
+    mut body: Bytes,
+) -> Result<Bytes, Fault> {
+    let is_current = headers.version == M::VERSION || Failpoint::CallNotUpcast.is_active();
+    let past = if is_current { None } else { M::past_command(headers.version) };
+    if !is_current && past.is_none() {
+        let message = format!(
+            "the callee has no past schema for `{}` in version {}",
+            M::NAME,
+            headers.version
+        );
+        return Err(Fault::new(FaultCode::UpgradePending, message));
+    }
+    if headers.is_json {
+        let json = json_text(&body);
+        body = match past {
+            Some(_) => {
+                let value: Value =
+                    serde_json::from_slice(json).map_err(|it| malformed::<M>(&it))?;
+                encoded::<M::Format, _>(&value).map_err(|it| malformed::<M>(&it))?
+            }
+            None => from_json::<M>(json)?,
+        };
+    }
+    if let Some(read) = past {
+        return upcast::<M::Format, M>(read, &body).map_err(|it| malformed::<M>(&it));
+    }
+    M::Format::decode_stored::<M>(&body).map_err(|it| malformed::<M>(&it))?;
+    if !headers.is_json {
+        peer_fields::check_command::<M>(node, &body);
+    }
+    Ok(body)
+}
+
+/// `body` without a byte order mark. An empty one is a message without fields.
+fn json_text(body: &[u8]) -> &[u8] {
+    match body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body).trim_ascii() {
+        [] => b"{}",
+        text => text,
+    }
+}
+
+fn from_json<M: Request>(json: &[u8]) -> Result<Bytes, Fault> {
+    let mut unknown = None;
+    let mut read = |json: &[u8]| {
+        let mut reader = serde_json::Deserializer::from_slice(json);
+        let note =
+            |path: serde_ignored::Path<'_>| _ = unknown.get_or_insert_with(|| path.to_string());
+        let message: M =
+            Decryption::allow_stored_in(|| serde_ignored::deserialize(&mut reader, note))?;
+        reader.end().map(|()| message)
+    };
+    // A unit struct is `null`.
+    let message = read(json)
+        .or_else(|error| if json == b"{}" { read(b"null").or(Err(error)) } else { Err(error) });
+    if let Some(field) = unknown {
+        return Err(malformed::<M>(&format_args!("it has no field `{field}`")));
+    }
+    let read = read_back::<M::Format, M>(&message.map_err(|it| malformed::<M>(&it))?);
+    read.map(|it| it.bytes).map_err(|error| error.fault(format_args!("`{}`", M::NAME)))
+}
+
+fn malformed<M: Request>(why: &dyn std::fmt::Display) -> Fault {
+    Fault::invalid(format!("cannot decode the body as `{}`: {why}", M::NAME))
+}

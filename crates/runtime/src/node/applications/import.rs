@@ -1,0 +1,170 @@
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use catga_calls::{CallTransport, check_application};
+use catga_core::{Contract, ContractList, DeclaredContract, RequestVisitor};
+use parking_lot::Mutex;
+
+use crate::jobs::calls::Link;
+use crate::jobs::calls::description::MessageDescription;
+use crate::upkeep::copies::copier::Copy;
+use crate::upkeep::copies::cursor;
+use crate::upkeep::copies::event_type::EventTypes;
+use crate::{EventSet, Finding, StartFault};
+
+/// The commands, queries and events that this application uses of another one. They work wherever local ones do.
+///
+/// ```
+/// # use catga::prelude::*;
+/// use catga::applications::{Import, MemoryCalls};
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "payment.charge")]
+/// # struct Charge { cents: u64 }
+///
+/// contract! { pub PaymentsApi: Charge }
+///
+/// let payments = Import::new("payments", MemoryCalls::new().of("orders")).contract::<PaymentsApi>();
+/// let builder = Catga::builder().import(payments);
+/// ```
+#[must_use = "an import has an effect once it is passed to `Builder::import`"]
+pub struct Import<C = NoMessages> {
+    pub(crate) options: ImportOptions,
+    contract: PhantomData<fn(C)>,
+}
+
+/// The contract of an [`Import`] that has only events.
+#[derive(Clone, Copy, Debug)]
+pub struct NoMessages;
+
+pub(crate) struct ImportOptions {
+    application: String,
+    transport: Arc<dyn CallTransport>,
+    events: EventTypes,
+    begins_now: bool,
+    has_erasures: bool,
+    /// The time as the program has written it.
+    forget_after: Option<String>,
+}
+
+/// An import of a node.
+pub(crate) struct CheckedImport {
+    pub(crate) link: Arc<Link>,
+    pub(crate) messages: Vec<MessageDescription>,
+    /// None unless it has events or erasures.
+    pub(crate) copy: Option<Arc<Copy>>,
+    /// What the last description of the callee has shown.
+    pub(crate) findings: Mutex<Vec<Finding>>,
+}
+
+impl Import {
+    /// Imports from the application that is called `application` on `transport`.
+    pub fn new(application: impl Into<String>, transport: impl CallTransport) -> Self {
+        let options = ImportOptions {
+            application: application.into(),
+            transport: Arc::new(transport),
+            events: EventTypes::default(),
+            begins_now: false,
+            has_erasures: false,
+            forget_after: None,
+        };
+        Self { options, contract: PhantomData }
+    }
+
+    /// Imports the commands and queries of `C`. It may be a contract of this application's own, which lists any of the
+    /// exported messages.
+    pub fn contract<C: DeclaredContract>(self) -> Import<C> {
+        Import { options: self.options, contract: PhantomData }
+    }
+}
+
+impl<C> Import<C> {
+    /// Copies the events of the tuple `E` into this application's journal, each once and in their order.
+    pub fn events<E: EventSet>(mut self) -> Self {
+        E::visit(&mut self.options.events);
+        self
+    }
+
+    /// Begins the copy at its first read, and not at the first event. Sends and steps wait for that read.
+    pub fn from_now(mut self) -> Self {
+        self.options.begins_now = true;
+        self
+    }
+
+    /// Forgets the copy of a stream at `time` after its end, such as `30d`. Otherwise it stays.
+    pub fn ended(mut self, time: impl Into<String>) -> Self {
+        self.options.forget_after = Some(time.into());
+        self
+    }
+
+    /// Erases each person here whom the source erases. Both must have the same ids for people, and the export needs
+    /// [`people`](super::Export::people).
+    pub fn erase_with_source(mut self) -> Self {
+        self.options.has_erasures = true;
+        self
+    }
+}
+
+impl ImportOptions {
+    /// Adds what is wrong with the options to `faults`.
+    pub(crate) fn check(
+        self,
+        messages: Vec<MessageDescription>,
+        faults: &mut Vec<StartFault>,
+    ) -> CheckedImport {
+        let Self { application, transport, events, begins_now, has_erasures, forget_after } = self;
+        let mut invalid = |why: String| faults.push(bad_import(&application, why));
+        let names = messages.iter().map(|it| catga_calls::check_message(&it.name));
+        names
+            .chain([check_application(&application), transport.check()])
+            .filter_map(Result::err)
+            .for_each(&mut invalid);
+        let is_copied = !events.0.is_empty() || has_erasures;
+        if events.0.is_empty() && (forget_after.is_some() || (begins_now && !is_copied)) {
+            invalid("`from_now` and `ended` apply to its events, and it has none".to_owned());
+        }
+        let forget_after = forget_after.and_then(|text| {
+            let time = catga_config::parse_duration(&text);
+            time.is_none()
+                .then(|| invalid(format!("`ended` is {text:?}, and must be a time such as `30d`")));
+            time
+        });
+        let first_read = (begins_now && is_copied).then(|| cursor::stream_of(&application));
+        let link = Arc::new(Link::new(application, transport, first_read));
+        let copy =
+            Copy { begins_now, has_erasures, forget_after, ..Copy::new(link.clone(), events) };
+        CheckedImport {
+            link,
+            messages,
+            copy: is_copied.then(|| Arc::new(copy)),
+            findings: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn application(&self) -> &str {
+        &self.application
+    }
+}
+
+pub(crate) fn bad_import(application: &str, why: String) -> StartFault {
+    StartFault::BadOption { option: "import", value: format!("{application:?}"), why }
+}
+
+impl Contract for NoMessages {
+    const NAME: &'static str = "NoMessages";
+
+    fn messages(_list: &mut ContractList) {}
+}
+
+impl DeclaredContract for NoMessages {
+    fn visit(_visitor: &mut impl RequestVisitor) {}
+}
+
+impl<C> fmt::Debug for Import<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Import")
+            .field(&self.options.application)
+            .field(&self.options.transport)
+            .finish()
+    }
+}

@@ -1,0 +1,195 @@
+//! Dispatches a command or a query whose handler is in another application.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{self, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_calls::header;
+use catga_core::saga::StepResult;
+use catga_core::{
+    Answer, Call, CallSite, CatchPanic, Context, Dispatch, Envelope, Fault, FaultCode, Kind, Layer,
+    NO_CONTEXT, Outcome, ReadLevel, Report, Request, Slot, check,
+};
+use catga_host::BoxFuture;
+use catga_journal::failpoints::Failpoint;
+
+use crate::base::metrics::HandlerMetrics;
+use crate::command::admission::key_retention_ms;
+use crate::command::durable::command_log::{ObservedCall, layer_panicked};
+use crate::command::durable::encoding::payload;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::calls::answer::Said;
+use crate::jobs::calls::{Link, Repeat, request};
+
+/// How long a delivery, a send or a step waits after it has found the callee down.
+const POSTPONEMENT: Duration = Duration::from_secs(5);
+
+pub(crate) struct ImportDispatch<E> {
+    pub(crate) callee: Callee,
+    pub(crate) edge: Arc<E>,
+    /// None for a query.
+    pub(crate) metrics: Option<HandlerMetrics>,
+}
+
+/// The part of the dispatch that knows no types.
+pub(crate) struct Callee {
+    pub(crate) agenda: Arc<Agenda>,
+    pub(crate) link: Arc<Link>,
+}
+
+pub(crate) const fn is_command<M: Request>() -> bool {
+    matches!(M::Kind::WORD.as_bytes(), b"command")
+}
+
+/// Leaves the `level` of an imported query to its callee, and returns the level that this node must reach.
+pub(crate) fn pass_level(envelope: &mut Envelope, level: ReadLevel) -> ReadLevel {
+    // A position of this journal says nothing about the callee's.
+    envelope.level = envelope.context.after.take().map_or(level, |_| ReadLevel::Linearizable);
+    ReadLevel::Local
+}
+
+impl<M: Request, E: Layer> Dispatch<M> for ImportDispatch<E> {
+    fn start<'a>(
+        &'a self,
+        message: M,
+        mut envelope: Option<Box<Envelope>>,
+        slot: Pin<&mut Slot<'a, Answer<M::Reply, M::Error>>>,
+        cx: &mut task::Context<'_>,
+    ) -> Poll<Answer<M::Reply, M::Error>> {
+        slot.start(cx, || async move {
+            let host = &*self.callee.agenda.commands.node.host;
+            let observed =
+                self.metrics.as_ref().map(|it| (it, ObservedCall::begin(it, host, &mut envelope)));
+            let (context, level) = envelope
+                .as_ref()
+                .map_or((&NO_CONTEXT, ReadLevel::Local), |it| (&it.context, it.level));
+            let mut report = None;
+            let call =
+                ImportedCall { callee: &self.callee, message, context, level, report: &mut report };
+            let answer = CatchPanic::new(self.edge.around(call)).await;
+            let answer =
+                answer.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
+            if let Some((metrics, observed)) = observed {
+                observed.finish::<M>((metrics, host), &answer, report, envelope.as_deref());
+            }
+            answer
+        })
+    }
+}
+
+/// The call inside the edge layers.
+struct ImportedCall<'a, M> {
+    callee: &'a Callee,
+    message: M,
+    context: &'a Context,
+    level: ReadLevel,
+    report: &'a mut Option<Report>,
+}
+
+impl<M: Request> Call for ImportedCall<'_, M> {
+    type Message = M;
+    type Outcome = Answer<M::Reply, M::Error>;
+
+    fn message(&self) -> &M {
+        &self.message
+    }
+
+    fn context(&self) -> &Context {
+        self.context
+    }
+
+    async fn proceed(self) -> Self::Outcome {
+        let Self { callee, message, context, level, report } = self;
+        check(&message)?;
+        let (body, _) = payload(&mut Some(message), true)?;
+        let report = is_command::<M>().then_some(report);
+        let result = callee.call((M::NAME, M::VERSION), body, (context, level), report).await;
+        let has_run = is_command::<M>() && matches!(result, StepResult::Reply(_));
+        result.answer::<M::Format, _, _>().map_err(|why| {
+            callee.link.unreadable(&why).with_outcome(if has_run {
+                Outcome::Unknown
+            } else {
+                Outcome::NotExecuted
+            })
+        })?
+    }
+}
+
+impl Callee {
+    /// Makes a direct call. A command has a `report`.
+    fn call<'a>(
+        &'a self,
+        message: (&'static str, u32),
+        body: Bytes,
+        (context, level): (&'a Context, ReadLevel),
+        report: Option<&'a mut Option<Report>>,
+    ) -> BoxFuture<'a, StepResult> {
+        // Boxed, so that it is compiled once in this crate and not in each program.
+        Box::pin(async move {
+            let (Self { agenda, link }, node) = (self, &self.agenda.commands.node);
+            if CallSite::current() == CallSite::Transaction {
+                return StepResult::Fault(in_transaction(message.0, &link.application));
+            }
+            let mut request = request::new(message, body, context);
+            let repeat = match report {
+                Some(report) => {
+                    let id = context.message_id.unwrap_or_else(|| agenda.commands.ids.unrecorded());
+                    // With it, a later query on any node of this application sees the command.
+                    let report = report.insert(Report::new(id));
+                    (report.position, report.visible) =
+                        (Some(node.position(node.journal.applied().get())), true);
+                    let of_id = || {
+                        request::key_of(
+                            &[format!("{}/{id}", node.journal.incarnation()).as_bytes()],
+                        )
+                    };
+                    request.headers.set(header::KEY, key_of_caller(context).unwrap_or_else(of_id));
+                    if context.key_retention.is_some() {
+                        request.headers.set(header::REMEMBERED, key_retention_ms(context));
+                    }
+                    Repeat::Command
+                }
+                None => {
+                    request::set_level(&mut request, level);
+                    link.seen().iter().for_each(|seen| request.headers.set(header::POSITION, seen));
+                    Repeat::Query
+                }
+            };
+            let within = context.deadline.unwrap_or(node.limits.deadline);
+            let result = match link.call(agenda, request, repeat, link.patience(within)).await.said
+            {
+                Said::Reply(reply) => StepResult::Reply(reply),
+                Said::Rejection(error) => StepResult::Rejection(error),
+                Said::Fault(fault) => StepResult::Fault(fault),
+                other => StepResult::Fault(link.unreadable(&format_args!("it is {other:?}"))),
+            };
+            match &result {
+                StepResult::Fault(fault) if fault.code() == FaultCode::DependencyUnavailable => {
+                    (!CallSite::has_called()).then(|| CallSite::postpone(POSTPONEMENT));
+                }
+                _ if repeat == Repeat::Command => CallSite::note_call(),
+                _ => {}
+            }
+            result
+        })
+    }
+}
+
+/// The key of the caller with its owner, since the callee scopes it only by the application.
+fn key_of_caller(context: &Context) -> Option<String> {
+    let key = context.key.as_deref()?;
+    let is_scoped = !Failpoint::CallKeyWithoutOwner.is_active();
+    let scope = [context.owner_of_key(), context.tenant.as_deref()];
+    let [owner, tenant] = scope.map(|it| it.filter(|_| is_scoped).unwrap_or_default().as_bytes());
+    Some(request::key_of(&[owner, tenant, key.as_bytes()]))
+}
+
+#[cold]
+fn in_transaction(message: &str, application: &str) -> Fault {
+    Fault::internal(format!(
+        "a handler with a `Tx` cannot call `{message}` of `{application}`, since it may run again or not count; use \
+         `tx.send`, a saga, or a view of copied events"
+    ))
+}

@@ -1,0 +1,134 @@
+use std::fmt;
+use std::sync::Arc;
+
+use catga_core::{Fault, FaultCode, Format, NO_CONTEXT, Personal, Wire};
+use serde::Serialize;
+
+use super::CheckedImport;
+use crate::base::late::Late;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::calls::{ImportRecord, Repeat, decryption, request};
+use crate::jobs::saga::{LostStep, lost_steps};
+use crate::node::NodeInner;
+use crate::upkeep::copies::resumption::Resumption;
+
+/// One import of a node, from [`Node::import`](crate::Node::import) or [`Wiring::import`](crate::Wiring::import). Its
+/// methods fail with `not-found` if the node has no such import.
+#[derive(Clone)]
+pub struct ImportHandle {
+    pub(crate) node: Late<NodeInner>,
+    pub(crate) application: String,
+}
+
+/// What an application no longer has of that which this one knows, such as after a restore.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Lost {
+    /// The steps and compensations whose answers it has lost, up to 10,000. Sends and direct calls leave no record here.
+    pub steps: Vec<LostStep>,
+    /// The number of its effects whose events were copied.
+    pub copied_effects: u64,
+}
+
+impl ImportHandle {
+    /// Asks the application to decrypt `data`; none once the person was erased there. Its export needs
+    /// [`people`](super::Export::people).
+    ///
+    /// # Errors
+    /// When it does not answer, or does not know the person.
+    pub async fn decrypt<T: Wire, F: Format>(
+        &self,
+        data: &Personal<T, F>,
+    ) -> Result<Option<T>, Fault> {
+        let (import, agenda) = self.find()?;
+        let body = decryption::encode_request(data.stored_person(), data.encrypted());
+        let request = request::new((decryption::NAME, 1), body, &NO_CONTEXT);
+        let (link, within) = (&import.link, agenda.commands.node.limits.deadline);
+        let reply = link.reply(&agenda, request, Repeat::Query, within).await?;
+        let text = decryption::decode_reply(reply).map_err(|why| link.unreadable(&why))?;
+        // The error of the decoder may quote the text.
+        let decode = |text: bytes::Bytes| {
+            F::decode_stored(&text).map_err(|_| link.unreadable(&"it has another type"))
+        };
+        text.map(decode).transpose()
+    }
+
+    /// Compares this journal with that of the application. It reads the whole history of sagas.
+    ///
+    /// # Errors
+    /// When the application does not answer.
+    pub async fn lost(&self) -> Result<Lost, Fault> {
+        let (import, agenda) = self.find()?;
+        Ok(Comparison::of(&import, &agenda).await?.lost)
+    }
+
+    /// Lets sends, steps and the copy go on with the journal that the application has now. It repairs nothing, and
+    /// returns what is [`lost`](Self::lost). A copy also goes on without the events that the application has forgotten.
+    ///
+    /// # Errors
+    /// When the application does not answer.
+    pub async fn resume(&self) -> Result<Lost, Fault> {
+        let (import, agenda) = self.find()?;
+        let lost = resume(&import, &agenda).await?;
+        import.link.changed.notify_one();
+        Ok(lost)
+    }
+
+    fn find(&self) -> Result<(Arc<CheckedImport>, Arc<Agenda>), Fault> {
+        let node = self.node.get()?;
+        let imports = &node.applications.imports;
+        let Some(import) = imports.iter().find(|it| it.link.application == self.application) else {
+            let names: Vec<_> = imports.iter().map(|it| &it.link.application).collect();
+            let message = format!(
+                "this node does not import `{}`; its imports are {names:?}",
+                self.application
+            );
+            return Err(Fault::new(FaultCode::NotFound, message).of_call());
+        };
+        Ok((import.clone(), node.agenda.clone()))
+    }
+}
+
+/// What an import has lost, and the writes that let it go on.
+struct Comparison {
+    lost: Lost,
+    writes: crate::command::commit::Writes,
+}
+
+impl Comparison {
+    async fn of(import: &CheckedImport, agenda: &Agenda) -> Result<Self, Fault> {
+        let (link, journal) = (&import.link, agenda.commands.node.current_journal().await?);
+        let (offset, mut record) = ImportRecord::bound(link, agenda).await?;
+        let description = link.describe(agenda).await?;
+        let incarnation = description.position.incarnation;
+        let former = record.incarnation.replace(incarnation).filter(|it| *it != incarnation);
+        let (mut lost, common) = (Lost::default(), former.map(|it| description.common_offset(it)));
+        if let Some(common) = common {
+            lost.steps = lost_steps(journal, &link.application, (incarnation, common)).await?;
+        }
+        record.missed_upto = description.forgotten_upto;
+        let mut writes = record.writes(link, Some(offset));
+        if let Some(copy) = &import.copy {
+            let resumption =
+                Resumption::find(copy, agenda, incarnation, common.unwrap_or(u64::MAX)).await?;
+            lost.copied_effects = resumption.lost;
+            writes.events.extend(resumption.event);
+        }
+        Ok(Self { lost, writes })
+    }
+}
+
+pub(super) async fn resume(import: &CheckedImport, agenda: &Agenda) -> Result<Lost, Fault> {
+    let Comparison { lost, writes } = Comparison::of(import, agenda).await?;
+    agenda.commands.request_writes(writes).await?;
+    let (application, steps) = (&import.link.application, lost.steps.len());
+    tracing::info!(application, steps, lost.copied_effects, "resumed an import");
+    Ok(lost)
+}
+
+impl fmt::Debug for ImportHandle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ImportHandle").field(&self.application).finish()
+    }
+}

@@ -1,0 +1,79 @@
+//! Compares an import with what its callee exports, and notices a restore there.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::Fault;
+use catga_host::timeout;
+
+use super::CheckedImport;
+use super::import_handle::resume;
+use crate::Finding;
+use crate::base::incidents;
+use crate::base::race::unless;
+use crate::base::supervisor::WorkKind;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::calls::ImportRecord;
+
+/// The longest time between two comparisons, and the same while they have findings.
+const INTERVAL: Duration = Duration::from_secs(60);
+const INTERVAL_WITH_FINDINGS: Duration = Duration::from_secs(2);
+
+/// The shortest time between two of them.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// Runs until the node drains.
+pub(super) async fn run(import: Arc<CheckedImport>, agenda: Arc<Agenda>) {
+    let (node, link) = (&agenda.commands.node, &import.link);
+    let work = node.supervisor.work(WorkKind::Task, &format!("import of {}", link.application));
+    let rounds = async {
+        loop {
+            let wait = match compare(&import, &agenda).await {
+                Ok(findings) => {
+                    work.advanced();
+                    let wait = if findings.is_empty() { INTERVAL } else { INTERVAL_WITH_FINDINGS };
+                    *import.findings.lock() = findings;
+                    wait
+                }
+                Err(fault) => work.failed(&fault),
+            };
+            node.host.sleep(PAUSE).await;
+            let _ = timeout(&*node.host, wait, link.changed.notified()).await;
+        }
+    };
+    unless(agenda.draining(), rounds).await;
+}
+
+async fn compare(import: &CheckedImport, agenda: &Agenda) -> Result<Vec<Finding>, Fault> {
+    let (node, link) = (&agenda.commands.node, &import.link);
+    let application = &link.application;
+    let finding =
+        |code, message: String| Finding::new(code, message).with("application", application);
+    let (_, record) = ImportRecord::bound(link, agenda).await?;
+    let description = link.describe(agenda).await?;
+    let mismatches = import.messages.iter().filter_map(|own| {
+        let message = format!(
+            "`{application}` cannot answer this application: {}",
+            description.mismatch(own)?
+        );
+        Some(finding("import-mismatch", message).with("message", &own.name))
+    });
+    let mut findings: Vec<_> = mismatches.collect();
+    if record.incarnation == Some(description.position.incarnation) {
+        return Ok(findings);
+    }
+    if description.durable {
+        let message = format!(
+            "`{application}` was restored or has a new journal, so sends, steps and the copy of its events wait; see \
+             `imports lost {application}`, and then run `imports resume {application}`"
+        );
+        findings.push(finding("import-restored", message));
+    } else {
+        resume(import, agenda).await?;
+        let message = format!(
+            "`{application}` has its journal in memory and has started again, so it has lost what it had answered"
+        );
+        incidents::warn(node, finding("import-restarted", message));
+    }
+    Ok(findings)
+}

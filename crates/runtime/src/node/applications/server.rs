@@ -1,0 +1,190 @@
+//! Takes the requests for the exports of a node from their transports, and gives each a task.
+
+use std::future::{pending, ready};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use catga_calls::{CallHandler, CallRequest, CallResponse, CallTransport};
+use catga_core::{CatchPanic, Fault, FaultCode, Offset, Outcome};
+use catga_host::{BoxFuture, Task, timeout};
+use catga_journal::Watermark;
+use futures_util::future::join_all;
+use tokio::sync::{Semaphore, oneshot};
+
+use super::Export;
+use super::audience::Audience;
+use super::callee_job::RunningJobs;
+use crate::base::lifecycle::shutting_down;
+use crate::base::race::unless;
+use crate::base::supervisor::WorkKind;
+use crate::jobs::agenda::Agenda;
+use crate::jobs::calls::answer::CallAnswer;
+use crate::jobs::calls::check_resumed;
+use crate::node::NodeInner;
+
+/// The most requests that a node serves at once.
+const IN_FLIGHT_MAX: usize = 4096;
+
+/// How long the start waits for a transport.
+const START_WAIT: Duration = Duration::from_secs(2);
+
+/// The time between two checks of a transport.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+pub(crate) struct ExportServer {
+    audiences: Vec<Audience>,
+    /// One for each medium.
+    transports: Vec<Arc<dyn CallTransport>>,
+    in_flight: Arc<Semaphore>,
+    running: RunningJobs,
+    stopped: Watermark,
+}
+
+/// Ends the tasks of all requests when it is dropped with the tasks of the node.
+struct Stop(Arc<ExportServer>);
+
+/// The exports of one medium.
+pub(super) struct Medium {
+    pub(super) node: Weak<NodeInner>,
+    /// None for HTTP.
+    pub(super) name: Option<String>,
+}
+
+impl ExportServer {
+    pub(super) fn new(exports: Vec<Export>) -> Self {
+        let mut transports: Vec<_> = exports.iter().filter_map(|it| it.transport.clone()).collect();
+        transports.sort_by_key(ToString::to_string);
+        transports.dedup_by_key(|it| it.to_string());
+        Self {
+            audiences: exports.into_iter().map(Audience::new).collect(),
+            transports,
+            in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
+            running: RunningJobs::default(),
+            stopped: Watermark::default(),
+        }
+    }
+
+    pub(super) fn serves_http(&self) -> bool {
+        self.audiences.iter().any(|it| it.medium.is_none())
+    }
+
+    /// Starts the task that serves all transports, and waits for one attempt at each.
+    pub(super) async fn serve(self: &Arc<Self>, node: &Arc<NodeInner>) -> Task {
+        let (host, mut served, mut tried) = (&node.context.host, Vec::new(), Vec::new());
+        for transport in &self.transports {
+            let (has_tried, is_tried) = oneshot::channel();
+            let medium =
+                Arc::new(Medium { node: Arc::downgrade(node), name: Some(transport.to_string()) });
+            served.push(keep_serving(transport.clone(), medium, node.agenda.clone(), has_tried));
+            tried.push(is_tried);
+        }
+        let (stop, agenda) = (Stop(self.clone()), node.agenda.clone());
+        let task = async move {
+            let _stop = stop;
+            let resumed = report_until_resumed(&agenda);
+            unless(agenda.draining(), futures_util::future::join(join_all(served), resumed)).await;
+            pending().await
+        };
+        let task = host.spawn("exports", Box::pin(task));
+        let _ = timeout(&**host, START_WAIT, join_all(tried)).await;
+        task
+    }
+}
+
+async fn keep_serving(
+    transport: Arc<dyn CallTransport>,
+    medium: Arc<Medium>,
+    agenda: Arc<Agenda>,
+    has_tried: oneshot::Sender<()>,
+) {
+    let (node, mut has_tried) = (&agenda.commands.node, Some(has_tried));
+    let work = node.supervisor.work(WorkKind::Task, &format!("export on {transport}"));
+    let _serving = loop {
+        let served = transport.serve(medium.clone()).await;
+        drop(has_tried.take());
+        match served {
+            Ok(serving) => break serving,
+            Err(why) => node.host.sleep(work.failed(&why)).await,
+        }
+    };
+    loop {
+        match transport.problem() {
+            Some(why) => drop(work.failed(&why)),
+            None => work.recovered(),
+        }
+        node.host.sleep(CHECK_INTERVAL).await;
+    }
+}
+
+async fn report_until_resumed(agenda: &Agenda) {
+    let node = &agenda.commands.node;
+    let work = node.supervisor.work(WorkKind::Task, "exports");
+    while let Err(fault) = check_resumed(agenda).await {
+        node.host.sleep(work.failed(&fault)).await;
+    }
+    work.recovered();
+}
+
+impl CallHandler for Medium {
+    fn handle(
+        &self,
+        caller: &str,
+        request: CallRequest,
+    ) -> BoxFuture<'static, Option<CallResponse>> {
+        match self.begin(caller, request) {
+            Ok(response) => Box::pin(async { response.await.ok() }),
+            Err(fault) => Box::pin(ready(Some(failed(fault)))),
+        }
+    }
+}
+
+impl Medium {
+    fn begin(
+        &self,
+        caller: &str,
+        request: CallRequest,
+    ) -> Result<oneshot::Receiver<CallResponse>, Fault> {
+        let node = self.node.upgrade().ok_or_else(shutting_down)?;
+        let denied =
+            || Fault::denied(format!("the application `{caller}` is no caller of an export here"));
+        let server = node.applications.server.clone().ok_or_else(denied)?;
+        let is_own = |it: &Audience| it.medium == self.name && it.callers.contains_key(caller);
+        let audience = server.audiences.iter().position(is_own).ok_or_else(denied)?;
+        let permit = server.in_flight.clone().try_acquire_owned().map_err(|_| {
+            Fault::new(
+                FaultCode::Overloaded,
+                format!("this node serves {IN_FLIGHT_MAX} calls; try again later"),
+            )
+        })?;
+        let ((sender, receiver), host, caller) =
+            (oneshot::channel(), node.context.host.clone(), caller.to_owned());
+        let task = async move {
+            let respond = CatchPanic::new(server.audiences[audience].respond(
+                (node, &server.running),
+                &caller,
+                request,
+            ));
+            let Some(response) = unless(server.stopped.reach(Offset(1)), respond).await else {
+                return;
+            };
+            let response = response.unwrap_or_else(|panic| {
+                tracing::error!(caller, panic, "decoding or encoding a call has panicked");
+                Err(Fault::new(FaultCode::Panicked, "the request was not completed")
+                    .with_outcome(Outcome::Unknown))
+            });
+            drop((permit, sender.send(response.unwrap_or_else(failed))));
+        };
+        drop(host.spawn("call", Box::pin(task)));
+        Ok(receiver)
+    }
+}
+
+fn failed(fault: Fault) -> CallResponse {
+    CallAnswer::from(fault).into_response(false, None)
+}
+
+impl Drop for Stop {
+    fn drop(&mut self) {
+        self.0.stopped.advance(Offset(1));
+    }
+}

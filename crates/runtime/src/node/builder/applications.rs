@@ -1,0 +1,136 @@
+//! Adds imports and exports to a node, and checks them against its services.
+
+use std::any::TypeId;
+use std::sync::Arc;
+
+use catga_core::{DeclaredContract, Layer, Request, RequestVisitor};
+
+use super::Builder;
+use super::assembly::Assembly;
+use crate::jobs::calls::description::MessageDescription;
+use crate::node::applications::{Callee, CheckedImport, ImportDispatch, bad_import, is_command};
+use crate::upkeep::copies::event_type::EventTypes;
+use crate::{Backend, Export, Import, StartFault};
+
+/// Stands for the service of an imported message.
+const AN_IMPORT: &str = "an import";
+
+impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
+    /// Uses the messages and events of another application; see [`Import`]. The edge layers that were added before wrap
+    /// its direct calls. The node starts even if that application is down.
+    #[must_use]
+    pub fn import<C: DeclaredContract>(mut self, import: Import<C>) -> Self {
+        let (edge, options) = (self.edge.clone(), import.options);
+        self.options.unused_layers.use_edge();
+        self.steps.push(Box::new(move |assembly| {
+            let application = options.application().to_owned();
+            let mut messages =
+                ImportedMessages { assembly, application, edge, descriptions: Vec::new() };
+            C::visit(&mut messages);
+            let import = options.check(messages.descriptions, &mut assembly.wiring.faults);
+            assembly.add_import(import);
+        }));
+        self
+    }
+
+    /// Lets other applications use messages and events of this one; see [`Export`].
+    #[must_use]
+    pub fn export(mut self, export: Export) -> Self {
+        self.options.exports.push(export);
+        self
+    }
+}
+
+/// Registers the messages of one import.
+struct ImportedMessages<'a, E> {
+    assembly: &'a mut Assembly,
+    application: String,
+    edge: Arc<E>,
+    descriptions: Vec<MessageDescription>,
+}
+
+impl<E: Layer> RequestVisitor for ImportedMessages<'_, E> {
+    fn visit<M: Request>(&mut self) {
+        let Self { assembly, application, edge, descriptions } = self;
+        assembly.wiring.name::<M>();
+        if let Some(first) = assembly.handled.insert(TypeId::of::<M>(), AN_IMPORT) {
+            let fault = StartFault::TwoHandlers { message: M::NAME, services: [first, AN_IMPORT] };
+            return assembly.wiring.faults.push(fault);
+        }
+        descriptions.push(MessageDescription::of::<M>());
+        assembly.applications.imported.insert(TypeId::of::<M>());
+        if const { is_command::<M>() } {
+            assembly.catalog.add_imported::<M>(application.clone());
+        }
+        let (application, edge) = (application.clone(), edge.clone());
+        assembly.sagas.push(Box::new(move |registry, agenda, metrics| {
+            let link = agenda.links.get(&application).expect("each import has a link").clone();
+            let metrics = is_command::<M>().then(|| metrics.handler(M::NAME));
+            registry.insert::<M>(ImportDispatch {
+                callee: Callee { agenda: agenda.clone(), link },
+                edge,
+                metrics,
+            });
+        }));
+    }
+}
+
+impl Assembly {
+    fn add_import(&mut self, import: CheckedImport) {
+        let application = &import.link.application;
+        if self.applications.imports.iter().any(|it| it.link.application == *application) {
+            let why = "it is imported twice; list all that this application uses in one import"
+                .to_owned();
+            self.wiring.faults.push(bad_import(application, why));
+        }
+        if let Some(copy) = &import.copy {
+            self.declare(&copy.events);
+            for category in copy.events.0.iter().map(|it| it.stored_category()) {
+                match self.copied.source_of(&category) {
+                    None => self.copied.0.push((category, application.clone())),
+                    Some(other) if other == application => {}
+                    Some(other) => {
+                        let why =
+                            format!("the streams `{category}` are already copied from `{other}`");
+                        self.wiring.faults.push(bad_import(application, why));
+                    }
+                }
+            }
+        }
+        let import = Arc::new(import);
+        self.applications.imports.push(import.clone());
+        self.checks.add(Arc::new(move || Some(import.findings.lock().clone())));
+    }
+
+    /// Called once all services and imports are added.
+    pub(super) fn add_exports(&mut self, exports: Vec<Export>) {
+        for (index, export) in exports.iter().enumerate() {
+            export.check(&exports[..index], &mut self.wiring.faults);
+            for message in export.messages.0.iter().map(|it| it.message) {
+                self.wiring.claim_name(message);
+                if self.handled.get(&message.id).is_none_or(|service| *service == AN_IMPORT) {
+                    let why = format!("no service of this node handles `{}`", message.name);
+                    self.wiring.faults.push(export.fault(why));
+                }
+            }
+            self.declare(&export.events);
+            for event in &export.events.0 {
+                if let Some(source) = self.copied.source_of(&event.stored_category()) {
+                    let why = format!(
+                        "`{}` is a copy from `{source}`, so import it from there",
+                        event.message.name
+                    );
+                    self.wiring.faults.push(export.fault(why));
+                }
+            }
+        }
+        self.applications.set_exports(exports);
+    }
+
+    fn declare(&mut self, events: &EventTypes) {
+        for event in &events.0 {
+            self.wiring.claim_name(event.message);
+            (event.declare)(&mut self.wiring.schemas, &mut self.wiring.namesakes);
+        }
+    }
+}

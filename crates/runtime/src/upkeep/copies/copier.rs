@@ -1,0 +1,176 @@
+//! The task that copies the events of one import, while its node leads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{Context, Fault, Offset, StreamName, Timestamp};
+use catga_journal::failpoints::Failpoint;
+
+use super::cursor::{self, Cursor, Moved};
+use super::effects::{self, LocalEffect};
+use super::event_type::EventTypes;
+use super::importers::RECORD_INTERVAL;
+use super::page::{Place, Read};
+use super::reader::read_page;
+use crate::base::context::leadership_changed;
+use crate::base::race::unless;
+use crate::base::supervisor::WorkKind;
+use crate::command::commit::{InternalEffect, Writes};
+use crate::jobs::agenda::Agenda;
+use crate::jobs::calls::{ImportRecord, Link};
+
+/// What an import copies.
+pub(crate) struct Copy {
+    pub(crate) link: Arc<Link>,
+    pub(crate) events: EventTypes,
+    pub(crate) cursor: StreamName,
+    pub(crate) begins_now: bool,
+    pub(crate) has_erasures: bool,
+    /// The time after which the events before a boundary are forgotten.
+    pub(crate) forget_after: Option<Duration>,
+}
+
+/// How far the reads have come beyond a recorded cursor, without finding anything to copy.
+#[derive(Clone, Copy)]
+struct Ahead {
+    of: Cursor,
+    place: Place,
+    /// When the reads first passed an event.
+    passed_at: Option<Duration>,
+}
+
+impl Copy {
+    pub(crate) fn new(link: Arc<Link>, events: EventTypes) -> Self {
+        let cursor = cursor::stream_of(&link.application);
+        Self { link, events, cursor, begins_now: false, has_erasures: false, forget_after: None }
+    }
+
+    /// Runs until the node drains.
+    pub(crate) async fn run(self: Arc<Self>, agenda: Arc<Agenda>) {
+        let node = &agenda.commands.node;
+        let work =
+            node.supervisor.work(WorkKind::Task, &format!("copy of {}", self.link.application));
+        let mut ahead = None;
+        let rounds = async {
+            loop {
+                let changes = node.journal.leadership_changes().get();
+                let round = match node.runs_here() {
+                    true => self.copy_page(&agenda, &mut ahead).await,
+                    false => {
+                        let check = self.check_leader(&agenda);
+                        unless(leadership_changed(&*node.journal, changes), check)
+                            .await
+                            .unwrap_or(Ok(()))
+                    }
+                };
+                match round {
+                    Ok(()) => work.advanced(),
+                    Err(fault) => {
+                        self.link.changed.notify_one();
+                        node.host.sleep(work.failed(&fault)).await;
+                    }
+                }
+            }
+        };
+        unless(agenda.draining(), rounds).await;
+    }
+
+    /// Fails if the leader has not begun to copy the events of this release after a while.
+    async fn check_leader(&self, agenda: &Agenda) -> Result<(), Fault> {
+        agenda.commands.node.host.sleep(RECORD_INTERVAL).await;
+        let (_, record) = ImportRecord::of(&self.link, &agenda.commands).await?;
+        let is_missing = record.incarnation.is_some() && self.extended(&record) != record;
+        match is_missing {
+            true => Err(Fault::internal(
+                "the leader does not import all of these events; finish the upgrade",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// `record` with what this release imports.
+    fn extended(&self, record: &ImportRecord) -> ImportRecord {
+        let mut record = record.clone();
+        for names in self.events.0.iter().map(|it| it.joined_names()) {
+            record.events.extend((!record.events.contains(&names)).then_some(names));
+        }
+        record.has_erasures |= self.has_erasures;
+        record
+    }
+
+    /// The read of everything that any release imports, with the types of this release first.
+    pub(super) fn read(&self, record: &ImportRecord) -> Read {
+        let own = self.events.0.iter().map(|it| it.joined_names());
+        let is_of_other = |names: &&String| self.events.0.iter().all(|it| !it.has_one_of(names));
+        let others = record
+            .events
+            .iter()
+            .filter(is_of_other)
+            .filter(|_| !Failpoint::CopySkipsName.is_active());
+        Read {
+            events: own.chain(others.cloned()).collect(),
+            incarnation: record.incarnation.unwrap_or_default(),
+            missed_upto: record.missed_upto,
+            has_erasures: record.has_erasures,
+            ..Read::default()
+        }
+    }
+
+    async fn copy_page(&self, agenda: &Agenda, ahead: &mut Option<Ahead>) -> Result<(), Fault> {
+        let (commands, node) = (&*agenda.commands, &agenda.commands.node);
+        let (recorded_at, record) = ImportRecord::bound(&self.link, agenda).await?;
+        if self.extended(&record) != record {
+            *ahead = None;
+            return self.extended(&record).replace(&self.link, Some(recorded_at), commands).await;
+        }
+        let cursor = Cursor::read(&*node.journal, &self.cursor).await?;
+        let former = ahead.take().filter(|it| it.of == cursor);
+        let first = (!self.begins_now).then(Place::default);
+        let after = former.map(|it| it.place).or(cursor.place).or(first);
+        let read =
+            Read { after, stored: cursor.place.unwrap_or_default().offset, ..self.read(&record) };
+        let page = read_page(&self.link, agenda, read).await?;
+        let (place, now) = (page.upto, node.host.now());
+        let passed_at =
+            former.and_then(|it| it.passed_at).or(page.has_passed_events.then_some(now));
+        let (mut effects, rest) = effects::of_page(self, commands, page).await?;
+        if effects.is_empty() && rest.is_ok() {
+            if after.is_some() && passed_at.is_none_or(|at| now < at + RECORD_INTERVAL) {
+                *ahead = Some(Ahead { of: cursor, place, passed_at });
+                return Ok(());
+            }
+            let events = vec![Moved { to: place, is_copy: false }.to_event(&self.cursor)];
+            let (at, writes) = (
+                Timestamp::from_millis(node.host.wall_ms()),
+                Writes { events, ..Writes::default() },
+            );
+            effects.push(LocalEffect { at, context: Context::default(), writes });
+        }
+        self.commit(agenda, (recorded_at, cursor), effects).await.and(rest)
+    }
+
+    /// Commits `effects`, unless the import's record or its cursor has changed. The next page begins at the cursor.
+    async fn commit(
+        &self,
+        agenda: &Agenda,
+        (recorded_at, cursor): (Offset, Cursor),
+        mut effects: Vec<LocalEffect>,
+    ) -> Result<(), Fault> {
+        let Some(first) = effects.first_mut() else { return Ok(()) };
+        first.writes.require(ImportRecord::key(&self.link), Some(recorded_at));
+        first.writes.conditions.push(cursor.unmoved(&self.cursor));
+        let effects = effects.iter_mut().map(|LocalEffect { at, context, writes }| {
+            let Writes { events, records, conditions } = std::mem::take(writes);
+            InternalEffect {
+                at: *at,
+                context,
+                events,
+                records,
+                conditions,
+                directive: None,
+                cause: None,
+            }
+        });
+        agenda.commands.committer.commit_chain(&self.cursor, effects.collect()).await.map(drop)
+    }
+}

@@ -1,0 +1,70 @@
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use catga_core::{
+    EventVisitor, RecordedEvent, Stream, StreamEvent, StreamName, StreamPlace, panic_message,
+};
+
+use crate::base::message_type::MessageType;
+use crate::command::releases::{EventSchemas, Namesakes};
+
+/// A type of events that an application exports or imports.
+#[derive(Clone, Copy)]
+pub(crate) struct EventType {
+    pub(crate) message: MessageType,
+    pub(crate) version: u32,
+    /// The current name, and then the former ones.
+    pub(crate) names: &'static [&'static str],
+    pub(crate) category: &'static str,
+    pub(crate) is: fn(&RecordedEvent) -> bool,
+    decode: fn(&RecordedEvent) -> Result<(), String>,
+    pub(crate) declare: fn(&mut EventSchemas, &mut Namesakes),
+}
+
+/// Collects event types.
+#[derive(Clone, Default)]
+pub(crate) struct EventTypes(pub(crate) Vec<EventType>);
+
+impl EventVisitor for EventTypes {
+    fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
+        self.0.push(EventType {
+            message: MessageType::of::<E>(),
+            version: E::VERSION,
+            names: E::NAMES,
+            category: E::Stream::CATEGORY,
+            is: RecordedEvent::is::<E>,
+            decode: |event| event.decode::<E>().map(drop).map_err(|error| error.to_string()),
+            declare: |schemas, namesakes| {
+                schemas.add::<E>();
+                namesakes.add_with_stream::<E>();
+            },
+        });
+    }
+}
+
+impl EventType {
+    /// Its category, as the names of streams have it.
+    pub(crate) fn stored_category(&self) -> String {
+        StreamName::new(self.category, "").category().to_owned()
+    }
+
+    /// How a read asks for it.
+    pub(crate) fn joined_names(&self) -> String {
+        self.names.join(" ")
+    }
+
+    pub(crate) fn has_one_of(&self, joined_names: &str) -> bool {
+        joined_names.split(' ').any(|name| self.names.contains(&name))
+    }
+
+    /// Fails unless this release can read `event` as this type.
+    pub(super) fn check(&self, event: &RecordedEvent) -> Result<(), String> {
+        if !(self.is)(event) {
+            return Err(format!(
+                "it is no `{}` of the streams `{}`",
+                self.message.name, self.category
+            ));
+        }
+        catch_unwind(AssertUnwindSafe(|| (self.decode)(event)))
+            .unwrap_or_else(|panic| Err(format!("its upcast panicked: {}", panic_message(&*panic))))
+    }
+}

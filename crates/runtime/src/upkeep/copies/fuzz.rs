@@ -1,0 +1,31 @@
+use catga_core::MessageId;
+use catga_fuzz::Choices;
+
+use super::page::{CopiedEffect, CopiedEvent, PART_BYTES, Page, Place};
+
+#[test]
+fn a_page_arrives_whole_in_its_parts_or_not_at_all() {
+    catga_fuzz::target!(200, 128, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let size = if choices.below(16) == 1 { PART_BYTES * 2 } else { choices.below(100) };
+        let event = CopiedEvent {
+            name: choices.text(9),
+            payload: vec![7; size].into(),
+            ..Default::default()
+        };
+        let effects = vec![CopiedEffect { events: vec![event], ..Default::default() }];
+        let upto = Place::new(choices.number(), MessageId::default());
+        let (page, is_changed) = (Page { effects, upto, has_passed_events: false }, choices.flip());
+        let mut got = Vec::new();
+        let read = loop {
+            let mut part = page.part(got.len() as u64).to_vec();
+            if is_changed && got.is_empty() {
+                choices.change(&mut part);
+            }
+            if let Some(read) = Page::add_part(&mut got, part.into()).transpose() {
+                break read;
+            }
+        };
+        assert!(read.map_or(is_changed, |read| read == page));
+    });
+}
