@@ -207,10 +207,14 @@ async fn an_erasure_between_a_restore_and_its_start_is_a_finding() -> Result<(),
     restore(&backups, Which::Latest, &restored, "node1").await?;
     node.people().erase(&1_u64, "a letter").await?;
     node.shutdown().await;
-    let node = start(&restored, OLD).await?;
-    node.list_erasures_in(&backups);
-    let is_reported = || node.health().degraded.concat().contains("erase them again: 1");
-    catga_tests::wait_until("it names the person", is_reported).await;
+    for _ in ["before its first backup", "after it"] {
+        let node = start(&restored, OLD).await?;
+        node.list_erasures_in(&backups);
+        let is_reported = || node.health().degraded.concat().contains("erase them again: 1");
+        catga_tests::wait_until("it names the person", is_reported).await;
+        node.backup(&*backups).await?;
+        node.shutdown().await;
+    }
     Ok(())
 }
 

@@ -67,11 +67,11 @@ pub(crate) async fn erase_again(
 pub(super) async fn report_missed(commands: &Commands, dir: &Path) -> Result<(), Fault> {
     let node = &commands.node;
     let list = ErasedPeople::read_with_later(&*node.host.files(), dir).map_err(unusable)?;
-    let mut missed = Vec::new();
-    for id in list.ids() {
-        if let RecordedPerson::Known { .. } = commands.people.recorded_person(id).await? {
-            missed.push(id);
-        }
+    let mut missed = with_keys(commands, list.ids().collect()).await?;
+    if !missed.is_empty() {
+        // Another member may have listed an erasure that this node has not applied.
+        node.confirmed_head(node.limits.deadline).await?;
+        missed = with_keys(commands, missed).await?;
     }
     if !missed.is_empty() {
         let message = format!(
@@ -84,6 +84,16 @@ pub(super) async fn report_missed(commands: &Commands, dir: &Path) -> Result<(),
         incidents::warn(node, Finding::new("erasure-missed", message));
     }
     Ok(())
+}
+
+async fn with_keys<'a>(commands: &Commands, ids: Vec<&'a str>) -> Result<Vec<&'a str>, Fault> {
+    let mut known = Vec::new();
+    for id in ids {
+        if let RecordedPerson::Known { .. } = commands.people.recorded_person(id).await? {
+            known.push(id);
+        }
+    }
+    Ok(known)
 }
 
 fn unusable(error: SegmentError) -> Fault {

@@ -159,12 +159,13 @@ impl Listing {
         let place = (&*directory.path, node.name.as_str());
         let listed =
             ErasedPeople::list_since_backup(&*node.host.files(), place, (journal, last)).await;
-        if let Ok(Some(_)) = listed {
+        if let Ok(Some(incarnation)) = listed {
+            // Once after each start, and while the original of a restored journal may still erase.
+            if !directory.had_list || incarnation != journal.incarnation() {
+                report_missed(&self.commands, &directory.path).await.map_err(|it| failed(&it))?;
+            }
             let mut all = self.directories.lock();
             all.iter_mut().filter(|it| it.path == directory.path).for_each(|it| it.had_list = true);
-        }
-        if matches!(listed, Ok(Some(incarnation)) if incarnation != journal.incarnation()) {
-            report_missed(&self.commands, &directory.path).await.map_err(|it| failed(&it))?;
         }
         match listed {
             _ if last == Offset::ZERO => Ok(()),
