@@ -75,6 +75,7 @@ fn golden() -> Vec<PathBuf> {
         "bridges-errors",
         "bridges-halted",
         "bridges-origins",
+        "calls",
         "held-time",
         "keyed-sagas",
         "later-erasures",

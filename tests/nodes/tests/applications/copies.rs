@@ -1,0 +1,173 @@
+//! Events that are copied from another application.
+
+use catga::PersonErased;
+
+use crate::fixture::*;
+
+async fn publish(shop: &Shop, account: u32, cents: i64) {
+    shop.node(PAYMENTS).publish(Charged { account, cents }).await.expect("recorded");
+}
+
+#[test]
+fn each_event_is_copied_once_and_in_order_with_its_caller() {
+    run(1, async |host| {
+        let mut shop = Shop::new(&host, function!(|_| Ok(0)));
+        shop.restart(PAYMENTS).await;
+        shop.node(PAYMENTS)
+            .send(Charge { cents: 1 })
+            .principal("ann")
+            .tenant("acme")
+            .await
+            .expect("charged");
+        shop.disturb(|it| (it.lost_responses, it.doubled, it.delay) = (0.2, 0.5, SECOND));
+        for cents in 2..=100 {
+            if cents % 10 == 2 {
+                shop.restart(ORDERS).await;
+            }
+            publish(&shop, 1, cents).await;
+        }
+        shop.assert_charges(ORDERS, &Vec::from_iter(1..=100)).await;
+        let first = async |it| {
+            shop.node(it)
+                .events()
+                .of::<Charged>()
+                .page(1)
+                .await
+                .expect("read")
+                .events
+                .remove(0)
+                .meta
+        };
+        let (copy, source) = (first(ORDERS).await, first(PAYMENTS).await);
+        assert_eq!(
+            (copy.at, copy.principal, copy.tenant),
+            (source.at, source.principal, source.tenant)
+        );
+    });
+}
+
+#[test]
+fn a_copy_from_now_has_the_event_of_the_first_step() {
+    let function = function!(|saga| {
+        saga.send(Charge { cents: 5 }).await?;
+        Ok(saga.next::<Charged>(&1).await?.cents)
+    });
+    run(1, async |host| {
+        let mut shop = Shop::new(&host, function);
+        shop.configure = |import| import.events::<(Charged,)>().from_now();
+        shop.restart(PAYMENTS).await;
+        publish(&shop, 1, 1).await;
+        shop.power_cut(PAYMENTS).await;
+        shop.restart(ORDERS).await;
+        shop.assert_running_for(MINUTE).await;
+        shop.restart(PAYMENTS).await;
+        assert_eq!(shop.flow(MINUTE).await, Ok(5));
+        shop.assert_charges(ORDERS, &[5]).await;
+    });
+}
+
+#[test]
+fn the_private_end_of_a_stream_ends_a_wait() {
+    run(1, async |host| {
+        let function = function!(|saga| Ok(i64::from(
+            fault(saga.next::<Charged>(&3).await.map_err(Failure::<Declined>::Fault)).code()
+                == FaultCode::StreamEnded
+        )));
+        let shop = Shop::start(&host, function).await;
+        publish(&shop, 3, 1).await;
+        shop.assert_charges(ORDERS, &[1]).await;
+        shop.assert_running_for(SECOND).await;
+        shop.node(PAYMENTS).send(Close(3)).await.expect("closed");
+        assert_eq!(shop.flow(SECOND).await, Ok(1));
+        assert!(
+            shop.node(ORDERS)
+                .events()
+                .of::<Closed>()
+                .page(1)
+                .await
+                .expect("read")
+                .events
+                .is_empty()
+        );
+    });
+}
+
+#[test]
+fn a_source_forgets_nothing_that_an_importer_lacks_until_an_operator_says_so() {
+    run(1, async |host| {
+        let mut shop = Shop::without_saga(&host).await;
+        shop.power_cut(ORDERS).await;
+        publish(&shop, 3, 1).await;
+        shop.node(PAYMENTS).send(Close(3)).await.expect("closed");
+        shop.pass(10 * MINUTE).await;
+        assert_eq!(charges(shop.node(PAYMENTS)).await, [1]);
+        assert_eq!(shop.node(PAYMENTS).exports().importers().await.expect("listed")[0].0, "orders");
+        shop.node(PAYMENTS).exports().forget("orders").await.expect("forgotten");
+        shop.assert_charges(PAYMENTS, &[]).await;
+
+        publish(&shop, 1, 2).await;
+        shop.restart(ORDERS).await;
+        shop.assert_finds(ORDERS, "has forgotten events").await;
+        shop.node(ORDERS).import("payments").resume().await.expect("resumed");
+        shop.assert_charges(ORDERS, &[2]).await;
+    });
+}
+
+#[test]
+fn an_ended_copy_is_forgotten_if_the_import_says_so() {
+    run(1, async |host| {
+        let mut shop = Shop::without_saga(&host).await;
+        shop.configure = |import| import.events::<(Charged,)>().ended("1m");
+        shop.restart(ORDERS).await;
+        publish(&shop, 3, 1).await;
+        shop.node(PAYMENTS).send(Close(3)).await.expect("closed");
+        shop.assert_charges(ORDERS, &[1]).await;
+        shop.pass(2 * MINUTE).await;
+        shop.assert_charges(ORDERS, &[]).await;
+        shop.assert_charges(PAYMENTS, &[]).await;
+    });
+}
+
+#[test]
+fn personal_data_is_decrypted_by_its_owner_until_it_erases_the_person() {
+    run(1, async |host| {
+        let mut shop = Shop::without_saga(&host).await;
+        shop.configure = |import| import.events::<(Signed,)>().erase_with_source();
+        shop.restart(ORDERS).await;
+        // It crosses in several parts.
+        let name = "Ann ".repeat(200_000);
+        shop.node(PAYMENTS).send(Sign(name.clone())).await.expect("signed");
+        shop.pass(SECOND).await;
+        let (orders, payments) = (shop.node(ORDERS), shop.node(ORDERS).import("payments"));
+        let signed: Signed = orders.events().of::<Signed>().page(1).await.expect("read").events[0]
+            .decode()
+            .expect("decoded");
+        assert!(payments.decrypt(&signed.name).await == Ok(Some(name)));
+        assert!(orders.people().decrypt(&signed.name).await.is_err());
+
+        shop.node(PAYMENTS).people().erase("ann", "asked").await.expect("erased");
+        assert_eq!(payments.decrypt(&signed.name).await, Ok(None));
+        shop.pass(SECOND).await;
+        assert_eq!(
+            orders.events().of::<PersonErased>().page(2).await.expect("read").events.len(),
+            1
+        );
+    });
+}
+
+#[test]
+fn a_source_in_memory_that_starts_again_is_a_finding_and_is_copied_anew() {
+    run(1, async |host| {
+        let mut shop = Shop::new(&host, function!(|_| Ok(0)));
+        shop.restart(ORDERS).await;
+        for cents in [1, 2] {
+            let payments =
+                Catga::builder().host(host.clone()).service(|_| Payments(Default::default()));
+            let payments = payments.export(export(&shop.calls)).start().await.expect("it starts");
+            payments.publish(Charged { account: 1, cents }).await.expect("recorded");
+            shop.assert_charges(ORDERS, &Vec::from_iter(1..=cents)).await;
+            payments.shutdown().await;
+        }
+        shop.assert_finds(ORDERS, "has started again").await;
+    });
+}

@@ -1,0 +1,66 @@
+//! Opens `tests/golden/calls`: two data directories, with a step and a send that have run and have no answer yet.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use catga::DataDir;
+use catga_host::TokioHost;
+use catga_testkit::Wait;
+use catga_tests::copy_dir;
+
+use crate::fixture::*;
+
+const FLOW: Function = |saga| {
+    Box::pin(async {
+        saga.send(Charge { cents: 1 }).compensate(Charge { cents: -1 }).await?;
+        saga.next::<Charged>(&2).await?;
+        saga.send(Charge { cents: 3 }).await?;
+        Err(Declined::Closed.into())
+    })
+};
+
+async fn start(dir: &Path, calls: &MemoryCalls) -> [Node; 2] {
+    let data = |name| DataDir::new(dir.join(name)).segment_bytes(4096);
+    let payments = Catga::builder().service(|_| Payments(Arc::default())).export(export(calls));
+    let payments = payments.data_dir(data("payments")).start().await.expect("it starts");
+    let orders = orders(FLOW, import(calls, "orders").events::<(Charged,)>());
+    [orders.data_dir(data("orders")).start().await.expect("it starts"), payments]
+}
+
+async fn wait_for(node: &Node, cents: &[i64]) {
+    Wait::secs(30).until_async("the charges", async || charges(node).await == cents).await;
+}
+
+async fn write(dir: &Path) {
+    let calls = MemoryCalls::new();
+    let [orders, payments] = start(dir, &calls).await;
+    assert!(orders.send(Flow).key("k").deadline(SECOND).await.is_err());
+    // The read that waits now is not disturbed.
+    calls.disturb(
+        Arc::new(TokioHost::current()),
+        CallFaults { lost_responses: 1.0, ..CallFaults::default() },
+    );
+    payments.publish(Charged { account: 2, cents: 2 }).await.expect("recorded");
+    wait_for(&payments, &[1, 2, 3]).await;
+    orders.send(Transact::SendCharge(4)).await.expect("recorded");
+    wait_for(&payments, &[1, 2, 3, 4]).await;
+    drop((orders, payments));
+    tokio::time::sleep(SECOND).await;
+}
+
+/// `GOLDEN_CALLS=DIR` writes such a directory.
+#[tokio::test]
+async fn stored_jobs_get_their_recorded_answers_and_the_copy_goes_on() {
+    if let Some(dir) = std::env::var_os("GOLDEN_CALLS") {
+        write(dir.as_ref()).await;
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/calls"), dir.path());
+    let [orders, payments] = start(dir.path(), &MemoryCalls::new()).await;
+    assert_eq!(orders.send(Flow).key("k").await, Err(Declined::Closed.into()));
+    wait_for(&orders, &[1, 2, 3, 4, -1]).await;
+    let has_sends = async || !orders.sends().list("", 1).await.expect("listed").items.is_empty();
+    Wait::secs(30).until_async("the send", async || !has_sends().await).await;
+    assert_eq!(charges(&payments).await, [1, 2, 3, 4, -1]);
+    tokio::join!(orders.shutdown(), payments.shutdown());
+}

@@ -1,0 +1,10 @@
+//! Applications that call each other, on simulated machines.
+
+mod copies;
+mod direct;
+mod fixture;
+mod golden;
+mod sends;
+mod start;
+mod steps;
+mod wire;

@@ -1,0 +1,67 @@
+//! Sends that another application runs.
+
+use crate::fixture::*;
+
+async fn send(shop: &Shop, command: Transact) {
+    shop.node(ORDERS).send(command).await.expect("recorded");
+}
+
+async fn waiting(shop: &Shop) -> Vec<catga::SendStatus> {
+    shop.node(ORDERS).sends().list("", 100).await.expect("listed").items
+}
+
+#[test]
+fn a_send_takes_effect_once_through_lost_messages_and_power_cuts() {
+    run(1, async |host| {
+        let mut shop = Shop::without_saga(&host).await;
+        shop.disturb(|it| {
+            (it.lost_requests, it.lost_responses, it.doubled, it.delay) = (0.3, 0.5, 0.5, MINUTE)
+        });
+        for round in 0..20 {
+            send(&shop, Transact::SendCharge(1)).await;
+            shop.pass(SECOND / 100 * round).await;
+            shop.restart(if round % 8 == 3 { ORDERS } else { PAYMENTS }).await;
+        }
+        shop.calls.heal();
+        shop.pass(2 * MINUTE).await;
+        assert_eq!(waiting(&shop).await, []);
+        shop.assert_charges(PAYMENTS, &[1; 20]).await;
+    });
+}
+
+#[test]
+fn a_send_is_done_once_its_saga_has_begun() {
+    run(1, async |host| {
+        let shop = Shop::without_saga(&host).await;
+        send(&shop, Transact::SendTransfers(3)).await;
+        shop.pass(SECOND).await;
+        assert_eq!(
+            (waiting(&shop).await, charges(shop.node(PAYMENTS)).await),
+            (vec![], vec![7; 3])
+        );
+    });
+}
+
+#[test]
+fn a_failed_or_expired_send_is_a_dead_letter() {
+    run(1, async |host| {
+        let shop = Shop::without_saga(&host).await;
+        let error = async || {
+            shop.pass(SECOND).await;
+            let letter = waiting(&shop).await.remove(0);
+            assert_eq!(letter.due, None);
+            (letter.name, letter.last_error.expect("an error"))
+        };
+        send(&shop, Transact::SendCharge(0)).await;
+        let (name, first) = error().await;
+        shop.node(ORDERS).sends().retry(&name).await.expect("retried");
+        // A recorded fault would have lost its text.
+        assert_eq!([first, error().await.1], ["invalid-message: no cents"; 2]);
+        shop.node(ORDERS).sends().discard(&name).await.expect("discarded");
+
+        shop.machines.host(PAYMENTS).step_wall(8 * DAY);
+        send(&shop, Transact::SendCharge(1)).await;
+        assert!(error().await.1.contains("check there whether it has run"));
+        shop.assert_charges(PAYMENTS, &[]).await;
+    });
+}

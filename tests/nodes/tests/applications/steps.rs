@@ -1,0 +1,300 @@
+//! Steps and compensations that another application runs.
+
+use std::sync::atomic::Ordering;
+
+use futures_util::future::{join_all, select};
+
+use crate::fixture::*;
+
+fn charge(saga: &Saga, cents: i64) -> catga::Step<'_, Reply> {
+    saga.send(Charge { cents }).compensate(Charge { cents: -cents })
+}
+
+const FAILS: Function = |saga| {
+    Box::pin(async {
+        charge(saga, 5).await?;
+        saga.sleep(10 * SECOND).await;
+        Err(Declined::TooMuch(0).into())
+    })
+};
+
+#[test]
+fn three_steps_take_four_effects_and_three_at_the_callee() {
+    run(1, async |host| {
+        let mut shop = Shop::new(
+            &host,
+            function!(|saga| Ok(charge(saga, 1).await?
+                + charge(saga, 2).await?
+                + charge(saga, 3).await?)),
+        );
+        shop.configure = |import| import;
+        shop.restart(PAYMENTS).await;
+        shop.restart(ORDERS).await;
+        shop.pass(SECOND).await;
+        let offsets = || [ORDERS, PAYMENTS].map(|it| shop.node(it).position().offset.0);
+        let before = offsets();
+        assert_eq!(shop.flow(SECOND).await, Ok(10));
+        assert_eq!(offsets(), [before[0] + 4, before[1] + 3]);
+    });
+}
+
+#[test]
+fn a_step_that_times_out_is_refunded_only_if_it_has_run() {
+    let function = function!(|saga| charge(saga, 5).within(3 * SECOND).await);
+    let lost: fn(&mut CallFaults) = |it| it.lost_responses = 1.0;
+    let delayed: fn(&mut CallFaults) = |it| (it.delayed, it.delay) = (1.0, 60 * MINUTE);
+    for (faults, charges) in [(lost, &[5, -5][..]), (delayed, &[])] {
+        run(1, async |host| {
+            let shop = Shop::start(&host, function).await;
+            shop.disturb(faults);
+            assert_eq!(fault(shop.flow(4 * SECOND).await).code(), FaultCode::SagaFailed);
+            assert!(shop.reach(SagaState::Compensating).await.steps[0].unsettled);
+            shop.calls.heal();
+            shop.reach(SagaState::Ended).await;
+            shop.pass(61 * MINUTE).await;
+            shop.assert_charges(PAYMENTS, charges).await;
+        });
+    }
+}
+
+#[test]
+fn the_timeout_and_the_cancel_of_a_step_without_a_compensation_wait_for_its_answer() {
+    for is_cancelled in [false, true] {
+        run(1, async |host| {
+            let shop = Shop::start(
+                &host,
+                function!(|saga| saga.send(Charge { cents: 5 }).within(3 * SECOND).await),
+            )
+            .await;
+            shop.disturb(|it| it.lost_responses = 1.0);
+            shop.assert_running_for(SECOND).await;
+            if is_cancelled {
+                shop.saga().cancel("no").await.expect("requested");
+            }
+            shop.assert_running_for(MINUTE).await;
+            shop.calls.heal();
+            assert_eq!(shop.flow(MINUTE).await, Ok(5));
+        });
+    }
+}
+
+#[test]
+fn a_cancel_withdraws_a_step_that_has_not_run() {
+    run(1, async |host| {
+        let shop = Shop::start(&host, function!(|saga| saga.send(Charge { cents: 5 }).await)).await;
+        shop.disturb(|it| (it.delayed, it.delay) = (1.0, 60 * MINUTE));
+        shop.assert_running_for(SECOND).await;
+        shop.calls.heal();
+        shop.saga().cancel("no").await.expect("requested");
+        assert_eq!(fault(shop.flow(MINUTE).await).code(), FaultCode::SagaCancelled);
+        shop.pass(61 * MINUTE).await;
+        shop.assert_charges(PAYMENTS, &[]).await;
+    });
+}
+
+#[test]
+fn a_detached_step_holds_nothing_up_and_is_compensated_later() {
+    let function = function!(|saga| {
+        saga.send(Transact::SendCharge(1)).compensate(Transact::SendCharge(-1)).await?;
+        charge(saga, 5).within(3 * SECOND).detached().await
+    });
+    run(1, async |host| {
+        let shop = Shop::start(&host, function).await;
+        shop.disturb(|it| it.lost_responses = 1.0);
+        assert_eq!(fault(shop.flow(4 * SECOND).await).code(), FaultCode::SagaFailed);
+        shop.pass(MINUTE).await;
+        let sum = async || charges(shop.node(PAYMENTS)).await.iter().sum::<i64>();
+        assert_eq!(sum().await, 5);
+        shop.calls.heal();
+        shop.reach(SagaState::Ended).await;
+        assert_eq!(sum().await, 0);
+    });
+}
+
+#[test]
+fn a_dropped_step_that_has_run_is_compensated_although_the_saga_succeeds() {
+    let function = function!(|saga| {
+        select(Box::pin(charge(saga, 5).into_future()), Box::pin(saga.sleep(SECOND).into_future()))
+            .await;
+        Ok(0)
+    });
+    run(1, async |host| {
+        let shop = Shop::start(&host, function).await;
+        shop.disturb(|it| it.lost_responses = 1.0);
+        assert_eq!(shop.flow(2 * SECOND).await, Ok(0));
+        shop.calls.heal();
+        shop.reach(SagaState::Ended).await;
+        shop.assert_charges(PAYMENTS, &[5, -5]).await;
+    });
+}
+
+#[test]
+fn steps_wait_for_a_callee_that_is_down_and_outlast_power_cuts() {
+    let function = function!(|saga| {
+        let all = join_all((1..=600).map(|cents| charge(saga, cents).into_future())).await;
+        all.into_iter().try_fold(0, |most, balance| Ok(balance?.max(most)))
+    });
+    run(1, async |host| {
+        let mut shop = Shop::start(&host, function).await;
+        shop.power_cut(PAYMENTS).await;
+        shop.assert_running_for(2 * MINUTE).await;
+        for application in [PAYMENTS, ORDERS, PAYMENTS, ORDERS] {
+            shop.restart(application).await;
+            shop.pass(5 * SECOND).await;
+        }
+        assert_eq!(shop.flow(5 * MINUTE).await, Ok(600 * 601 / 2));
+    });
+}
+
+#[test]
+fn a_forbidden_rejection_and_a_permanent_fault_are_recorded() {
+    run(1, async |host| {
+        let function = function!(|saga| {
+            let (closed, invalid) = (charge(saga, 5).await, charge(saga, 0).await);
+            assert_eq!(
+                (closed, fault(invalid).message()),
+                (Err(Declined::Closed.into()), "no cents")
+            );
+            Ok(0)
+        });
+        let shop = Shop::start(&host, function).await;
+        shop.till.is_closed.store(true, Ordering::Relaxed);
+        shop.disturb(|it| it.lost_responses = 1.0);
+        shop.assert_running_for(SECOND).await;
+        shop.till.is_closed.store(false, Ordering::Relaxed);
+        shop.calls.heal();
+        assert_eq!(shop.flow(MINUTE).await, Ok(0));
+        shop.assert_charges(PAYMENTS, &[]).await;
+    });
+}
+
+#[test]
+fn a_rejected_compensation_is_retried_or_replaced_under_a_new_key() {
+    for is_replaced in [false, true] {
+        run(1, async |host| {
+            let shop = Shop::start(&host, FAILS).await;
+            shop.assert_running_for(SECOND).await;
+            shop.till.is_closed.store(true, Ordering::Relaxed);
+            let reason = shop.reach(SagaState::Stuck).await.summary.reason.expect("a reason");
+            assert!(reason.contains("the till is closed"), "{reason}");
+            shop.till.is_closed.store(false, Ordering::Relaxed);
+            match is_replaced {
+                true => shop.saga().replace(Charge { cents: -4 }).await.expect("replaced"),
+                false => shop.saga().retry().await.expect("retried"),
+            }
+            shop.reach(SagaState::Ended).await;
+            shop.assert_charges(PAYMENTS, &[5, if is_replaced { -4 } else { -5 }]).await;
+        });
+    }
+}
+
+#[test]
+fn an_expired_step_pauses_its_saga_until_an_operator_settles_it() {
+    for reply in [None, Some("9")] {
+        run(1, async |host| {
+            let mut shop = Shop::start(&host, function!(|saga| charge(saga, 5).await)).await;
+            shop.power_cut(PAYMENTS).await;
+            shop.assert_running_for(SECOND).await;
+            shop.machines.host(PAYMENTS).step_wall(8 * DAY);
+            shop.restart(PAYMENTS).await;
+            let reason = shop.reach(SagaState::Paused).await.summary.reason.expect("a reason");
+            assert!(reason.contains("`sagas settle`"), "{reason}");
+            assert_eq!(
+                shop.saga().settle(1, None).await.map_err(|it| it.code()),
+                Err(FaultCode::WrongState)
+            );
+            assert_eq!(
+                shop.saga().settle(0, Some("{}")).await.map_err(|it| it.code()),
+                Err(FaultCode::InvalidMessage)
+            );
+            shop.saga().settle(0, reply).await.expect("settled");
+            assert_eq!(shop.flow(MINUTE).await.ok(), reply.map(|_| 9));
+            shop.reach(SagaState::Ended).await;
+            shop.assert_charges(PAYMENTS, &[]).await;
+        });
+    }
+}
+
+#[test]
+fn a_saga_of_the_callee_is_joined_or_cancelled() {
+    run(1, async |host| {
+        let shop = Shop::start(&host, function!(|saga| saga.send(Transfer(100)).await)).await;
+        shop.assert_running_for(MINUTE).await;
+        let status = shop.saga().status().await.expect("it exists");
+        assert!(
+            status.steps[0].last_error.as_ref().is_some_and(|it| it.contains("is waiting")),
+            "{status:?}"
+        );
+        assert_eq!(shop.flow(2 * MINUTE).await, Ok(7));
+        shop.assert_charges(PAYMENTS, &[7]).await;
+    });
+    run(1, async |host| {
+        let shop =
+            Shop::start(&host, function!(|saga| saga.send(Transfer(100)).within(MINUTE).await))
+                .await;
+        assert_eq!(fault(shop.flow(2 * MINUTE).await).code(), FaultCode::SagaFailed);
+        assert_eq!(charges(shop.node(PAYMENTS)).await, [7, -7]);
+    });
+}
+
+#[test]
+fn a_handler_without_a_tx_answers_once_and_is_compensated_as_external() {
+    run(1, async |host| {
+        let function = function!(|saga| {
+            assert_eq!(saga.send(Ring(25)).await, Ok(1));
+            saga.send(Ring(20)).within(3 * SECOND).compensate(Charge { cents: -1 }).await
+        });
+        let shop = Shop::start(&host, function).await;
+        assert_eq!(fault(shop.flow(2 * MINUTE).await).code(), FaultCode::SagaFailed);
+        shop.reach(SagaState::Ended).await;
+        assert_eq!(shop.till.rings.load(Ordering::Relaxed), 2);
+        shop.assert_charges(PAYMENTS, &[-1]).await;
+    });
+}
+
+#[test]
+fn a_restored_callee_gets_no_job_until_both_sides_resume() {
+    run(1, async |host| {
+        let mut shop = Shop::start(&host, FAILS).await;
+        shop.back_up(PAYMENTS).await;
+        shop.assert_running_for(SECOND).await;
+        shop.restore(PAYMENTS).await;
+        shop.assert_finds(PAYMENTS, "until `resume`").await;
+        shop.node(PAYMENTS).resume_restored().await.expect("resumed");
+        shop.assert_finds(ORDERS, "`imports resume payments`").await;
+        shop.pass(MINUTE).await;
+        shop.assert_charges(PAYMENTS, &[]).await;
+
+        let import = shop.node(ORDERS).import("payments");
+        let lost = import.lost().await.expect("compared");
+        assert_eq!((&*lost.steps[0].key, lost.steps.len(), lost.copied_effects), ("k", 1, 1));
+        assert_eq!(import.resume().await, Ok(lost));
+        shop.reach(SagaState::Ended).await;
+        shop.assert_charges(ORDERS, &[5, -5]).await;
+        shop.assert_finds(ORDERS, "").await;
+    });
+}
+
+#[test]
+fn a_restored_caller_calls_nothing_until_it_resumes_and_then_gets_the_recorded_answers() {
+    let function = function!(|saga| {
+        saga.sleep(10 * SECOND).await;
+        charge(saga, 5).await
+    });
+    run(1, async |host| {
+        let mut shop = Shop::start(&host, function).await;
+        shop.assert_running_for(SECOND).await;
+        shop.back_up(ORDERS).await;
+        assert_eq!(shop.flow(MINUTE).await, Ok(5));
+        shop.restore(ORDERS).await;
+        assert!(
+            fault(shop.node(ORDERS).send(Charge { cents: 1 }).await)
+                .message()
+                .contains("until `resume`")
+        );
+        shop.node(ORDERS).resume_restored().await.expect("resumed");
+        assert_eq!(shop.flow(MINUTE).await, Ok(5));
+        shop.assert_charges(ORDERS, &[5]).await;
+        shop.assert_charges(PAYMENTS, &[5]).await;
+    });
+}
