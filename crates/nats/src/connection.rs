@@ -1,6 +1,7 @@
-//! Owns the links to NATS and their thread. Stores, couriers and bridges send their requests through it.
+//! Owns the links to NATS and their thread. Stores, couriers, bridges and calls send their requests through it.
 
 mod connect;
+mod denials;
 pub(crate) mod link;
 mod requests;
 
@@ -17,6 +18,9 @@ use self::link::Link;
 use crate::NatsOptions;
 use crate::courier::NatsCourier;
 use crate::names::Application;
+
+/// The prefix of reply subjects that clients of NATS use by default.
+const INBOX: &str = "_INBOX";
 
 /// A connection to NATS, which is opened again whenever it is lost.
 ///
@@ -43,10 +47,22 @@ struct Shared {
 
 impl NatsConnection {
     pub(crate) async fn open(options: NatsOptions) -> Result<Self, StoreError> {
+        Self::open_as(options, "catga", INBOX.to_owned()).await
+    }
+
+    /// Connects under the client name `name`. Responses arrive below `inbox_prefix`.
+    pub(crate) async fn open_as(
+        options: NatsOptions,
+        name: &'static str,
+        inbox_prefix: String,
+    ) -> Result<Self, StoreError> {
         let thread = IoThread::start("nats", 1).map_err(|error| {
             StoreError::Unavailable(format!("cannot start a thread for NATS: {error}"))
         })?;
-        let link = thread.spawn(Link::open(options.clone(), "catga")).await.map_err(failed)??;
+        let link = thread
+            .spawn(Link::open(options.clone(), name, inbox_prefix))
+            .await
+            .map_err(failed)??;
         Ok(Self(Arc::new(Shared { options, link, reader_link: OnceCell::new(), thread })))
     }
 
@@ -97,7 +113,9 @@ impl NatsConnection {
 
     /// The link of readers, which the first reader opens.
     pub(crate) async fn reader_link(&self) -> Result<&Link, StoreError> {
-        let open = async || self.spawn(Link::open(self.options().clone(), "catga reader")).await?;
+        let open = async || {
+            self.spawn(Link::open(self.options().clone(), "catga reader", INBOX.to_owned())).await?
+        };
         self.0.reader_link.get_or_try_init(open).await
     }
 }

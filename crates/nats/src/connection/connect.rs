@@ -33,10 +33,12 @@ const SUBSCRIPTION_MESSAGES_MAX: usize = 1 << 19;
 pub(super) async fn connect(
     options: &NatsOptions,
     name: &str,
+    inbox_prefix: &str,
     observe: impl Fn(Event) + Send + Sync + 'static,
 ) -> Result<Client, StoreError> {
     let client = with_login(options)?
         .name(name)
+        .custom_inbox_prefix(inbox_prefix)
         .connection_timeout(CONNECT_TIMEOUT)
         .ping_interval(PING_INTERVAL)
         .subscription_capacity(SUBSCRIPTION_MESSAGES_MAX)

@@ -17,12 +17,10 @@ use tokio::task::unconstrained;
 use tokio::time::{sleep, timeout};
 
 use super::connect::connect;
+use super::denials::{DENIAL_KEPT, Denials, is_of_subscription};
 pub(crate) use super::requests::PendingRequest;
 use super::requests::{RequestTable, WAITING_MAX};
 use crate::NatsOptions;
-
-/// How long failed requests are attributed to the last permissions violation.
-const DENIAL_KEPT: Duration = Duration::from_secs(10);
 
 /// The pause between a denied subscription and the next connection.
 const RESUBSCRIBE: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(30));
@@ -42,8 +40,7 @@ struct LinkState {
     requests: Arc<RequestTable>,
     /// Changes whenever the connection is lost.
     losses: watch::Sender<()>,
-    /// The last violation of permissions, which the server reports without naming the request.
-    denial: Mutex<Option<(Instant, String)>>,
+    denials: watch::Sender<Denials>,
     /// Changes whenever the server denies or drops a subscription.
     denied_subscriptions: watch::Sender<()>,
     /// Why the last attempt to reconnect failed.
@@ -64,19 +61,23 @@ pub(crate) enum RequestError {
 
 impl Link {
     /// Connects under the client name `name`. Must run on the I/O thread.
-    pub(super) async fn open(options: NatsOptions, name: &'static str) -> Result<Self, StoreError> {
+    pub(super) async fn open(
+        options: NatsOptions,
+        name: &'static str,
+        inbox_prefix: String,
+    ) -> Result<Self, StoreError> {
         let state = Arc::new(LinkState {
             servers: options.to_string(),
             requests: Arc::default(),
             losses: watch::Sender::new(()),
-            denial: Mutex::default(),
+            denials: watch::Sender::default(),
             denied_subscriptions: watch::Sender::new(()),
             reconnect_error: Mutex::default(),
         });
         let (observer, denied) = (state.clone(), state.denied_subscriptions.subscribe());
+        let observe = move |event| observer.observe(name, event);
         // Boxed, since it is large.
-        let client =
-            Box::pin(connect(&options, name, move |event| observer.observe(name, event))).await?;
+        let client = Box::pin(connect(&options, name, &inbox_prefix, observe)).await?;
         let inbox = client.new_inbox();
         let link = Self { client, inbox, state };
         let mut responses =
@@ -126,11 +127,8 @@ impl Link {
         call: impl Future<Output = Result<T, E>>,
     ) -> Result<T, RequestError> {
         // A disconnected client would buffer the message, and send it after an unbounded delay.
-        if self.client.connection_state() != State::Connected {
-            return Err(RequestError::NotSent(match &*self.state.reconnect_error() {
-                Some(error) => format!("there is no connection: {error}"),
-                None => "there is no connection".to_owned(),
-            }));
+        if let Some(why) = self.outage() {
+            return Err(RequestError::NotSent(why));
         }
         // Unconstrained, because tokio otherwise makes a busy task yield although the queue has room.
         match unconstrained(call).now_or_never() {
@@ -139,6 +137,24 @@ impl Link {
                 Err(RequestError::NotSent("the server does not read its connection".to_owned()))
             }
         }
+    }
+
+    /// Says so if there is no connection now.
+    pub(crate) fn outage(&self) -> Option<String> {
+        let is_down = self.client.connection_state() != State::Connected;
+        is_down.then(|| match &*self.state.reconnect_error() {
+            Some(error) => format!("there is no connection: {error}"),
+            None => "there is no connection".to_owned(),
+        })
+    }
+
+    pub(crate) fn denials(&self) -> watch::Receiver<Denials> {
+        self.state.denials.subscribe()
+    }
+
+    /// Forgets the last violation of permissions if it is about `subject`.
+    pub(crate) fn forget_denial_of(&self, subject: &str) {
+        self.state.denials.send_if_modified(|it| it.names(subject) && it.last.take().is_some());
     }
 
     /// Converts the error of a request. The result is `Unusable` if the server has recently denied a subject.
@@ -152,8 +168,8 @@ impl Link {
 
     /// Describes the last violation of permissions, if it is recent.
     pub(crate) fn denial(&self) -> Option<String> {
-        let denial = self.state.denial.lock();
-        let (_, text) = denial.as_ref().filter(|(when, _)| when.elapsed() < DENIAL_KEPT)?;
+        let denials = self.state.denials.borrow();
+        let text = denials.recent()?;
         Some(format!(
             "NATS at {} denies a subject ({text}): let the user publish and subscribe to catga.> and _INBOX.>, and \
              publish to $JS.API.> and $JS.FC.>",
@@ -188,6 +204,7 @@ impl LinkState {
             Event::Disconnected => {
                 tracing::warn!(%servers, client, "lost the connection to NATS; reconnecting");
                 self.requests.abandon();
+                self.denials.send_modify(|it| it.subscription = None);
                 self.losses.send_replace(());
             }
             Event::Connected => {
@@ -197,12 +214,12 @@ impl LinkState {
             Event::ClientError(ClientError::Other(error)) => *self.reconnect_error() = Some(error),
             Event::ServerError(ServerError::Other(error)) => {
                 tracing::warn!(%servers, client, error, "NATS reports an error");
-                if error.starts_with("Permissions Violation for Subscription") {
+                if is_of_subscription(&error) {
+                    self.denials.send_modify(|it| _ = it.subscription.get_or_insert(error.clone()));
                     self.denied_subscriptions.send_replace(());
                 }
                 if error.starts_with("Permissions Violation") {
-                    let mut denial = self.denial.lock();
-                    *denial = Some((Instant::now(), error));
+                    self.denials.send_modify(|it| it.last = Some((Instant::now(), error)));
                 }
             }
             _ => {}

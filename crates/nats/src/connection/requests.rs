@@ -61,7 +61,7 @@ impl RequestTable {
 
 impl PendingRequest {
     /// The response, or None if the connection was lost.
-    pub(super) async fn response(mut self) -> Option<Message> {
+    pub(crate) async fn response(mut self) -> Option<Message> {
         (&mut self.response).await.ok()
     }
 }

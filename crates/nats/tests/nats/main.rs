@@ -1,5 +1,6 @@
 //! The adapter on real NATS servers.
 
+mod calls;
 mod conformance;
 mod fixture;
 mod log;

@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::fixture::{STREAM, courier, operate, record, tape, wait_until};
 
 /// Replaces `from` in the configuration of the server, and waits until the server has read it.
-async fn reload(server: &mut Nats, from: &str, to: &str) {
+pub(crate) async fn reload(server: &mut Nats, from: &str, to: &str) {
     let reloads =
         |server: &Nats| server.log_text().expect("a log").matches("Reloaded server").count();
     let (path, before) = (server.dir().join("nats.conf"), reloads(server));

@@ -1,0 +1,180 @@
+//! Calls between applications, as requests of core NATS.
+
+mod lazy;
+mod serve;
+mod wire;
+
+use std::fmt;
+use std::sync::Arc;
+
+use async_nats::StatusCode;
+use catga_calls::{
+    CallError, CallHandler, CallRequest, CallResponse, CallTransport, Serving, check_application,
+    check_message,
+};
+use catga_host::{BoxFuture, Host};
+
+use self::lazy::LazyConnection;
+use crate::connection::link::RequestError;
+use crate::{NatsConnection, NatsOptions};
+
+/// Carries the calls of an application's imports and exports over NATS. It needs no JetStream.
+///
+/// It connects when it is first used, and again whenever the connection is lost. Its clones share that connection. The
+/// permissions of the server prove who calls: `docs/operate/nats.md` has them.
+///
+/// ```
+/// use catga_nats::{NatsCalls, NatsOptions};
+///
+/// let nats = NatsCalls::new(NatsOptions::new("tls://nats:4222").user("orders", "secret"), "orders");
+/// assert_eq!(nats.to_string(), "NATS at tls://nats:4222 as `orders`");
+/// ```
+#[derive(Clone)]
+pub struct NatsCalls {
+    shared: Arc<Shared>,
+    trusts_network: bool,
+}
+
+struct Shared {
+    options: NatsOptions,
+    application: String,
+    connection: LazyConnection,
+}
+
+impl NatsCalls {
+    /// Takes a URL, several URLs separated by commas, or `NatsOptions`. `application` is the name by which the other
+    /// applications know this one.
+    pub fn new(options: impl Into<NatsOptions>, application: impl Into<String>) -> Self {
+        let (options, application) = (options.into(), application.into());
+        let shared = Shared { options, application, connection: LazyConnection::default() };
+        Self { shared: Arc::new(shared), trusts_network: false }
+    }
+
+    /// Permits servers on other machines without any credentials. Each client of these servers can then call as any
+    /// application, and answer for any.
+    #[must_use]
+    pub fn trust_network(self) -> Self {
+        Self { trusts_network: true, ..self }
+    }
+
+    async fn connection(&self) -> Result<&NatsConnection, String> {
+        let Shared { options, application, connection } = &*self.shared;
+        if let Some(open) = connection.get() {
+            return Ok(open);
+        }
+        self.check()?;
+        connection.open(options, wire::inbox_prefix(application)).await
+    }
+
+    async fn send(&self, callee: &str, request: CallRequest) -> Result<CallResponse, CallError> {
+        let Shared { options, application, .. } = &*self.shared;
+        let CallRequest { name, headers, body } = request;
+        check_application(callee).and(check_message(&name)).map_err(CallError::NotSent)?;
+        let headers = wire::write_headers(&headers).map_err(CallError::NotSent)?;
+        let link = self.connection().await.map_err(CallError::NotSent)?.link();
+        // Without a connection, the limit is that of a former server.
+        if let Some(why) = link.outage() {
+            return Err(CallError::NotSent(self.unreachable(why)));
+        }
+        wire::check_size("request", &headers, &body, link.client()).map_err(CallError::TooLarge)?;
+        let subject = wire::subject(callee, application, &name);
+        let pending = link.send(subject.clone(), headers, body);
+        let pending = pending.map_err(|why| CallError::NotSent(self.unreachable(why)))?;
+        let Some(response) = pending.response().await else {
+            return Err(CallError::Unknown(self.unreachable(RequestError::Disconnected)));
+        };
+        link.forget_denial_of(&subject);
+        if response.status == Some(StatusCode::NO_RESPONDERS) {
+            let why = format!("no node of `{callee}` serves calls on NATS at {options}");
+            return Err(CallError::NotSent(why));
+        }
+        wire::read_response(response).map_err(CallError::Unknown)
+    }
+
+    fn unreachable(&self, why: impl fmt::Display) -> String {
+        format!("cannot reach NATS at {} ({why})", self.shared.options)
+    }
+
+    fn denied(&self, error: &str) -> String {
+        let Shared { options, application, .. } = &*self.shared;
+        format!(
+            "NATS at {options} denies a subject ({error}): let the user publish to catga-call.*.{application}.> and \
+             subscribe to catga-call.{application}.> and catga-reply.{application}.>, and set allow_responses"
+        )
+    }
+}
+
+impl CallTransport for NatsCalls {
+    fn check(&self) -> Result<(), String> {
+        let Shared { options, application, .. } = &*self.shared;
+        check_application(application)?;
+        options.servers.as_ref().map_err(Clone::clone)?;
+        if self.trusts_network || options.is_protected() {
+            return Ok(());
+        }
+        Err(format!(
+            "NATS at {options} is on other machines, and each of its clients could call as any application: log in \
+             (Nats__User and Nats__Password, Nats__Credentials, or Nats__TlsCert and Nats__TlsKey), or call \
+             `NatsCalls::trust_network`"
+        ))
+    }
+
+    fn call(
+        &self,
+        _host: &Arc<dyn Host>,
+        callee: &str,
+        request: CallRequest,
+    ) -> BoxFuture<'static, Result<CallResponse, CallError>> {
+        let (this, callee) = (self.clone(), callee.to_owned());
+        Box::pin(async move { this.send(&callee, request).await })
+    }
+
+    fn serve(&self, handler: Arc<dyn CallHandler>) -> BoxFuture<'static, Result<Serving, String>> {
+        let this = self.clone();
+        Box::pin(async move { serve::start(&this, handler).await })
+    }
+
+    fn problem(&self) -> Option<String> {
+        let lazy = &self.shared.connection;
+        let Some(link) = lazy.get().map(NatsConnection::link) else { return lazy.failure() };
+        match link.outage() {
+            Some(why) => Some(self.unreachable(why)),
+            None => link.denials().borrow().current().map(|error| self.denied(error)),
+        }
+    }
+}
+
+impl fmt::Display for NatsCalls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "NATS at {} as `{}`", self.shared.options, self.shared.application)
+    }
+}
+
+impl fmt::Debug for NatsCalls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "NatsCalls({self})")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_check_names_the_cause_and_no_password() {
+        let remote = NatsCalls::new("nats.example.com", "orders");
+        for (calls, cause) in [
+            (NatsCalls::new("localhost", "orders.>"), "cannot name an application"),
+            (NatsCalls::new("http://orders:secret@a", "orders").trust_network(), "scheme"),
+            (remote.clone(), "trust_network"),
+        ] {
+            let error = calls.check().expect_err("it is invalid");
+            assert!(error.contains(cause) && !error.contains("secret"), "{error}");
+        }
+        assert_eq!(remote.trust_network().check(), Ok(()));
+        let with_login = NatsCalls::new("orders:secret@nats.example.com", "orders");
+        assert_eq!(with_login.check(), Ok(()));
+        let shown = "NatsCalls(NATS at nats://nats.example.com:4222 as `orders`)";
+        assert_eq!(format!("{with_login:?}"), shown);
+    }
+}

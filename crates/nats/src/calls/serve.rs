@@ -1,0 +1,148 @@
+//! Passes the calls of an application to its handler, and publishes the responses.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_nats::{Client, HeaderMap, Message, Subject, Subscriber};
+use bytes::Bytes;
+use catga_calls::{CallHandler, CallRequest, CallResponse, Serving, header};
+use catga_core::{Fault, FaultCode, Outcome};
+use futures_util::StreamExt;
+use tokio::sync::oneshot;
+
+use super::{NatsCalls, wire};
+use crate::NatsConnection;
+use crate::connection::link::RequestError;
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// It holds no connection, so that it does not keep its own thread alive.
+struct CallServer {
+    client: Client,
+    application: String,
+}
+
+/// Joins the queue group of the application, and waits until the server knows that.
+pub(super) async fn start(
+    calls: &NatsCalls,
+    handler: Arc<dyn CallHandler>,
+) -> Result<Serving, String> {
+    let (connection, application) = (calls.connection().await?, calls.shared.application.clone());
+    let (link, client) = (connection.link(), connection.client().clone());
+    let subject = wire::subject(&application, "*", ">");
+    let requests = link.enqueue(client.queue_subscribe(subject, application.clone()));
+    let requests = requests.map_err(|why| calls.unreachable(why))?;
+    probe(connection, &application).await.map_err(|why| calls.unreachable(why))?;
+    if let Some(error) = link.denials().borrow().of_subscription() {
+        return Err(calls.denied(error));
+    }
+    let (guard, dropped) = oneshot::channel();
+    connection.thread().spawn(CallServer { client, application }.run(requests, handler, dropped));
+    Ok(Box::new((guard, connection.clone())))
+}
+
+/// Waits until the server has handled all that was sent before, which the client's `flush` does not. It sends a message
+/// to this connection, on a subject that each application may use. A denial is an answer too.
+async fn probe(connection: &NatsConnection, application: &str) -> Result<(), RequestError> {
+    let (link, client) = (connection.link(), connection.client());
+    let inbox = client.new_inbox();
+    let id = inbox.rsplit('.').next().unwrap_or_default();
+    let subject = wire::subject(application, application, &format!("catga.probe.{id}"));
+    let (mut denials, mut losses) = (link.denials(), link.losses());
+    let mut echo = link.subscribe(subject.clone())?;
+    // It has no reply subject, so the queue group ignores it.
+    link.enqueue(client.publish(subject.clone(), Bytes::new()))?;
+    let answer = async {
+        tokio::select! {
+            Some(_) = echo.next() => Ok(()),
+            _ = denials.wait_for(|it| it.of_subscription().is_some() || it.names(&subject)) => Ok(()),
+            _ = losses.changed() => Err(RequestError::Disconnected),
+        }
+    };
+    let answer = connection.thread().timeout(PROBE_TIMEOUT, answer).await;
+    // An application that only answers needs no permission to call.
+    link.forget_denial_of(&subject);
+    answer.unwrap_or(Err(RequestError::TimedOut(PROBE_TIMEOUT)))
+}
+
+impl CallServer {
+    async fn run(
+        self,
+        mut requests: Subscriber,
+        handler: Arc<dyn CallHandler>,
+        mut dropped: oneshot::Receiver<()>,
+    ) {
+        loop {
+            tokio::select! {
+                biased;
+                _ = &mut dropped => break,
+                message = requests.next() => match message {
+                    Some(message) => self.handle(&message, &*handler),
+                    None => return,
+                },
+            }
+        }
+        drop(handler);
+        // The callers of the requests that have already arrived can try another node at once.
+        if requests.drain().await.is_err() {
+            return;
+        }
+        let stopped = Fault::new(FaultCode::ShuttingDown, "this node serves no more calls");
+        while let Some(message) = requests.next().await {
+            if let Some((_, _, reply)) = self.accept(&message) {
+                respond(&self.client, reply, wire::problem(&stopped)).await;
+            }
+        }
+    }
+
+    /// The caller, the name and the reply subject of a request that may be answered.
+    fn accept<'a>(&self, message: &'a Message) -> Option<(&'a str, &'a str, Subject)> {
+        let (caller, name) = wire::read_subject(&message.subject, &self.application)?;
+        let reply = message.reply.as_ref()?;
+        if !wire::is_inbox_of(reply, caller) {
+            tracing::warn!(
+                subject = %message.subject,
+                %reply,
+                "ignored a call whose reply subject is not its caller's: set the client's inbox prefix to {}",
+                wire::inbox_prefix(caller)
+            );
+            return None;
+        }
+        Some((caller, name, reply.clone()))
+    }
+
+    fn handle(&self, message: &Message, handler: &dyn CallHandler) {
+        let Some((caller, name, reply)) = self.accept(message) else { return };
+        let (headers, body) =
+            (wire::read_headers(message.headers.as_ref()), message.payload.clone());
+        let response = handler.handle(caller, CallRequest { name: name.to_owned(), headers, body });
+        let client = self.client.clone();
+        tokio::spawn(async move {
+            let stopped = || in_doubt(FaultCode::InDoubt, "the node has stopped".to_owned());
+            respond(&client, reply, response.await.unwrap_or_else(stopped)).await;
+        });
+    }
+}
+
+async fn respond(client: &Client, reply: Subject, response: CallResponse) {
+    let written = write(client, response).or_else(|problem| write(client, problem));
+    if let Ok((headers, body)) = written {
+        // If it cannot be sent, the call times out.
+        let _ = client.publish_with_headers(reply, headers, body).await;
+    }
+}
+
+/// The message of a response, or the response that says why there is none.
+fn write(client: &Client, response: CallResponse) -> Result<(HeaderMap, Bytes), CallResponse> {
+    let CallResponse { status, mut headers, body } = response;
+    headers.set(header::STATUS, status);
+    let headers =
+        wire::write_headers(&headers).map_err(|why| in_doubt(FaultCode::Internal, why))?;
+    wire::check_size("answer", &headers, &body, client)
+        .map_err(|why| in_doubt(FaultCode::AnswerTooLarge, why))?;
+    Ok((headers, body))
+}
+
+fn in_doubt(code: FaultCode, why: String) -> CallResponse {
+    wire::problem(&Fault::new(code, why).with_outcome(Outcome::Unknown))
+}

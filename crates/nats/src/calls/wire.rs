@@ -1,0 +1,106 @@
+//! The subjects and headers of calls. They are a format: other releases and other languages depend on them.
+
+use async_nats::{Client, HeaderMap, HeaderName, Message};
+use catga_calls::{CallResponse, Headers, header};
+use catga_core::{Fault, Outcome};
+
+const CALLS: &str = "catga-call.";
+const REPLIES: &str = "catga-reply.";
+
+pub(super) fn subject(callee: &str, caller: &str, name: &str) -> String {
+    format!("{CALLS}{callee}.{caller}.{name}")
+}
+
+pub(super) fn inbox_prefix(application: &str) -> String {
+    format!("{REPLIES}{application}")
+}
+
+/// The caller and the name of the message, if `subject` is that of a call to `callee`.
+pub(super) fn read_subject<'a>(subject: &'a str, callee: &str) -> Option<(&'a str, &'a str)> {
+    subject.strip_prefix(CALLS)?.strip_prefix(callee)?.strip_prefix('.')?.split_once('.')
+}
+
+/// The server does not check a reply subject. Any other one would let the caller publish with the callee's permissions.
+pub(super) fn is_inbox_of(reply: &str, caller: &str) -> bool {
+    let owner = reply.strip_prefix(REPLIES).and_then(|rest| rest.split_once('.'));
+    owner.is_some_and(|(owner, rest)| owner == caller && !rest.split('.').any(str::is_empty))
+}
+
+pub(super) fn write_headers(headers: &Headers) -> Result<HeaderMap, String> {
+    let mut written = HeaderMap::new();
+    for (name, value) in headers.iter() {
+        let invalid = |_| format!("{name:?} cannot name a header");
+        written.insert(name.parse::<HeaderName>().map_err(invalid)?, value);
+    }
+    Ok(written)
+}
+
+pub(super) fn read_headers(headers: Option<&HeaderMap>) -> Headers {
+    let all = headers.into_iter().flat_map(HeaderMap::iter);
+    all.filter_map(|(name, values)| Some((name.to_string(), values.first()?))).collect()
+}
+
+pub(super) fn read_response(message: Message) -> Result<CallResponse, String> {
+    let headers = read_headers(message.headers.as_ref());
+    match headers.get(header::STATUS).and_then(|it| it.parse().ok()) {
+        Some(status) => Ok(CallResponse { status, headers, body: message.payload }),
+        None => Err(format!("a response without {} is not that of an export", header::STATUS)),
+    }
+}
+
+/// Checks a message against the `max_payload` of the server, which counts the headers too.
+pub(super) fn check_size(
+    what: &str,
+    headers: &HeaderMap,
+    body: &[u8],
+    client: &Client,
+) -> Result<(), String> {
+    let mut bytes = body.len() + if headers.is_empty() { 0 } else { "NATS/1.0\r\n\r\n".len() };
+    for (name, values) in headers.iter() {
+        let line = AsRef::<str>::as_ref(name).len() + ": \r\n".len();
+        bytes += values.iter().map(|value| line + value.as_str().len()).sum::<usize>();
+    }
+    match client.max_payload() {
+        max if bytes > max => Err(format!(
+            "the {what} has {bytes} bytes with its headers, and the max_payload of NATS is {max}"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// The problem document of a fault, as a node writes it.
+pub(super) fn problem(fault: &Fault) -> CallResponse {
+    let (code, status) = (fault.code().as_str(), fault.status());
+    let document = serde_json::json!({
+        "type": format!("urn:catga:fault:{code}"),
+        "title": code.replace('-', " "),
+        "status": status,
+        "detail": fault.message(),
+        "code": code,
+        "outcome": if fault.outcome() == Outcome::Unknown { "unknown" } else { "not-executed" },
+        "retryable": fault.is_retryable(),
+    });
+    let headers = [(header::CONTENT_TYPE, "application/problem+json")].into_iter().collect();
+    CallResponse { status, headers, body: document.to_string().into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_subject_below_the_callers_prefix_is_its_inbox() {
+        assert!(is_inbox_of("catga-reply.orders.a.1", "orders"));
+        for other in [
+            "catga-reply.orders",
+            "catga-reply.orders.",
+            "catga-reply.orders..a",
+            "catga-reply.orders-2.a",
+            "catga-reply.*.a",
+            "catga.orders.a",
+            "_INBOX.a",
+        ] {
+            assert!(!is_inbox_of(other, "orders"), "{other}");
+        }
+    }
+}
