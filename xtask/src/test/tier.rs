@@ -25,6 +25,7 @@ const STANDARD: &[&str] = &[
     "redis",
     "releases",
     "saga_demo",
+    "services_demo",
     "signal",
     "sim",
 ];

@@ -1,0 +1,98 @@
+//! Compares the four applications with the answers that the clients got.
+
+use std::fs;
+use std::io::{Write, stdout};
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use catga_cli::client::{Call, Client};
+use catga_cli::operator_token;
+use catga_fleet::Server;
+use microservices::notifications::Digest;
+use microservices::payments::Revenue;
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use tokio::time::sleep;
+
+use super::customer::{Case, Ledger};
+use super::{POLL_INTERVAL, SKU, STOCK, TIMEOUT, send};
+use crate::processes::Processes;
+use crate::role::Role;
+
+#[derive(Deserialize)]
+struct OpenSagas {
+    items: Vec<IgnoredAny>,
+}
+
+struct Count {
+    name: &'static str,
+    expected: i128,
+    found: i128,
+}
+
+impl Count {
+    fn new(name: &'static str, expected: u64, found: impl Into<i128>) -> Self {
+        Self { name, expected: expected.into(), found: found.into() }
+    }
+
+    fn is_right(&self) -> bool {
+        self.expected == self.found
+    }
+}
+
+/// Prints the counts, and fails if one is wrong.
+pub(super) async fn run(processes: &mut Processes, ledger: &Ledger) -> Result<()> {
+    // A saga answers before its compensations have run, and a copy follows its source.
+    let since = Instant::now();
+    let mut counts = count(processes, ledger).await?;
+    while !counts.iter().all(Count::is_right) && since.elapsed() < TIMEOUT {
+        sleep(5 * POLL_INTERVAL).await;
+        counts = count(processes, ledger).await?;
+    }
+    let mut out = stdout().lock();
+    writeln!(out, "\n{:>52}", "orders")?;
+    for (case, sum) in &ledger.answered {
+        writeln!(out, "  {:<38}{:>12}", case.description(), sum.orders)?;
+    }
+    writeln!(out, "\n{:>52}{:>14}", "expected", "found")?;
+    for count @ Count { name, expected, found } in &counts {
+        let mark = if count.is_right() { "" } else { "  WRONG" };
+        writeln!(out, "  {name:<38}{expected:>12}{found:>14}{mark}")?;
+    }
+    ensure!(
+        counts.iter().all(Count::is_right),
+        "the counts differ from the answers to the clients"
+    );
+    Ok(writeln!(out, "\nPassed: money, stock and orders add up.")?)
+}
+
+async fn count(processes: &mut Processes, ledger: &Ledger) -> Result<[Count; 7]> {
+    // Read the open sagas first: once there are none, the money and the stock are final.
+    let open: OpenSagas = read(processes.of(Role::Orders), "/cluster/sagas").await?;
+    let orders: u64 = read(processes.of(Role::Orders), "/orders/count").await?;
+    let revenue: Revenue = read(processes.of(Role::Payments), "/revenue").await?;
+    let stock: u64 = read(processes.of(Role::Inventory), &format!("/stock/{SKU}")).await?;
+    let digest: Digest = read(processes.of(Role::Notifications), "/digest").await?;
+    let placed = ledger.sum_of(Case::Placed);
+    let kept = i128::from(revenue.charged) - i128::from(revenue.refunded);
+    Ok([
+        Count::new("orders: open sagas", 0, open.items.len() as u64),
+        Count::new("orders: placed", placed.orders, orders),
+        Count::new("payments: cents less refunds", placed.cents + ledger.invoiced_cents, kept),
+        Count::new("inventory: pieces", u64::from(STOCK) - placed.pieces, stock),
+        Count::new("notifications: orders", placed.orders, digest.orders),
+        Count::new("notifications: cents charged", revenue.charged, digest.charged),
+        Count::new("notifications: cents refunded", revenue.refunded, digest.refunded),
+    ])
+}
+
+async fn read<T: DeserializeOwned>(server: &Server, path: &str) -> Result<T> {
+    let token = match operator_token().map_err(anyhow::Error::msg)? {
+        Some(token) => token,
+        None => fs::read_to_string(server.options().dir.join("admin-token"))?,
+    };
+    let call = Call::get(path).header("catga-read", "linearizable");
+    let call = call.header("authorization", format!("Bearer {}", token.trim()));
+    let answer = send(&mut Client::new(vec![server.address()]), &call).await?;
+    answer.json().with_context(|| format!("cannot decode the answer to GET {path}: {answer:?}"))
+}

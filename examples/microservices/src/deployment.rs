@@ -1,0 +1,74 @@
+//! Runs the services as one program or as four applications. No other code knows the difference.
+
+use catga::applications::transport::CallTransport;
+use catga::applications::{Export, Import};
+use catga::prelude::*;
+use catga::{Builder, Routes};
+
+use crate::contracts::inventory::InventoryApi;
+use crate::contracts::orders::OrderEvents;
+use crate::contracts::payments::{PaymentEvents, PaymentsApi};
+use crate::payments::next_release;
+use crate::{inventory, notifications, orders, payments};
+
+/// All four services, with one journal.
+pub fn monolith() -> (Builder, Routes) {
+    let builder = Catga::builder()
+        .module("orders", orders::module)
+        .module("payments", payments::module)
+        .module("inventory", inventory::module)
+        .module("notifications", notifications::module);
+    let all = [orders::routes, payments::routes, inventory::routes, notifications::routes];
+    (builder, all.into_iter().fold(Routes::new("Shop"), |routes, add| add(routes)))
+}
+
+/// The application `orders`. Imports take the place of the two modules that its saga uses.
+pub fn orders(calls: impl CallTransport + Clone) -> (Builder, Routes) {
+    let builder = Catga::builder()
+        .module("orders", orders::module)
+        .import(Import::new("payments", calls.clone()).contract::<PaymentsApi>())
+        .import(Import::new("inventory", calls.clone()).contract::<InventoryApi>())
+        .export(Export::new().events::<OrderEvents>().caller("notifications").over(calls));
+    (builder, orders::routes(Routes::new("Orders")))
+}
+
+/// The application `payments`.
+pub fn payments(calls: impl CallTransport + Clone) -> (Builder, Routes) {
+    let builder = Catga::builder().module("payments", payments::module);
+    export_payments(builder, Export::new().contract::<PaymentsApi>(), calls)
+}
+
+/// The next release of the application `payments`. The other three need no change.
+pub fn upgraded_payments(calls: impl CallTransport + Clone) -> (Builder, Routes) {
+    let builder = Catga::builder().module("payments", next_release::module);
+    export_payments(builder, Export::new().contract::<next_release::PaymentsApi>(), calls)
+}
+
+/// Each audience has an export of its own, so `notifications` cannot charge.
+fn export_payments(
+    builder: Builder,
+    commands: Export,
+    calls: impl CallTransport + Clone,
+) -> (Builder, Routes) {
+    let builder = builder
+        .export(commands.trusted_caller("orders").caller("backoffice").over(calls.clone()))
+        .export(Export::new().events::<PaymentEvents>().caller("notifications").over(calls));
+    (builder, payments::routes(Routes::new("Payments")))
+}
+
+/// The application `inventory`.
+pub fn inventory(calls: impl CallTransport) -> (Builder, Routes) {
+    let builder = Catga::builder()
+        .module("inventory", inventory::module)
+        .export(Export::new().contract::<InventoryApi>().trusted_caller("orders").over(calls));
+    (builder, inventory::routes(Routes::new("Inventory")))
+}
+
+/// The application `notifications`. It copies the events of two others into its journal.
+pub fn notifications(calls: impl CallTransport + Clone) -> (Builder, Routes) {
+    let builder = Catga::builder()
+        .module("notifications", notifications::module)
+        .import(Import::new("orders", calls.clone()).events::<OrderEvents>())
+        .import(Import::new("payments", calls).events::<PaymentEvents>());
+    (builder, notifications::routes(Routes::new("Notifications")))
+}

@@ -1,0 +1,136 @@
+//! Runs the four applications and a NATS server on this machine.
+
+use std::io::{Write, stdout};
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use catga::host::StopSignals;
+use catga_fleet::{Server, ServerOptions, Servers};
+use catga_servers::Nats;
+use tokio::time::sleep;
+
+use crate::role::Role;
+
+/// How long a killed process stays down, so that the user can see orders time out.
+const RESTART_DELAY: Duration = Duration::from_secs(10);
+
+/// The processes, which are killed when this is dropped.
+pub(crate) struct Processes {
+    pub(crate) applications: Servers,
+    pub(crate) nats: Nats,
+}
+
+impl Processes {
+    /// Starts the applications on consecutive ports from `first`, and waits until they are ready.
+    pub(crate) async fn start(
+        nats: Nats,
+        dir: &Path,
+        first: u16,
+        variables: &[(&'static str, String)],
+    ) -> Result<Self> {
+        let program = std::env::current_exe()?;
+        let mut applications = Vec::new();
+        for (role, port) in Role::APPLICATIONS.into_iter().zip(first..=u16::MAX) {
+            // Otherwise another program on the port would be mistaken for the application.
+            TcpListener::bind((Ipv4Addr::LOCALHOST, port)).with_context(|| {
+                format!("cannot listen on port {port}; choose others with --port, and for a second run also --dir")
+            })?;
+            let name = role.application();
+            let mut options = ServerOptions::new(&program, dir.join(name))
+                .node(name)
+                .verbose()
+                .arguments(["--role", role.argument()])
+                .variable("Nats__Url", nats.url())
+                .variable("OTEL_SERVICE_NAME", name);
+            options.variables.extend_from_slice(variables);
+            applications.push(Server::standalone(options, port));
+        }
+        let mut applications = Servers::from_vec(applications);
+        applications.spawn()?;
+        applications.wait_until_ready().await?;
+        Ok(Self { applications, nats })
+    }
+
+    /// The process of the application that `role` belongs to.
+    pub(crate) fn of(&mut self, role: Role) -> &mut Server {
+        let mut all = self.applications.all_mut().iter_mut();
+        all.find(|it| it.options().node == role.application()).expect("each application is started")
+    }
+
+    /// Drains the application of `role`, and starts that release with the same data.
+    pub(crate) async fn deploy(&mut self, role: Role) -> Result<()> {
+        let server = self.of(role);
+        server.stop().await?;
+        let options = server.options().clone().arguments(["--role", role.argument()]);
+        *server = Server::standalone(options, server.address().port());
+        server.spawn()?;
+        server.wait_until_ready().await?;
+        Ok(())
+    }
+
+    /// Restarts killed processes, until an application exits on its own.
+    async fn supervise(&mut self) -> Result<()> {
+        loop {
+            for server in self.applications.all_mut() {
+                // A failed rotation only lets the log grow, so it is ignored.
+                let _ = server.rotate_log();
+                let Err(exit) = server.check_running() else { continue };
+                let Some(name) = exit.killed() else { return Err(exit.into()) };
+                // Reaps the process, so that a shutdown in the meantime does not report it.
+                server.kill()?;
+                wait_for_restart(name).await?;
+                server.spawn()?;
+                describe(server)?;
+            }
+            if self.nats.pid().is_none() {
+                wait_for_restart("NATS").await?;
+                self.nats.restart()?;
+                describe_nats(&mut self.nats)?;
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+}
+
+/// Starts a private server. Calls need no JetStream, since the applications keep their own journals.
+pub(crate) fn start_nats() -> Result<Nats> {
+    Nats::start("jetstream: false")
+}
+
+/// Runs the processes until a stop signal arrives, and drains them.
+pub(crate) async fn run(dir: &Path, port: u16) -> Result<()> {
+    let nats = start_nats()?;
+    writeln!(stdout(), "Starting; the data and the logs are in {}.\n", dir.display())?;
+    let mut processes = Processes::start(nats, dir, port, &[]).await?;
+    let mut signals = StopSignals::listen()?;
+    processes.applications.all().iter().try_for_each(describe)?;
+    describe_nats(&mut processes.nats)?;
+    writeln!(stdout(), "\nEach has its API at /swagger-ui. Try `kill -9`; Ctrl-C stops all.")?;
+    tokio::select! {
+        failed = processes.supervise() => failed?,
+        () = signals.next() => {}
+    }
+    writeln!(stdout(), "Draining; a second signal kills the processes.")?;
+    tokio::select! {
+        stopped = processes.applications.stop() => Ok(stopped?),
+        () = signals.next() => bail!("the processes were killed before they had drained"),
+    }
+}
+
+async fn wait_for_restart(name: &str) -> Result<()> {
+    writeln!(stdout(), "{name} was killed, and restarts in {RESTART_DELAY:?}.")?;
+    sleep(RESTART_DELAY).await;
+    Ok(())
+}
+
+fn describe(server: &Server) -> Result<()> {
+    let (name, pid) = (&server.options().node, server.pid().unwrap_or_default());
+    Ok(writeln!(stdout(), "  {name:<14} http://{}  process {pid}", server.address())?)
+}
+
+fn describe_nats(nats: &mut Nats) -> Result<()> {
+    let pid = nats.pid().unwrap_or_default();
+    Ok(writeln!(stdout(), "  {:<14} {}  process {pid}", "NATS", nats.url())?)
+}

@@ -1,0 +1,60 @@
+//! One process: the whole shop, or one of its applications.
+
+use std::path::Path;
+
+use catga::Environment;
+use catga::applications::{NatsCalls, NatsOptions};
+use catga::prelude::*;
+use microservices::deployment;
+
+/// Has a directory for each application, unless `DATA_DIR` is set.
+pub(crate) const DATA: &str = "data/microservices";
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Role {
+    Orders,
+    Payments,
+    Inventory,
+    Notifications,
+    /// The next release of payments
+    UpgradedPayments,
+}
+
+impl Role {
+    pub(crate) const APPLICATIONS: [Self; 4] =
+        [Self::Orders, Self::Payments, Self::Inventory, Self::Notifications];
+
+    /// The name by which the other applications call it.
+    pub(crate) fn application(self) -> &'static str {
+        match self {
+            Self::Orders => "orders",
+            Self::Payments | Self::UpgradedPayments => "payments",
+            Self::Inventory => "inventory",
+            Self::Notifications => "notifications",
+        }
+    }
+
+    /// The value of `--role`.
+    pub(crate) fn argument(self) -> &'static str {
+        if self == Self::UpgradedPayments { "upgraded-payments" } else { self.application() }
+    }
+}
+
+/// Serves until a stop signal arrives. Without a role, it runs all four services.
+pub(crate) async fn serve(role: Option<Role>) -> catga::Result<()> {
+    let _telemetry = catga::telemetry::start()?;
+    let name = role.map_or("shop", Role::application);
+    let calls = || NatsOptions::from_env().map(|nats| NatsCalls::new(nats, name));
+    let (builder, routes) = match role {
+        None => deployment::monolith(),
+        Some(Role::Orders) => deployment::orders(calls()?),
+        Some(Role::Payments) => deployment::payments(calls()?),
+        Some(Role::Inventory) => deployment::inventory(calls()?),
+        Some(Role::Notifications) => deployment::notifications(calls()?),
+        Some(Role::UpgradedPayments) => deployment::upgraded_payments(calls()?),
+    };
+    let dir = Environment::of_process().path("DATA_DIR")?;
+    let dir = dir.unwrap_or_else(|| Path::new(DATA).join(name));
+    let node = builder.data_dir(dir).start().await?;
+    Ok(catga::serve(node, routes).await?)
+}

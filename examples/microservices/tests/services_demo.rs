@@ -1,0 +1,47 @@
+//! Runs the example with real processes.
+
+use std::process::Command;
+
+use catga_cli::client::{Call, Client};
+use catga_fleet::{Server, ServerOptions};
+use microservices::contracts::inventory::Restock;
+use microservices::orders::PlaceOrder;
+use microservices::payments::Revenue;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_microservices");
+
+#[test]
+fn money_and_stock_add_up_after_kills_and_an_upgrade() {
+    let mut demo = Command::new(PROGRAM);
+    let output =
+        demo.args(["--demo", "--kills", "1", "--clients", "6"]).output().expect("it starts");
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
+    for (text, count) in [
+        ("notifications  notifications.confirmation", 1),
+        ("kill -9 of", 5),
+        ("upgrade of payments", 1),
+        ("number taken: refunded, restocked", 1),
+        ("timed out: withdrawn or compensated", 1),
+        ("Passed", 1),
+    ] {
+        assert_eq!(report.matches(text).count(), count, "{text}:\n{report}");
+    }
+}
+
+#[tokio::test]
+async fn without_a_flag_one_process_serves_the_whole_shop() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let options = ServerOptions::new(PROGRAM, dir.path().join("shop")).arguments([""; 0]);
+    let shop = Server::start(options).await.expect("it starts");
+    let mut client = Client::new(vec![shop.address()]);
+    let mut send = async |call: Call| client.send(&call).await.expect("an answer");
+
+    send(Call::post("/stock/tea", &Restock { sku: "tea".into(), quantity: 5 })).await;
+    let order = PlaceOrder { order: 1, sku: "tea".into(), quantity: 2, cents: 900 };
+    let placed = send(Call::post("/orders", &order)).await;
+    assert!(placed.status.is_success(), "{placed:?}");
+    let read = |path| Call::get(path).header("catga-read", "linearizable");
+    assert_eq!(send(read("/stock/tea")).await.json(), Some(3));
+    assert_eq!(send(read("/revenue")).await.json().map(|it: Revenue| it.charged), Some(900));
+}
