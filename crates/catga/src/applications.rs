@@ -3,8 +3,17 @@
 //! One application declares an [`Export`], and another one an [`Import`]. Their transport is `NatsCalls`, `HttpCalls`,
 //! or [`MemoryCalls`] in tests. `docs/guide/microservices.md` shows how to use them.
 
+mod nats_by_variables;
+
 pub use catga_calls::{CallFaults, MemoryCalls, MemoryTransport};
+#[cfg(feature = "http")]
+pub use catga_http::HttpCalls;
+#[cfg(feature = "nats")]
+pub use catga_nats::{NatsCalls, NatsOptions};
 pub use catga_runtime::{Export, Exports, Import, ImportHandle, Lost, LostStep, NoMessages};
+
+#[doc(hidden)]
+pub use self::nats_by_variables::nats_by_variables;
 
 /// The port for other transports.
 pub mod transport {

@@ -5,6 +5,8 @@ use std::process::ExitCode;
 use catga::tools::Which;
 use clap::Subcommand;
 
+use crate::applications::{self, ExportsCommand, ImportsCommand};
+use crate::call::{self, CallCommand, ContractCommand};
 use crate::config::{self, ConfigCommand};
 use crate::data_dir::{data_dir, data_dirs};
 use crate::enroll::{self, Enroll};
@@ -96,6 +98,37 @@ pub enum Command {
         /// What to do.
         #[command(subcommand)]
         command: SchedulesCommand,
+    },
+    /// Show what an imported application has lost, or resume its import.
+    Imports {
+        /// The node to ask.
+        #[command(flatten)]
+        target: Target,
+        /// What to do.
+        #[command(subcommand)]
+        command: ImportsCommand,
+    },
+    /// List the applications that copy exported events, or forget one.
+    Exports {
+        /// The node to ask.
+        #[command(flatten)]
+        target: Target,
+        /// What to do.
+        #[command(subcommand)]
+        command: ExportsCommand,
+    },
+    /// Send a command or a query to the export of an application, and print the reply as JSON.
+    ///
+    /// It is sent once. If the outcome of a command is unknown, the error has the key with which to repeat it.
+    Call(Box<CallCommand>),
+    /// Show what an application exports.
+    Contract {
+        /// The format of the result.
+        #[command(flatten)]
+        output: Output,
+        /// What to do.
+        #[command(subcommand)]
+        command: ContractCommand,
     },
     /// Erase the personal data of people.
     People {
@@ -265,6 +298,7 @@ impl Command {
             | Self::Restore { output, .. }
             | Self::Verify { output, .. }
             | Self::Keys { output, .. }
+            | Self::Contract { output, .. }
             | Self::Config { command: ConfigCommand::Print { output } }
             | Self::Events {
                 command: EventsCommand::Check { output, .. } | EventsCommand::Sample { output, .. },
@@ -273,7 +307,10 @@ impl Command {
             | Self::Sends { target, .. }
             | Self::Schedules { target, .. }
             | Self::Subscribers { target, .. }
+            | Self::Imports { target, .. }
+            | Self::Exports { target, .. }
             | Self::Resume { target } => target.output,
+            Self::Call(call) => call.output,
             Self::Dump { .. }
             | Self::LostEntries { .. }
             | Self::Certificates { .. }
@@ -302,6 +339,10 @@ impl Command {
             Self::Sagas { target, command } => sagas::run(program, command, &target).await,
             Self::Sends { target, command } => sends::run(command, &target).await,
             Self::Schedules { target, command } => schedules::run(command, &target).await,
+            Self::Imports { target, command } => applications::imports(command, &target).await,
+            Self::Exports { target, command } => applications::exports(command, &target).await,
+            Self::Call(command) => call::run(*command).await,
+            Self::Contract { output, command } => call::contract(command, output).await,
             Self::Resume { target } => backups::resume(&target).await,
             Self::People { at, output, command } => {
                 people::run(command, &at, &data_dirs()?, output).await

@@ -18,8 +18,10 @@
 //! A program with a clap parser flattens [`Command`] into its own commands instead.
 
 mod admin_token;
+mod applications;
 mod arguments;
 mod backups;
+mod call;
 pub mod certificates;
 pub mod client;
 mod command;

@@ -63,6 +63,21 @@ pub enum SagasCommand {
         #[arg(long)]
         json: String,
     },
+    /// Say whether a step or its compensation has run in another application, which cannot say it any more.
+    Settle {
+        /// The saga.
+        #[command(flatten)]
+        saga: SagaName,
+        /// The number of the step, as `status` shows it.
+        #[arg(long, value_name = "NUMBER")]
+        step: usize,
+        /// It has not run. A step then times out, and a compensation is sent again.
+        #[arg(long, required_unless_present = "reply")]
+        not_run: bool,
+        /// It has run, with this reply. Write `null` for a compensation, or a command without a reply.
+        #[arg(long, value_name = "JSON", conflicts_with = "not_run", allow_hyphen_values = true)]
+        reply: Option<String>,
+    },
     /// Replay all open sagas and decode all sends with this program, without running a step. The exit code is 1 if
     /// it cannot continue some.
     ///
@@ -132,6 +147,11 @@ pub(crate) async fn run(program: &Program, command: SagasCommand, target: &Targe
                 .change(Call::post_encoded(path, json), &format!("recorded `replace` for {saga}"))
                 .await
         }
+        SagasCommand::Settle { saga, step, not_run, reply } => {
+            let path = format!("{}&step={step}&notRun={not_run}", saga.path("/settle"));
+            let call = Call::post_encoded(path, reply.unwrap_or_default());
+            target.change(call, &format!("recorded `settle` for step {step} of {saga}")).await
+        }
         SagasCommand::Check { dir, which } => {
             rehearsal::check(program, data_dir(dir)?, which, target.output).await
         }
@@ -152,10 +172,12 @@ fn status(saga: &Value) -> String {
         "answer",
     ];
     let columns = [
+        "step",
         "name",
         "kind",
         "state",
         "target",
+        "unsettled",
         "due",
         "compensation",
         "compensationState",
@@ -163,8 +185,11 @@ fn status(saga: &Value) -> String {
         "attempts",
         "lastError",
     ];
-    let steps = saga["steps"].as_array().filter(|steps| !steps.is_empty());
-    let steps = steps.map_or_else(|| "no steps".to_owned(), |steps| table_of(steps, columns));
+    let mut steps = saga["steps"].as_array().cloned().unwrap_or_default();
+    for (index, step) in steps.iter_mut().filter_map(Value::as_object_mut).enumerate() {
+        step.insert("step".to_owned(), index.into());
+    }
+    let steps = if steps.is_empty() { "no steps".to_owned() } else { table_of(&steps, columns) };
     format!("{}\n{steps}", lines_of(saga, &fields))
 }
 

@@ -1,7 +1,8 @@
 //! The routes about the node itself. The probes and the status are on each server. The routes for operators (members,
-//! backups, dead letters, personal data, the history, subscribers, sagas, sends and schedules) exist only with an admin
-//! token or an operator grant.
+//! backups, dead letters, personal data, the history, subscribers, sagas, sends, schedules and imports) exist only with an
+//! admin token or an operator grant.
 
+mod applications;
 mod backup;
 pub(crate) mod cluster_status;
 mod dead_letters;
@@ -101,7 +102,8 @@ pub(crate) fn unreserved_operations(
 /// The routes that the program can shadow.
 fn unreserved_routes() -> Vec<(BuiltIn, MethodRouter<AdminState>)> {
     let routes = history::routes().into_iter().chain(sagas::routes()).chain(subscribers::routes());
-    routes.chain(sends::routes()).chain(schedules::routes()).chain([resume::route()]).collect()
+    let routes = routes.chain(sends::routes()).chain(schedules::routes());
+    routes.chain(applications::routes()).chain([resume::route()]).collect()
 }
 
 /// The OpenAPI description and the handler of each route.

@@ -5,7 +5,8 @@
 //! the process is asked to stop; [`Server`] has more options. [`StartupListener`] serves the port of a node
 //! that is still starting.
 //!
-//! [`Routes::callers`] authenticates callers, and closes all routes to others.
+//! [`Routes::callers`] authenticates callers, and closes all routes to others. [`Routes::exports`] serves other
+//! applications, which call it by [`HttpCalls`].
 //!
 //! The options of a request are headers:
 //!
@@ -36,6 +37,7 @@
 
 mod admin;
 mod auth;
+mod calls;
 mod openapi;
 mod request;
 mod response;
@@ -53,6 +55,7 @@ pub use auth::callers::{
 };
 pub use auth::layer_recheck::Recheck;
 pub use auth::rates::Rate;
+pub use calls::HttpCalls;
 pub use response::location::path_segment;
 pub use response::page::{Page, Paged};
 pub use response::problem::Problem;

@@ -5,6 +5,7 @@ mod callers;
 pub(crate) mod endpoint;
 pub(crate) mod event_route;
 mod events;
+mod exports;
 mod fallback;
 pub(crate) mod fields;
 mod merging;
@@ -34,6 +35,7 @@ use utoipa::ToSchema;
 pub(crate) use self::assembly::{Assembly, Routers};
 use self::callers::AccessOptions;
 pub(crate) use self::events::EventsOperation;
+use self::exports::MountExports;
 pub(crate) use self::settings::RouteSettings;
 use crate::admin::Aggregates;
 use crate::auth::access::Audience;
@@ -68,6 +70,7 @@ pub struct Routes {
     version: String,
     routes: Vec<ErasedRoute>,
     events: Vec<EventsOperation>,
+    exports: Option<MountExports>,
     others: Vec<Router<Node>>,
     open_others: Vec<Router<Node>>,
     fallback: Option<(Router, Audience)>,
@@ -98,6 +101,7 @@ impl Routes {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             routes: Vec::new(),
             events: Vec::new(),
+            exports: None,
             others: Vec::new(),
             open_others: Vec::new(),
             fallback: None,

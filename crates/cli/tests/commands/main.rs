@@ -1,5 +1,6 @@
 //! The binary `catga` against a node that serves HTTP, and against its data directory.
 
+mod applications;
 mod json_errors;
 mod person_ids;
 mod visits;

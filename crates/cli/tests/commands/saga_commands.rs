@@ -1,6 +1,6 @@
 //! The commands for sagas, sends, schedules and subscribers.
 
-mod shop;
+pub(crate) mod shop;
 mod subscribers;
 
 use std::collections::BTreeMap;

@@ -8,6 +8,7 @@ use axum::routing::{MethodRouter, get, post};
 use catga_core::{Fault, FaultCode};
 use catga_runtime::{Node, SagaHandle, SagaState};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use utoipa::openapi::schema::Type;
 
 use super::AdminState;
@@ -19,7 +20,7 @@ use crate::request::body;
 use crate::request::call_headers::CallHeaders;
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 7] {
+pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 8] {
     [
         (LIST, get(list)),
         (STATUS, get(status)),
@@ -28,6 +29,7 @@ pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 7] {
         (SKIP, post(skip)),
         (ACCEPT, post(accept)),
         (REPLACE, post(replace)),
+        (SETTLE, post(settle)),
     ]
 }
 
@@ -53,6 +55,18 @@ const WITH: QueryParam = QueryParam {
     name: "with",
     kind: Type::String,
     description: "Required: the name of the command in the body",
+};
+
+const STEP: QueryParam = QueryParam {
+    name: "step",
+    kind: Type::Integer,
+    description: "Required: the index of the step in `steps`, from 0",
+};
+
+const NOT_RUN: QueryParam = QueryParam {
+    name: "notRun",
+    kind: Type::Boolean,
+    description: "Says that it has not run. Otherwise the body is the JSON of its reply",
 };
 
 const LIST: BuiltIn = BuiltIn {
@@ -119,6 +133,14 @@ const REPLACE: BuiltIn = BuiltIn {
     query: &[PRINCIPAL, WITH],
     takes_body: true,
     ..RETRY
+};
+
+const SETTLE: BuiltIn = BuiltIn {
+    path: "/cluster/sagas/{command}/{key}/settle",
+    name: "SettleSagaStep",
+    summary: "Says whether a step or its compensation has run in another application",
+    query: &[PRINCIPAL, STEP, NOT_RUN],
+    ..REPLACE
 };
 
 #[derive(Deserialize)]
@@ -200,6 +222,49 @@ async fn replace(
         (Ok(command), Ok(json)) => request.recorded(saga.replace_json(&command, json)).await,
         (Ok(_), Err(_)) => request.reject(Rejection::invalid("body", "is not UTF-8")),
         (Err(why), _) => request.reject(why),
+    }
+}
+
+async fn settle(
+    State(state): State<AdminState>,
+    Path(path): Path<SagaPath>,
+    mut request: AdminRequest,
+    headers: HeaderMap,
+    json: Body,
+) -> Response {
+    let is_json = CallHeaders::read(&headers, true).sends_json;
+    let json = match body::read(&state.node, &headers, is_json, json, state.body_wait).await {
+        Ok(json) => json,
+        Err(error) => return error.problem(request.trace).into_response(),
+    };
+    let settlement = settlement(&mut request.query, &json);
+    let saga = path.saga(&request.node, &mut request.query).await;
+    match settlement {
+        Ok((step, reply)) => request.recorded(saga.settle(step, reply)).await,
+        Err(why) => request.reject(why),
+    }
+}
+
+/// The step, and its reply if it has run.
+fn settlement<'b>(
+    query: &mut Parameters,
+    body: &'b [u8],
+) -> Result<(usize, Option<&'b str>), Rejection> {
+    let step = required(query, STEP.name)?;
+    let step = step.parse().map_err(|_| {
+        Rejection::invalid(STEP.name, format!("expected a number from 0, got `{step}`"))
+    })?;
+    let body = str::from_utf8(catga_host::without_mark(body));
+    let body = body.map_err(|_| Rejection::invalid("body", "is not UTF-8"))?.trim();
+    match (query.flag(NOT_RUN.name), body) {
+        (true, "") => Ok((step, None)),
+        (true, _) | (false, "") => {
+            Err(Rejection::invalid(NOT_RUN.name, "give either this, or the reply as the body"))
+        }
+        (false, reply) => match serde_json::from_str::<IgnoredAny>(reply) {
+            Ok(_) => Ok((step, Some(reply))),
+            Err(error) => Err(Rejection::invalid("body", format!("is not JSON: {error}"))),
+        },
     }
 }
 

@@ -23,6 +23,7 @@ pub(crate) use self::policy::{NEEDS_CALLERS, Policy};
 use crate::AdminToken;
 use crate::auth::callers::Callers;
 use crate::auth::exposures::{Exposure, Exposures};
+use crate::auth::principal::PrincipalReader;
 use crate::auth::rates::RateLimiter;
 use crate::auth::shared_keys::GuestKeys;
 
@@ -43,6 +44,10 @@ pub(crate) struct Access {
     pub(crate) knows_callers: bool,
     /// True if the program has tower layers, which may authenticate callers.
     pub(crate) has_layers: bool,
+    /// True if the node has an import or an export. No user may then have the id of an application.
+    pub(crate) has_calls: bool,
+    /// The reader of principals, on such a node.
+    pub(crate) checked_principal: Option<PrincipalReader>,
     /// Who may read OpenAPI and Swagger UI.
     pub(crate) api_page: Audience,
     /// Who may read the metrics and the status.

@@ -167,6 +167,17 @@ impl Callers {
         }
     }
 
+    /// True if the prefix of a kind of credential begins with `start`.
+    pub(crate) fn has_prefix(&self, start: &str) -> bool {
+        self.verifiers.iter().any(|(_, prefix)| prefix.starts_with(start))
+    }
+
+    /// The id of a caller as its credential has it. Prefixes do not overlap, so at most one fits.
+    pub(crate) fn without_prefix<'a>(&self, id: &'a str) -> &'a str {
+        let mut prefixes = self.verifiers.iter().map(|(_, it)| it).filter(|it| !it.is_empty());
+        prefixes.find_map(|prefix| id.strip_prefix(prefix.as_str())).unwrap_or(id)
+    }
+
     /// Tells a client which credentials to send.
     pub(crate) fn advice(&self) -> String {
         let mut kinds: Vec<_> = self.verifiers.iter().map(|(one, _)| one.expected()).collect();

@@ -12,7 +12,7 @@ use catga_runtime::Node;
 
 use super::merging::{merged, refuse_personal};
 use super::policy_faults::policy_faults;
-use super::{ErasedRoute, RouteSettings, Routes, fallback, metrics_page, swagger};
+use super::{ErasedRoute, RouteSettings, Routes, exports, fallback, metrics_page, swagger};
 use crate::admin::{cluster_status, health};
 use crate::auth::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
 use crate::auth::layer_probe::LayerProbe;
@@ -109,6 +109,7 @@ impl Routes {
         if let Some(last) = faults.iter().rposition(|fault| fault.ends_with(NEEDS_CALLERS)) {
             faults[last].push_str("; add `Routes::callers`");
         }
+        faults.extend(self.exports_fault(node, access));
         if !access.has_operators() {
             self.events.retain(|events| !events.policy.for_operators);
             self.routes.retain(|route| !route.operation.policy.for_operators);
@@ -138,7 +139,8 @@ impl Routes {
     /// Returns why the routes do not fit into one router with those of `built_in` that are served.
     fn conflicts(&self, built_in: &[BuiltIn], has_operators: bool) -> Vec<String> {
         let served = built_in.iter().filter(|it| has_operators || !it.for_operators);
-        let served: Vec<(&Method, &str)> = served.map(|it| (&it.method, it.path)).collect();
+        let mut served: Vec<(&Method, &str)> = served.map(|it| (&it.method, it.path)).collect();
+        served.extend(self.exports.map(|_| (&Method::POST, exports::PATH)));
         path_conflicts(&served, self.paths())
     }
 
@@ -208,6 +210,9 @@ impl Assembly {
         }
         for events in routes.events {
             messages = messages.route(&events.path.clone(), events.mount(self));
+        }
+        if let Some(mount) = routes.exports {
+            messages = messages.merge(mount(self));
         }
         let metrics =
             cluster_status::router(node, &settings.drain).merge(metrics_page::router(node));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use catga_config::{AnySetting, HttpSettings, SETTINGS, with_origins};
 use catga_host::Environment;
-use catga_runtime::Node;
+use catga_runtime::{APPLICATION_PREFIX, Node};
 
 use super::{RouteSettings, Routes};
 use crate::auth::access::{Access, Audience, NEEDS_CALLERS};
@@ -193,6 +193,13 @@ impl AccessOptions {
             );
         }
         let callers = has_callers.then(|| Callers::start(self.callers, node.host(), faults));
+        let has_calls = node.exports().has_calls();
+        if has_calls && callers.as_ref().is_some_and(|it| it.has_prefix(APPLICATION_PREFIX)) {
+            faults.push(format!(
+                "the prefix `{APPLICATION_PREFIX}` is reserved for calls between applications; give the callers \
+                 another one"
+            ));
+        }
         let reads_certificates = callers.as_ref().is_some_and(Callers::reads_certificates);
         if reads_certificates != settings.tls.as_ref().is_some_and(|tls| tls.verifies_clients()) {
             let of_setting = of_settings(CA_WITHOUT_CERTIFICATES, &[&http.tls_client_ca]);
@@ -216,6 +223,8 @@ impl AccessOptions {
             ids_are_global: self.ids_are_global,
             knows_callers: has_callers || settings.principal.is_some(),
             has_layers,
+            has_calls,
+            checked_principal: settings.principal.clone().filter(|_| has_calls),
             api_page: unless(self.has_open_api_page, Audience::CallersAndOperators),
             metrics: unless(self.has_open_metrics, Audience::Monitors),
             exposures: Exposures::default(),

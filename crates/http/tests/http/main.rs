@@ -1,6 +1,7 @@
 //! Tests of the HTTP interface on real nodes.
 
 mod admin;
+mod applications;
 mod bodies;
 mod cache_control;
 mod callers;

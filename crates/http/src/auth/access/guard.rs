@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::http::request::Parts;
 use catga_core::Fault;
+use catga_runtime::APPLICATION_PREFIX;
 
 use super::{Access, AccessError, cross_site};
 use crate::auth::callers::Throttle;
@@ -20,6 +21,9 @@ const RECHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// The grant that admits a scraper to the metrics and the status.
 pub(crate) const METRICS_GRANT: &str = "catga:metrics";
+
+/// The grant that makes a caller an application.
+const APPLICATION_GRANT: &str = "catga:application";
 
 /// The clients that a route admits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +68,12 @@ impl Guard {
         Self { access: Arc::clone(access), audience, subject, grants, limits: limits.collect() }
     }
 
+    /// Admits applications. They have no rate limit, since each carries the requests of all its users.
+    pub(crate) fn of_applications(access: &Arc<Access>) -> Self {
+        let (subject, grants) = ("an export".to_owned(), vec![APPLICATION_GRANT.to_owned()]);
+        Self { subject, grants, limits: Vec::new(), ..Self::new(access, Audience::Callers) }
+    }
+
     /// Requires `grants` for the message `name`.
     pub(crate) fn needing(mut self, name: &str, grants: &[String]) -> Self {
         self.subject = format!("`{name}`");
@@ -93,7 +103,9 @@ impl Guard {
 
     /// True if it admits every request as anonymous.
     pub(crate) fn is_idle(&self) -> bool {
-        self.needs_no_credential() && self.limits.is_empty()
+        self.needs_no_credential()
+            && self.limits.is_empty()
+            && self.access.checked_principal.is_none()
     }
 
     fn needs_no_credential(&self) -> bool {
@@ -201,9 +213,24 @@ impl Guard {
                 Err(_) => {}
             }
         }
-        let Some(callers) = callers else { return Ok(AdmittedClient::Anonymous) };
+        let Some(callers) = callers else {
+            let principal = self.access.checked_principal.as_ref();
+            self.check_is_user(principal.and_then(|it| it.read(&request.headers)).as_deref())?;
+            return Ok(AdmittedClient::Anonymous);
+        };
         let caller = callers.identify(request, throttle).await?;
+        self.check_is_user(caller.as_ref().map(|it| &*it.id))?;
         Ok(caller.map_or(AdmittedClient::Anonymous, AdmittedClient::Caller))
+    }
+
+    /// Handlers and layers could not tell a user with such an id from an application, and the two would share keys.
+    fn check_is_user(&self, id: Option<&str>) -> Result<(), AccessError> {
+        match self.access.has_calls && id.is_some_and(|it| it.starts_with(APPLICATION_PREFIX)) {
+            true => Err(AccessError::Denied(format!(
+                "the id of the caller begins with `{APPLICATION_PREFIX}`, which is reserved for calls between applications"
+            ))),
+            false => Ok(()),
+        }
     }
 
     fn authorize(&self, admitted: &AdmittedClient) -> Result<(), AccessError> {

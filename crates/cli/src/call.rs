@@ -1,0 +1,142 @@
+//! Calls the export of an application with JSON, and shows its contract.
+
+mod callee;
+
+use std::io;
+
+use catga::applications::transport::{CallRequest, header};
+use catga::host::without_mark;
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, Subcommand};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+
+use self::callee::{Callee, CalleeOptions, Failed};
+use crate::failure::CommandError;
+use crate::operator::encoded;
+use crate::output::{quoted, table_of};
+use crate::{Done, Output};
+
+/// The arguments of `call`.
+#[derive(Debug, Args)]
+pub struct CallCommand {
+    #[command(flatten)]
+    callee: CalleeOptions,
+    /// The name of the command or the query, such as `payment.charge`.
+    message: String,
+    /// Its fields, such as '{"cents": 500}', or `-` for standard input.
+    #[arg(default_value = "{}")]
+    json: String,
+    /// The idempotency key of a command [default: a random one].
+    #[arg(long, value_parser = key)]
+    key: Option<String>,
+    /// The version of the message that the JSON has [default: the newest of the application].
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
+    message_version: Option<u32>,
+    /// The user for whom the call is made. It counts only for a trusted caller.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    principal: Option<String>,
+    /// The tenant of that user.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    tenant: Option<String>,
+    #[command(flatten)]
+    pub(crate) output: Output,
+}
+
+/// The commands for contracts.
+#[derive(Debug, Subcommand)]
+#[non_exhaustive]
+pub enum ContractCommand {
+    /// List the commands, queries and events that an application exports to the caller.
+    Show {
+        /// The application.
+        #[command(flatten)]
+        callee: CalleeOptions,
+    },
+}
+
+/// A message in the reply to `catga.contract`.
+#[derive(Deserialize)]
+struct Exported {
+    name: String,
+    kind: String,
+    version: u32,
+}
+
+pub(crate) async fn run(command: CallCommand) -> Done {
+    let CallCommand { callee, message, json, key, message_version, principal, tenant, .. } =
+        command;
+    let (body, callee) = (body(json)?, callee.open()?);
+    let exported = exported(&callee, message.trim()).await?;
+    let mut request = CallRequest { name: exported.name, body: body.into(), ..Default::default() };
+    request.headers.set(header::VERSION, message_version.unwrap_or(exported.version));
+    for (name, text) in [(header::PRINCIPAL, principal), (header::TENANT, tenant)] {
+        text.iter().for_each(|it| request.headers.set(name, encoded(it)));
+    }
+    let key = (exported.kind == "command").then(|| key.unwrap_or_else(|| callee.random_key()));
+    key.iter().for_each(|it| request.headers.set(header::KEY, it));
+    match (callee.call(request).await, key) {
+        // As it has arrived: a `Value` would round large numbers.
+        (Ok(reply), _) => Output::default().write(&Value::Null, || reply),
+        (Err(Failed { mut error, may_have_run: true }), Some(key)) => {
+            error.detail += &format!(
+                "\nthe outcome is unknown: the command may have run; to get its answer, repeat it with --key={}",
+                quoted(&key)
+            );
+            Err(error.into())
+        }
+        (Err(failed), _) => Err(failed.error.into()),
+    }
+}
+
+pub(crate) async fn contract(command: ContractCommand, output: Output) -> Done {
+    let ContractCommand::Show { callee } = command;
+    let contract = callee.open()?.contract().await?;
+    output.write(&contract, || {
+        let list = |name: &str| contract[name].as_array().cloned().unwrap_or_default();
+        let events = list("events").into_iter().map(
+            |event| json!({ "name": event["names"][0], "kind": "event", "version": event["version"] }),
+        );
+        let all: Vec<_> = list("messages").into_iter().chain(events).collect();
+        let people = match contract["people"] == true {
+            true => "\nThe caller may decrypt personal data, and read erasures.",
+            false => "",
+        };
+        table_of(&all, ["name", "kind", "version", "oldestVersion", "format"]) + people
+    })
+}
+
+/// Asks for the kind and the version of the message `name`.
+async fn exported(callee: &Callee, name: &str) -> Result<Exported, CommandError> {
+    let messages = Vec::<Exported>::deserialize(&callee.contract().await?["messages"]);
+    let mut messages = messages.map_err(|why| format!("cannot decode the contract: {why}"))?;
+    match messages.iter().position(|it| it.name == name) {
+        Some(index) => Ok(messages.swap_remove(index)),
+        None => {
+            let names: Vec<_> = messages.iter().map(|it| &it.name).collect();
+            let why = format!("`{name}` is not exported to this caller, which may call {names:?}");
+            Err(CommandError::new("no-handler", why))
+        }
+    }
+}
+
+/// The JSON in the argument or in standard input.
+fn body(json: String) -> Result<String, CommandError> {
+    let json = match &*json {
+        "-" => io::read_to_string(io::stdin())
+            .map_err(|why| format!("cannot read standard input: {why}"))?,
+        _ => json,
+    };
+    match serde_json::from_slice::<IgnoredAny>(without_mark(json.as_bytes())) {
+        Ok(_) => Ok(json),
+        Err(why) => {
+            Err(CommandError::new("invalid-message", format!("the message is not JSON: {why}")))
+        }
+    }
+}
+
+fn key(text: &str) -> Result<String, &'static str> {
+    let is_valid = (1..=255).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_graphic());
+    is_valid.then(|| text.to_owned()).ok_or("a key has 1 to 255 visible ASCII characters")
+}

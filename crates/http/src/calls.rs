@@ -1,0 +1,154 @@
+//! Calls other applications over HTTP. A request of the port goes in; the response of one of their nodes comes out.
+
+mod connector;
+mod node_url;
+mod nodes;
+
+use std::fmt;
+use std::future::ready;
+#[cfg(feature = "tls-client")]
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use catga_calls::{
+    CallError, CallHandler, CallRequest, CallResponse, CallTransport, Headers, Serving,
+};
+use catga_host::{BoxFuture, Host};
+
+use self::connector::Tls;
+use self::node_url::NodeUrl;
+use self::nodes::Nodes;
+
+/// The path of a call, before the name of its message.
+pub(crate) const PATH_PREFIX: &str = "/catga/call/";
+
+/// The transport of an import whose application serves [`Routes::exports`](crate::Routes::exports).
+///
+/// It keeps connections open, and uses the URLs in turn. A URL that has failed is left out for 10 s, unless all others
+/// fail too. It follows no redirects and uses no proxy.
+///
+/// ```
+/// use catga::applications::{HttpCalls, Import};
+///
+/// # let key = "catga_0123";
+/// let calls = HttpCalls::new("http://payments-1:5001,http://payments-2:5001").api_key(key);
+/// let builder = catga::Catga::builder().import(Import::new("payments", calls));
+/// ```
+#[derive(Clone)]
+#[must_use = "a transport has an effect once it is passed to `Import::new`"]
+pub struct HttpCalls {
+    urls: Result<Vec<NodeUrl>, String>,
+    authorization: Result<Option<HeaderValue>, String>,
+    #[cfg(feature = "tls-client")]
+    ca: Option<PathBuf>,
+    /// Made by the first call.
+    nodes: OnceLock<Arc<Nodes>>,
+}
+
+impl HttpCalls {
+    /// Calls the application at `urls`: that of its load balancer, or those of its nodes, separated by commas. A URL may
+    /// have a path, if a proxy serves the application below one. `https` needs the feature of that name.
+    pub fn new(urls: impl AsRef<str>) -> Self {
+        Self {
+            urls: NodeUrl::parse_all(urls.as_ref()),
+            authorization: Ok(None),
+            #[cfg(feature = "tls-client")]
+            ca: None,
+            nodes: OnceLock::new(),
+        }
+    }
+
+    /// Sets the API key that names this application at the callee. It is sent as a bearer token.
+    pub fn api_key(self, key: impl AsRef<str>) -> Self {
+        let key = key.as_ref().trim();
+        let is_valid = !key.is_empty() && key.bytes().all(|it| it.is_ascii_graphic());
+        let authorization = match HeaderValue::try_from(format!("Bearer {key}")) {
+            Ok(mut value) if is_valid => {
+                value.set_sensitive(true);
+                Ok(Some(value))
+            }
+            _ => Err("the API key is empty, or has blanks or characters outside of ASCII".into()),
+        };
+        Self { authorization, nodes: OnceLock::new(), ..self }
+    }
+
+    /// Trusts only the CAs in this PEM file. The default is those of the system, or of `SSL_CERT_FILE`.
+    #[cfg(feature = "tls-client")]
+    pub fn ca(self, file: impl Into<PathBuf>) -> Self {
+        Self { ca: Some(file.into()), nodes: OnceLock::new(), ..self }
+    }
+
+    /// Reads the CAs if a URL needs them.
+    fn tls(&self, urls: &[NodeUrl]) -> Result<Tls, String> {
+        match urls.iter().find(|url| url.is_tls()) {
+            None => Ok(Tls::default()),
+            #[cfg(feature = "tls-client")]
+            Some(_) => Tls::trusting(self.ca.as_deref()),
+            #[cfg(not(feature = "tls-client"))]
+            Some(url) => Err(format!("{url} needs the feature `https` of `catga`")),
+        }
+    }
+
+    fn nodes(&self, host: &Arc<dyn Host>) -> Result<Arc<Nodes>, String> {
+        if let Some(nodes) = self.nodes.get() {
+            return Ok(nodes.clone());
+        }
+        let (urls, authorization) = (self.urls.clone()?, self.authorization.clone()?);
+        let tls = self.tls(&urls)?;
+        Ok(self.nodes.get_or_init(|| Arc::new(Nodes::new(host, urls, authorization, tls))).clone())
+    }
+}
+
+impl CallTransport for HttpCalls {
+    fn check(&self) -> Result<(), String> {
+        self.tls(&self.urls.clone()?)?;
+        self.authorization.clone().map(drop)
+    }
+
+    fn call(
+        &self,
+        host: &Arc<dyn Host>,
+        _callee: &str,
+        request: CallRequest,
+    ) -> BoxFuture<'static, Result<CallResponse, CallError>> {
+        let nodes = self.nodes(host).map_err(CallError::NotSent);
+        Box::pin(async move { nodes?.call(request).await })
+    }
+
+    fn serve(&self, _: Arc<dyn CallHandler>) -> BoxFuture<'static, Result<Serving, String>> {
+        let why = "`HttpCalls` only makes calls: remove `.over(…)` from the export, and add `Routes::exports`";
+        Box::pin(ready(Err(why.to_owned())))
+    }
+}
+
+impl fmt::Display for HttpCalls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("HTTP")?;
+        for (index, url) in self.urls.iter().flatten().enumerate() {
+            write!(f, "{} {url}", if index == 0 { " at" } else { "," })?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for HttpCalls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("HttpCalls").field(&format_args!("{self}")).finish()
+    }
+}
+
+/// The headers of the port, without credentials.
+pub(crate) fn call_headers(headers: &HeaderMap) -> Headers {
+    let is_credential = |name: &str| matches!(name, "authorization" | "x-api-key" | "cookie");
+    let passed = headers.iter().filter(|(name, _)| !is_credential(name.as_str()));
+    passed.map(|(name, value)| (name.as_str(), String::from_utf8_lossy(value.as_bytes()))).collect()
+}
+
+/// The headers of HTTP. The values of the port are always valid, and so are the names that Catga uses.
+pub(crate) fn http_headers(headers: &Headers) -> HeaderMap {
+    let convert = |(name, value): (&str, &str)| {
+        Some((HeaderName::try_from(name).ok()?, HeaderValue::try_from(value).ok()?))
+    };
+    headers.iter().filter_map(convert).collect()
+}

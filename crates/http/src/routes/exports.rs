@@ -1,0 +1,142 @@
+//! The route at which other applications call the exports of the node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
+use axum::response::Response;
+use axum::routing::post;
+use catga_calls::{CallRequest, CallResponse, check_message};
+use catga_core::{Fault, FaultCode};
+use catga_runtime::Node;
+
+use super::{Assembly, Routes};
+use crate::Problem;
+use crate::auth::access::{Access, AccessError, AdmittedClient, Guard};
+use crate::calls::{call_headers, http_headers};
+use crate::request::body;
+use crate::server::drain::DrainState;
+use crate::server::observer::{RouteMetrics, new_trace, trace_in};
+
+pub(super) const PATH: &str = "/catga/call/{name}";
+
+/// The query by which an importer waits for events.
+const LONG_POLL: &str = "catga.events";
+
+/// Builds the route. Only a program that calls [`Routes::exports`] links its code.
+pub(super) type MountExports = fn(&Assembly) -> Router;
+
+struct ExportRoute {
+    node: Node,
+    guard: Guard,
+    metrics: RouteMetrics,
+    drain: DrainState,
+    body_wait: Duration,
+}
+
+impl Routes {
+    /// Serves the exports of the node that have no transport, at `POST /catga/call/{name}`.
+    ///
+    /// It needs [`callers`](Self::callers). The id of a caller, without the prefix of its kind of credential, is the
+    /// name of its application. It must have the grant `catga:application`, and no tenant. The [`rate`](Self::rate)
+    /// does not apply.
+    ///
+    /// ```
+    /// # use catga_http::{ApiKeys, ApiKeysError, Routes};
+    /// # fn routes() -> Result<Routes, ApiKeysError> {
+    /// // `catga keys add orders --grant catga:application` has written the file.
+    /// Ok(Routes::new("Payments").callers(ApiKeys::in_file("keys.toml")?).exports())
+    /// # }
+    /// ```
+    pub fn exports(mut self) -> Self {
+        self.exports = Some(mount);
+        self
+    }
+
+    /// Why the exports of `node` would be open to all clients, or to none.
+    pub(super) fn exports_fault(&self, node: &Node, access: &Access) -> Option<String> {
+        let why = match self.exports {
+            Some(_) if access.callers.is_none() => {
+                "`Routes::exports` cannot tell which application calls: add `Routes::callers` or set \
+                 `http.api_keys.file`, and give each caller a key by `catga keys add NAME --grant catga:application`"
+            }
+            None if node.exports().need_http() => {
+                "an export of the node has no transport, so no application can call it: add `Routes::exports`, or \
+                 `Export::over`"
+            }
+            _ => return None,
+        };
+        Some(why.to_owned())
+    }
+}
+
+fn mount(assembly: &Assembly) -> Router {
+    let route = Arc::new(ExportRoute {
+        node: assembly.node.clone(),
+        guard: Guard::of_applications(&assembly.access),
+        metrics: assembly.observer.route(&Method::POST, PATH, StatusCode::OK),
+        drain: assembly.settings.drain.clone(),
+        body_wait: assembly.settings.body_wait,
+    });
+    Router::new().route(PATH, post(async move |request: Request| route.respond(request).await))
+}
+
+impl ExportRoute {
+    async fn respond(&self, request: Request) -> Response {
+        let (host, (head, body)) = (&**self.node.host(), request.into_parts());
+        let started = host.now();
+        let trace = trace_in(&head.headers).unwrap_or_else(|| new_trace(host));
+        let mut response = match self.answer(&head, body, trace).await {
+            Ok(CallResponse { status, headers, body }) => {
+                let mut response = Response::new(Body::from(body));
+                *response.status_mut() =
+                    StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+                *response.headers_mut() = http_headers(&headers);
+                response
+            }
+            Err(problem) => problem.into_response(),
+        };
+        self.metrics.record(&mut response, started, Some(trace), None);
+        response
+    }
+
+    async fn answer(&self, head: &Parts, body: Body, trace: u128) -> Result<CallResponse, Problem> {
+        let failed = |fault: Fault| Problem::fault(&fault, true, trace);
+        let caller = self.application(head).await.map_err(|error| error.problem(trace))?;
+        let name = head.uri.path().rsplit('/').next().unwrap_or_default();
+        check_message(name).map_err(|why| failed(Fault::invalid(why)))?;
+        // The export checks the type of the content.
+        let body = body::read(&self.node, &head.headers, true, body, self.body_wait).await;
+        let body = body.map_err(|error| error.problem(trace))?;
+        let request =
+            CallRequest { name: name.to_owned(), headers: call_headers(&head.headers), body };
+        let (code, why) = tokio::select! {
+            biased;
+            // It would delay the shutdown.
+            () = self.drain.begun(), if name == LONG_POLL => {
+                (FaultCode::ShuttingDown, "this node is shutting down: call another node")
+            }
+            answer = self.node.exports().answer(&caller, request) => match answer {
+                Some(response) => return Ok(response),
+                None => (FaultCode::InDoubt, "the node has stopped during the call"),
+            },
+        };
+        Err(failed(Fault::new(code, why)))
+    }
+
+    /// The name of the application that has sent the request.
+    async fn application(&self, head: &Parts) -> Result<String, AccessError> {
+        match (self.guard.admit(head).await?, &self.guard.access.callers) {
+            (AdmittedClient::Caller(caller), Some(callers)) if caller.tenant.is_none() => {
+                Ok(callers.without_prefix(&caller.id).to_owned())
+            }
+            _ => Err(AccessError::Denied(
+                "a caller with a tenant is no application: use a credential without one".to_owned(),
+            )),
+        }
+    }
+}
