@@ -1,5 +1,6 @@
 mod cluster;
 pub(crate) mod install;
+pub(crate) mod python;
 
 use std::fs::{self, OpenOptions};
 use std::io::{Read, Write};

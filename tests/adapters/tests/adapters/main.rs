@@ -3,4 +3,5 @@
 mod backends;
 mod bridges;
 mod configuration;
+mod python_calls;
 mod shared_tables;
