@@ -20,6 +20,7 @@ mod journal;
 mod local;
 mod overload;
 mod saga;
+mod services;
 mod start;
 mod tables;
 
@@ -62,6 +63,8 @@ enum Bench {
     Backends(Options),
     /// Ten times the commands that a node can complete
     Overload(Options),
+    /// Calls, sagas and copies of events between applications over NATS; a client without a journal
+    Services(Options),
     /// A server for `edge`, which runs until its input closes
     #[command(hide = true)]
     Serve { subject: edge::Subject },
@@ -80,7 +83,11 @@ enum Bench {
     /// An instance of a serverless function for `start`, which runs until its input closes
     #[cfg(feature = "backends")]
     #[command(hide = true)]
-    Function,
+    Function { subject: start::function::Subject },
+    /// A client for `services`, which places one order through the NATS server at this URL
+    #[cfg(feature = "backends")]
+    #[command(hide = true)]
+    Client { nats: String },
 }
 
 /// All subjects log as in production.
@@ -106,8 +113,11 @@ fn main() -> Result<()> {
         Bench::Saga(options) => saga::run(&options),
         Bench::Backends(options) => backends::run(&options),
         Bench::Overload(options) => overload::run(&options),
+        Bench::Services(options) => services::run(&options),
         #[cfg(feature = "backends")]
-        Bench::Function => start::function::serve(),
+        Bench::Function { subject } => start::function::serve(subject),
+        #[cfg(feature = "backends")]
+        Bench::Client { nats } => services::client::call(&nats),
         Bench::Streams(args) => events::appends::serve(&args),
         Bench::Deposits(args) => events::keys::deposit(&args),
         Bench::Ended(args) => events::ended::run(&args),

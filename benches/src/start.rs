@@ -18,7 +18,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let rows = [rows, function::rows(options)?].concat();
     let notes = vec![
         "The order service of the examples, in one process, in release.".to_owned(),
-        "function: this program without a disk, from exec to the first order in JetStream."
+        "function: this program without a disk, from exec to the first acknowledged order. A `client` calls an \
+         application over NATS, and a `member` has the journal in JetStream."
             .to_owned(),
     ];
     Report { bench: "start", payload_bytes: None, rows, goals, notes }.publish()

@@ -25,13 +25,16 @@ const OF_TABLES: &str = "tables";
 /// The benchmark of logs on other servers.
 const OF_BACKENDS: &str = "backends";
 
-/// The benchmark that includes the cold start of a serverless function, whose journal is on a server.
+/// The benchmark that includes the cold start of a serverless function, which needs NATS.
 const OF_STARTS: &str = "start";
 
+/// The benchmark of calls between applications, over NATS.
+const OF_SERVICES: &str = "services";
+
 /// Checked here, so that a wrong name fails before the build.
-const NAMES: [&str; 12] = [
+const NAMES: [&str; 13] = [
     "local", "journal", "edge", "events", "growth", "start", "cluster", "failover", "tables",
-    "saga", "backends", "overload",
+    "saga", "backends", "overload", "services",
 ];
 
 /// Options of `cargo xtask bench`.
@@ -58,7 +61,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     if args.name == WITH_DATABASES {
         prerequisites::install_databases(args.only.as_deref());
     }
-    if [OF_EVENTS, OF_TABLES, OF_BACKENDS, OF_STARTS].contains(&&*args.name) {
+    if [OF_EVENTS, OF_TABLES, OF_BACKENDS, OF_STARTS, OF_SERVICES].contains(&&*args.name) {
         catga_servers::install_missing()?;
     }
     step::run(&mut command(args, &commit()))
@@ -76,7 +79,7 @@ fn command(args: &Args, commit: &str) -> Command {
     if [OF_TABLES, OF_BACKENDS].contains(&&*args.name) {
         command.args(["--features", &args.name]);
     }
-    if args.name == OF_STARTS {
+    if [OF_STARTS, OF_SERVICES].contains(&&*args.name) {
         command.args(["--features", OF_BACKENDS]);
     }
     command.args(["--", &args.name]);

@@ -27,6 +27,9 @@ pub(crate) struct Figures {
     pub(crate) bytes_per_op: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) effects_per_saga: Option<f64>,
+    /// Effects in the journals of the other applications.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) callee_effects_per_saga: Option<f64>,
     /// Time from exec to the first answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ms: Option<f64>,

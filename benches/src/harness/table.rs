@@ -17,6 +17,7 @@ const COLUMNS: &[(&str, Figure)] = &[
     ("allocs/op", |row| row.figures.allocs_per_op),
     ("bytes/op", |row| row.figures.bytes_per_op),
     ("effects/saga", |row| row.figures.effects_per_saga),
+    ("at callees", |row| row.figures.callee_effects_per_saga),
     ("ms", |row| row.figures.ms),
     ("rss MB", |row| row.figures.rss_mb),
     ("MB", |row| row.figures.mb),

@@ -1,4 +1,4 @@
-//! The cold start of the program of `docs/operate/serverless.md`: a node without a disk, whose journal is in JetStream.
+//! The cold start of the two programs of `docs/operate/serverless.md`.
 
 use std::env;
 use std::net::SocketAddr;
@@ -9,53 +9,85 @@ use anyhow::{Result, ensure};
 use catga::host::{Host, TokioHost};
 use catga::{Catga, Nats, OnServers};
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Runtime;
 
 use super::measurement;
 use crate::edge::connection::Connection;
 use crate::edge::{load, requests};
-use crate::harness::{Figures, Options, Row, take_turns};
+use crate::harness::{Figures, Measurement, Options, Row, take_turns};
 use crate::orders::{self, CreateOrder};
+use crate::services::callee::{Callee, start_client};
 
 const CASES: [&str; 2] = ["function/new", "function/history"];
 
 /// How often the Lambda Web Adapter asks whether the program is ready.
 const PROBE_INTERVAL: Duration = Duration::from_millis(10);
 
+/// The two kinds of function.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub(crate) enum Subject {
+    /// It has no journal, and calls the order service.
+    Client,
+    /// It is a node of the order service, whose journal is in JetStream.
+    Member,
+}
+
+impl Subject {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Client => "client",
+            Self::Member => "member",
+        }
+    }
+}
+
 /// Runs an instance.
-pub(crate) fn serve() -> Result<()> {
+pub(crate) fn serve(subject: Subject) -> Result<()> {
     catga_fleet::end_with_parent()?;
     Runtime::new()?.block_on(async {
-        let name = format!("function-{:016x}", TokioHost::current().random());
-        let builder = orders::with_service(Catga::builder()).name(name).nats(Nats::from_env()?);
-        Ok(catga::serve(builder.start().await?, orders::routes()).await?)
+        let node = match subject {
+            Subject::Client => start_client(&env::var("Nats__Url")?).await?,
+            Subject::Member => {
+                let name = format!("function-{:016x}", TokioHost::current().random());
+                let builder = orders::with_service(Catga::builder()).name(name);
+                builder.nats(Nats::from_env()?).start().await?
+            }
+        };
+        Ok(catga::serve(node, orders::routes()).await?)
     })
 }
 
 /// Measures starts from zero instances: with a journal of a few orders, and with a longer one.
 pub(super) fn rows(options: &Options) -> Result<Vec<Row>> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let runtime = &Runtime::new()?;
     let mut rows = Vec::new();
     for (case, history) in CASES.into_iter().zip([0, options.pick(10_000, 100_000)]) {
         if !options.wants_case(case, None) {
             continue;
         }
+        let callee = runtime.block_on(Callee::start(history))?;
         let nats = catga_servers::Nats::start("")?;
-        let events = runtime.block_on(fill(&nats.url(), history))?;
-        let round = || {
-            let (instance, took) = runtime.block_on(FunctionProcess::start(&nats.url()))?;
-            instance.stop()?;
-            let ms = Some(took.as_secs_f64() * 1e3);
-            Ok(Figures { ms, events: Some(events), ..Figures::default() })
-        };
-        rows.extend(take_turns(options, options.pick(3, 9), vec![measurement(case, round)])?);
+        let in_jetstream = runtime.block_on(fill(&nats.url(), history))?;
+        let subjects =
+            [(Subject::Client, callee.url(), history), (Subject::Member, nats.url(), in_jetstream)];
+        let measurements = subjects.map(|(subject, url, events)| {
+            let round = move || {
+                let (instance, took) = runtime.block_on(FunctionProcess::start(subject, &url))?;
+                instance.stop()?;
+                let ms = Some(took.as_secs_f64() * 1e3);
+                Ok(Figures { ms, events: Some(events), ..Figures::default() })
+            };
+            Measurement { subject: subject.name(), ..measurement(case, round) }
+        });
+        rows.extend(take_turns(options, options.pick(3, 9), measurements.into())?);
+        runtime.block_on(callee.stop());
     }
     Ok(rows)
 }
 
-/// Creates the journal with at least so many orders, and returns their number.
+/// Creates the journal in JetStream with at least so many orders, and returns their number.
 async fn fill(nats: &str, orders: u64) -> Result<u64> {
-    let (instance, _) = FunctionProcess::start(nats).await?;
+    let (instance, _) = FunctionProcess::start(Subject::Member, nats).await?;
     let (mut placed, time) = (1, Duration::from_millis(200));
     while placed < orders {
         let start = Instant::now();
@@ -78,10 +110,11 @@ struct FunctionProcess {
 
 impl FunctionProcess {
     /// Returns the time from exec until the first order is acknowledged.
-    async fn start(nats: &str) -> Result<(Self, Duration)> {
+    async fn start(subject: Subject, nats: &str) -> Result<(Self, Duration)> {
         let address = SocketAddr::from(([127, 0, 0, 1], catga_fleet::free_port(1)));
         let mut command = Command::new(env::current_exe()?);
-        command.arg("function").env("PORT", address.port().to_string()).env("Nats__Url", nats);
+        command.args(["function", subject.name()]);
+        command.env("PORT", address.port().to_string()).env("Nats__Url", nats);
         let start = Instant::now();
         let mut process = command.env("DRAIN_WAIT", "0").stdin(Stdio::piped()).spawn()?;
         let probe = async || {
