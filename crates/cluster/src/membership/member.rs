@@ -88,6 +88,9 @@ impl Member {
         let bootstrap =
             Bootstrap::open(Arc::clone(&host), files, me.clone(), cluster, members, version);
         let bootstrap = bootstrap.map_err(Fault::from).inspect_err(|_| dir.release())?;
+        if dir.has_log().inspect_err(|_| dir.release())? {
+            bootstrap.note_log();
+        }
         let mut link_options = options.link_options(me.clone());
         link_options.local_secret = local_secret;
         #[cfg(feature = "tls")]

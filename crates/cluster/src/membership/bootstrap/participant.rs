@@ -1,5 +1,6 @@
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use catga_host::{BoxFuture, Files, Host};
@@ -29,6 +30,8 @@ struct Inner {
     path: PathBuf,
     /// The initial membership on disk. Locked only to read or replace it.
     initial: Mutex<Option<InitialMembership>>,
+    /// True if the node has a log, so that its own initial membership is the only possible one.
+    has_log: AtomicBool,
     /// Held while the initial membership is written.
     write_lock: Arc<tokio::sync::Mutex<()>>,
     /// Notifies when an initial membership was adopted.
@@ -62,6 +65,7 @@ impl Bootstrap {
             files,
             path,
             initial: Mutex::default(),
+            has_log: AtomicBool::new(false),
             write_lock,
             adopted,
         };
@@ -70,6 +74,12 @@ impl Bootstrap {
             *inner.initial.lock() = Some(initial);
         }
         Ok(Self(Arc::new(inner)))
+    }
+
+    /// Makes this node refuse the bootstrap of others until it has its initial membership. They would take it for a new
+    /// node, and found an empty cluster.
+    pub(crate) fn note_log(&self) {
+        self.0.has_log.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn me(&self) -> &Peer {
@@ -174,6 +184,9 @@ impl Serve for Bootstrap {
         let this = self.clone();
         Box::pin(async move {
             let text = |error: &dyn std::fmt::Display| error.to_string();
+            if this.0.has_log.load(Ordering::Relaxed) && this.initial().is_none() {
+                return Err("it has a journal, and has not stored its membership yet".to_owned());
+            }
             match MessageKind::of(&request).map_err(|error| text(&error))? {
                 MessageKind::Introduction => Ok(this.introduction().encode()),
                 MessageKind::InitialMembership => {
