@@ -52,6 +52,13 @@ pub(crate) fn is_retried_read(fault: &Fault) -> bool {
     matches!(fault.code(), FaultCode::HistoryDamaged | FaultCode::Overloaded)
 }
 
+/// True if background work waits after such a `fault`. That includes an error of the operating system, such as that of
+/// a volume which is not mounted yet. Only the text tells it from other internal faults.
+pub(crate) fn is_outage_of_reads(fault: &Fault) -> bool {
+    is_retried_read(fault)
+        || (fault.code() == FaultCode::Internal && fault.message().contains("(os error "))
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Projections(pub(crate) Vec<Projector>);
 
@@ -128,7 +135,7 @@ impl Projector {
         let filter = self.cell.filter();
         let wants = |event: &RecordedEvent| filter.wants(&event.name);
         let mut check = commands.node.misses.check_of("projection", self.name());
-        let mut has_failed = false;
+        let (mut has_failed, at_start) = (false, journal.applied().get());
         loop {
             let folded = self.folded.get();
             if !self.wait_for(folded.next(), host, journal).await {
@@ -161,7 +168,12 @@ impl Projector {
                         yield_now().await;
                     }
                 }
-                Err(fault) if is_retried_read(&fault) => {
+                // The start of the node waits for the view, and must end.
+                Err(fault)
+                    if is_retried_read(&fault)
+                        || (is_outage_of_reads(&fault)
+                            && (folded >= at_start || !work.is_stalled())) =>
+                {
                     has_failed = true;
                     host.sleep(work.failed(&fault)).await;
                 }

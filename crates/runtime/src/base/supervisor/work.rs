@@ -273,7 +273,7 @@ impl Work {
         }
     }
 
-    pub(super) fn is_stalled(&self) -> bool {
+    pub(crate) fn is_stalled(&self) -> bool {
         self.waited() >= self.0.supervisor.stall_wait
     }
 

@@ -13,7 +13,7 @@ use crate::base::race::unless;
 use crate::base::retry_after;
 use crate::base::supervisor::{BACKOFF, Outage, Work};
 use crate::command::Commands;
-use crate::read::projector::is_retried_read;
+use crate::read::projector::is_outage_of_reads;
 use crate::read::provenance::ForgottenEvents;
 
 /// The node drains, or the journal has closed.
@@ -90,7 +90,7 @@ impl<'a> NodeSubscriber<'a> {
                         stored.skip_to(page.upto);
                     }
                 }
-                Err(fault) if is_retried_read(&fault) => {
+                Err(fault) if is_outage_of_reads(&fault) => {
                     self.unless_draining(host.sleep(work.failed(&fault))).await?;
                 }
                 Err(fault) => {

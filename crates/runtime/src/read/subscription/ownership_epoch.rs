@@ -24,7 +24,7 @@ use super::retries::Retries;
 use super::{PAGE, SIGNALLED, WINDOW};
 use crate::base::misses::MissCheck;
 use crate::base::race::{unless, yield_now};
-use crate::read::projector::is_retried_read;
+use crate::read::projector::is_outage_of_reads;
 
 /// One period in which this node owns a subscriber.
 pub(super) struct OwnershipEpoch<'o> {
@@ -198,7 +198,9 @@ impl<'o> OwnershipEpoch<'o> {
         let read = if has_former { &Filter::All } else { &filter };
         let mut page = match commands.releases.page(journal, cursor.upto, read, limit).await {
             Ok(page) => page,
-            Err(fault) if is_retried_read(&fault) => return owner.sleep(work.failed(&fault)).await,
+            Err(fault) if is_outage_of_reads(&fault) => {
+                return owner.sleep(work.failed(&fault)).await;
+            }
             Err(fault) => {
                 return Box::pin(self.paused(subscription.pause(work, fault.to_string()))).await;
             }

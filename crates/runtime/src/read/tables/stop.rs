@@ -4,7 +4,7 @@ use catga_core::{Fault, Offset, Quarantined, TableError};
 use catga_journal::{Journal, Watermark};
 use parking_lot::Mutex;
 
-use crate::read::projector::is_retried_read;
+use crate::read::projector::is_outage_of_reads;
 
 /// Why the table does not advance.
 pub(super) enum Setback {
@@ -29,7 +29,7 @@ impl From<TableError> for Setback {
 
 impl From<Fault> for Setback {
     fn from(fault: Fault) -> Self {
-        if is_retried_read(&fault) {
+        if is_outage_of_reads(&fault) {
             Self::Outage(fault.to_string())
         } else {
             Self::Stop(fault.to_string())
