@@ -74,6 +74,8 @@ struct Process {
     faults: u64,
     /// The node has shut down, and no later start has succeeded.
     has_left: bool,
+    /// The starts of other machines up to the end of the last process that had opened its journal.
+    other_starts: u64,
 }
 
 impl Process {
@@ -175,10 +177,12 @@ impl Machine {
         self.add_process_counts();
         let former = {
             let mut process = self.process.lock();
-            let Process { disk_disturbed, has_left, .. } = *process;
+            let Process { disk_disturbed, has_left, other_starts, .. } = *process;
+            let other_starts =
+                if process.journal.is_some() { self.other_starts() } else { other_starts };
             std::mem::replace(
                 &mut *process,
-                Process { disk_disturbed, has_left, ..Process::default() },
+                Process { disk_disturbed, has_left, other_starts, ..Process::default() },
             )
         };
         // Drop outside the lock, because dropping a node is slow.

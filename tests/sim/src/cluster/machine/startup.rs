@@ -32,6 +32,7 @@ impl Machine {
             process.faults = self.host.disk().counts().faults;
         }
         let is_restart = self.incarnations.fetch_add(1, Ordering::Relaxed) > 0;
+        self.workload.get().inspect(|(it, _)| _ = it.starts.fetch_add(1, Ordering::Relaxed));
         let backend =
             ObservedBackend { backend: self.backend(tuning), process: Arc::clone(&process) };
         let started = self.program(tuning.limits(self.host.now())).backend(backend).start();
@@ -58,14 +59,21 @@ impl Machine {
     }
 
     /// Starts with an empty disk if the node asks for that, because the log on its server was trimmed. That may happen
-    /// only after a shutdown: a crashed node is still a member.
+    /// only after a shutdown, or after the start of another node: a crashed node is a member for those that have known it.
     pub(in crate::cluster) async fn renew_if_trimmed(&self, tuning: &Tuning) {
         let is_trimmed =
             self.why_ended().is_some_and(|why| why.contains("was cut beyond the state"));
-        if is_trimmed && self.process.lock().has_left {
+        let may_be_unknown =
+            |process: &Process| process.has_left || process.other_starts < self.other_starts();
+        if is_trimmed && may_be_unknown(&self.process.lock()) {
             self.wipe().await;
             self.start(tuning);
         }
+    }
+
+    pub(super) fn other_starts(&self) -> u64 {
+        let all = self.workload.get().map_or(0, |(it, _)| it.starts.load(Ordering::Relaxed));
+        all.saturating_sub(self.incarnations.load(Ordering::Relaxed))
     }
 
     /// Restarts a node that has stopped after a failed call of its disk, as a supervisor would.

@@ -1,7 +1,7 @@
 //! What a machine starts in a run of the workload: which release, on which log, in which directory.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use catga::Servers;
 use catga_core::NodeName;
@@ -43,6 +43,8 @@ pub(in crate::cluster) struct Deployment {
     pub(super) has_grown: AtomicBool,
     pub(super) has_lost_downtime: AtomicBool,
     pub(super) is_restored: AtomicBool,
+    /// The number of processes that all machines have started.
+    pub(in crate::cluster) starts: AtomicU64,
 }
 
 impl Deployment {
@@ -57,6 +59,7 @@ impl Deployment {
             has_grown: AtomicBool::new(false),
             has_lost_downtime: AtomicBool::new(false),
             is_restored: AtomicBool::new(false),
+            starts: AtomicU64::new(0),
         }
     }
 
