@@ -62,3 +62,4 @@ pub use read::events::{
 };
 pub use read::subscription::{CursorStore, DeadLetter, OwnerlessSubscriber};
 pub use read::view_store::ViewStore;
+pub use upkeep::hand_over::HandedOver;

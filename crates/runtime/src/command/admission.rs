@@ -8,6 +8,7 @@ mod in_flight;
 pub(crate) mod job_keys;
 mod key_retention;
 mod lookup;
+mod moved_commands;
 mod overload;
 mod overload_detector;
 mod pace;

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode};
 
-pub(crate) use self::import_record::ImportRecord;
+pub(crate) use self::import_record::{HandOverRecord, ImportRecord};
 pub(crate) use self::job::{JobAnswer, JobCall, RemoteJob};
 pub(crate) use self::link::{Link, Repeat};
 use crate::jobs::agenda::Agenda;

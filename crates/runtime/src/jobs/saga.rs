@@ -22,6 +22,7 @@ mod id;
 mod id_names;
 mod instance;
 mod machine;
+pub(crate) mod moving;
 mod of_job;
 mod receipts;
 mod record;

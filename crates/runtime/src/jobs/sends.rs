@@ -4,6 +4,7 @@
 //! letter comes out.
 
 mod handle;
+pub(crate) mod moving;
 mod record;
 mod remote;
 mod staging;

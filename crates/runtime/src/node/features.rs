@@ -13,6 +13,7 @@ use crate::command::Running;
 use crate::command::commit::Writes;
 use crate::command::people::{erase, person};
 use crate::jobs::schedule::Schedules;
+use crate::upkeep::hand_over::adopt;
 use crate::upkeep::people::{find_person, rotate_keys};
 use crate::{
     Backup, BackupError, Backups, Events, Exports, ImportHandle, People, SagaHandle, Sagas,
@@ -126,6 +127,7 @@ impl Node {
     /// # Errors
     /// When the request was not recorded.
     pub async fn resume_restored(&self) -> Result<(), Fault> {
+        Box::pin(adopt(&self.0.agenda)).await?;
         self.0.agenda.resume_restored().await
     }
 

@@ -169,7 +169,7 @@ macro_rules! function {
 }
 pub(crate) use function;
 
-pub(crate) struct Orders(Function, Client<PaymentsApi>);
+pub(crate) struct Orders(pub(crate) Function, pub(crate) Client<PaymentsApi>);
 
 #[service]
 impl Orders {

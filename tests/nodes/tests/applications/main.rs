@@ -4,6 +4,7 @@ mod copies;
 mod direct;
 mod fixture;
 mod golden;
+mod hand_over;
 mod sends;
 mod start;
 mod steps;

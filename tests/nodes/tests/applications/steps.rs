@@ -298,3 +298,16 @@ fn a_restored_caller_calls_nothing_until_it_resumes_and_then_gets_the_recorded_a
         shop.assert_charges(PAYMENTS, &[5]).await;
     });
 }
+
+#[test]
+fn a_settled_step_is_not_sent_again() {
+    run(1, async |host| {
+        let mut shop = Shop::start(&host, function!(|saga| charge(saga, 5).await)).await;
+        shop.power_cut(PAYMENTS).await;
+        shop.assert_running_for(SECOND).await;
+        shop.saga().settle(0, None).await.expect("settled");
+        shop.restart(PAYMENTS).await;
+        shop.pass(MINUTE).await;
+        shop.assert_charges(PAYMENTS, &[]).await;
+    });
+}

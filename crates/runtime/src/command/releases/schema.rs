@@ -19,6 +19,12 @@ pub(crate) struct Release {
     pub(super) commands: Vec<String>,
 }
 
+impl Release {
+    pub(crate) fn has_commands_of(&self, other: &Self) -> bool {
+        self.commands == other.commands
+    }
+}
+
 /// An event type. It is written with this name and version, and also reads lower versions.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct Schema {

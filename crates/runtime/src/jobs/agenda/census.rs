@@ -9,7 +9,7 @@ use catga_journal::failpoints::Failpoint;
 use super::Agenda;
 use super::held_time::HeldTime;
 use super::listing::{RecordScan, ScannedRecord};
-use super::restore::RESUMED;
+use super::restore::{HANDED_OVER, RESUMED};
 use crate::Finding;
 use crate::base::race::unless;
 use crate::command::balance::Workload;
@@ -84,7 +84,7 @@ impl Census {
     async fn take(agenda: &Agenda) -> Result<Self, Fault> {
         let (journal, mut census) = (&*agenda.commands.node.journal, Self::default());
         let is_resumed = agenda.is_resumed().await?;
-        let is_held = |incarnation| !is_resumed && incarnation != journal.incarnation();
+        let is_held = |it| it == HANDED_OVER || (!is_resumed && it != journal.incarnation());
         let mut scan = RecordScan::new(journal, saga::PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
             census.add_job(&name, is_held(record.incarnation));

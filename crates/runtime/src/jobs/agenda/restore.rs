@@ -12,10 +12,14 @@ use crate::command::stored::{encode, read};
 /// The key of the record that stores the incarnation in which an operator resumed the restored jobs.
 pub(crate) const RESUMED: &str = "catga.agenda/resumed";
 
+/// Stands for the incarnation of a job that belongs to another application from now on.
+pub(crate) const HANDED_OVER: u64 = u64::MAX;
+
 impl Agenda {
     /// True if a job that was created in `incarnation` must not run.
     pub(crate) async fn holds(&self, incarnation: u64) -> Result<bool, Fault> {
-        Ok(incarnation != self.commands.node.journal.incarnation() && !self.is_resumed().await?)
+        Ok(incarnation != self.commands.node.journal.incarnation()
+            && (incarnation == HANDED_OVER || !self.is_resumed().await?))
     }
 
     /// True if sagas cannot run until an operator lets them, or if this node has not counted the jobs yet.

@@ -69,9 +69,26 @@ pub(crate) struct JobCall {
     pub(crate) waits_for_saga: bool,
 }
 
+impl RemoteJob {
+    /// True if this release lacks the import, and no release has sent the job, as when the move of a module is undone.
+    pub(crate) async fn is_void(&self, agenda: &Agenda) -> Result<bool, Fault> {
+        let journal = &*agenda.commands.node.journal;
+        Ok(agenda.links.get(&self.application).is_err()
+            && ImportRecord::has_never_answered(journal, &self.application).await?)
+    }
+}
+
 impl JobCall {
     /// Makes one attempt. It never fails permanently.
     pub(crate) async fn attempt(self, agenda: &Agenda) -> Result<JobAnswer, AttemptError> {
+        if self
+            .job
+            .is_void(agenda)
+            .await
+            .map_err(|fault| AttemptError::Transient(fault.to_string()))?
+        {
+            return Ok(JobAnswer::Withdrawn);
+        }
         let link = agenda.links.get(&self.job.application).map_err(AttemptError::Transient)?;
         let age_ms = agenda.commands.node.host.wall_ms().saturating_sub(self.job.since_ms);
         let wait = (Duration::from_millis(age_ms) / 10).min(WAIT_MAX);

@@ -39,6 +39,7 @@ use super::record::Blocker;
 use crate::base::error_texts::ErrorWatch;
 use crate::base::supervisor::Interrupted;
 use crate::command::catalog::AttemptResult;
+use crate::command::commit::changed_meanwhile;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::downtime::record_clocks;
 use crate::jobs::agenda::time::{Clock, Now, Time};
@@ -112,6 +113,13 @@ impl Machine {
             if journal.record(pointer).await?.is_some() {
                 saga.pointers.push(pointer.clone());
             }
+        }
+        // An operator may have settled a step, which must not be sent again.
+        if !(pointers.is_empty()
+            || self.remote_calls.is_empty()
+            || saga.is_current(&**journal).await?)
+        {
+            return Err(changed_meanwhile());
         }
         let cancel_key = &*self.cancel_key.get_or_insert_with(|| saga.id.cancel_key());
         if let Some(request) = journal.record(cancel_key).await? {

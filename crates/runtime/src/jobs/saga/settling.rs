@@ -6,6 +6,7 @@ use catga_core::{Fault, FaultCode};
 use super::SagaHandle;
 use super::event::SagaChange;
 use super::remote_step::Settlement;
+use super::run_history::RecordedStep;
 use super::upcast::stored_result;
 use crate::command::catalog::Handler;
 use crate::jobs::agenda::time::Now;
@@ -23,7 +24,7 @@ impl SagaHandle<'_> {
         let (agenda, mut saga) = (self.agenda, self.load().await?);
         let (now, history) = (Now::of(&agenda.commands), &saga.history);
         let recorded = history.steps.get(step).filter(|_| !saga.has_ended());
-        let is_waiting = |it: &&super::run_history::RecordedStep| {
+        let is_waiting = |it: &&RecordedStep| {
             it.remote.as_ref().is_some_and(|remote| {
                 remote.is_unsettled || (remote.undo.is_some() && it.compensation.is_none())
             })
@@ -63,6 +64,8 @@ impl SagaHandle<'_> {
             .chain(result)
             .for_each(|change| saga.push(now.wall, step as u32, change));
         saga.unblock(now);
+        // A worker may be calling.
+        saga.id.wake(&agenda.commands, &mut saga.pending);
         agenda.commands.request_writes(saga.take_writes()).await?;
         tracing::info!(saga = %self.id, step, has_run = reply.is_some(), "an operator has settled a step");
         Ok(())

@@ -61,7 +61,7 @@ pub(crate) async fn run(
         if !machine.saga.has_ended() && agenda.holds(machine.saga.record.incarnation).await? {
             // Check again after taking the pointers, so that a concurrent resume is not lost.
             let pointers = mailbox.take();
-            if matches!(agenda.is_resumed().await, Ok(false)) {
+            if matches!(agenda.holds(machine.saga.record.incarnation).await, Ok(true)) {
                 return Ok(());
             }
             mailbox.put(pointers);

@@ -9,17 +9,19 @@ use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::{JobAnswer, JobCall, RemoteJob};
 
-/// The job that `send` must record before its first attempt; none if it has one, or runs in this application.
-pub(super) fn unrecorded_job(agenda: &Agenda, send: &SendRecord) -> Option<RemoteJob> {
-    let entry = agenda.catalog.get(&send.command.name).ok().filter(|_| send.job.is_none())?;
-    let Handler::Imported(imported) = &entry.handler else { return None };
+/// Binds `send` to the application that has its command, or frees it from one that never got it. Returns true if that
+/// has changed it, which must be recorded before an attempt.
+pub(super) async fn rebind(agenda: &Agenda, send: &mut SendRecord) -> Result<bool, Fault> {
+    if let Some(job) = &send.job {
+        let is_void = Box::pin(job.is_void(agenda)).await?;
+        return Ok(send.job.take_if(|_| is_void).is_some());
+    }
+    let handler = agenda.catalog.get(&send.command.name).map(|it| &it.handler);
+    let Ok(Handler::Imported(imported)) = handler else { return Ok(false) };
     let (application, command) = (imported.application.clone(), send.command.name.clone());
-    Some(RemoteJob {
-        application,
-        command,
-        since_ms: agenda.commands.node.host.wall_ms(),
-        ..RemoteJob::default()
-    })
+    let since_ms = agenda.commands.node.host.wall_ms();
+    send.job = Some(Box::new(RemoteJob { application, command, since_ms, ..RemoteJob::default() }));
+    Ok(true)
 }
 
 /// Makes one attempt. As within one application, a send is done once its saga has begun.

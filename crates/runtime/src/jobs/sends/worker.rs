@@ -106,9 +106,9 @@ struct Handled {
 impl DueSend<'_> {
     /// Makes one attempt, and records its success or its failure.
     async fn run(mut self) -> Result<(), Fault> {
-        if let Some(job) = remote::unrecorded_job(self.agenda, &self.send.record) {
+        let may_be_remote = self.send.record.job.is_some() || !self.agenda.links.0.is_empty();
+        if may_be_remote && remote::rebind(self.agenda, &mut self.send.record).await? {
             let commands = &self.agenda.commands;
-            self.send.record.job = Some(Box::new(job));
             let writes = self.send.rewrite(commands, Some(Now::of(commands).ready()));
             return commands.committer.commit_writes(writes, &self.context).await.map(drop);
         }

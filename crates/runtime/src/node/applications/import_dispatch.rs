@@ -16,7 +16,7 @@ use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 
 use crate::base::metrics::HandlerMetrics;
-use crate::command::admission::key_retention_ms;
+use crate::command::admission::{PayloadHashes, key_retention_ms};
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::payload;
 use crate::jobs::agenda::Agenda;
@@ -103,7 +103,7 @@ impl<M: Request> Call for ImportedCall<'_, M> {
     async fn proceed(self) -> Self::Outcome {
         let Self { callee, message, context, level, report } = self;
         check(&message)?;
-        let (body, _) = payload(&mut Some(message), true)?;
+        let body = payload(&mut Some(message), true)?;
         let report = is_command::<M>().then_some(report);
         let result = callee.call((M::NAME, M::VERSION), body, (context, level), report).await;
         let has_run = is_command::<M>() && matches!(result, StepResult::Reply(_));
@@ -122,7 +122,7 @@ impl Callee {
     fn call<'a>(
         &'a self,
         message: (&'static str, u32),
-        body: Bytes,
+        (body, hashes): (Bytes, PayloadHashes),
         (context, level): (&'a Context, ReadLevel),
         report: Option<&'a mut Option<Report>>,
     ) -> BoxFuture<'a, StepResult> {
@@ -140,6 +140,13 @@ impl Callee {
                     let report = report.insert(Report::new(id));
                     (report.position, report.visible) =
                         (Some(node.position(node.journal.applied().get())), true);
+                    let recorded =
+                        agenda.commands.admission.answer_before_move(message, hashes, context);
+                    if let Some(result) =
+                        recorded.await.unwrap_or_else(|fault| Some(StepResult::Fault(fault)))
+                    {
+                        return result;
+                    }
                     let of_id = || {
                         request::key_of(
                             &[format!("{}/{id}", node.journal.incarnation()).as_bytes()],

@@ -6,11 +6,14 @@ use serde::Serialize;
 
 use super::CheckedImport;
 use crate::base::late::Late;
+use crate::command::commit::Writes;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::{ImportRecord, Repeat, decryption, request};
 use crate::jobs::saga::{LostStep, lost_steps};
 use crate::node::NodeInner;
 use crate::upkeep::copies::resumption::Resumption;
+use crate::upkeep::hand_over::hand_over;
+use crate::{BackupError, Backups, HandedOver};
 
 /// One import of a node, from [`Node::import`](crate::Node::import) or [`Wiring::import`](crate::Wiring::import). Its
 /// methods fail with `not-found` if the node has no such import.
@@ -75,6 +78,28 @@ impl ImportHandle {
         Ok(lost)
     }
 
+    /// Moves the module that this import has replaced into an application of its own, which must not run yet. It makes a
+    /// backup for that application, and ends the sagas and sends here that go on there.
+    ///
+    /// Those are the jobs that this program can neither run nor call, and the sends whose names begin with one of
+    /// `send_prefixes`. After a failure, call it again.
+    ///
+    /// # Errors
+    /// As for [`Node::backup`](crate::Node::backup). The fault `wrong-state` if a member may still have the module, a saga
+    /// and its child would be parted, or the application has already answered.
+    pub async fn hand_over(
+        &self,
+        into: impl Into<Backups>,
+        send_prefixes: &[&str],
+    ) -> Result<HandedOver, BackupError> {
+        let ((import, agenda), node) = (self.find()?, self.node.get()?);
+        if node.data_dir.get().is_none() {
+            return Err(BackupError::NoDisk);
+        }
+        Box::pin(hand_over((&agenda, &import.link), (&node.backups, into.into()), send_prefixes))
+            .await
+    }
+
     fn find(&self) -> Result<(Arc<CheckedImport>, Arc<Agenda>), Fault> {
         let node = self.node.get()?;
         let imports = &node.applications.imports;
@@ -93,7 +118,7 @@ impl ImportHandle {
 /// What an import has lost, and the writes that let it go on.
 struct Comparison {
     lost: Lost,
-    writes: crate::command::commit::Writes,
+    writes: Writes,
 }
 
 impl Comparison {
@@ -110,8 +135,13 @@ impl Comparison {
         record.missed_upto = description.forgotten_upto;
         let mut writes = record.writes(link, Some(offset));
         if let Some(copy) = &import.copy {
-            let resumption =
-                Resumption::find(copy, agenda, incarnation, common.unwrap_or(u64::MAX)).await?;
+            let resumption = Resumption::find(
+                copy,
+                agenda,
+                incarnation,
+                (common.unwrap_or(u64::MAX), record.begins_after),
+            )
+            .await?;
             lost.copied_effects = resumption.lost;
             writes.events.extend(resumption.event);
         }

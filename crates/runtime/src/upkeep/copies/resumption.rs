@@ -25,7 +25,7 @@ impl Resumption {
         copy: &Copy,
         agenda: &Agenda,
         incarnation: u64,
-        common: u64,
+        (common, begins_after): (u64, u64),
     ) -> Result<Self, Fault> {
         let journal = &*agenda.commands.node.journal;
         let (mut before, mut lost, mut has_moved) = (Offset(u64::MAX), 0, false);
@@ -47,7 +47,11 @@ impl Resumption {
             before = page.upto;
         }
         // A copy that has begun after that offset must not get the earlier events.
-        let start = if copy.begins_now { common.min(below.saturating_sub(1)) } else { 0 };
+        let start = if copy.begins_now {
+            common.min(below.saturating_sub(1))
+        } else {
+            begins_after.min(common)
+        };
         Ok(Self { lost, event: has_moved.then(|| to(Place::new(start, MessageId::default()))) })
     }
 }
