@@ -35,6 +35,7 @@ pages! {
     PersonalData: "docs/guide/personal-data.md",
     Configuration: "docs/reference/configuration.md",
     Modules: "docs/guide/modules.md",
+    Microservices: "docs/guide/microservices.md",
     Telemetry: "docs/operate/telemetry.md",
     Testing: "docs/guide/testing.md",
     Callers: "docs/guide/callers.md",
