@@ -1,15 +1,16 @@
-//! Resumes imports, and lists and forgets the applications that copy events.
+//! Resumes imports, hands a module over to one, and lists and forgets the applications that copy events.
 
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use hyper::StatusCode;
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::client::Call;
 use crate::node::{expect, rejection};
 use crate::operator::{Target, encoded};
-use crate::output::table_of;
-use crate::{Done, OutputFormat};
+use crate::output::{printable, quoted, table_of};
+use crate::{Done, OutputFormat, Program, backups};
 
 /// The commands for imports.
 #[derive(Debug, Subcommand)]
@@ -27,6 +28,18 @@ pub enum ImportsCommand {
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         application: String,
     },
+    /// Move the module that an import has replaced into an application of its own, which must not run yet.
+    ///
+    /// It makes a backup for that application in the BACKUP_DIR of the node. The sagas and sends that this program can
+    /// neither run nor call end here, and go on there. After a failure, run it again.
+    HandOver {
+        /// The name of the import.
+        #[arg(value_parser = NonEmptyStringValueParser::new())]
+        application: String,
+        /// Also move the sends whose names begin with this. It may be repeated.
+        #[arg(long, value_name = "PREFIX", value_parser = NonEmptyStringValueParser::new())]
+        with_sends: Vec<String>,
+    },
 }
 
 /// The commands for exports.
@@ -43,7 +56,18 @@ pub enum ExportsCommand {
     },
 }
 
-pub(crate) async fn imports(command: ImportsCommand, target: &Target) -> Done {
+/// The response of a node that has handed a module over.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct HandedOver {
+    backup: Value,
+    backup_dir: String,
+    sagas: u64,
+    sends: u64,
+    named_sends_left: Vec<String>,
+}
+
+pub(crate) async fn imports(program: &Program, command: ImportsCommand, target: &Target) -> Done {
     let path = |name: &str, end: &str| format!("/cluster/imports/{}/{end}", encoded(name));
     match command {
         ImportsCommand::Lost { application } => {
@@ -59,6 +83,17 @@ pub(crate) async fn imports(command: ImportsCommand, target: &Target) -> Done {
             let lost = answer.json().ok_or_else(|| rejection(&answer))?;
             target.output.write(&lost, || format!("the import of {application} is resumed"))
         }
+        ImportsCommand::HandOver { application, with_sends } => {
+            let query: Vec<_> =
+                with_sends.iter().map(|it| format!("withSends={}", encoded(it))).collect();
+            let call =
+                Call::post(format!("{}?{}", path(&application, "hand-over"), query.join("&")), &());
+            let mut operator = target.connect_with(backups::TIMEOUT).await?;
+            let answer = expect(operator.send(call).await?, StatusCode::CREATED)?;
+            let (json, moved) =
+                answer.json().zip(answer.json()).ok_or_else(|| rejection(&answer))?;
+            target.output.write(&json, || next_steps(program, &application, &moved))
+        }
     }
 }
 
@@ -72,6 +107,25 @@ pub(crate) async fn exports(command: ExportsCommand, target: &Target) -> Done {
             target.change(call, &format!("importer {name} is forgotten")).await
         }
     }
+}
+
+fn next_steps(program: &Program, application: &str, moved: &HandedOver) -> String {
+    let HandedOver { backup, backup_dir, sagas, sends, named_sends_left } = moved;
+    let (number, name, dir) = (&backup["number"], &program.name, quoted(backup_dir));
+    let left: Vec<_> = named_sends_left.iter().map(|it| format!("  {}\n", printable(it))).collect();
+    let left = match left.concat() {
+        names if names.is_empty() => names,
+        names => format!(
+            "named sends that stay here, and that {application} cannot replace or remove (up to 100):\n{names}"
+        ),
+    };
+    format!(
+        "{application} is handed over in backup {number}\nmoved sagas: {sagas}\nmoved sends: {sends}\n{left}\n\
+         Restore this backup, and no other, into the data directory of {application}:\n\n  \
+         {name} restore {dir} --which {number} --name node1 --into NEW_DATA_DIR\n\n\
+         Start {application} with that directory and a BACKUP_DIR of its own. Then let it run its jobs and serve its exports:\n\n  \
+         DATA_DIR=NEW_DATA_DIR {name} resume --at NEW_ADDRESS"
+    )
 }
 
 fn losses(application: &str, lost: &Value) -> String {

@@ -16,7 +16,7 @@ use crate::output::{quoted, table};
 use crate::{Done, Output, Program};
 
 /// How long a backup may take. The first one copies everything.
-const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 /// The response of a node that has made a backup.
 #[derive(Deserialize)]

@@ -99,7 +99,7 @@ pub enum Command {
         #[command(subcommand)]
         command: SchedulesCommand,
     },
-    /// Show what an imported application has lost, or resume its import.
+    /// Show what an imported application has lost, resume its import, or hand a module over to it.
     Imports {
         /// The node to ask.
         #[command(flatten)]
@@ -339,7 +339,9 @@ impl Command {
             Self::Sagas { target, command } => sagas::run(program, command, &target).await,
             Self::Sends { target, command } => sends::run(command, &target).await,
             Self::Schedules { target, command } => schedules::run(command, &target).await,
-            Self::Imports { target, command } => applications::imports(command, &target).await,
+            Self::Imports { target, command } => {
+                applications::imports(program, command, &target).await
+            }
             Self::Exports { target, command } => applications::exports(command, &target).await,
             Self::Call(command) => call::run(*command).await,
             Self::Contract { output, command } => call::contract(command, output).await,

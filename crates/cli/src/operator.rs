@@ -64,7 +64,12 @@ impl Paging {
 
 impl Target {
     pub(crate) async fn connect(&self) -> Result<Operator, Box<dyn Error>> {
-        let api = NodeApi::new(&self.at, TIMEOUT).await?;
+        self.connect_with(TIMEOUT).await
+    }
+
+    /// As [`connect`](Self::connect), with another request timeout.
+    pub(crate) async fn connect_with(&self, timeout: Duration) -> Result<Operator, Box<dyn Error>> {
+        let api = NodeApi::new(&self.at, timeout).await?;
         Ok(Operator { api, data_dirs: data_dirs()? })
     }
 

@@ -1,6 +1,7 @@
 //! The binary `catga` against a node that serves HTTP, and against its data directory.
 
 mod applications;
+mod hand_over;
 mod json_errors;
 mod person_ids;
 mod visits;

@@ -1,20 +1,24 @@
-//! Resumes imports, and lists and removes the applications that copy events.
+//! Resumes imports, hands a module over to one, and lists and removes the applications that copy events.
 
-use axum::extract::Path;
+use axum::extract::{Path, State};
 use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post};
+use catga_runtime::Backups;
 use serde_json::json;
+use utoipa::openapi::schema::Type;
 
 use super::AdminState;
+use super::backup::{BackupMade, in_directory};
 use super::request::{AdminRequest, object};
-use crate::openapi::document::BuiltIn;
+use crate::openapi::document::{BuiltIn, QueryParam};
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 4] {
+pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 5] {
     [
         (LOST, get(lost)),
         (RESUME, post(resume)),
+        (HAND_OVER, post(hand_over)),
         (IMPORTERS, get(importers)),
         (FORGET, delete(forget)),
     ]
@@ -39,6 +43,23 @@ const RESUME: BuiltIn = BuiltIn {
     path: "/cluster/imports/{application}/resume",
     name: "ResumeImport",
     summary: "Lets sends, steps and the copy go on with the journal that the application has now",
+    ..LOST
+};
+
+const WITH_SENDS: QueryParam = QueryParam {
+    name: "withSends",
+    kind: Type::String,
+    description: "The sends whose names begin with this move too. It may be repeated",
+};
+
+const HAND_OVER: BuiltIn = BuiltIn {
+    method: Method::POST,
+    path: "/cluster/imports/{application}/hand-over",
+    name: "HandOverModule",
+    summary: "Makes the backup from which a former module starts as the imported application, and moves its jobs there",
+    query: &[WITH_SENDS],
+    status: "201",
+    answer: "The `backup` and its `backupDir`, the numbers of moved `sagas` and `sends`, and the `namedSendsLeft`",
     ..LOST
 };
 
@@ -69,6 +90,32 @@ async fn lost(Path(application): Path<String>, request: AdminRequest) -> Respons
 
 async fn resume(Path(application): Path<String>, request: AdminRequest) -> Response {
     request.found(request.node.import(application.trim()).resume()).await
+}
+
+async fn hand_over(
+    Path(application): Path<String>,
+    State(state): State<AdminState>,
+    mut request: AdminRequest,
+) -> Response {
+    let prefixes = request.query.texts(WITH_SENDS.name);
+    if let Err(invalid) = request.query.clone().finish() {
+        return request.reject(invalid);
+    }
+    let import = request.node.import(application.trim());
+    let make = |backups: Backups| async move {
+        // The restore may run in another working directory.
+        let dir = std::path::absolute(backups.dir()).unwrap_or_else(|_| backups.dir().into());
+        let prefixes: Vec<_> = prefixes.iter().map(String::as_str).collect();
+        let moved = import.hand_over(backups, &prefixes).await?;
+        Ok(json!({
+            "backup": BackupMade::from(moved.backup),
+            "backupDir": dir.to_string_lossy(),
+            "sagas": moved.sagas,
+            "sends": moved.sends,
+            "namedSendsLeft": moved.named_sends_left,
+        }))
+    };
+    in_directory(&state, request.trace, make).await
 }
 
 async fn importers(request: AdminRequest) -> Response {

@@ -34,7 +34,7 @@ pub(super) const OPERATION: BuiltIn = BuiltIn {
 /// A complete backup.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct BackupMade {
+pub(super) struct BackupMade {
     /// Its number in the backup directory.
     number: u64,
     /// The last journal position that it includes.
@@ -104,7 +104,17 @@ impl BackupDirectory {
 }
 
 pub(super) async fn back_up(State(state): State<AdminState>, headers: HeaderMap) -> Response {
-    let trace = state.trace(&headers);
+    let node = &state.node;
+    let make = |backups| async move { node.backup(backups).await.map(BackupMade::from) };
+    in_directory(&state, state.trace(&headers), make).await
+}
+
+/// Responds with the result of `make`, which makes a backup in the directory of the node.
+pub(super) async fn in_directory<T: Serialize, F: Future<Output = Result<T, BackupError>>>(
+    state: &AdminState,
+    trace: u128,
+    make: impl FnOnce(Backups) -> F,
+) -> Response {
     let Some(directory) = &state.backups else {
         let detail = "this node has no backup directory: set BACKUP_DIR, or call `Server::backups`";
         let code = FaultCode::InvalidMessage.as_str();
@@ -116,11 +126,11 @@ pub(super) async fn back_up(State(state): State<AdminState>, headers: HeaderMap)
         let fault = Fault::new(FaultCode::BackupFailed, why);
         return Problem::fault(&fault, true, trace).into_response();
     }
-    match state.node.backup(directory.backups.clone()).await {
-        Ok(backup) => {
+    match make(directory.backups.clone()).await {
+        Ok(made) => {
             directory.had_backups.store(true, Ordering::Relaxed);
             *directory.unusable.lock() = None;
-            (StatusCode::CREATED, Json(BackupMade::from(backup))).into_response()
+            (StatusCode::CREATED, Json(made)).into_response()
         }
         Err(error) => problem(error, directory.backups.dir(), trace).into_response(),
     }

@@ -220,6 +220,8 @@ async fn routes_for_operators_require_the_token_and_valid_parameters() {
         ("POST /cluster/sagas/c/k/settle?step=-1&notRun", "400"),
         ("GET /cluster/imports/a/lost", "404"),
         ("POST /cluster/imports/a/resume", "404"),
+        ("POST /cluster/imports/a/hand-over?withSends=a&withSends=b", "404"),
+        ("POST /cluster/imports/a/hand-over?into=elsewhere", "400"),
         ("GET /cluster/importers", "200"),
         ("DELETE /cluster/importers/a", "404"),
         ("GET /cluster/sends?deadLetters", "200"),

@@ -43,7 +43,7 @@ impl Parameters {
     }
 
     /// All values of a parameter.
-    pub(super) fn texts(&mut self, name: &'static str) -> Vec<String> {
+    pub(in crate::admin) fn texts(&mut self, name: &'static str) -> Vec<String> {
         self.known.push(name);
         if self.not_utf8.iter().any(|given| given == name) {
             self.invalid.push(Invalid::not_utf8(name));
