@@ -3,6 +3,7 @@
 
 mod audit;
 mod customer;
+pub(crate) mod moving;
 mod trace;
 mod upgrade;
 
@@ -33,28 +34,25 @@ const STOCK: u32 = 1_000_000_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Runs the demo on free ports, in a temporary directory that is kept if it fails.
-pub(crate) async fn run(kills: u16, clients: u16) -> Result<()> {
+/// Runs `demo` on free ports, in a temporary directory that is kept if it fails.
+pub(crate) async fn run(demo: impl AsyncFnOnce(Nats, &Path) -> Result<()>) -> Result<()> {
     let nats = start_nats()?;
     let mut signals = StopSignals::listen()?;
     let dir = tempfile::Builder::new().prefix("microservices-").tempdir()?;
     let result = tokio::select! {
-        result = Box::pin(run_in(nats, dir.path(), kills, clients)) => result,
+        result = Box::pin(demo(nats, dir.path())) => result,
         () = signals.next() => bail!("the demo was interrupted"),
     };
     result
         .with_context(|| format!("the demo failed; data and logs are in {}", dir.keep().display()))
 }
 
-async fn run_in(nats: Nats, dir: &Path, kills: u16, clients: u16) -> Result<()> {
+/// Kills and upgrades the four applications while `clients` place orders.
+pub(crate) async fn kills(nats: Nats, dir: &Path, kills: u16, clients: u16) -> Result<()> {
     let collector = Collector::start().await?;
     let port = free_port(Role::APPLICATIONS.len());
     let mut processes = Processes::start(nats, dir, port, &collector.variables()).await?;
-    let restock =
-        Call::post(format!("/stock/{SKU}"), &Restock { sku: SKU.into(), quantity: STOCK });
-    let mut inventory = Client::new(vec![processes.of(Role::Inventory).address()]);
-    let restocked = send(&mut inventory, &restock.keyed("first")).await?;
-    ensure!(restocked.status.is_success(), "the inventory has answered {restocked:?}");
+    restock(processes.of(Role::Inventory)).await?;
 
     let (ledger, orders) = (RefCell::default(), processes.of(Role::Orders).address());
     collector.follow_an_order(Customer::new(orders, &ledger)).await?;
@@ -65,7 +63,17 @@ async fn run_in(nats: Nats, dir: &Path, kills: u16, clients: u16) -> Result<()> 
     // A process that has exited is the cause of any other error.
     processes.applications.all_mut().iter_mut().try_for_each(Server::check_running)?;
     ordered?;
-    audit::run(&mut processes, &ledger.take()).await
+    let applications = processes.applications.all();
+    audit::run(std::array::from_fn(|index| &applications[index]), &ledger.take()).await
+}
+
+async fn restock(inventory: &Server) -> Result<()> {
+    let restock =
+        Call::post(format!("/stock/{SKU}"), &Restock { sku: SKU.into(), quantity: STOCK });
+    let mut inventory = Client::new(vec![inventory.address()]);
+    let restocked = send(&mut inventory, &restock.keyed("first")).await?;
+    ensure!(restocked.status.is_success(), "the inventory has answered {restocked:?}");
+    Ok(())
 }
 
 /// Kills each process `kills` times, and upgrades payments after the first round.

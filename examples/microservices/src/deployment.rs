@@ -22,6 +22,17 @@ pub fn monolith() -> (Builder, Routes) {
     (builder, all.into_iter().fold(Routes::new("Shop"), |routes, add| add(routes)))
 }
 
+/// The next release of the monolith, which is the application `shop`. An import takes the place of payments.
+pub fn shop_without_payments(calls: impl CallTransport) -> (Builder, Routes) {
+    let builder = Catga::builder()
+        .module("orders", orders::module)
+        .import(Import::new("payments", calls).contract::<PaymentsApi>().events::<PaymentEvents>())
+        .module("inventory", inventory::module)
+        .module("notifications", notifications::module);
+    let all = [orders::routes, inventory::routes, notifications::routes];
+    (builder, all.into_iter().fold(Routes::new("Shop"), |routes, add| add(routes)))
+}
+
 /// The application `orders`. Imports take the place of the two modules that its saga uses.
 pub fn orders(calls: impl CallTransport + Clone) -> (Builder, Routes) {
     let builder = Catga::builder()
@@ -35,23 +46,24 @@ pub fn orders(calls: impl CallTransport + Clone) -> (Builder, Routes) {
 /// The application `payments`.
 pub fn payments(calls: impl CallTransport + Clone) -> (Builder, Routes) {
     let builder = Catga::builder().module("payments", payments::module);
-    export_payments(builder, Export::new().contract::<PaymentsApi>(), calls)
+    export_payments(builder, || Export::new().contract::<PaymentsApi>(), calls)
 }
 
 /// The next release of the application `payments`. The other three need no change.
 pub fn upgraded_payments(calls: impl CallTransport + Clone) -> (Builder, Routes) {
     let builder = Catga::builder().module("payments", next_release::module);
-    export_payments(builder, Export::new().contract::<next_release::PaymentsApi>(), calls)
+    export_payments(builder, || Export::new().contract::<next_release::PaymentsApi>(), calls)
 }
 
 /// Each audience has an export of its own, so `notifications` cannot charge.
 fn export_payments(
     builder: Builder,
-    commands: Export,
+    commands: fn() -> Export,
     calls: impl CallTransport + Clone,
 ) -> (Builder, Routes) {
     let builder = builder
-        .export(commands.trusted_caller("orders").caller("backoffice").over(calls.clone()))
+        .export(commands().trusted_caller("orders").caller("backoffice").over(calls.clone()))
+        .export(commands().events::<PaymentEvents>().trusted_caller("shop").over(calls.clone()))
         .export(Export::new().events::<PaymentEvents>().caller("notifications").over(calls));
     (builder, payments::routes(Routes::new("Payments")))
 }

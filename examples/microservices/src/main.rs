@@ -37,6 +37,9 @@ struct Options {
     #[arg(long, value_name = "N", requires = "demo", conflicts_with_all = ["split", "role"])]
     #[arg(value_parser = value_parser!(u16).range(1..=256))]
     clients: Option<u16>,
+    /// Move payments out of the single program under load, then count money and stock
+    #[arg(long, group = "mode", conflicts_with_all = ["port", "dir", "kills", "clients"])]
+    demo_move: bool,
     /// Run only this application. It reads PORT, DATA_DIR and Nats__Url
     #[arg(long, ignore_case = true, group = "mode")]
     role: Option<Role>,
@@ -53,7 +56,10 @@ async fn main() -> Result<()> {
         catga_fleet::end_with_parent()?;
     }
     if options.demo {
-        demo::run(options.kills.unwrap_or(2), options.clients.unwrap_or(32)).await
+        let (kills, clients) = (options.kills.unwrap_or(2), options.clients.unwrap_or(32));
+        demo::run(async |nats, dir| demo::kills(nats, dir, kills, clients).await).await
+    } else if options.demo_move {
+        demo::run(demo::moving::run).await
     } else if options.split {
         let dir = options.dir.unwrap_or_else(|| role::DATA.into());
         processes::run(&dir, options.port.unwrap_or(5001)).await

@@ -18,6 +18,8 @@ pub(crate) enum Role {
     Notifications,
     /// The next release of payments
     UpgradedPayments,
+    /// The single program, with an import in place of payments
+    ShopWithoutPayments,
 }
 
 impl Role {
@@ -31,12 +33,17 @@ impl Role {
             Self::Payments | Self::UpgradedPayments => "payments",
             Self::Inventory => "inventory",
             Self::Notifications => "notifications",
+            Self::ShopWithoutPayments => "shop",
         }
     }
 
     /// The value of `--role`.
     pub(crate) fn argument(self) -> &'static str {
-        if self == Self::UpgradedPayments { "upgraded-payments" } else { self.application() }
+        match self {
+            Self::UpgradedPayments => "upgraded-payments",
+            Self::ShopWithoutPayments => "shop-without-payments",
+            _ => self.application(),
+        }
     }
 }
 
@@ -52,6 +59,7 @@ pub(crate) async fn serve(role: Option<Role>) -> catga::Result<()> {
         Some(Role::Inventory) => deployment::inventory(calls()?),
         Some(Role::Notifications) => deployment::notifications(calls()?),
         Some(Role::UpgradedPayments) => deployment::upgraded_payments(calls()?),
+        Some(Role::ShopWithoutPayments) => deployment::shop_without_payments(calls()?),
     };
     let dir = Environment::of_process().path("DATA_DIR")?;
     let dir = dir.unwrap_or_else(|| Path::new(DATA).join(name));

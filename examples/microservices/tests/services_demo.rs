@@ -29,6 +29,18 @@ fn money_and_stock_add_up_after_kills_and_an_upgrade() {
     }
 }
 
+#[test]
+fn money_and_stock_add_up_after_payments_has_moved_out_under_load() {
+    let output = Command::new(PROGRAM).arg("--demo-move").output().expect("it starts");
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
+    for (text, count) in
+        [("subscribers remove notifications.", 2), ("is healthy", 2), ("Passed", 1)]
+    {
+        assert_eq!(report.matches(text).count(), count, "{text}:\n{report}");
+    }
+}
+
 #[tokio::test]
 async fn without_a_flag_one_process_serves_the_whole_shop() {
     let dir = tempfile::tempdir().expect("a directory");

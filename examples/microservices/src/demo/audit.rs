@@ -1,4 +1,4 @@
-//! Compares the four applications with the answers that the clients got.
+//! Compares the four services with the answers that the clients got.
 
 use std::fs;
 use std::io::{Write, stdout};
@@ -16,8 +16,9 @@ use tokio::time::sleep;
 
 use super::customer::{Case, Ledger};
 use super::{POLL_INTERVAL, SKU, STOCK, TIMEOUT, send};
-use crate::processes::Processes;
-use crate::role::Role;
+
+/// The processes that run orders, payments, inventory and notifications.
+type Services<'a> = [&'a Server; 4];
 
 #[derive(Deserialize)]
 struct OpenSagas {
@@ -41,13 +42,13 @@ impl Count {
 }
 
 /// Prints the counts, and fails if one is wrong.
-pub(super) async fn run(processes: &mut Processes, ledger: &Ledger) -> Result<()> {
+pub(super) async fn run(services: Services<'_>, ledger: &Ledger) -> Result<()> {
     // A saga answers before its compensations have run, and a copy follows its source.
     let since = Instant::now();
-    let mut counts = count(processes, ledger).await?;
+    let mut counts = count(services, ledger).await?;
     while !counts.iter().all(Count::is_right) && since.elapsed() < TIMEOUT {
         sleep(5 * POLL_INTERVAL).await;
-        counts = count(processes, ledger).await?;
+        counts = count(services, ledger).await?;
     }
     let mut out = stdout().lock();
     writeln!(out, "\n{:>52}", "orders")?;
@@ -66,18 +67,21 @@ pub(super) async fn run(processes: &mut Processes, ledger: &Ledger) -> Result<()
     Ok(writeln!(out, "\nPassed: money, stock and orders add up.")?)
 }
 
-async fn count(processes: &mut Processes, ledger: &Ledger) -> Result<[Count; 7]> {
+async fn count(services: Services<'_>, ledger: &Ledger) -> Result<[Count; 8]> {
+    let [orders, payments, inventory, notifications] = services;
     // Read the open sagas first: once there are none, the money and the stock are final.
-    let open: OpenSagas = read(processes.of(Role::Orders), "/cluster/sagas").await?;
-    let orders: u64 = read(processes.of(Role::Orders), "/orders/count").await?;
-    let revenue: Revenue = read(processes.of(Role::Payments), "/revenue").await?;
-    let stock: u64 = read(processes.of(Role::Inventory), &format!("/stock/{SKU}")).await?;
-    let digest: Digest = read(processes.of(Role::Notifications), "/digest").await?;
+    let open: OpenSagas = read(orders, "/cluster/sagas").await?;
+    let open_in_payments: OpenSagas = read(payments, "/cluster/sagas").await?;
+    let orders: u64 = read(orders, "/orders/count").await?;
+    let revenue: Revenue = read(payments, "/revenue").await?;
+    let stock: u64 = read(inventory, &format!("/stock/{SKU}")).await?;
+    let digest: Digest = read(notifications, "/digest").await?;
     let placed = ledger.sum_of(Case::Placed);
     let kept = i128::from(revenue.charged) - i128::from(revenue.refunded);
     Ok([
         Count::new("orders: open sagas", 0, open.items.len() as u64),
         Count::new("orders: placed", placed.orders, orders),
+        Count::new("payments: open sagas", 0, open_in_payments.items.len() as u64),
         Count::new("payments: cents less refunds", placed.cents + ledger.invoiced_cents, kept),
         Count::new("inventory: pieces", u64::from(STOCK) - placed.pieces, stock),
         Count::new("notifications: orders", placed.orders, digest.orders),
