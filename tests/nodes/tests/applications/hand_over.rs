@@ -116,7 +116,8 @@ fn each_job_runs_on_one_side_and_no_event_or_key_is_repeated() {
             orders.send(Flow).key("k").deadline(2 * MINUTE).await,
             Err(Declined::Closed.into())
         );
-        host.advance(MINUTE / 2).await;
+        // The findings about the jobs that have waited last that long.
+        host.advance(16 * MINUTE).await;
         for node in [&orders, &payments] {
             let mut charges = charges(node).await;
             charges.retain(|cents| *cents != 0);
