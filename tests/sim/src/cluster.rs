@@ -60,7 +60,7 @@ pub(crate) fn run(plan: Plan) -> Run {
                 let logs = if log.is_some() { log.as_slice() } else { &Log::ALL };
                 simulation.run_workload(Scope { logs, features: None }, ticks).await
             }
-            Nodes::One | Nodes::Three => simulation.run_ticks(ticks).await,
+            _ => simulation.run_ticks(ticks).await,
         };
         if verdict.is_err() {
             host.trace().note(VIOLATION);

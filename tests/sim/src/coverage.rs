@@ -8,7 +8,7 @@ use crate::faulty_service::ObservedState;
 use crate::invariants::Evaluations;
 use crate::nemesis::ProcessEnd;
 use crate::workload::features::Feature;
-use crate::{Invariant, Log, WorkloadCoverage};
+use crate::{ApplicationsCoverage, Invariant, Log, WorkloadCoverage};
 
 /// Counts the faults and requests of a run, to find runs that tested nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,6 +84,9 @@ pub struct Coverage {
     /// Counts that apply only to the workload.
     #[serde(skip_serializing_if = "WorkloadCoverage::is_empty")]
     pub workload: WorkloadCoverage,
+    /// Counts that apply only to calls between applications.
+    #[serde(skip_serializing_if = "ApplicationsCoverage::is_empty")]
+    pub applications: ApplicationsCoverage,
 }
 
 /// Counts that apply only to a cluster.
@@ -185,6 +188,9 @@ impl Coverage {
             ("keys used again", self.keys_used_again),
             ("key table full", self.no_room),
         ];
+        if !self.applications.is_empty() {
+            return one.into_iter().take(2).chain(self.applications.rows()).collect();
+        }
         let cluster = self.cluster;
         let several = [
             ("forwarded", cluster.forwarded),
@@ -237,6 +243,10 @@ impl Coverage {
     pub fn invariants(&self) -> impl Iterator<Item = (Invariant, u64)> {
         use Invariant::*;
         self.evaluated.rows().filter(|(invariant, _)| match invariant {
+            _ if !self.applications.is_empty() => {
+                [Durability, ExactlyOnce, Replies, Sagas, Completion, Deliveries]
+                    .contains(invariant)
+            }
             TotalOrder | Members | Liveness | Resources => true,
             Sagas | Timers | Completion => !self.workload.is_empty(),
             Views | Deliveries | Retention => self.workload.wants(Feature::Accounts),
@@ -303,7 +313,7 @@ add_fields! {
     unanswered, refused, linearizable_reads, session_reads, power_cuts, kills, stops, elections,
     full_disks, failed_syncs, slow_disks, from_checkpoint, from_purged_log, torn_writes,
     lost_writes, lost_names, panics, endless, broken_folds, broken_deliveries, dead_letters,
-    keys_used_again, no_room, evaluated, cluster, workload
+    keys_used_again, no_room, evaluated, cluster, workload, applications
 }
 
 add_fields! {

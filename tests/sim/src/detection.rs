@@ -25,6 +25,11 @@ struct DetectedFailpoint {
     said: String,
 }
 
+/// The failpoints of all scenarios.
+pub(crate) fn all() -> impl Iterator<Item = Failpoint> {
+    Failpoint::ALL.into_iter().chain(Failpoint::OF_CALLS)
+}
+
 /// Returns the number of nodes and simulated milliseconds for `bug`. A single node exposes storage bugs sooner.
 fn setting(bug: Failpoint) -> (u8, u64) {
     match bug {
@@ -33,6 +38,7 @@ fn setting(bug: Failpoint) -> (u8, u64) {
         | Failpoint::CheckpointNotSynced
         | Failpoint::EntrySkippedAtStart => (1, 3_000),
         _ if of_sagas(bug).is_some() => (3, 3_000),
+        _ if of_calls(bug).is_some() => (3, 40_000),
         _ => (3, 6_000),
     }
 }
@@ -80,7 +86,7 @@ fn what(bug: Failpoint) -> &'static str {
             "an unrecorded answer does not wait for the effect from whose state it was made"
         }
         Failpoint::UncountedStateCached => "the state of an effect that did not count is cached",
-        _ => of_sagas(bug).or(of_workload(bug)).unwrap_or_default(),
+        _ => of_sagas(bug).or(of_workload(bug)).or(of_calls(bug)).unwrap_or_default(),
     }
 }
 
@@ -140,19 +146,40 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
     })
 }
 
+/// Describes a bug that only calls between applications expose.
+fn of_calls(bug: Failpoint) -> Option<&'static str> {
+    Some(match bug {
+        Failpoint::JobKeyOfAttempt => "the key of a job changes with each attempt",
+        Failpoint::CallKeyWithoutOwner => "the key of a direct call omits its owner",
+        Failpoint::CompensatedWithoutWithdrawal => "a step is compensated without a withdrawal",
+        Failpoint::ReplacedWithoutWithdrawal => "a compensation is replaced without a withdrawal",
+        Failpoint::WithdrawalUnrecorded => "a withdrawal looks its key up, and records nothing",
+        Failpoint::UnrecordedRejectionEndsJob => "an unrecorded rejection ends a job or a call",
+        Failpoint::JobTimeUnchecked => "a callee runs a job whose key it may have forgotten",
+        Failpoint::SagaWithoutJobKey => "a saga begins without the key of its job",
+        Failpoint::NotSentHidesDoubt => "a call is not executed if its last attempt was not sent",
+        Failpoint::RejectedCompensationKeepsKey => "a rejected compensation keeps its key",
+        Failpoint::CallNotUpcast => "a command of another application is not upcast",
+        Failpoint::CopyWithoutCondition => "the cursor of a copy moves without its condition",
+        Failpoint::CopySkipsName => "a copy skips the events that only another release imports",
+        Failpoint::ForgetsPastImporter => "events are forgotten before an importer has them",
+        Failpoint::IncarnationIgnored => "a job runs on a callee that was restored",
+        _ => return None,
+    })
+}
+
 /// Searches for the first seed that detects each failpoint and writes the results to `out`.
 ///
 /// # Errors
 /// If a failpoint is not detected, or its seed also fails without it.
 pub(crate) fn run(options: &Options, out: &Path) -> Result<()> {
-    let (mut all, mut undetected) = (Vec::new(), Vec::new());
+    let (mut detected, mut undetected) = (Vec::new(), Vec::new());
     // Raft never uses the log in a way that shows this bug; the log's own crash states detect it
     // (`crates/cluster/tests/cluster/log_crashes.rs`).
-    let bugs = Failpoint::ALL.into_iter().filter(|bug| *bug != Failpoint::VoteAroundAppends);
-    let scenario = (options.sagas, options.workload);
-    for bug in
-        bugs.filter(|bug| (of_sagas(*bug).is_some(), of_workload(*bug).is_some()) == scenario)
-    {
+    let bugs = all().filter(|bug| *bug != Failpoint::VoteAroundAppends);
+    let scenario = [options.sagas, options.workload, options.applications];
+    let scenario_of = |bug| [of_sagas(bug), of_workload(bug), of_calls(bug)].map(|it| it.is_some());
+    for bug in bugs.filter(|bug| scenario_of(*bug) == scenario) {
         let (nodes, ticks) = setting(bug);
         let runs = Options { nodes, ticks, bug: Some(bug), ..options.clone() };
         let found = first_seed(options, 1..=SEEDS_MAX, |seed| match run_seed(seed, &runs) {
@@ -167,9 +194,9 @@ pub(crate) fn run(options: &Options, out: &Path) -> Result<()> {
         check_passes_without(bug, seed, &runs)?;
         println!("{:>24} {seed:>4}  {said}", bug.name());
         let (bug, what) = (bug.name().to_owned(), what(bug).to_owned());
-        all.push(DetectedFailpoint { bug, what, nodes, ticks, seed, said });
+        detected.push(DetectedFailpoint { bug, what, nodes, ticks, seed, said });
     }
-    let text = serde_json::to_string_pretty(&all)? + "\n";
+    let text = serde_json::to_string_pretty(&detected)? + "\n";
     fs::write(out, text).with_context(|| format!("write {}", out.display()))?;
     ensure!(undetected.is_empty(), "none of {SEEDS_MAX} seeds detected {}", undetected.join(", "));
     Ok(())

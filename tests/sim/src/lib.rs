@@ -8,9 +8,11 @@
 //! module of `invariants` checks one guarantee.
 //!
 //! With `--workload` the nodes run a program that uses every durable feature instead, on any log.
+//! With `--applications` three applications call each other.
 //!
 //! `cargo xtask sim --seeds N --from S` runs many seeds; the tests run a fixed set.
 
+mod applications;
 mod background;
 mod busy_stream;
 mod client;
@@ -31,6 +33,7 @@ mod tuning;
 mod violation;
 mod workload;
 
+pub use applications::coverage::ApplicationsCoverage;
 pub use catga_journal::failpoints::Failpoint;
 pub use coverage::{ClusterCoverage, Coverage};
 pub use crash_states::{CrashRecording, record};

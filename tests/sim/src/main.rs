@@ -37,6 +37,9 @@ pub(crate) struct Options {
     /// Runs only the sagas, sends and schedule of the workload, on Raft
     #[arg(long, conflicts_with = "nodes")]
     sagas: bool,
+    /// Runs three applications that call each other, for at least 40 simulated seconds
+    #[arg(long, conflicts_with_all = ["nodes", "sagas", "workload"])]
+    applications: bool,
     /// The first seed
     #[arg(long, default_value_t = 1)]
     from: u64,
@@ -50,7 +53,7 @@ pub(crate) struct Options {
     #[arg(long, value_parser = bug)]
     bug: Option<Failpoint>,
     /// Activates each failpoint, searches for the first seed that detects it, and writes the results to this file;
-    /// --sagas and --workload select their own failpoints
+    /// --sagas, --workload and --applications select their own failpoints
     #[arg(long, alias = "planted", value_name = "FILE")]
     #[arg(conflicts_with_all = ["seed", "seeds", "from", "bug"])]
     failpoints: Option<std::path::PathBuf>,
@@ -75,6 +78,7 @@ impl Options {
         match self.log {
             Some(log) => format!("--workload --log {}", log.name()),
             None if self.workload => "--workload".to_owned(),
+            None if self.applications => "--applications".to_owned(),
             None if self.sagas => "--sagas".to_owned(),
             None => format!("--nodes {}", self.nodes),
         }
@@ -91,14 +95,21 @@ fn nodes(text: &str) -> Result<u8, String> {
 
 fn bug(name: &str) -> Result<Failpoint, String> {
     let known = |bug: &Failpoint| bug.name() == name;
-    Failpoint::ALL.into_iter().find(known).ok_or_else(|| {
-        let names: Vec<_> = Failpoint::ALL.map(Failpoint::name).to_vec();
+    detection::all().find(known).ok_or_else(|| {
+        let names: Vec<_> = detection::all().map(Failpoint::name).collect();
         format!("unknown failpoint; known are {}", names.join(", "))
     })
 }
 
 fn main() -> Result<()> {
     let options = Options::parse();
+    if let Some(bug) = options.bug
+        && Failpoint::OF_CALLS.contains(&bug) != options.applications
+    {
+        let word = if options.applications { "with" } else { "without" };
+        let why = format!("the failpoint {} is not detected {word} --applications", bug.name());
+        Options::command().error(ErrorKind::ArgumentConflict, why).exit();
+    }
     if let Some(bug) = options.bug.filter(|_| !options.workload) {
         let needs_sagas = detection::of_sagas(bug).is_some() && !options.sagas;
         if needs_sagas || detection::of_workload(bug).is_some() {
@@ -124,6 +135,7 @@ fn main() -> Result<()> {
     let nodes = match options.nodes {
         1 => Nodes::One,
         _ if options.workload => Nodes::Workload(options.log),
+        _ if options.applications => Nodes::Applications,
         _ if options.sagas => Nodes::ThreeWithSagas,
         _ => Nodes::Three,
     };

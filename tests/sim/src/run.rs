@@ -28,7 +28,7 @@ use crate::nemesis::{ProcessEnd, inject_faults};
 use crate::oracle::{Oracle, VIOLATION};
 use crate::single_node::{self, JournalHandle};
 use crate::tuning::Tuning;
-use crate::{Coverage, Invariant, Log, Violation, cluster};
+use crate::{Coverage, Invariant, Log, Violation, applications, cluster};
 
 /// Parameters of a run.
 #[derive(Clone, Copy, Debug)]
@@ -57,6 +57,8 @@ pub enum Nodes {
     ThreeWithSagas,
     /// The nodes of a log, which run the features of the workload that the seed draws. It also draws a missing log.
     Workload(Option<Log>),
+    /// Three applications that call each other. The seed draws which of them is a cluster.
+    Applications,
 }
 
 /// Result of a run.
@@ -114,6 +116,7 @@ pub fn run_once(plan: Plan) -> Run {
     failpoints::activate(plan.bug);
     let run = match plan.nodes {
         Nodes::One => run_one(plan),
+        Nodes::Applications => applications::run(plan),
         Nodes::Three | Nodes::ThreeWithSagas | Nodes::Workload(_) => cluster::run(plan),
     };
     observed::observe(None);

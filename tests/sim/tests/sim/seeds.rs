@@ -9,6 +9,7 @@ fn exercise(nodes: Nodes, seeds: impl IntoIterator<Item = u64>, ticks: u64) -> C
         Nodes::One => "--nodes 1".to_owned(),
         Nodes::Three => "--nodes 3".to_owned(),
         Nodes::ThreeWithSagas => "--sagas".to_owned(),
+        Nodes::Applications => "--applications".to_owned(),
         Nodes::Workload(None) => "--workload".to_owned(),
         Nodes::Workload(Some(log)) => format!("--workload --log {}", log.name()),
     };
@@ -102,4 +103,14 @@ fn seeds_that_once_failed_pass() {
         let plan = Plan { seed, nodes: Nodes::Three, ticks: 10_000, bug: None, lines: false };
         assert_eq!(run(plan).violation, None, "reproduce: cargo xtask sim --seed {seed} --lines");
     }
+}
+
+#[test]
+fn applications_agree_after_calls_that_were_lost_doubled_and_delayed() {
+    cover(Nodes::Applications, 1..=by_tier(3, 25), 3_000);
+}
+
+#[test]
+fn same_seed_gives_the_same_run_of_applications() {
+    repeat(Nodes::Applications, by_tier(1..=1, 1..=5));
 }
