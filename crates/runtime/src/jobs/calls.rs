@@ -19,7 +19,7 @@ use catga_core::{Fault, FaultCode};
 
 pub(crate) use self::import_record::{HandOverRecord, ImportRecord};
 pub(crate) use self::job::{JobAnswer, JobCall, RemoteJob};
-pub(crate) use self::link::{Link, Repeat};
+pub(crate) use self::link::{CopyStart, Link, Repeat};
 use crate::jobs::agenda::Agenda;
 use crate::read::subscription::Lineage;
 

@@ -13,7 +13,7 @@ const ABORT_WAIT: Duration = Duration::from_secs(5);
 
 impl Node {
     /// Shuts down gracefully. Returns true if all calls and deliveries in flight completed. A second call
-    /// returns at once.
+    /// returns at once. A node with exports first stops serving them, and gives their handlers `drain_wait`.
     ///
     /// 1. The node rejects new calls. Calls, sends and steps in flight and deliveries with `each = "cluster"` have
     ///    [`Limits::drain_wait`](crate::Limits::drain_wait) to complete; those subscribers then record their cursors.
@@ -50,6 +50,13 @@ impl Node {
 
     async fn drain_and_stop(&self) -> bool {
         let inner = &self.0;
+        let mut has_answered = true;
+        if let Some(server) = inner.applications.server.as_ref().filter(|_| self.is_running()) {
+            has_answered =
+                timeout(&*inner.context.host, inner.context.limits.drain_wait, server.drain())
+                    .await
+                    .is_ok();
+        }
         if !inner.context.lifecycle.drain() {
             return true;
         }
@@ -75,7 +82,7 @@ impl Node {
         };
         let stopped = timeout(&*inner.context.host, left, stopped).await;
         drop(self.take_listener().await);
-        let mut drained = drained && stopped.is_ok();
+        let mut drained = has_answered && drained && stopped.is_ok();
         let tasks = std::mem::take(&mut *inner.tasks.lock());
         for task in &tasks {
             task.abort();

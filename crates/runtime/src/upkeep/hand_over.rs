@@ -8,14 +8,16 @@ mod jobs;
 use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode};
+use catga_journal::Journal;
 
 use self::jobs::{Job, Jobs};
 use super::backup::BackupMaker;
-use crate::command::catalog::Handler;
+use crate::command::catalog::{Catalog, Handler};
 use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::restore::HANDED_OVER;
 use crate::jobs::calls::{HandOverRecord, ImportRecord, Link};
+use crate::jobs::saga::rehearse_again;
 use crate::{Backup, BackupError, Backups};
 
 /// What a [hand-over](crate::ImportHandle::hand_over) has done.
@@ -42,12 +44,14 @@ pub(crate) async fn hand_over(
     let (commands, application) = (&*agenda.commands, &link.application);
     let journal = commands.node.current_journal().await?;
     let (offset, mut record) = ImportRecord::of(link, commands).await?;
-    if record.hand_over.as_ref().is_some_and(|it| it.is_done) {
+    if let Some(number) = record.hand_over.as_ref().and_then(|it| it.backup) {
         Jobs::read(agenda)
             .await?
             .end(agenda, |job| job.incarnation == HANDED_OVER, application)
             .await?;
-        return Err(refused(format!("the module was handed over to `{application}` before")));
+        return Err(refused(format!(
+            "the module was handed over to `{application}` before, in backup {number}"
+        )));
     }
     if record.incarnation.is_some() {
         return Err(refused(format!(
@@ -55,27 +59,38 @@ pub(crate) async fn hand_over(
         )));
     }
     check_members(agenda).await?;
+    check_other_imports(agenda, link).await?;
     let jobs = Jobs::read(agenda).await?;
     let is_moved = |job: &Job| job.is_foreign(agenda) || job.has_name_in(send_prefixes);
     jobs.check_children(agenda).await?;
     jobs.set_incarnation(agenda, is_moved, (HANDED_OVER, application)).await?;
 
-    let own =
-        agenda.catalog.handlers().filter(|(_, handler)| !matches!(handler, Handler::Imported(_)));
     let (incarnation, marked_at) = (journal.incarnation(), journal.applied().get().0);
-    let commands_left = own.map(|(name, _)| name.to_owned()).collect();
-    record.hand_over =
-        Some(HandOverRecord { incarnation, marked_at, commands_left, is_done: false });
+    let hand_over = record.hand_over.insert(HandOverRecord {
+        incarnation,
+        marked_at,
+        ..HandOverRecord::default()
+    });
+    for (name, handler) in agenda.catalog.handlers() {
+        match handler {
+            Handler::Imported(it) if it.application == *application => {
+                hand_over.commands_moved.push(name.to_owned())
+            }
+            Handler::Imported(_) => {}
+            _ => hand_over.commands_left.push(name.to_owned()),
+        }
+    }
     record.begins_after = marked_at;
     commands.request_writes(record.writes(link, Some(offset))).await?;
     let backup = backups.make(into).await?;
     let (offset, mut record) = ImportRecord::of(link, commands).await?;
-    record.hand_over.iter_mut().for_each(|it| it.is_done = true);
+    record.hand_over.iter_mut().for_each(|it| it.backup = Some(backup.number));
     commands.request_writes(record.writes(link, Some(offset))).await?;
 
     let jobs = Jobs::read(agenda).await?;
     let (sagas, sends) =
         jobs.end(agenda, |job| job.incarnation == HANDED_OVER, application).await?;
+    rehearse_again(agenda).await;
     tracing::info!(application, sagas, sends, backup = backup.number, "handed a module over");
     Ok(HandedOver {
         backup,
@@ -95,22 +110,7 @@ pub(crate) async fn adopt(agenda: &Agenda) -> Result<(), Fault> {
         else {
             continue;
         };
-        let is_own = |name: &String| {
-            agenda.catalog.get(name).is_ok_and(|it| !matches!(it.handler, Handler::Imported(_)))
-        };
-        let is_monolith = hand_over.commands_left.iter().any(is_own)
-            || hand_over.incarnation == journal.incarnation();
-        match (hand_over.is_done, is_monolith) {
-            (true, true) => continue,
-            (true, false) => {
-                let message = format!(
-                    "this backup was made after the hand-over to `{application}`, and lacks its jobs; restore the one \
-                     that the hand-over has made"
-                );
-                return Err(Fault::new(FaultCode::WrongState, message).of_call());
-            }
-            (false, _) => {}
-        }
+        let Some(is_monolith) = is_monolith(agenda, &application, &hand_over)? else { continue };
         let (jobs, own) = (Jobs::read(agenda).await?, journal.incarnation());
         if !is_monolith {
             jobs.end(
@@ -123,6 +123,68 @@ pub(crate) async fn adopt(agenda: &Agenda) -> Result<(), Fault> {
         jobs.set_incarnation(agenda, |job| job.incarnation == HANDED_OVER, (own, &application))
             .await?;
         commands.request_writes(ImportRecord::removal(&application, offset)).await?;
+        rehearse_again(agenda).await;
+    }
+    Ok(())
+}
+
+/// Fails if the program has a module that was handed over. It would record events that the new application never gets.
+pub(crate) async fn check_not_handed_over(
+    journal: &dyn Journal,
+    catalog: &Catalog,
+) -> Result<(), Fault> {
+    for (application, _, record) in ImportRecord::all(journal).await? {
+        if let Some(HandOverRecord { backup: Some(number), commands_moved, .. }) = record.hand_over
+            && let Some(command) = commands_moved.iter().find(|it| handles(catalog, it))
+        {
+            let message = format!(
+                "this program handles `{command}`, and this journal has handed that module over to `{application}`; \
+                 run a release that imports it, or restore backup {number} if this is the new application"
+            );
+            return Err(Fault::new(FaultCode::WrongState, message));
+        }
+    }
+    Ok(())
+}
+
+fn handles(catalog: &Catalog, command: &str) -> bool {
+    catalog.get(command).is_ok_and(|it| !matches!(it.handler, Handler::Imported(_)))
+}
+
+/// Whether this program is the monolith with the module again, or the new application; none if the hand-over is over.
+/// Both may have a few commands in common.
+fn is_monolith(
+    agenda: &Agenda,
+    application: &str,
+    hand_over: &HandOverRecord,
+) -> Result<Option<bool>, Fault> {
+    let is_own = |name: &&String| handles(&agenda.catalog, name);
+    let (left, own_left) =
+        (hand_over.commands_left.len(), hand_over.commands_left.iter().filter(is_own).count());
+    let is_restored = hand_over.incarnation != agenda.commands.node.journal.incarnation();
+    let is_new = is_restored && 2 * own_left <= left;
+    let message = match hand_over.backup {
+        Some(_) => return Ok(None),
+        None if is_new => return Ok(Some(false)),
+        None if own_left == left || !is_restored => return Ok(Some(true)),
+        None => format!(
+            "this is the backup of the hand-over to `{application}`, and this program has {own_left} of the {left} \
+             commands that stayed behind; resume it with all of them to go back, or with at most half to go on"
+        ),
+    };
+    Err(Fault::new(FaultCode::WrongState, message).of_call())
+}
+
+/// Fails if another import may have replaced a module too. The jobs of the two modules could not be told apart.
+async fn check_other_imports(agenda: &Agenda, link: &Link) -> Result<(), BackupError> {
+    for other in agenda.links.0.iter().filter(|it| it.application != link.application) {
+        let (_, record) = ImportRecord::of(other, &agenda.commands).await?;
+        if record.incarnation.is_none() && record.hand_over.is_none() {
+            return Err(refused(format!(
+                "`{}` has never answered either, so some jobs may be its own; start it, or move one module in each release",
+                other.application
+            )));
+        }
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Events that are copied from another application.
 
 use catga::PersonErased;
+use catga_tests::TestCluster;
 
 use crate::fixture::*;
 
@@ -169,5 +170,38 @@ fn a_source_in_memory_that_starts_again_is_a_finding_and_is_copied_anew() {
             payments.shutdown().await;
         }
         shop.assert_finds(ORDERS, "has started again").await;
+    });
+}
+
+#[test]
+fn a_node_of_the_source_that_is_cut_off_does_not_hide_new_events() {
+    run(1, async |host| {
+        let (cluster, mut shop) =
+            (TestCluster::on_raft(&host, 1, 3), Shop::new(&host, function!(|_| Ok(0))));
+        let builder = |number| {
+            let builder = Catga::builder().service(|_| Payments(Default::default()));
+            if number == 2 { builder.export(export(&shop.calls)) } else { builder }
+        };
+        let _nodes = cluster.start_all(builder).await;
+        shop.restart(ORDERS).await;
+        shop.pass(SECOND).await;
+        cluster.isolate(2);
+        shop.assert_finds(ORDERS, "may lag").await;
+    });
+}
+
+#[test]
+fn a_saga_that_gets_an_old_event_of_a_lagging_copy_is_reported() {
+    run(1, async |host| {
+        let mut shop =
+            Shop::new(&host, function!(|saga| Ok(saga.next::<Charged>(&1).await?.cents)));
+        shop.restart(PAYMENTS).await;
+        publish(&shop, 1, 1).await;
+        shop.power_cut(PAYMENTS).await;
+        shop.pass(2 * MINUTE).await;
+        shop.restart(ORDERS).await;
+        shop.assert_running_for(SECOND).await;
+        shop.restart(PAYMENTS).await;
+        shop.assert_finds(ORDERS, "before the saga began").await;
     });
 }

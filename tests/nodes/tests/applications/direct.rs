@@ -82,11 +82,17 @@ fn the_outcome_is_unknown_once_an_attempt_may_have_arrived() {
 }
 
 #[test]
-fn a_slow_handler_without_a_tx_is_not_run_again() {
+fn a_handler_without_a_tx_is_neither_run_again_nor_cut_off() {
     run(1, async |host| {
         let shop = Shop::without_saga(&host).await;
         assert_eq!(shop.node(ORDERS).send(Ring(8)).await, Ok(1));
-        assert_eq!(shop.till.rings.load(Ordering::Relaxed), 1);
+        assert_eq!(fault(shop.node(ORDERS).send(Ring(2)).await).code(), FaultCode::LogUnavailable);
+        assert_eq!(shop.till.rings.load(Ordering::Relaxed), 2);
+        let stop = async {
+            shop.pass(SECOND / 2).await;
+            shop.node(PAYMENTS).shutdown().await
+        };
+        assert_eq!(tokio::join!(shop.node(ORDERS).send(Ring(1)), stop), (Ok(3), true));
     });
 }
 

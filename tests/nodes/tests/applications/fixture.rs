@@ -39,12 +39,12 @@ pub(crate) struct Charge {
     pub(crate) cents: i64,
 }
 
-/// Takes no `Tx`, and needs these seconds.
+/// Takes no `Tx`, and needs these seconds. After two it fails.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "pay.ring", reply = i64, error = Declined)]
 pub(crate) struct Ring(pub(crate) u64);
 
-/// A saga that charges 7 cents, and answers after these seconds.
+/// A saga that charges 7 cents, and answers after these seconds. After two it fails.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "pay.transfer", reply = i64, error = Declined)]
 pub(crate) struct Transfer(pub(crate) u64);
@@ -119,13 +119,16 @@ impl Payments {
     async fn ring(&self, Ring(seconds): Ring) -> Reply {
         let rings = self.0.rings.fetch_add(1, Ordering::Relaxed) + 1;
         tokio::time::sleep(Duration::from_secs(seconds)).await;
-        Ok(rings.into())
+        match seconds {
+            2 => Err(Fault::new(FaultCode::LogUnavailable, "a nested call has failed").into()),
+            _ => Ok(rings.into()),
+        }
     }
 
     async fn transfer(&self, Transfer(seconds): Transfer, saga: &Saga) -> Reply {
         let balance = saga.send(Charge { cents: 7 }).compensate(Charge { cents: -7 }).await?;
         saga.sleep(Duration::from_secs(seconds)).await;
-        Ok(balance)
+        if seconds == 2 { Err(Fault::internal("it fails").into()) } else { Ok(balance) }
     }
 
     async fn who(&self, _: WhoAmI) -> Answer<String> {
@@ -152,7 +155,7 @@ pub(crate) struct Flow;
 #[command(name = "transact", reply = i64, error = Declined)]
 pub(crate) enum Transact {
     SendCharge(i64),
-    SendTransfers(u32),
+    SendTransfer(u64),
     Call,
     Load,
     Append,
@@ -180,7 +183,7 @@ impl Orders {
     async fn transact(&self, cmd: Transact, tx: &mut Tx) -> Reply {
         match cmd {
             Transact::SendCharge(cents) => _ = tx.send(Charge { cents }),
-            Transact::SendTransfers(count) => (0..count).for_each(|_| _ = tx.send(Transfer(3600))),
+            Transact::SendTransfer(seconds) => _ = tx.send(Transfer(seconds)),
             Transact::Call => _ = self.1.send(Charge { cents: 1 }).await?,
             Transact::Load => _ = tx.load::<Account>(&1).await?,
             Transact::Append => tx.append(Charged { account: 1, cents: 1 }),

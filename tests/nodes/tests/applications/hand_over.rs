@@ -79,10 +79,14 @@ impl Move {
         .await
     }
 
-    /// Starts payments from the last backup.
-    async fn payments(&self) -> Node {
+    async fn restore(&self) {
         let host: Arc<dyn Host> = self.machines.host(0).clone();
         restore_on(&host, "/backups", Which::Latest, "/payments", "node1").await.expect("restored");
+    }
+
+    /// Starts payments from the last backup.
+    async fn payments(&self) -> Node {
+        self.restore().await;
         self.start(with_payments(Catga::builder()).export(export(&self.calls)), "/payments").await
     }
 }
@@ -131,7 +135,7 @@ fn each_job_runs_on_one_side_and_no_event_or_key_is_repeated() {
 }
 
 #[test]
-fn an_application_from_another_backup_is_neither_called_nor_resumed() {
+fn an_application_from_another_backup_is_neither_called_nor_started() {
     run(1, async |host| {
         let (this, orders) = Move::begin(&host, FLOW).await;
         orders.backup("/backups").await.expect("a backup");
@@ -144,8 +148,14 @@ fn an_application_from_another_backup_is_neither_called_nor_resumed() {
         let (this, orders) = Move::begin(&host, FLOW).await;
         orders.import("payments").hand_over("/backups", &[]).await.expect("handed over");
         orders.backup("/backups").await.expect("a backup");
-        let fault = this.payments().await.resume_restored().await.expect_err("it lacks the jobs");
-        assert!(fault.message().contains("made after the hand-over"), "{fault}");
+        this.restore().await;
+        orders.shutdown().await;
+        // The new application on that backup, and the former monolith on its own journal.
+        for dir in ["/payments", "/data"] {
+            let builder = this.machines.assign(0, with_payments(Catga::builder())).data_dir(dir);
+            let error = Box::pin(builder.start()).await.expect_err("it is refused").to_string();
+            assert!(error.contains("has handed that module over"), "{error}");
+        }
     });
 }
 
@@ -157,9 +167,45 @@ fn a_copy_does_not_begin_beside_events_of_the_former_module() {
             this.start(with_payments(Catga::builder()).export(export(&this.calls)), "/empty").await;
         host.advance(MINUTE / 2).await;
         assert!(orders.health().degraded.concat().contains("from before the import"));
+        orders.import("payments").hand_over("/backups", &[]).await.expect("no job has reached it");
+    });
+}
+
+#[test]
+fn a_command_of_both_programs_does_not_make_the_new_one_the_monolith() {
+    #[derive(Command, Serialize, Deserialize)]
+    #[command(name = "transact")]
+    struct Common;
+    struct Both;
+    #[service]
+    impl Both {
+        async fn common(&self, _: Common) -> Answer<()> {
+            Ok(())
+        }
+    }
+    run(1, async |host| {
+        let (this, orders) = Move::begin(&host, FLOW).await;
+        orders.import("payments").hand_over("/backups", &[]).await.expect("handed over");
+        this.restore().await;
+        let payments =
+            this.start(with_payments(Catga::builder().service(|_| Both)), "/payments").await;
+        payments.resume_restored().await.expect("resumed");
+        let sends = payments.sends().list("", 9).await.expect("listed").items;
+        assert_eq!(sends.iter().map(|it| &it.command).collect::<Vec<_>>(), ["pay.close"]);
+    });
+}
+
+#[test]
+fn two_modules_do_not_move_in_one_release() {
+    run(1, async |host| {
+        let (this, orders_alone) = Move::begin(&host, FLOW).await;
+        orders_alone.shutdown().await;
+        let other = Import::new("shipping", this.calls.of("orders"));
+        let orders =
+            this.start(orders(FLOW, import(&this.calls, "orders")).import(other), "/data").await;
         assert!(
             refusal(orders.import("payments").hand_over("/backups", &[]).await)
-                .contains("already answered")
+                .contains("`shipping` has never")
         );
     });
 }

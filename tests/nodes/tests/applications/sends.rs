@@ -20,7 +20,7 @@ fn a_send_takes_effect_once_through_lost_messages_and_power_cuts() {
         for round in 0..20 {
             send(&shop, Transact::SendCharge(1)).await;
             shop.pass(SECOND / 100 * round).await;
-            shop.restart(if round % 8 == 3 { ORDERS } else { PAYMENTS }).await;
+            shop.restart(round as usize % 2).await;
         }
         shop.calls.heal();
         shop.pass(2 * MINUTE).await;
@@ -30,15 +30,13 @@ fn a_send_takes_effect_once_through_lost_messages_and_power_cuts() {
 }
 
 #[test]
-fn a_send_is_done_once_its_saga_has_begun() {
+fn a_send_is_done_once_its_saga_has_begun_and_the_callee_reports_a_failure() {
     run(1, async |host| {
         let shop = Shop::without_saga(&host).await;
-        send(&shop, Transact::SendTransfers(3)).await;
+        send(&shop, Transact::SendTransfer(2)).await;
         shop.pass(SECOND).await;
-        assert_eq!(
-            (waiting(&shop).await, charges(shop.node(PAYMENTS)).await),
-            (vec![], vec![7; 3])
-        );
+        assert_eq!((waiting(&shop).await, charges(shop.node(PAYMENTS)).await), (vec![], vec![7]));
+        shop.assert_finds(PAYMENTS, "which a send has begun, has failed").await;
     });
 }
 

@@ -311,3 +311,32 @@ fn a_settled_step_is_not_sent_again() {
         shop.assert_charges(PAYMENTS, &[]).await;
     });
 }
+
+#[test]
+fn the_external_compensation_of_an_external_step_is_repeated_a_day_later() {
+    run(1, async |host| {
+        let function =
+            function!(|saga| saga.send(Ring(20)).within(SECOND).compensate(Ring(0)).await);
+        let shop = Shop::start(&host, function).await;
+        assert!(shop.flow(MINUTE).await.is_err());
+        shop.reach(SagaState::Ended).await;
+        let sends = shop.node(ORDERS).sends().list("", 9).await.expect("listed").items;
+        assert_eq!(sends.iter().map(|it| &it.command).collect::<Vec<_>>(), ["pay.ring"]);
+    });
+}
+
+#[test]
+fn a_slow_handler_without_a_tx_runs_on_one_node_of_the_callee() {
+    run(1, async |host| {
+        let mut shop = Shop::new(&host, function!(|saga| saga.send(Ring(45)).await));
+        let builder = |_| {
+            let till = shop.till.clone();
+            Catga::builder().service(|_| Payments(till)).export(export(&shop.calls))
+        };
+        let cluster = catga_tests::TestCluster::on_raft(&host, 2, 3);
+        let _nodes = cluster.start_all(builder).await;
+        shop.restart(ORDERS).await;
+        assert_eq!(shop.flow(2 * MINUTE).await, Ok(1));
+        assert_eq!(shop.till.rings.load(Ordering::Relaxed), 1);
+    });
+}

@@ -7,12 +7,15 @@ use catga_host::Host;
 
 use crate::fixture::*;
 
+/// The name, the headers and the body of a request, and the status and a part of its response.
+type Case<'a> = (&'a str, &'a [(&'a str, &'a str)], &'a str, u16, &'a str);
+
 #[test]
 fn json_is_read_as_people_send_it_and_a_wrong_request_records_nothing() {
     run(1, async |host| {
         let (shop, host): (_, Arc<dyn Host>) = (Shop::without_saga(&host).await, host.clone());
         let job = [("Idempotency-Key", &*"a".repeat(64)), ("Catga-Job-Since", "99999999999999")];
-        let cases: [(&str, &[(&str, &str)], &str, u16, &str); 13] = [
+        let cases: [Case<'_>; 13] = [
             ("pay.charge", &[("idempotency-key", "k")], r#"{"cents": 5}"#, 200, "5"),
             ("pay.charge", &[("Idempotency-Key", " k ")], "\u{feff}{\"cents\":5}\r\n", 200, "5"),
             (

@@ -12,6 +12,9 @@ use super::call_context::scoped_key;
 /// The owner of all such keys. It is stored, and the id of a user has no blanks.
 pub(crate) const OWNER: &str = "remote job";
 
+/// Follows the key of a job whose caller does not wait for its saga.
+pub(crate) const SENT: &str = "/sent";
+
 /// What an effect with the key of a job stands for, if it has no answer of the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JobMark {

@@ -34,7 +34,7 @@ pub(crate) struct CallAnswer {
     pub(crate) said: Said,
     /// The effect that has recorded it under its key; none if a repetition may get another answer.
     pub(crate) recorded_at: Option<Position>,
-    /// True if a job may have had an effect although it has no reply.
+    /// True if its handler takes no `Tx`, and may have had an effect although it has no reply.
     pub(crate) is_external: bool,
 }
 

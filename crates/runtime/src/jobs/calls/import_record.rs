@@ -50,9 +50,12 @@ pub(crate) struct HandOverRecord {
     /// The commands that stay in this application.
     #[prost(string, repeated, tag = "3")]
     pub(crate) commands_left: Vec<String>,
-    /// True once the backup is made. The marked jobs are ended then.
-    #[prost(bool, tag = "4")]
-    pub(crate) is_done: bool,
+    /// The number of the backup, once it is made. The marked jobs are ended then.
+    #[prost(uint64, optional, tag = "4")]
+    pub(crate) backup: Option<u64>,
+    /// The commands that this application imports from the new one.
+    #[prost(string, repeated, tag = "5")]
+    pub(crate) commands_moved: Vec<String>,
 }
 
 impl ImportRecord {
@@ -114,6 +117,10 @@ impl ImportRecord {
                 restores.iter().find(|it| it.incarnation == callee.position.incarnation)
             {
                 record.begins_after = backup.offset.0;
+            }
+            if record.begins_after == 0 {
+                // Before any job, so that a hand-over stays possible.
+                link.check_first_copy(journal).await?;
             }
             record.incarnation = Some(callee.position.incarnation);
             record.replace(link, Some(offset), &agenda.commands).await?;

@@ -47,8 +47,8 @@ pub(crate) struct RemoteJob {
 pub(crate) enum JobAnswer {
     Recorded {
         result: StepResult,
-        /// True if it has had an effect, or may have had one.
-        has_run: bool,
+        /// True if its handler takes no `Tx`, so that it may have had an effect whatever the result is.
+        is_external: bool,
         at: Position,
     },
     Withdrawn,
@@ -117,8 +117,7 @@ impl JobCall {
                 return Err(AttemptError::Transient(error));
             }
         };
-        let has_run = answer.is_external || matches!(result, StepResult::Reply(_));
-        Ok(JobAnswer::Recorded { result, has_run, at })
+        Ok(JobAnswer::Recorded { result, is_external: answer.is_external, at })
     }
 
     async fn send(self, link: &Link, agenda: &Agenda) -> Result<CallAnswer, Fault> {

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_calls::{CallError, CallRequest, CallTransport, header};
-use catga_core::{CallSite, Fault, FaultCode, NO_CONTEXT, Outcome, Position, StreamName};
+use catga_core::{CallSite, Fault, FaultCode, NO_CONTEXT, Offset, Outcome, Position, StreamName};
 use catga_host::Backoff;
 use catga_journal::failpoints::Failpoint;
+use catga_journal::{Filter, Journal};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
@@ -19,6 +20,7 @@ use super::answer::{CallAnswer, Said};
 use super::description::{self, Description};
 use super::{check_resumed, request};
 use crate::base::context::{NodeContext, last_event};
+use crate::base::race::yield_now;
 use crate::jobs::agenda::Agenda;
 
 /// The most calls that wait for one application.
@@ -38,8 +40,7 @@ const RETURN_TIME_MAX: Duration = Duration::from_millis(100);
 pub(crate) struct Link {
     pub(crate) application: String,
     transport: Arc<dyn CallTransport>,
-    /// The stream of the copy's cursor, if the copy begins at its first read.
-    first_read: Option<StreamName>,
+    copy_start: CopyStart,
     in_flight: Semaphore,
     /// The latest position that this node has seen of the callee.
     seen: Mutex<Option<Position>>,
@@ -47,6 +48,15 @@ pub(crate) struct Link {
     is_down: AtomicBool,
     /// Notified when the callee may have gone, come back or changed.
     pub(crate) changed: Notify,
+}
+
+/// Where the copy of the callee's events begins.
+#[derive(Debug)]
+pub(crate) enum CopyStart {
+    /// With the names of each copied type.
+    FirstEvent(Vec<&'static [&'static str]>),
+    /// With the stream of the cursor.
+    FirstRead(StreamName),
 }
 
 /// Whether a request is sent again within its time.
@@ -73,13 +83,13 @@ impl Link {
     pub(crate) fn new(
         application: String,
         transport: Arc<dyn CallTransport>,
-        first_read: Option<StreamName>,
+        copy_start: CopyStart,
     ) -> Self {
         let (seen, is_down, changed) = Default::default();
         Self {
             application,
             transport,
-            first_read,
+            copy_start,
             in_flight: Semaphore::new(IN_FLIGHT_MAX),
             seen,
             is_down,
@@ -103,13 +113,38 @@ impl Link {
         }
     }
 
+    /// Fails if a copy from the first event would repeat events, as after a module has moved without a hand-over.
+    pub(crate) async fn check_first_copy(&self, journal: &dyn Journal) -> Result<(), Fault> {
+        let CopyStart::FirstEvent(types) = &self.copy_start else { return Ok(()) };
+        for names in types {
+            let (mut after, end) = (Offset::ZERO, journal.applied().get());
+            while after < end {
+                let page = journal.page(after, &Filter::Names(names), 1).await?;
+                if let Some(event) = page.events.first() {
+                    return Err(Fault::new(
+                        FaultCode::DependencyUnavailable,
+                        format!(
+                            "this journal has events `{}` from before the import, which the copy may repeat; move the \
+                         module with `imports hand-over`, or import them `.from_now()`",
+                            event.name
+                        ),
+                    ));
+                }
+                after = page.upto;
+                yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
     /// Ready once the copy would get the events of a job. A saga could miss the event of its own step otherwise.
     pub(super) async fn wait_for_first_read(
         &self,
         node: &NodeContext,
         within: Duration,
     ) -> Result<(), Fault> {
-        let (Some(cursor), until) = (&self.first_read, node.host.now() + within) else {
+        let (CopyStart::FirstRead(cursor), until) = (&self.copy_start, node.host.now() + within)
+        else {
             return Ok(());
         };
         loop {
@@ -251,11 +286,11 @@ impl Link {
                     (may_repeat, next_at) = (false, None);
                     continue;
                 }
-                Ok(CallAnswer { said: Said::Fault(fault), recorded_at: None, .. })
-                    if is_of_one_node(&fault) =>
-                {
-                    fault
-                }
+                Ok(CallAnswer {
+                    said: Said::Fault(fault),
+                    recorded_at: None,
+                    is_external: false,
+                }) if is_of_one_node(&fault) => fault,
                 Ok(answer) => break Some(answer),
                 Err(CallError::TooLarge(why)) => {
                     attempts.has_response = true;

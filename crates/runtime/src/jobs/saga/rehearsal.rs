@@ -137,6 +137,13 @@ pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
     Some(agenda.commands.node.host.spawn("rehearsal", Box::pin(task)))
 }
 
+/// Ends the health warning without delay if its jobs are gone, as after a hand-over.
+pub(crate) async fn rehearse_again(agenda: &Agenda) {
+    if agenda.warnings().rehearsal.is_some() {
+        update_warning(agenda).await;
+    }
+}
+
 /// Rehearses and updates the health warning. Returns the findings, if there are any.
 async fn update_warning(agenda: &Agenda) -> Option<Vec<String>> {
     let rehearsal = rehearse_on(&agenda.catalog, &*agenda.commands.node.journal, Some(agenda));

@@ -29,6 +29,9 @@ pub(crate) struct Settlement {
     incarnation: u64,
     #[prost(uint64, tag = "5")]
     offset: u64,
+    /// True if its handler takes no `Tx`.
+    #[prost(bool, tag = "6")]
+    is_external: bool,
 }
 
 impl Settlement {
@@ -36,12 +39,13 @@ impl Settlement {
         Self { has_run, is_compensation, ..Self::default() }
     }
 
-    pub(super) fn answered_by(self, job: &RemoteJob, at: Position) -> Self {
+    pub(super) fn answered_by(self, job: &RemoteJob, at: Position, is_external: bool) -> Self {
         match self.has_run {
             true => Self {
                 application: job.application.clone(),
                 incarnation: at.incarnation,
                 offset: at.offset.0,
+                is_external,
                 ..self
             },
             false => self,
@@ -55,6 +59,9 @@ pub(super) struct RemoteStep {
     pub(super) job: Option<RemoteJob>,
     pub(super) is_unsettled: bool,
     pub(super) has_run: bool,
+    /// True if the callee has said that the handler of the step, or of its compensation, takes no `Tx`.
+    pub(super) is_external: bool,
+    pub(super) is_undo_external: bool,
     /// The job of the compensation, until it is settled.
     pub(super) undo: Option<RemoteJob>,
     /// The number of settled jobs of the compensation.
@@ -68,8 +75,10 @@ impl RemoteStep {
         if settlement.is_compensation {
             (self.undo, self.is_undo_replaced) = (None, false);
             self.undo_rounds += 1;
+            self.is_undo_external = settlement.is_external;
         } else {
             (self.is_unsettled, self.has_run) = (false, settlement.has_run);
+            self.is_external = settlement.is_external;
         }
     }
 

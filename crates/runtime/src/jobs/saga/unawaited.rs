@@ -9,6 +9,7 @@ use super::instance::Instance;
 use super::run_history::RunHistory;
 use crate::Finding;
 use crate::base::context::NodeContext;
+use crate::command::admission::job_keys;
 use crate::command::catalog::Catalog;
 use crate::command::sends::report_forbidden;
 use crate::command::stored::decode;
@@ -54,7 +55,7 @@ pub(super) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
     if let Some(first) = page.events.first()
         && let Some(SagaChange::Began(began)) =
             decode::<SagaEvent>(id.stream(), &first.payload)?.change
-        && began.events_from.is_some()
+        && (began.events_from.is_some() || is_sent_by_application(id))
     {
         let how = match failed {
             Failed::Forbidden => {
@@ -78,6 +79,11 @@ pub(super) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
         node.incidents.report(finding, node.host.now());
     }
     Ok(())
+}
+
+fn is_sent_by_application(id: &SagaId) -> bool {
+    let (_, key, owner) = id.parts();
+    owner.as_deref() == Some(job_keys::OWNER) && key.contains(job_keys::SENT)
 }
 
 /// True if one of the `sagas` or of their descendants was failing when it was cancelled.

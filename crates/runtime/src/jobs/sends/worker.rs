@@ -119,7 +119,7 @@ impl DueSend<'_> {
         let given_name = (self.name != self.send.record.id).then_some(self.name);
         let mut is_by_crash = false;
         let attempted = self.attempt(&mut is_by_crash).await;
-        let is_remote = self.send.record.job.is_some() && !is_by_crash;
+        let is_remote = self.send.record.job.is_some();
         if let Err(AttemptError::Permanent(error)) = &attempted
             && (error == SAGA_EXISTS || (is_remote && remote::is_recorded(error)))
         {
@@ -204,7 +204,14 @@ impl DueSend<'_> {
         };
         // With the offset, a send that an operator retries is a new item.
         let item = (record.id.as_str(), self.send.offset.0);
-        let attempted = self.work.attempt(item, time_limit, pin!(self.call_handler())).await;
+        let attempted = {
+            let handler = pin!(self.call_handler());
+            match record.job {
+                // Its handler cannot end this process, so it is never a suspect.
+                Some(_) => Ok(handler.await),
+                None => self.work.attempt(item, time_limit, handler).await,
+            }
+        };
         *is_by_crash = matches!(attempted, Err(Interrupted::Crashed(_)));
         let Handled { rejection, uncommitted } =
             attempted.map_err(|why| match *is_by_crash {

@@ -163,11 +163,12 @@ async fn direct_call(
     body: Bytes,
 ) -> Result<CallAnswer, Fault> {
     let entry = node.agenda.catalog.get(message.message.name);
-    if headers.is_repeated && entry.is_ok_and(|it| matches!(it.handler, Handler::Plain(_))) {
+    let is_external = entry.is_ok_and(|it| matches!(it.handler, Handler::Plain(_)));
+    if headers.is_repeated && is_external {
         return Ok(CallAnswer::unrecorded(Said::NotRepeated));
     }
     let (payload, mut context) =
         (message.payload(&node.context, headers, body)?, headers.context.clone());
     context.after.take_if(|seen| check_incarnation(&*node.context.journal, *seen).is_err());
-    Ok(message.run(node, &payload, context, headers.level).await)
+    Ok(CallAnswer { is_external, ..message.run(node, &payload, context, headers.level).await })
 }

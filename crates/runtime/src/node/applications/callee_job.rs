@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::exported::{ExportedMessage, for_caller};
 use crate::base::race::unless;
-use crate::command::admission::job_keys::{JobMark, OWNER, job_key};
+use crate::command::admission::job_keys::{JobMark, OWNER, SENT, job_key};
 use crate::command::catalog::Handler;
 use crate::jobs::calls::answer::{CallAnswer, Said};
 use crate::jobs::calls::request::CallHeaders;
@@ -48,13 +48,15 @@ pub(super) struct CalleeJob<'a> {
     context: Context,
     /// True once a handler without a `Tx` may have run.
     is_external: bool,
+    /// The effect that says on which node it has begun, and when.
+    begun_at: Option<Offset>,
     until: Duration,
 }
 
 /// What the journal has under a key.
 enum Recorded {
     Answer(Said, Offset),
-    HandlerBegun,
+    HandlerBegun(Offset),
     SagaBegun,
 }
 
@@ -66,9 +68,12 @@ impl<'a> CalleeJob<'a> {
     ) -> Self {
         let mut context = headers.context.clone();
         (context.key_owner, context.key_retention) = (Some(OWNER.into()), Some(KEY_RETENTION));
+        if !headers.waits_for_saga {
+            context.key = context.key.map(|key| [&key, SENT].concat().into());
+        }
         let until =
             node.context.host.now() + context.deadline.unwrap_or(node.context.limits.deadline);
-        Self { node, message, headers, context, is_external: false, until }
+        Self { node, message, headers, context, is_external: false, begun_at: None, until }
     }
 
     pub(super) async fn answer(
@@ -90,9 +95,8 @@ impl<'a> CalleeJob<'a> {
         let key = self.headers.context.key.as_deref().unwrap_or_default();
         let is_taken = is_plain && !running.0.lock().insert(key.to_owned());
         let _running = (is_plain && !is_taken).then(|| Running(running, key.to_owned()));
-        // The caller waits for its former attempt, which may run on another node.
-        if is_taken || (self.is_external && self.headers.is_repeated && !self.headers.is_withdrawal)
-        {
+        // The caller waits for its former attempt.
+        if is_taken || self.may_run_elsewhere().await? {
             return Ok(CallAnswer::unrecorded(Said::NotRepeated));
         }
         if self.headers.is_withdrawal {
@@ -103,9 +107,13 @@ impl<'a> CalleeJob<'a> {
         }
         let payload = self.message.payload(&self.node.context, self.headers, body)?;
         if is_plain && !self.is_external {
-            self.claim(JobMark::HandlerBegun, RecordedAnswer::None).await?;
+            let begun = format!("{} {}", self.node.context.host.wall_ms(), self.node.context.name);
+            self.claim(JobMark::HandlerBegun, RecordedAnswer::Reply(begun.into())).await?;
             if let Some(answer) = self.recorded_answer().await? {
                 return Ok(answer);
+            }
+            if self.may_run_elsewhere().await? {
+                return Ok(CallAnswer::unrecorded(Said::NotRepeated));
             }
         }
         match self.run(&payload, is_plain).await {
@@ -114,6 +122,20 @@ impl<'a> CalleeJob<'a> {
             }
             answer => self.conclude(answer).await,
         }
+    }
+
+    /// True if another node has begun the handler, and its time is not over.
+    async fn may_run_elsewhere(&self) -> Result<bool, Fault> {
+        let (Some(offset), node) = (self.begun_at, &self.node.context) else { return Ok(false) };
+        let begun = node.outcome(offset).await?.payload;
+        let begun = String::from_utf8_lossy(&begun);
+        let Some((Ok(at_ms), name)) =
+            begun.split_once(' ').map(|(at, name)| (at.parse::<u64>(), name))
+        else {
+            return Ok(false);
+        };
+        let age = Duration::from_millis(node.host.wall_ms().abs_diff(at_ms));
+        Ok(name != node.name.as_str() && age < node.limits.attempt_timeout)
     }
 
     fn check_incarnation(&self) -> Result<(), Fault> {
@@ -170,12 +192,19 @@ impl<'a> CalleeJob<'a> {
     }
 
     /// Records `answer` if it is final, unless the key has another one.
-    async fn conclude(mut self, answer: CallAnswer) -> Result<CallAnswer, Fault> {
+    async fn conclude(mut self, mut answer: CallAnswer) -> Result<CallAnswer, Fault> {
         if let Some(position) = answer.recorded_at {
             self.node.context.wait_applied(position.offset).await;
         }
         if let Some(recorded) = self.recorded_answer().await? {
             return Ok(recorded);
+        }
+        let limit = self.node.context.limits.answer_bytes;
+        if matches!(&answer.said, Said::Reply(it) | Said::Rejection(it) if it.len() > limit) {
+            let message = format!(
+                "the handler has run, and its answer exceeds {limit} bytes (`limits.answer_bytes`)"
+            );
+            answer.said = Said::Fault(Fault::new(FaultCode::AnswerTooLarge, message));
         }
         match answer.said {
             _ if answer.recorded_at.is_some() => Err(unseen()),
@@ -200,7 +229,7 @@ impl<'a> CalleeJob<'a> {
             }
             // It would say that this job has expired.
             Said::Fault(fault) if fault.code() == FaultCode::Expired => Err(unseen()),
-            _ => Ok(answer),
+            _ => Ok(CallAnswer { is_external: self.is_external, ..answer }),
         }
     }
 
@@ -215,12 +244,6 @@ impl<'a> CalleeJob<'a> {
         let (commands, mut context) = (&self.node.commands, NO_CONTEXT.clone());
         let Context { key, key_owner, key_retention, .. } = self.context.clone();
         (context.key, context.key_owner, context.key_retention) = (key, key_owner, key_retention);
-        if answer.bytes().len() > commands.node.limits.answer_bytes {
-            return Err(Fault::new(
-                FaultCode::AnswerTooLarge,
-                "the answer exceeds `limits.answer_bytes` of the callee",
-            ));
-        }
         let mut call = commands
             .admission
             .admit(self.message.message.name, &[], mark.hashes(), &context)
@@ -246,7 +269,8 @@ impl<'a> CalleeJob<'a> {
                 Some(Recorded::SagaBegun) => {
                     return self.join_saga().await?.ok_or_else(unseen).map(Some);
                 }
-                Some(Recorded::HandlerBegun) => {
+                Some(Recorded::HandlerBegun(offset)) => {
+                    self.begun_at = Some(offset);
                     self.context.key = Some(format!("{}/answer", self.key()).into());
                     self.is_external = true;
                 }
@@ -268,7 +292,7 @@ impl<'a> CalleeJob<'a> {
         };
         let said = match () {
             () if is(JobMark::SagaBegun)? => return Ok(Some(Recorded::SagaBegun)),
-            () if is(JobMark::HandlerBegun)? => return Ok(Some(Recorded::HandlerBegun)),
+            () if is(JobMark::HandlerBegun)? => return Ok(Some(Recorded::HandlerBegun(offset))),
             () if is(JobMark::Withdrawn)? => Said::Withdrawn,
             () if is(JobMark::Failed)? => {
                 let code = FaultCode::parse(&String::from_utf8_lossy(

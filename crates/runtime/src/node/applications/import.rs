@@ -6,8 +6,8 @@ use catga_calls::{CallTransport, check_application};
 use catga_core::{Contract, ContractList, DeclaredContract, RequestVisitor};
 use parking_lot::Mutex;
 
-use crate::jobs::calls::Link;
 use crate::jobs::calls::description::MessageDescription;
+use crate::jobs::calls::{CopyStart, Link};
 use crate::upkeep::copies::copier::Copy;
 use crate::upkeep::copies::cursor;
 use crate::upkeep::copies::event_type::EventTypes;
@@ -129,8 +129,11 @@ impl ImportOptions {
                 .then(|| invalid(format!("`ended` is {text:?}, and must be a time such as `30d`")));
             time
         });
-        let first_read = (begins_now && is_copied).then(|| cursor::stream_of(&application));
-        let link = Arc::new(Link::new(application, transport, first_read));
+        let copy_start = match begins_now && is_copied {
+            true => CopyStart::FirstRead(cursor::stream_of(&application)),
+            false => CopyStart::FirstEvent(events.0.iter().map(|it| it.names).collect()),
+        };
+        let link = Arc::new(Link::new(application, transport, copy_start));
         let copy =
             Copy { begins_now, has_erasures, forget_after, ..Copy::new(link.clone(), events) };
         CheckedImport {

@@ -8,7 +8,7 @@ use catga_calls::{CallHandler, CallRequest, CallResponse, CallTransport};
 use catga_core::{CatchPanic, Fault, FaultCode, Offset, Outcome};
 use catga_host::{BoxFuture, Task, timeout};
 use catga_journal::Watermark;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::Export;
@@ -17,10 +17,12 @@ use super::callee_job::RunningJobs;
 use crate::base::lifecycle::shutting_down;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
+use crate::command::catalog::Handler;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::answer::CallAnswer;
 use crate::jobs::calls::check_resumed;
 use crate::node::NodeInner;
+use crate::upkeep::copies::page;
 
 /// The most requests that a node serves at once.
 const IN_FLIGHT_MAX: usize = 4096;
@@ -36,7 +38,10 @@ pub(crate) struct ExportServer {
     /// One for each medium.
     transports: Vec<Arc<dyn CallTransport>>,
     in_flight: Arc<Semaphore>,
+    /// Held for each request that a shutdown waits for.
+    awaited: Arc<Semaphore>,
     running: RunningJobs,
+    draining: Watermark,
     stopped: Watermark,
 }
 
@@ -59,13 +64,21 @@ impl ExportServer {
             audiences: exports.into_iter().map(Audience::new).collect(),
             transports,
             in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
+            awaited: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             running: RunningJobs::default(),
+            draining: Watermark::default(),
             stopped: Watermark::default(),
         }
     }
 
     pub(super) fn serves_http(&self) -> bool {
         self.audiences.iter().any(|it| it.medium.is_none())
+    }
+
+    /// Refuses further requests, and waits for the running handlers. They may still call their node.
+    pub(crate) async fn drain(&self) {
+        self.draining.advance(Offset(1));
+        drop(self.awaited.acquire_many(IN_FLIGHT_MAX as u32).await);
     }
 
     /// Starts the task that serves all transports, and waits for one attempt at each.
@@ -80,10 +93,10 @@ impl ExportServer {
         }
         let (stop, agenda) = (Stop(self.clone()), node.agenda.clone());
         let task = async move {
-            let _stop = stop;
             let resumed = report_until_resumed(&agenda);
-            unless(agenda.draining(), futures_util::future::join(join_all(served), resumed)).await;
-            pending().await
+            unless(stop.0.draining.reach(Offset(1)), join(join_all(served), resumed)).await;
+            pending::<()>().await;
+            drop(stop);
         };
         let task = host.spawn("exports", Box::pin(task));
         let _ = timeout(&**host, START_WAIT, join_all(tried)).await;
@@ -156,6 +169,17 @@ impl Medium {
                 format!("this node serves {IN_FLIGHT_MAX} calls; try again later"),
             )
         })?;
+        if server.draining.get() > Offset::ZERO {
+            return Err(shutting_down());
+        }
+        // Neither a long poll nor the caller of a saga, which the next node can serve.
+        let is_saga = node
+            .agenda
+            .catalog
+            .get(&request.name)
+            .is_ok_and(|it| matches!(it.handler, Handler::Saga(_)));
+        let awaited = (!is_saga && request.name != page::NAME)
+            .then(|| server.awaited.clone().try_acquire_owned());
         let ((sender, receiver), host, caller) =
             (oneshot::channel(), node.context.host.clone(), caller.to_owned());
         let task = async move {
@@ -172,7 +196,7 @@ impl Medium {
                 Err(Fault::new(FaultCode::Panicked, "the request was not completed")
                     .with_outcome(Outcome::Unknown))
             });
-            drop((permit, sender.send(response.unwrap_or_else(failed))));
+            drop((sender.send(response.unwrap_or_else(failed)), awaited, permit));
         };
         drop(host.spawn("call", Box::pin(task)));
         Ok(receiver)

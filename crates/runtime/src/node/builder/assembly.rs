@@ -1,3 +1,7 @@
+//! Collects the parts of a node, and launches it once its journal is open.
+
+mod registrar;
+
 use std::any::{TypeId, type_name};
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -5,25 +9,25 @@ use std::sync::{Arc, OnceLock};
 
 use catga_config::Settings;
 use catga_core::{
-    Durable, Each, Event, Format, Handle, Journalled, Kind, Layer, Message, Offset, PersonCipher,
-    Plain, PlainDispatch, Registrar, Registry, Request, Scope, Service, Stack, Subscriber,
+    Each, Event, Layer, Message, Offset, PersonCipher, Registry, Request, Scope, Service, Stack,
+    Subscriber,
 };
 use catga_host::Task;
 use parking_lot::Mutex;
 
+use self::registrar::ServiceRegistrar;
 use crate::base::context::NodeContext;
 use crate::base::copied_streams::CopiedStreams;
 use crate::base::metrics::Metrics;
 use crate::command::balance::Announcement;
 use crate::command::catalog::{Catalog, Handler, JoinedHandlers};
-use crate::command::durable::{CommandVersions, DurableDispatch, UntypedDispatch};
+use crate::command::durable::CommandVersions;
 use crate::command::forward::RemoteHandlers;
 use crate::command::peer_effects::PeerEffects;
 use crate::command::releases::Release;
 use crate::command::views::Views;
 use crate::command::{Commands, Running};
 use crate::jobs::agenda::Agenda;
-use crate::jobs::saga::SagaDispatch;
 use crate::jobs::schedule::CheckedSchedule;
 use crate::node::NodeInner;
 use crate::node::applications::Applications;
@@ -312,108 +316,5 @@ impl Assembly {
             peers.serve(Arc::new(PeerRequestHandler(Arc::downgrade(&node))));
         }
         Node(node)
-    }
-}
-
-/// Registers the handlers and subscribers of one service.
-struct ServiceRegistrar<'a, S, E, H> {
-    assembly: &'a mut Assembly,
-    service: Arc<S>,
-    edge: Arc<E>,
-    handlers: Arc<H>,
-    /// The edge and handler layers combined, for handlers that run once per call.
-    layers: Arc<Stack<Arc<E>, Arc<H>>>,
-    views: Views,
-}
-
-impl<S: Service, E: Layer, H: Layer> ServiceRegistrar<'_, S, E, H> {
-    /// Claims `M` for this service. Returns false if another service handles it.
-    fn claim<M: Request>(&mut self) -> bool {
-        let assembly = &mut *self.assembly;
-        assembly.wiring.name::<M>();
-        if let Some(first) = assembly.handled.insert(TypeId::of::<M>(), S::NAME) {
-            let services = [first, S::NAME];
-            let fault = StartFault::TwoHandlers { message: <M as Message>::NAME, services };
-            assembly.wiring.faults.push(fault);
-            return false;
-        }
-        assembly.views.insert(TypeId::of::<M>(), self.views.clone());
-        true
-    }
-}
-
-impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E, H> {
-    fn durable<M>(&mut self)
-    where
-        M: Request,
-        S: Handle<M, Scope = Durable>,
-    {
-        if !self.claim::<M>() {
-            return;
-        }
-        let (service, edge) = (self.service.clone(), self.edge.clone());
-        let (handlers, views) = (self.handlers.clone(), self.views.clone());
-        self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
-        self.assembly.catalog.add_durable::<M>();
-        self.assembly.durable.push(Box::new(
-            move |registry, remote_handlers, joined_handlers, commands, metrics| {
-                let dispatch = || DurableDispatch {
-                    service: service.clone(),
-                    edge: edge.clone(),
-                    handlers: handlers.clone(),
-                    commands: commands.clone(),
-                    views: views.clone(),
-                    versions: CommandVersions::of::<M>(),
-                    metrics: metrics.handler(M::NAME),
-                };
-                if commands.node.peers.is_some() {
-                    remote_handlers
-                        .insert(M::NAME, Box::new(UntypedDispatch::<M, _, _, _>::new(dispatch())));
-                }
-                joined_handlers
-                    .insert(M::NAME, Box::new(UntypedDispatch::<M, _, _, _>::new(dispatch())));
-                registry.insert::<M>(dispatch());
-            },
-        ));
-    }
-
-    fn plain<M>(&mut self)
-    where
-        M: Request,
-        S: Handle<M, Scope = Plain>,
-    {
-        if self.claim::<M>() {
-            let handler = PlainDispatch::new(self.service.clone(), self.layers.clone());
-            self.assembly.registry.insert::<M>(handler);
-            // Constant, so that no such code is generated for queries.
-            if const { matches!(M::Kind::WORD.as_bytes(), b"command") } {
-                let handler = PlainDispatch::new(self.service.clone(), self.handlers.clone());
-                self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
-                self.assembly.catalog.add_plain::<M>(handler, self.views.clone());
-            }
-        }
-    }
-
-    fn saga<M, F>(&mut self)
-    where
-        M: Request,
-        F: Format,
-        S: Handle<M, Scope = Journalled<F>>,
-    {
-        if !self.claim::<M>() {
-            return;
-        }
-        self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
-        self.assembly.catalog.add_saga::<M, F, S>(self.service.clone(), self.views.clone());
-        let (layers, views) = (self.layers.clone(), self.views.clone());
-        self.assembly.sagas.push(Box::new(move |registry, agenda, metrics| {
-            let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME));
-            registry.insert::<M>(SagaDispatch { agenda, layers, views, metrics });
-        }));
-    }
-
-    fn subscriber<T: Subscriber>(&mut self, make: fn(Arc<S>) -> T) {
-        let subscriber = make(self.service.clone());
-        self.assembly.add_subscriber(subscriber, self.handlers.clone(), self.views.clone());
     }
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use catga_core::{Context, Fault, MessageId, Offset, StreamName, Timestamp};
 use catga_journal::failpoints::Failpoint;
-use catga_journal::{Filter, Journal};
 
 use super::cursor::{self, Cursor, Moved};
 use super::effects::{self, LocalEffect};
@@ -14,7 +13,7 @@ use super::importers::RECORD_INTERVAL;
 use super::page::{Place, Read};
 use super::reader::read_page;
 use crate::base::context::leadership_changed;
-use crate::base::race::{unless, yield_now};
+use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::commit::{InternalEffect, Writes};
 use crate::jobs::agenda::Agenda;
@@ -129,7 +128,7 @@ impl Copy {
         let first = Place::new(record.begins_after, MessageId::default());
         let first = Some(first).filter(|it| it.offset > 0 || !self.begins_now);
         if former.is_none() && cursor.place.is_none() && first == Some(Place::default()) {
-            self.check_first(&*node.journal).await?;
+            self.link.check_first_copy(&*node.journal).await?;
         }
         let after = former.map(|it| it.place).or(cursor.place).or(first);
         let read =
@@ -152,26 +151,6 @@ impl Copy {
             effects.push(LocalEffect { at, context: Context::default(), writes });
         }
         self.commit(agenda, (recorded_at, cursor), effects).await.and(rest)
-    }
-
-    /// Fails if a copy from the first event would repeat events, as after a module has moved without a hand-over.
-    async fn check_first(&self, journal: &dyn Journal) -> Result<(), Fault> {
-        for names in self.events.0.iter().map(|it| it.names) {
-            let (mut after, end) = (Offset::ZERO, journal.applied().get());
-            while after < end {
-                let page = journal.page(after, &Filter::Names(names), 1).await?;
-                if let Some(event) = page.events.first() {
-                    return Err(Fault::internal(format!(
-                        "this journal has events `{}` from before the import, which the copy may repeat; move the \
-                         module with `imports hand-over`, or import them `.from_now()`",
-                        event.name
-                    )));
-                }
-                after = page.upto;
-                yield_now().await;
-            }
-        }
-        Ok(())
     }
 
     /// Commits `effects`, unless the import's record or its cursor has changed. The next page begins at the cursor.

@@ -11,6 +11,7 @@ use super::cursor;
 use super::event_type::{EventType, EventTypes};
 use super::importers::Importers;
 use super::page::{CopiedEffect, CopiedEvent, PART_BYTES, Page, Place, Read, STREAM_ENDED};
+use crate::base::context::NodeContext;
 use crate::base::race::unless;
 use crate::command::people::keys::person_of;
 use crate::command::stored::StoredContext;
@@ -145,6 +146,9 @@ impl Wanted<'_> {
                 || node.host.now() >= until
                 || node.deadlines.by(until, more).await != Ok(Some(true))
             {
+                if page.effects.is_empty() {
+                    check_connected(node)?;
+                }
                 return Ok(Page { upto: place_at(agenda, upto).await?, ..page });
             }
         }
@@ -194,6 +198,21 @@ impl Wanted<'_> {
             asked_as: None,
         })
     }
+}
+
+/// A node that is cut off has no new events, and must not say that there are none.
+fn check_connected(node: &NodeContext) -> Result<(), Fault> {
+    let has_no_leader = node.peers.is_some() && node.journal.leadership().leader.is_none();
+    let why = node
+        .journal
+        .unavailable()
+        .or_else(|| has_no_leader.then(|| "it knows no leader".to_owned()));
+    why.map_or(Ok(()), |why| {
+        Err(Fault::new(
+            FaultCode::LogUnavailable,
+            format!("this node of the source may lag: {why}"),
+        ))
+    })
 }
 
 async fn place_at(agenda: &Agenda, offset: Offset) -> Result<Place, Fault> {

@@ -146,14 +146,14 @@ impl Machine {
             let name = send.id.clone();
             send.write(commands, &name, Some(self.now.ready()), &mut self.saga.pending);
         }
-        if step.plan.kind().is_external()
+        let is_plain = |name| {
+            self.agenda.catalog.get(name).is_ok_and(|it| matches!(it.handler, Handler::Plain(_)))
+        };
+        let remote = step.remote.as_deref();
+        if (step.plan.kind().is_external() || remote.is_some_and(|it| it.is_external))
             && !step.has_succeeded()
             && let Some(command) = &step.plan.compensation
-            && self
-                .agenda
-                .catalog
-                .get(&command.name)
-                .is_ok_and(|entry| matches!(entry.handler, Handler::Plain(_)))
+            && (is_plain(&command.name) || remote.is_some_and(|it| it.is_undo_external))
         {
             let send =
                 SendRecord::new(commands, &origin, command.clone(), history.began.context.clone());

@@ -179,7 +179,7 @@ impl Machine {
             let result = StepResult::Reply(Bytes::new());
             return Some(Box::pin(ready(Ok(JobAnswer::Recorded {
                 result,
-                has_run: true,
+                is_external: false,
                 at: Position::default(),
             }))));
         }
@@ -222,8 +222,9 @@ impl Machine {
         let Some(job) = self.job_of(step, purpose).cloned() else { return Ok(()) };
         let settlement = |has_run| Settlement::new(has_run, purpose.is_compensation);
         let (result, settlement) = match attempted {
-            Ok(JobAnswer::Recorded { result, has_run, at }) => {
-                (Some(result), settlement(has_run).answered_by(&job, at))
+            Ok(JobAnswer::Recorded { result, is_external, at }) => {
+                let has_run = is_external || matches!(result, StepResult::Reply(_));
+                (Some(result), settlement(has_run).answered_by(&job, at, is_external))
             }
             Ok(JobAnswer::Withdrawn) => (None, settlement(false)),
             Ok(JobAnswer::Expired) => {

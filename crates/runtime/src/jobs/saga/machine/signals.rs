@@ -20,7 +20,7 @@ use crate::jobs::saga::function::Function;
 use crate::jobs::saga::instance::Instance;
 use crate::jobs::saga::run_history::RunHistory;
 use crate::jobs::saga::upcast::current_result;
-use crate::jobs::saga::{EventWaits, PREFIX, SagaId, SagaState};
+use crate::jobs::saga::{EventWaits, PREFIX, SagaId, SagaState, early_events};
 
 /// The number of events in one read of the changes.
 const PAGE: usize = 64;
@@ -169,6 +169,9 @@ impl Signals {
             {
                 if let Some(types) = agenda.commands.releases.namesakes.get() {
                     types.check_fields(std::slice::from_ref(&event));
+                }
+                if agenda.commands.node.copied.has_any() {
+                    early_events::check(&agenda.commands.node, saga, &event);
                 }
                 let place = (event.meta.position.offset, event.meta.index);
                 signals.push((place, wait.step, Ok(StepResult::Event(Box::new(event)))));

@@ -1,0 +1,36 @@
+//! Reports a copied event that its source has recorded long before the saga that gets it began.
+//!
+//! The saga must still get it. The two journals have no common order, and their clocks may differ.
+
+use catga_core::RecordedEvent;
+
+use super::instance::Instance;
+use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::incidents;
+
+/// More than the clocks of two applications usually differ.
+const EARLY_MS: u64 = 60_000;
+
+#[cold]
+pub(super) fn check(node: &NodeContext, saga: &Instance, event: &RecordedEvent) {
+    let (began, stream) = (&saga.history.began, &event.meta.stream);
+    // A saga with a cause is meant to get earlier events.
+    let is_called = began.run == 0
+        && began.parent.is_none()
+        && began.cause.as_ref().is_none_or(|it| it.offset.is_none());
+    if let Some(source) = node.copied.source_of(stream.category())
+        && is_called
+        && event.meta.at.as_millis().saturating_add(EARLY_MS) < saga.history.began_at.as_millis()
+    {
+        let message = format!(
+            "saga {} has got the event `{}` of {stream}, which `{source}` recorded at {}, before the saga began; if it \
+             needs the event of its own step, use the reply, or wait until the event has the id of its order",
+            saga.id, event.name, event.meta.at
+        );
+        incidents::warn(
+            node,
+            Finding::new("saga-event-early", message).with("command", &began.input.name),
+        );
+    }
+}

@@ -1,0 +1,116 @@
+use std::any::TypeId;
+use std::sync::Arc;
+
+use catga_core::{
+    Durable, Format, Handle, Journalled, Kind, Layer, Message, Plain, PlainDispatch, Registrar,
+    Request, Service, Stack, Subscriber,
+};
+
+use super::Assembly;
+use crate::StartFault;
+use crate::command::durable::{CommandVersions, DurableDispatch, UntypedDispatch};
+use crate::command::views::Views;
+use crate::jobs::saga::SagaDispatch;
+
+/// Registers the handlers and subscribers of one service.
+pub(super) struct ServiceRegistrar<'a, S, E, H> {
+    pub(super) assembly: &'a mut Assembly,
+    pub(super) service: Arc<S>,
+    pub(super) edge: Arc<E>,
+    pub(super) handlers: Arc<H>,
+    /// The edge and handler layers combined, for handlers that run once per call.
+    pub(super) layers: Arc<Stack<Arc<E>, Arc<H>>>,
+    pub(super) views: Views,
+}
+
+impl<S: Service, E: Layer, H: Layer> ServiceRegistrar<'_, S, E, H> {
+    /// Claims `M` for this service. Returns false if another service handles it.
+    fn claim<M: Request>(&mut self) -> bool {
+        let assembly = &mut *self.assembly;
+        assembly.wiring.name::<M>();
+        if let Some(first) = assembly.handled.insert(TypeId::of::<M>(), S::NAME) {
+            let services = [first, S::NAME];
+            let fault = StartFault::TwoHandlers { message: <M as Message>::NAME, services };
+            assembly.wiring.faults.push(fault);
+            return false;
+        }
+        assembly.views.insert(TypeId::of::<M>(), self.views.clone());
+        true
+    }
+}
+
+impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E, H> {
+    fn durable<M>(&mut self)
+    where
+        M: Request,
+        S: Handle<M, Scope = Durable>,
+    {
+        if !self.claim::<M>() {
+            return;
+        }
+        let (service, edge) = (self.service.clone(), self.edge.clone());
+        let (handlers, views) = (self.handlers.clone(), self.views.clone());
+        self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
+        self.assembly.catalog.add_durable::<M>();
+        self.assembly.durable.push(Box::new(
+            move |registry, remote_handlers, joined_handlers, commands, metrics| {
+                let dispatch = || DurableDispatch {
+                    service: service.clone(),
+                    edge: edge.clone(),
+                    handlers: handlers.clone(),
+                    commands: commands.clone(),
+                    views: views.clone(),
+                    versions: CommandVersions::of::<M>(),
+                    metrics: metrics.handler(M::NAME),
+                };
+                if commands.node.peers.is_some() {
+                    remote_handlers
+                        .insert(M::NAME, Box::new(UntypedDispatch::<M, _, _, _>::new(dispatch())));
+                }
+                joined_handlers
+                    .insert(M::NAME, Box::new(UntypedDispatch::<M, _, _, _>::new(dispatch())));
+                registry.insert::<M>(dispatch());
+            },
+        ));
+    }
+
+    fn plain<M>(&mut self)
+    where
+        M: Request,
+        S: Handle<M, Scope = Plain>,
+    {
+        if self.claim::<M>() {
+            let handler = PlainDispatch::new(self.service.clone(), self.layers.clone());
+            self.assembly.registry.insert::<M>(handler);
+            // Constant, so that no such code is generated for queries.
+            if const { matches!(M::Kind::WORD.as_bytes(), b"command") } {
+                let handler = PlainDispatch::new(self.service.clone(), self.handlers.clone());
+                self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
+                self.assembly.catalog.add_plain::<M>(handler, self.views.clone());
+            }
+        }
+    }
+
+    fn saga<M, F>(&mut self)
+    where
+        M: Request,
+        F: Format,
+        S: Handle<M, Scope = Journalled<F>>,
+    {
+        if !self.claim::<M>() {
+            return;
+        }
+        self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
+        self.assembly.catalog.add_saga::<M, F, S>(self.service.clone(), self.views.clone());
+        let (layers, views) = (self.layers.clone(), self.views.clone());
+        self.assembly.sagas.push(Box::new(move |registry, agenda, metrics| {
+            let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME));
+            registry.insert::<M>(SagaDispatch { agenda, layers, views, metrics });
+        }));
+    }
+
+    fn subscriber<T: Subscriber>(&mut self, make: fn(Arc<S>) -> T) {
+        let subscriber = make(self.service.clone());
+        self.assembly.add_subscriber(subscriber, self.handlers.clone(), self.views.clone());
+    }
+}
