@@ -126,8 +126,8 @@ async fn write_end(writer: &mut SegmentWriter, read: &ScannedSegment) -> Result<
     if matches!(read.tail, Tail::Torn { .. }) {
         writer.cut()?;
     }
-    // The records were read from the page cache and may not be on disk.
-    writer.write_again(read.synced.max(read.reader.start()))?;
+    // The records were read from the page cache and may not be on disk. Neither may the head, if no batch says so.
+    writer.write_again(read.synced)?;
     writer.sync().await
 }
 
