@@ -35,7 +35,11 @@ pub(super) async fn create(
         _ => {}
     }
     let mut writer = SegmentWriter::create(files, &path, head, capacity)?;
-    writer.sync().await?;
+    if let Err(error) = writer.sync().await {
+        // The next start would find a head and a length that no later sync makes durable.
+        let _ = files.remove(&path);
+        return Err(error);
+    }
     let synced = files.sync_dir(dir).await;
     synced.map_err(|source| SegmentError::Io { path: dir.to_owned(), source })?;
     Ok(writer)
