@@ -133,6 +133,10 @@ pub(crate) async fn check_not_handed_over(
     journal: &dyn Journal,
     catalog: &Catalog,
 ) -> Result<(), Fault> {
+    // The journal of another backend may have no agenda, and then lists no records.
+    if journal.time_ms().is_none() {
+        return Ok(());
+    }
     for (application, _, record) in ImportRecord::all(journal).await? {
         if let Some(HandOverRecord { backup: Some(number), commands_moved, .. }) = record.hand_over
             && let Some(command) = commands_moved.iter().find(|it| handles(catalog, it))

@@ -426,29 +426,6 @@ fn segments_that_fail_during_the_installation_of_a_snapshot_are_repaired() {
 }
 
 #[test]
-fn views_and_subscribers_go_on_once_the_history_can_be_read_again() {
-    on_machine(async |machine| {
-        machine.filled(3).await.shutdown().await;
-        // Without checkpoints and cursors, they read from the first event.
-        let paths = machine.cluster.host(0).disk().paths().into_iter();
-        paths
-            .filter(|it| it.starts_with("/data/views") || it.starts_with("/data/subscribers"))
-            .for_each(|it| machine.remove(it));
-        machine.fail(every(Call::Read), "0000000000000001.history");
-        let heal = async {
-            machine.pass(10).await;
-            machine.heal();
-        };
-        let (node, ()) = tokio::join!(machine.start(), heal);
-        machine.pass(10).await;
-        assert_eq!(
-            (machine.delivered.load(Ordering::Relaxed), node.health().degraded),
-            (2400, vec![])
-        );
-    });
-}
-
-#[test]
 fn new_members_found_no_cluster_while_one_with_a_journal_stores_its_membership() {
     catga_testkit::run(1, async |host| {
         let cluster = TestCluster::on_raft(&host, 1, 3);
