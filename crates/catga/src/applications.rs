@@ -10,7 +10,9 @@ pub use catga_calls::{CallFaults, MemoryCalls, MemoryTransport};
 pub use catga_http::HttpCalls;
 #[cfg(feature = "nats")]
 pub use catga_nats::{NatsCalls, NatsOptions};
-pub use catga_runtime::{Export, Exports, HandedOver, Import, ImportHandle, Lost, LostStep, NoMessages};
+pub use catga_runtime::{
+    Export, Exports, HandedOver, Import, ImportHandle, Lost, LostStep, NoMessages,
+};
 
 #[doc(hidden)]
 pub use self::nats_by_variables::nats_by_variables;
