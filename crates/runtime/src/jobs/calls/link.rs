@@ -72,7 +72,7 @@ pub(crate) enum Repeat {
 /// What the attempts of one call have shown.
 #[derive(Default)]
 struct Attempts {
-    /// True if one that has ended may have run.
+    /// True if an attempt that has ended may have run.
     is_in_doubt: bool,
     has_response: bool,
     failures: u32,

@@ -57,7 +57,7 @@ impl<'a> SagaOfJob<'a> {
                 )));
             }
         }
-        // One that has begun since the last read is found by the next request.
+        // A saga that has begun since the last read is found by the next request.
         let Some(saga) = Instance::load(journal, &self.id).await?.filter(Instance::has_ended)
         else {
             return Ok(None);

@@ -9,7 +9,7 @@ use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::{JobAnswer, JobCall, RemoteJob};
 
-/// Binds `send` to the application that has its command, or frees it from one that never got it. Returns true if that
+/// Binds `send` to the application that has its command, or frees it from a callee that never got it. Returns true if that
 /// has changed it, which must be recorded before an attempt.
 pub(super) async fn rebind(agenda: &Agenda, send: &mut SendRecord) -> Result<bool, Fault> {
     if let Some(job) = &send.job {

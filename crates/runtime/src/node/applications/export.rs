@@ -106,7 +106,7 @@ impl Export {
         for other in former.iter().filter(|it| it.medium() == self.medium()) {
             for caller in self.callers.keys().filter(|it| other.callers.contains_key(*it)) {
                 invalid(format!(
-                    "`{caller}` is a caller of two exports; give it one that has all it needs"
+                    "`{caller}` is a caller of two exports; give it one export with all it needs"
                 ));
             }
         }

@@ -33,7 +33,7 @@ struct Translation<'a> {
     erased: BTreeSet<String>,
 }
 
-/// The effects up to the first one that this release cannot read, and the fault of that one.
+/// The effects before the first effect that this release cannot read, and the fault of that effect.
 pub(super) async fn of_page(
     copy: &Copy,
     commands: &Commands,

@@ -26,7 +26,7 @@ fn key(importer: &str) -> StreamName {
 }
 
 impl Importers {
-    /// Records the cursor of a new importer, or one that has moved back, at once.
+    /// Records the cursor at once if the importer is new, or if the cursor has moved back.
     pub(super) async fn note(
         &self,
         commands: &Commands,
