@@ -38,7 +38,7 @@ pub(crate) struct Args {
     /// Only the format, the lints, and the tests without servers, processes or searches of seeds
     #[arg(long, conflicts_with = "long")]
     quick: bool,
-    /// Also rustdoc, more repetitions, a second Kafka broker, the searches for injected bugs, and campaigns with fresh seeds
+    /// Also rustdoc, the packages, more repetitions, a second Kafka broker, the searches for injected bugs, and campaigns with fresh seeds
     #[arg(long)]
     long: bool,
     /// Only these steps, one after the other, such as `clippy,tests`
@@ -103,12 +103,11 @@ fn stages(tier: Tier, tests: Command, this: &Path) -> Result<[Stage; 4]> {
         checks.beside.push(Step::check("servers", catga_servers::install_missing));
         checks.beside.push(Step::check("budget", || budget::run(&budget::Args::default())));
         tests.beside.push(Step::program("doctests", arguments("test --doc --workspace --locked")));
-        tests.beside.push(package::step(package::Depth::Check));
     }
     if tier == Tier::Long {
         checks.beside.push(Step::check("tansu", catga_servers::Tansu::install_if_missing));
-        // It compiles all libraries once more. Clippy has found missing documentation, and the doctests have run.
-        tests.beside.push(docs::step());
+        // Each compiles all libraries once more. Clippy has found missing documentation, and the doctests have run.
+        tests.beside.extend([docs::step(), package::step(package::Depth::Check)]);
         // Each night tries other seeds.
         let seed = std::time::UNIX_EPOCH.elapsed()?.as_secs().to_string();
         for (name, line) in CAMPAIGNS {

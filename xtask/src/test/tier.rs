@@ -61,6 +61,10 @@ const MODULES: &[(&str, Tier)] = &[
     // The tests of corrupt disks begin with the same kill, and a rolling upgrade is a rolling restart.
     ("whose_leader_is_killed_under_load_loses_nothing", Tier::Long),
     ("a_rolling_restart_fails_no_request", Tier::Long),
+    // The workload runs on the same logs, under the same faults.
+    ("neither_loses_nor_duplicates_acknowledged_orders", Tier::Long),
+    // Like the searches, it tests a checker with an injected bug.
+    ("planted_leaks_fail_the_soak", Tier::Long),
     // More nodes, and more changes of the same kind.
     ("five_nodes_elect_a_leader_that_needs_a_slow_vote", Tier::Long),
     ("three_changes_in_a_row_fail_no_request", Tier::Long),
