@@ -117,7 +117,7 @@ impl Machine {
         // An operator may have settled a step, which must not be sent again.
         if !(pointers.is_empty()
             || self.remote_calls.is_empty()
-            || saga.is_current(&**journal).await?)
+            || Box::pin(saga.is_current(&**journal)).await?)
         {
             return Err(changed_meanwhile());
         }

@@ -77,8 +77,8 @@ pub(super) struct RecordedStep {
     /// The step that had got a result last when this one was planned.
     pub(super) after: Option<u32>,
     pub(super) completion: Option<Completion>,
-    /// The result that completes the step once the function awaits it.
-    pub(super) deferred: Option<StoredResult>,
+    /// The result that completes the step once the function awaits it. Boxed, since it is rare.
+    pub(super) deferred: Option<Box<StoredResult>>,
     pub(super) is_abandoned: bool,
     /// True if an operator skipped this step; replay does not match it to changed input.
     pub(super) is_skipped: bool,
@@ -135,7 +135,7 @@ impl RunHistory {
                 }
                 (self.results, self.last_result) = (self.results + 1, Some(number));
             }
-            SagaChange::Deferred(result) => step?.deferred = Some(result),
+            SagaChange::Deferred(result) => step?.deferred = Some(Box::new(result)),
             SagaChange::Abandoned(()) => {
                 step?.is_abandoned = true;
                 self.dropped_events.dropped(self.order_before(number), self.results.checked_sub(1));

@@ -353,7 +353,7 @@ fn unlikeness(request: &StepRequest, plan: &Plan) -> [bool; 3] {
 
 /// The result that a step has, or that a timer will have.
 fn result_of(catalog: &Catalog, step: &RecordedStep) -> Option<StepResult> {
-    match step.completion.as_ref().map(|it| &it.result).or(step.deferred.as_ref()) {
+    match step.completion.as_ref().map(|it| &it.result).or(step.deferred.as_deref()) {
         Some(result) => current_result(catalog, &step.plan, result).ok(),
         None => {
             (step.plan.kind() == StepKind::Timer).then(|| StepResult::Reply(Default::default()))

@@ -184,7 +184,7 @@ impl Machine {
     /// The first deferred result that the function awaits.
     pub(super) fn next_deferred(&self) -> Option<(u32, &StoredResult)> {
         let step = self.awaited_in(&self.open.deferred).next()?;
-        Some((step, self.saga.history.step(step).deferred.as_ref()?))
+        Some((step, self.saga.history.step(step).deferred.as_deref()?))
     }
 
     /// Records how an attempt has ended, unless the function has dropped its step.
