@@ -34,6 +34,11 @@ pub trait CallTransport: fmt::Debug + fmt::Display + Send + Sync + 'static {
     /// Passes the calls of this application to `handler`, from the time at which the future is ready.
     fn serve(&self, handler: Arc<dyn CallHandler>) -> BoxFuture<'static, Result<Serving, String>>;
 
+    /// Ready once the responses of all handlers whose [`Serving`] was dropped have left this process.
+    fn flush(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
     /// Why requests do not arrive now, if the transport knows: it has lost its connection, or its server denies them.
     fn problem(&self) -> Option<String> {
         None

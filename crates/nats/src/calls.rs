@@ -13,6 +13,7 @@ use catga_calls::{
     check_message,
 };
 use catga_host::{BoxFuture, Host};
+use tokio::sync::watch;
 
 use self::lazy::LazyConnection;
 use crate::connection::link::RequestError;
@@ -39,6 +40,8 @@ struct Shared {
     options: NatsOptions,
     application: String,
     connection: LazyConnection,
+    /// Has a receiver for each server that has stopped, and still has responses to send.
+    closing: watch::Sender<()>,
 }
 
 impl NatsCalls {
@@ -46,7 +49,8 @@ impl NatsCalls {
     /// applications know this one.
     pub fn new(options: impl Into<NatsOptions>, application: impl Into<String>) -> Self {
         let (options, application) = (options.into(), application.into());
-        let shared = Shared { options, application, connection: LazyConnection::default() };
+        let (connection, closing) = Default::default();
+        let shared = Shared { options, application, connection, closing };
         Self { shared: Arc::new(shared), trusts_network: false }
     }
 
@@ -58,12 +62,12 @@ impl NatsCalls {
     }
 
     async fn connection(&self) -> Result<&NatsConnection, String> {
-        let Shared { options, application, connection } = &*self.shared;
+        let Shared { options, application, connection, .. } = &*self.shared;
         if let Some(open) = connection.get() {
             return Ok(open);
         }
         self.check()?;
-        connection.open(options, wire::inbox_prefix(application)).await
+        connection.open(options, wire::inbox_prefix(application, "*")).await
     }
 
     async fn send(&self, callee: &str, request: CallRequest) -> Result<CallResponse, CallError> {
@@ -78,7 +82,7 @@ impl NatsCalls {
         }
         wire::check_size("request", &headers, &body, link.client()).map_err(CallError::TooLarge)?;
         let subject = wire::subject(callee, application, &name);
-        let pending = link.send(subject.clone(), headers, body);
+        let pending = link.send_to(callee, subject.clone(), headers, body);
         let pending = pending.map_err(|why| CallError::NotSent(self.unreachable(why)))?;
         let Some(response) = pending.response().await else {
             return Err(CallError::Unknown(self.unreachable(RequestError::Disconnected)));
@@ -99,7 +103,7 @@ impl NatsCalls {
         let Shared { options, application, .. } = &*self.shared;
         format!(
             "NATS at {options} denies a subject ({error}): let the user publish to catga-call.*.{application}.> and \
-             subscribe to catga-call.{application}.> and catga-reply.{application}.>, and set allow_responses"
+             catga-reply.*.{application}.>, and subscribe to catga-call.{application}.> and catga-reply.{application}.>"
         )
     }
 }
@@ -134,13 +138,30 @@ impl CallTransport for NatsCalls {
         Box::pin(async move { serve::start(&this, handler).await })
     }
 
+    fn flush(&self) -> BoxFuture<'static, ()> {
+        let this = self.clone();
+        Box::pin(async move { serve::flush(&this).await })
+    }
+
     fn problem(&self) -> Option<String> {
         let lazy = &self.shared.connection;
         let Some(link) = lazy.get().map(NatsConnection::link) else { return lazy.failure() };
-        match link.outage() {
-            Some(why) => Some(self.unreachable(why)),
-            None => link.denials().borrow().current().map(|error| self.denied(error)),
+        if let Some(why) = link.outage() {
+            return Some(self.unreachable(why));
         }
+        let denied = link.denials().borrow().current().map(|error| self.denied(error));
+        let options = &self.shared.options;
+        let is_checked = self.trusts_network
+            || options.is_protected_without_login()
+            || link.client().server_info().auth_required;
+        denied.or_else(|| {
+            (!is_checked).then(|| {
+                format!(
+                    "NATS at {options} asks for no login, so each of its clients can call as any application: give it \
+                     users with permissions, or call `NatsCalls::trust_network`"
+                )
+            })
+        })
     }
 }
 

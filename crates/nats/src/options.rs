@@ -129,11 +129,13 @@ impl NatsOptions {
     /// False if the options have no credentials and a server is on another machine. Any client that reaches such a
     /// server can then write to the journal.
     pub fn is_protected(&self) -> bool {
+        self.login().is_some() || self.is_protected_without_login()
+    }
+
+    pub(crate) fn is_protected_without_login(&self) -> bool {
         // Invalid URLs reach no server, and `connect` reports them.
         let Ok(servers) = &self.servers else { return true };
-        self.login().is_some()
-            || self.tls_identity.is_some()
-            || servers.endpoints.iter().all(Endpoint::is_loopback)
+        self.tls_identity.is_some() || servers.endpoints.iter().all(Endpoint::is_loopback)
     }
 
     /// Tries each server once, until one accepts the connection. It can be called on any thread and executor.

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use catga_calls::{CallHandler, CallRequest, CallResponse, Serving, header};
 use catga_core::{Fault, FaultCode, Outcome};
 use futures_util::StreamExt;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinSet;
 
 use super::{NatsCalls, wire};
 use crate::NatsConnection;
@@ -20,6 +21,19 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 struct CallServer {
     client: Client,
     application: String,
+}
+
+/// Stops its server when it is dropped.
+struct Stop {
+    /// The server keeps what it gets until it has sent its last response.
+    stop: Option<oneshot::Sender<watch::Receiver<()>>>,
+    calls: NatsCalls,
+}
+
+impl Drop for Stop {
+    fn drop(&mut self) {
+        drop(self.stop.take().map(|stop| stop.send(self.calls.shared.closing.subscribe())));
+    }
 }
 
 /// Joins the queue group of the application, and waits until the server knows that.
@@ -36,9 +50,18 @@ pub(super) async fn start(
     if let Some(error) = link.denials().borrow().of_subscription() {
         return Err(calls.denied(error));
     }
-    let (guard, dropped) = oneshot::channel();
+    let (stop, dropped) = oneshot::channel();
     connection.thread().spawn(CallServer { client, application }.run(requests, handler, dropped));
-    Ok(Box::new((guard, connection.clone())))
+    Ok(Box::new(Stop { stop: Some(stop), calls: calls.clone() }))
+}
+
+/// Waits until NATS has the responses of the servers that have stopped.
+pub(super) async fn flush(calls: &NatsCalls) {
+    calls.shared.closing.closed().await;
+    if let Some(connection) = calls.shared.connection.get() {
+        // Without a connection, their calls time out.
+        let _ = probe(connection, &calls.shared.application).await;
+    }
 }
 
 /// Waits until the server has handled all that was sent before, which the client's `flush` does not. It sends a message
@@ -70,20 +93,28 @@ impl CallServer {
         self,
         mut requests: Subscriber,
         handler: Arc<dyn CallHandler>,
-        mut dropped: oneshot::Receiver<()>,
+        mut dropped: oneshot::Receiver<watch::Receiver<()>>,
     ) {
-        loop {
+        let mut responses = JoinSet::new();
+        let _closing = loop {
             tokio::select! {
                 biased;
-                _ = &mut dropped => break,
+                closing = &mut dropped => break closing,
+                Some(_) = responses.join_next() => {}
                 message = requests.next() => match message {
-                    Some(message) => self.handle(&message, &*handler),
+                    Some(message) => self.handle(&message, &*handler, &mut responses),
                     None => return,
                 },
             }
-        }
+        };
         drop(handler);
-        // The callers of the requests that have already arrived can try another node at once.
+        self.refuse(requests).await;
+        while responses.join_next().await.is_some() {}
+    }
+
+    /// Leaves the queue group. The callers of the requests that have arrived can try another node at once. The client
+    /// drops those that are still on their way, so their callers repeat them later.
+    async fn refuse(&self, mut requests: Subscriber) {
         if requests.drain().await.is_err() {
             return;
         }
@@ -104,20 +135,20 @@ impl CallServer {
                 subject = %message.subject,
                 %reply,
                 "ignored a call whose reply subject is not its caller's: set the client's inbox prefix to {}",
-                wire::inbox_prefix(caller)
+                wire::inbox_prefix(caller, &self.application)
             );
             return None;
         }
         Some((caller, name, reply.clone()))
     }
 
-    fn handle(&self, message: &Message, handler: &dyn CallHandler) {
+    fn handle(&self, message: &Message, handler: &dyn CallHandler, responses: &mut JoinSet<()>) {
         let Some((caller, name, reply)) = self.accept(message) else { return };
         let (headers, body) =
             (wire::read_headers(message.headers.as_ref()), message.payload.clone());
         let response = handler.handle(caller, CallRequest { name: name.to_owned(), headers, body });
         let client = self.client.clone();
-        tokio::spawn(async move {
+        responses.spawn(async move {
             let stopped = || in_doubt(FaultCode::InDoubt, "the node has stopped".to_owned());
             respond(&client, reply, response.await.unwrap_or_else(stopped)).await;
         });

@@ -11,8 +11,9 @@ pub(super) fn subject(callee: &str, caller: &str, name: &str) -> String {
     format!("{CALLS}{callee}.{caller}.{name}")
 }
 
-pub(super) fn inbox_prefix(application: &str) -> String {
-    format!("{REPLIES}{application}")
+/// A reply subject names its callee, so that permissions can keep all others from answering.
+pub(super) fn inbox_prefix(caller: &str, callee: &str) -> String {
+    format!("{REPLIES}{caller}.{callee}")
 }
 
 /// The caller and the name of the message, if `subject` is that of a call to `callee`.
@@ -21,6 +22,7 @@ pub(super) fn read_subject<'a>(subject: &'a str, callee: &str) -> Option<(&'a st
 }
 
 /// The server does not check a reply subject. Any other one would let the caller publish with the callee's permissions.
+/// Earlier builds do not name the callee in it.
 pub(super) fn is_inbox_of(reply: &str, caller: &str) -> bool {
     let owner = reply.strip_prefix(REPLIES).and_then(|rest| rest.split_once('.'));
     owner.is_some_and(|(owner, rest)| owner == caller && !rest.split('.').any(str::is_empty))

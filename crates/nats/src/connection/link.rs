@@ -28,7 +28,7 @@ const RESUBSCRIBE: Backoff = Backoff::new(Duration::from_secs(2), Duration::from
 /// One `async_nats` client, with its socket.
 pub(crate) struct Link {
     client: Client,
-    /// The subject below which responses arrive.
+    /// The subject below which responses arrive. It has a `*` in place of the responder, if subjects name that.
     inbox: String,
     state: Arc<LinkState>,
 }
@@ -113,10 +113,31 @@ impl Link {
         headers: HeaderMap,
         body: Bytes,
     ) -> Result<PendingRequest, RequestError> {
-        let pending = self.state.requests.add().ok_or_else(|| {
+        self.send_with_inbox(&self.inbox, subject, headers, body)
+    }
+
+    /// As [`send`](Self::send), and takes only a response on a subject that names `responder`.
+    pub(crate) fn send_to(
+        &self,
+        responder: &str,
+        subject: String,
+        headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<PendingRequest, RequestError> {
+        self.send_with_inbox(&self.inbox.replace('*', responder), subject, headers, body)
+    }
+
+    fn send_with_inbox(
+        &self,
+        inbox: &str,
+        subject: String,
+        headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<PendingRequest, RequestError> {
+        let pending = self.state.requests.add(inbox).ok_or_else(|| {
             RequestError::NotSent(format!("{WAITING_MAX} requests wait for their responses"))
         })?;
-        let reply = format!("{}.{}", self.inbox, pending.number);
+        let reply = pending.reply.clone();
         self.enqueue(self.client.publish_with_reply_and_headers(subject, reply, headers, body))?;
         Ok(pending)
     }

@@ -4,9 +4,10 @@
 //! with each heartbeat to a suspended node.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
-use async_nats::Message;
+use async_nats::{Message, Subject};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -20,34 +21,45 @@ pub(super) struct RequestTable(Mutex<Table>);
 #[derive(Default)]
 struct Table {
     last: u64,
-    waiting: HashMap<u64, oneshot::Sender<Message>>,
+    waiting: HashMap<u64, Waiting>,
+}
+
+struct Waiting {
+    /// A response on any other subject is not its response.
+    reply: Subject,
+    sender: oneshot::Sender<Message>,
 }
 
 /// A request that waits for its response. Dropping it frees its entry.
 pub(crate) struct PendingRequest {
-    pub(super) number: u64,
+    number: u64,
+    pub(super) reply: Subject,
     response: oneshot::Receiver<Message>,
     requests: Arc<RequestTable>,
 }
 
 impl RequestTable {
-    /// Adds a request, unless too many wait.
-    pub(super) fn add(self: &Arc<Self>) -> Option<PendingRequest> {
+    /// Adds a request whose reply subject is below `inbox`, unless too many wait.
+    pub(super) fn add(self: &Arc<Self>, inbox: &str) -> Option<PendingRequest> {
         let mut table = self.0.lock();
         if table.waiting.len() >= WAITING_MAX {
             return None;
         }
         table.last += 1;
         let (number, (sender, response)) = (table.last, oneshot::channel());
-        table.waiting.insert(number, sender);
-        Some(PendingRequest { number, response, requests: self.clone() })
+        let reply = Subject::from(format!("{inbox}.{number}"));
+        table.waiting.insert(number, Waiting { reply: reply.clone(), sender });
+        Some(PendingRequest { number, reply, response, requests: self.clone() })
     }
 
-    /// Passes `response` to the request whose number is the last token of its subject.
+    /// Passes `response` to the request that has its subject. The number is the last token.
     pub(super) fn complete(&self, response: Message) {
         let number = response.subject.rsplit('.').next().and_then(|number| number.parse().ok());
-        let sender = number.and_then(|number| self.0.lock().waiting.remove(&number));
-        if let Some(sender) = sender {
+        let waiting = number.and_then(|number| match self.0.lock().waiting.entry(number) {
+            Entry::Occupied(it) if it.get().reply == response.subject => Some(it.remove()),
+            _ => None,
+        });
+        if let Some(Waiting { sender, .. }) = waiting {
             // The caller may have given up.
             let _ = sender.send(response);
         }
@@ -79,9 +91,9 @@ mod tests {
     #[test]
     fn a_dropped_request_frees_its_entry() {
         let requests = Arc::new(RequestTable::default());
-        let mut all: Vec<_> = std::iter::from_fn(|| requests.add()).collect();
+        let mut all: Vec<_> = std::iter::from_fn(|| requests.add("inbox")).collect();
         assert_eq!(all.len(), WAITING_MAX);
         all.pop();
-        assert!(requests.add().is_some());
+        assert!(requests.add("inbox").is_some());
     }
 }

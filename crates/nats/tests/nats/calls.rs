@@ -2,6 +2,7 @@
 
 use std::future::ready;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_nats::{Client, ConnectOptions};
 use bytes::Bytes;
@@ -35,12 +36,12 @@ fn transport(server: &Nats, user: &str, application: &str) -> NatsCalls {
 
 async fn client(server: &Nats, user: &str) -> Client {
     let options = ConnectOptions::with_user_and_password(user.into(), "secret".into());
-    let options = options.custom_inbox_prefix(format!("catga-reply.{user}"));
+    let options = options.custom_inbox_prefix(format!("catga-reply.{user}.payments"));
     options.connect(server.url()).await.expect("the server runs")
 }
 
-/// Keeps the caller and the name of each request. A name that is a number asks for a response of that size, and `hang`
-/// for none.
+/// Keeps the caller and the name of each request. A name that is a number asks for a response of that size, `slow`
+/// for a late one, and `hang` for none.
 #[derive(Default)]
 struct Recorder(Mutex<Vec<String>>);
 
@@ -53,6 +54,12 @@ impl CallHandler for Recorder {
         self.0.lock().push(format!("{caller}: {}", request.name));
         if request.name == "hang" {
             return Box::pin(std::future::pending());
+        }
+        if request.name == "slow" {
+            return Box::pin(async {
+                tokio::time::sleep(Duration::from_millis(300)).await;
+                Some(CallResponse { status: 200, ..CallResponse::default() })
+            });
         }
         let body = vec![7; request.name.parse().unwrap_or(0)].into();
         Box::pin(ready(Some(CallResponse { status: 200, body, ..CallResponse::default() })))
@@ -115,6 +122,86 @@ async fn a_call_with_a_foreign_reply_subject_is_not_run() {
 }
 
 #[tokio::test]
+async fn a_request_to_itself_gives_an_application_no_further_subject() {
+    let server = server("");
+    let (recorder, _serving) = serve(&transport(&server, "orders", "orders")).await;
+    let forger = client(&server, "payments").await;
+    let mut own = forger.subscribe("catga-call.payments.>").await.expect("subscribed");
+    let (subject, forged) = ("catga-call.payments.payments.own", "catga-call.orders.orders.forged");
+    forger.publish_with_reply(subject, forged, Bytes::new()).await.expect("sent");
+    own.next().await.expect("its own request");
+    forger
+        .publish_with_reply(forged, "catga-reply.orders.orders.a", Bytes::new())
+        .await
+        .expect("sent");
+    let own = async_nats::Request::new().inbox("catga-reply.payments.orders.a".to_owned());
+    forger.send_request("catga-call.orders.payments.own", own).await.expect("a response");
+    assert_eq!(*recorder.0.lock(), ["payments: own"]);
+}
+
+#[tokio::test]
+async fn a_callee_cannot_answer_a_request_to_another_one() {
+    let server = server("");
+    let orders = transport(&server, "orders", "orders");
+    let (recorder, _serving) = serve(&orders).await;
+    let forger = client(&server, "payments").await;
+    let mut requests = forger.subscribe("catga-call.payments.>").await.expect("subscribed");
+    forger.publish("catga-call.payments.payments.ready", Bytes::new()).await.expect("sent");
+    requests.next().await.expect("the server has the subscription");
+    let _first = tokio::spawn(call(&orders, "first"));
+    let reply = requests.next().await.and_then(|it| it.reply).expect("a request");
+    let slow = CallRequest { name: "slow".to_owned(), ..CallRequest::default() };
+    let second = tokio::spawn(orders.call(&host(), "orders", slow));
+    wait_until(async || (!recorder.0.lock().is_empty()).then_some(())).await;
+    let next = reply.strip_suffix(".1").expect("the first number").to_owned() + ".2";
+    for subject in [next.replace(".payments.", ".orders."), next] {
+        forger.publish(subject, "forged".into()).await.expect("sent");
+    }
+    assert_eq!(second.await.expect("it ends").expect("its own response").status, 200);
+}
+
+#[tokio::test]
+async fn a_response_outlasts_a_reload_and_the_end_of_its_callee() {
+    let mut server = server("");
+    let payments = transport(&server, "payments", "payments");
+    let (recorder, serving) = serve(&payments).await;
+    let slow = tokio::spawn(call(&transport(&server, "orders", "orders"), "slow"));
+    wait_until(async || (!recorder.0.lock().is_empty()).then_some(())).await;
+    reload(&mut server, "jetstream: false", "jetstream:  false").await;
+    drop(serving);
+    payments.flush().await;
+    drop(payments);
+    let response = tokio::time::timeout(Duration::from_secs(30), slow).await.expect("it is sent");
+    assert_eq!(response.expect("it ends").expect("a response").status, 200);
+}
+
+#[tokio::test]
+async fn callers_and_permissions_of_earlier_builds_still_work() {
+    let mut server = server("");
+    let former = r#"], allow_responses: true"#;
+    reload(&mut server, r#", "catga-reply.*.payments.>"]"#, former).await;
+    let _serving = serve(&transport(&server, "payments", "payments")).await;
+    call(&transport(&server, "orders", "orders"), "charge").await.expect("a response");
+    let request = async_nats::Request::new().inbox("catga-reply.orders.id.1".to_owned());
+    let former = client(&server, "orders").await;
+    former.send_request("catga-call.payments.orders.charge", request).await.expect("a response");
+}
+
+#[tokio::test]
+async fn a_remote_server_that_asks_for_no_login_is_a_problem() {
+    for (server, is_open) in
+        [(Nats::start("jetstream: false").expect("NATS"), true), (server(""), false)]
+    {
+        // It reaches this machine, and is no loopback address.
+        let options = NatsOptions::new(format!("0.0.0.0:{}", server.port()));
+        let payments = NatsCalls::new(options.user("payments", "secret"), "payments");
+        let _serving = serve(&payments).await;
+        assert_eq!(payments.problem().is_some_and(|it| it.contains("no login")), is_open);
+        assert_eq!(payments.trust_network().problem(), None);
+    }
+}
+
+#[tokio::test]
 async fn an_application_cannot_serve_for_another_one() {
     let mut server = server("");
     let own_inbox = r#""catga-reply.orders.>""#;
@@ -128,7 +215,7 @@ async fn an_application_cannot_serve_for_another_one() {
 #[tokio::test]
 async fn an_application_that_only_answers_needs_no_permission_to_call() {
     let mut server = server("");
-    reload(&mut server, r#"publish: "catga-call.*.payments.>""#, "").await;
+    reload(&mut server, r#""catga-call.*.payments.>", "#, "").await;
     let payments = transport(&server, "payments", "payments");
     let _serving = serve(&payments).await;
     call(&transport(&server, "orders", "orders"), "charge").await.expect("a response");

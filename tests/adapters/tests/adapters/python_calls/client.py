@@ -8,7 +8,7 @@ import nats
 
 
 async def main():
-    client = await nats.connect(sys.argv[1], inbox_prefix="catga-reply.backoffice")
+    client = await nats.connect(sys.argv[1], inbox_prefix="catga-reply.backoffice.payments")
 
     async def call(name, message, headers=None):
         subject = f"catga-call.payments.backoffice.{name}"
