@@ -30,7 +30,9 @@ pub const JOB_SINCE: &str = "Catga-Job-Since";
 pub const WITHDRAW: &str = "Catga-Withdraw";
 /// Lets the callee answer a job as soon as its saga has begun.
 pub const NO_WAIT: &str = "Catga-No-Wait";
-/// The incarnation of the callee that a job is meant for, in hexadecimal.
+/// As [`NO_WAIT`], for one request of a job that goes on to ask for the end of its saga.
+pub const BRIEF: &str = "Catga-Brief";
+/// The incarnation of the callee that a job or a command is meant for, in hexadecimal.
 pub const INCARNATION: &str = "Catga-Incarnation";
 /// The status of a response, on a transport that has none.
 pub const STATUS: &str = "Catga-Status";

@@ -81,7 +81,7 @@ pub(crate) async fn run(command: CallCommand) -> Done {
         (Ok(reply), _) => Output::default().write(&Value::Null, || reply),
         (Err(Failed { mut error, may_have_run: true }), Some(key)) => {
             error.detail += &format!(
-                "\nthe outcome is unknown: the command may have run; to get its answer, repeat it with --key={}",
+                "\nthe outcome is unknown: the command may have run; to get its answer, repeat it with --key={} (a handler without a `Tx` runs again)",
                 quoted(&key)
             );
             Err(error.into())

@@ -55,6 +55,10 @@ impl ErrorTexts {
         Self { journal, cipher, key: OnceLock::new() }
     }
 
+    pub(crate) fn are_encrypted(&self) -> bool {
+        self.cipher.is_some()
+    }
+
     /// What logs and spans show of the faults of calls.
     pub(crate) fn in_logs(&self) -> FaultTexts {
         if self.cipher.is_some() { FaultTexts::Withheld } else { FaultTexts::Shown }

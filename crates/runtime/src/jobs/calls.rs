@@ -11,6 +11,7 @@ mod fuzz;
 mod import_record;
 mod job;
 mod link;
+pub(crate) mod origin;
 pub(crate) mod request;
 
 use std::sync::Arc;
@@ -18,8 +19,9 @@ use std::sync::Arc;
 use catga_core::{Fault, FaultCode};
 
 pub(crate) use self::import_record::{HandOverRecord, ImportRecord};
-pub(crate) use self::job::{JobAnswer, JobCall, RemoteJob};
-pub(crate) use self::link::{CopyStart, Link, Repeat};
+pub(crate) use self::job::{JobAnswer, JobCall, RemoteJob, pause_before_timeout};
+pub(crate) use self::link::{Link, Repeat};
+use crate::command::Commands;
 use crate::jobs::agenda::Agenda;
 use crate::read::subscription::Lineage;
 
@@ -28,6 +30,14 @@ use crate::read::subscription::Lineage;
 pub(crate) struct Links(pub(crate) Vec<Arc<Link>>);
 
 impl Links {
+    /// The names of the events that the program reads, and that no import copies.
+    pub(crate) fn uncopied_events(&self, commands: &Commands) -> Vec<&'static str> {
+        let mut names = commands.releases.namesakes.get().map(|it| it.names()).unwrap_or_default();
+        let copied = || self.0.iter().flat_map(|link| &link.copied);
+        names.retain(|name| !copied().any(|it| it.contains(name)));
+        names
+    }
+
     pub(crate) fn get(&self, application: &str) -> Result<&Arc<Link>, String> {
         let link = self.0.iter().find(|link| link.application == application);
         link.ok_or_else(|| format!("this release does not import the application `{application}`"))

@@ -91,6 +91,9 @@ impl Node {
             tracing::error!(node = %inner.context.name, "a subscriber or a fold blocks its thread: the node stops without it");
             drained = false;
         }
+        if let Some(server) = &inner.applications.server {
+            server.flush(&*inner.context.host).await;
+        }
         inner.backups.erasures.finish().await;
         inner.subscriptions.finish(&inner.context.host).await;
         inner.projections.finish(&inner.context.host).await;

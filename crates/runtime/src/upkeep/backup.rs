@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 
 use crate::base::metrics::{Metrics, gauge_value};
 use crate::command::Commands;
+use crate::jobs::calls::ImportRecord;
 use crate::upkeep::people::{LaterErasures, with_erased};
 use crate::{Backup, BackupError, Backups};
 
@@ -41,6 +42,7 @@ impl BackupMaker {
         let dir = into.dir().to_owned();
         let prepared = async {
             let head = commands.node.confirmed_head(commands.node.limits.deadline).await?;
+            let into = keeping_hand_over(commands, into).await?;
             Ok((with_erased(commands, into).await?, head.offset))
         };
         let backup = match prepared.await {
@@ -77,4 +79,15 @@ impl BackupMaker {
         let add = || self.metrics.add("last_backup_timestamp", help, Some(Unit::Seconds));
         self.last.get_or_init(add).set(gauge_value(self.commands.node.host.wall_ms() / 1000));
     }
+}
+
+/// Removes no backup while a module waits in that of its hand-over. No other one has its jobs.
+async fn keeping_hand_over(commands: &Commands, into: Backups) -> Result<Backups, Fault> {
+    for (application, _, record) in ImportRecord::all(&*commands.node.journal).await? {
+        if record.awaited_hand_over().is_some() {
+            tracing::info!(application, "all backups are kept until this application has answered");
+            return Ok(into.keep(usize::MAX));
+        }
+    }
+    Ok(into)
 }

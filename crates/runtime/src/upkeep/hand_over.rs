@@ -3,6 +3,7 @@
 //! The monolith [marks](jobs) the jobs of the module, which holds them, and makes a backup. Then it ends them. The new
 //! application restores that backup, and [adopts](adopt) only the marked jobs.
 
+pub(crate) mod event_use;
 mod jobs;
 
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use crate::command::catalog::{Catalog, Handler};
 use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::restore::HANDED_OVER;
-use crate::jobs::calls::{HandOverRecord, ImportRecord, Link};
+use crate::jobs::calls::{HandOverRecord, ImportRecord, Link, origin};
 use crate::jobs::saga::rehearse_again;
 use crate::{Backup, BackupError, Backups};
 
@@ -122,7 +123,11 @@ pub(crate) async fn adopt(agenda: &Agenda) -> Result<(), Fault> {
         }
         jobs.set_incarnation(agenda, |job| job.incarnation == HANDED_OVER, (own, &application))
             .await?;
-        commands.request_writes(ImportRecord::removal(&application, offset)).await?;
+        let mut writes = ImportRecord::removal(&application, offset);
+        if is_monolith && hand_over.incarnation != own {
+            origin::take_back(&hand_over, &mut writes);
+        }
+        commands.request_writes(writes).await?;
         rehearse_again(agenda).await;
     }
     Ok(())
@@ -133,10 +138,6 @@ pub(crate) async fn check_not_handed_over(
     journal: &dyn Journal,
     catalog: &Catalog,
 ) -> Result<(), Fault> {
-    // The journal of another backend may have no agenda, and then lists no records.
-    if journal.time_ms().is_none() {
-        return Ok(());
-    }
     for (application, _, record) in ImportRecord::all(journal).await? {
         if let Some(HandOverRecord { backup: Some(number), commands_moved, .. }) = record.hand_over
             && let Some(command) = commands_moved.iter().find(|it| handles(catalog, it))
@@ -181,6 +182,13 @@ fn is_monolith(
 
 /// Fails if another import may have replaced a module too. The jobs of the two modules could not be told apart.
 async fn check_other_imports(agenda: &Agenda, link: &Link) -> Result<(), BackupError> {
+    for (application, _, record) in ImportRecord::of_former_imports(agenda).await? {
+        if let Some(number) = record.awaited_hand_over().and_then(|it| it.backup) {
+            return Err(refused(format!(
+                "a module was handed over to `{application}` in backup {number}; start it from there, under any name"
+            )));
+        }
+    }
     for other in agenda.links.0.iter().filter(|it| it.application != link.application) {
         let (_, record) = ImportRecord::of(other, &agenda.commands).await?;
         if record.incarnation.is_none() && record.hand_over.is_none() {

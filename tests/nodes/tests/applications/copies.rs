@@ -205,3 +205,35 @@ fn a_saga_that_gets_an_old_event_of_a_lagging_copy_is_reported() {
         shop.assert_finds(ORDERS, "before the saga began").await;
     });
 }
+
+#[test]
+fn background_work_that_decrypts_needs_root_keys_and_the_erasures_of_its_source() {
+    struct Mailer(catga::applications::ImportHandle);
+    #[service]
+    impl Mailer {
+        #[subscriber(name = "mail", each = "cluster", from = "start")]
+        async fn mail(&self, event: &Signed) -> Result<(), Fault> {
+            self.0.decrypt(&event.name).await.map(drop)
+        }
+    }
+    for (has_keys, has_erasures) in [(false, true), (true, false), (true, true)] {
+        run(1, async |host| {
+            let mut shop = Shop::new(&host, function!(|_| Ok(0)));
+            shop.restart(PAYMENTS).await;
+            shop.node(PAYMENTS).send(Sign("Ann".to_owned())).await.expect("signed");
+            let import = import(&shop.calls, "orders").events::<(Signed,)>();
+            let mut builder = Catga::builder().service(|it| Mailer(it.import("payments")));
+            builder =
+                builder.import(if has_erasures { import.erase_with_source() } else { import });
+            if has_keys {
+                builder =
+                    builder.personal_data(catga::RootKeys::parse(&"7".repeat(64)).expect("a key"));
+            }
+            let node =
+                Box::pin(shop.machines.assign(ORDERS, builder).start()).await.expect("it starts");
+            shop.pass(SECOND).await;
+            let is_found = node.health().findings.iter().any(|it| it.code == "import-unerasable");
+            assert_eq!(is_found, !(has_keys && has_erasures));
+        });
+    }
+}

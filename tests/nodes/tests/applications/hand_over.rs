@@ -10,7 +10,7 @@ use catga_tests::TestCluster;
 
 use crate::fixture::*;
 
-const FLOW: Function = |saga| {
+pub(crate) const FLOW: Function = |saga| {
     Box::pin(async {
         saga.send(Charge { cents: 1 }).compensate(Charge { cents: -1 }).await?;
         saga.sleep(MINUTE).await;
@@ -37,27 +37,25 @@ impl Planner {
     }
 }
 
-struct Move {
-    machines: TestCluster,
-    calls: MemoryCalls,
+pub(crate) struct Move {
+    pub(crate) machines: TestCluster,
+    pub(crate) calls: MemoryCalls,
     function: Function,
 }
 
-fn with_payments(builder: Builder) -> Builder {
+pub(crate) fn with_payments(builder: Builder) -> Builder {
     builder.service(|_| Payments(Arc::default()))
 }
 
 impl Move {
     /// Runs the monolith until it has open jobs of both parts, and then the release with the import.
-    async fn begin(host: &Arc<VirtualHost>, function: Function) -> (Self, Node) {
+    pub(crate) async fn begin(host: &Arc<VirtualHost>, function: Function) -> (Self, Node) {
         let this = Self {
             machines: TestCluster::on_raft(host, 1, 1),
             calls: MemoryCalls::new(),
             function,
         };
-        let monolith =
-            Catga::builder().service(move |it| Orders(function, it.client())).service(|_| Planner);
-        let monolith = this.start(with_payments(monolith), "/data").await;
+        let monolith = this.start(Self::monolith(function), "/data").await;
         assert_eq!(monolith.send(Charge { cents: 100 }).key("before").await, Ok(100));
         monolith.send(Plan).await.expect("planned");
         assert!(monolith.send(Flow).key("k").deadline(SECOND).await.is_err());
@@ -67,11 +65,16 @@ impl Move {
         (this, orders)
     }
 
-    async fn start(&self, builder: Builder, dir: &str) -> Node {
+    pub(crate) fn monolith(function: Function) -> Builder {
+        let orders = Catga::builder().service(move |it| Orders(function, it.client()));
+        with_payments(orders.service(|_| Planner))
+    }
+
+    pub(crate) async fn start(&self, builder: Builder, dir: &str) -> Node {
         Box::pin(self.machines.assign(0, builder).data_dir(dir).start()).await.expect("it starts")
     }
 
-    async fn orders(&self) -> Node {
+    pub(crate) async fn orders(&self) -> Node {
         self.start(
             orders(self.function, import(&self.calls, "orders").events::<(Charged,)>()),
             "/data",
@@ -79,19 +82,19 @@ impl Move {
         .await
     }
 
-    async fn restore(&self) {
+    pub(crate) async fn restore(&self) {
         let host: Arc<dyn Host> = self.machines.host(0).clone();
         restore_on(&host, "/backups", Which::Latest, "/payments", "node1").await.expect("restored");
     }
 
     /// Starts payments from the last backup.
-    async fn payments(&self) -> Node {
+    pub(crate) async fn payments(&self) -> Node {
         self.restore().await;
         self.start(with_payments(Catga::builder()).export(export(&self.calls)), "/payments").await
     }
 }
 
-fn refusal<T>(result: Result<T, BackupError>) -> String {
+pub(crate) fn refusal<T>(result: Result<T, BackupError>) -> String {
     result.err().expect("it is refused").to_string()
 }
 

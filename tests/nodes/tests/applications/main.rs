@@ -6,6 +6,8 @@ mod fixture;
 mod golden;
 mod hand_over;
 mod sends;
+mod slips;
 mod start;
 mod steps;
+mod waits;
 mod wire;

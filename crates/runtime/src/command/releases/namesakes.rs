@@ -104,6 +104,11 @@ impl Namesakes {
         });
     }
 
+    /// The names of the event types that are declared, or that a loaded aggregate folds.
+    pub(crate) fn names(&self) -> Vec<&'static str> {
+        self.renamed_fields.shapes(|_| true).iter().map(|shape| shape.name).collect()
+    }
+
     /// Notes each event with a field that may have been renamed.
     pub(crate) fn check_fields(&self, events: &[RecordedEvent]) {
         self.renamed_fields.check(events, |event, name, reason| self.doubt(name, event, || reason));

@@ -204,7 +204,14 @@ impl Problem {
         let is_sure = self.outcome == "not-executed";
         let fields =
             self.errors.into_iter().map(|it| FieldFault { field: it.field, what: it.detail });
-        let fault = Fault::new(code, self.detail)
+        let detail = match self.status {
+            401 => format!(
+                "the callee does not accept the credential of this application: {}",
+                self.detail
+            ),
+            _ => self.detail,
+        };
+        let fault = Fault::new(code, detail)
             .with_outcome(if is_sure { Outcome::NotExecuted } else { Outcome::Unknown })
             .with_fields(fields.collect());
         Some(Said::Fault(wait.into_iter().fold(fault, Fault::with_retry_after)))

@@ -20,6 +20,11 @@ pub(crate) struct Description {
     pub(crate) restored_from: Vec<catga_core::Position>,
     /// No later event is forgotten.
     pub(crate) forgotten_upto: u64,
+    /// For each module that it has handed over, the position that the backup exceeds. None from an earlier build.
+    pub(crate) handed_over: Option<Vec<catga_core::Position>>,
+    /// The incarnation whose hand-over was undone in this journal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) taken_back: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

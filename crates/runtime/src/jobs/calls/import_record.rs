@@ -1,19 +1,22 @@
 //! What the journal of an importer remembers about one import.
 
-use catga_core::{Fault, FaultCode, Offset, StreamName};
-use catga_journal::Journal;
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode, Offset, Outcome, Position, StreamName};
+use catga_journal::{Journal, Survives};
 use prost::Message;
 
-use super::Link;
-use super::description::Description;
+use super::{Link, check_resumed, origin};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
-use crate::read::subscription::Lineage;
 
 const PREFIX: &str = "catga.agenda/import/";
+
+/// The pause of a direct command that waits for the first answer of its callee.
+const BIND_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ImportRecord {
@@ -58,6 +61,12 @@ pub(crate) struct HandOverRecord {
     pub(crate) commands_moved: Vec<String>,
 }
 
+impl HandOverRecord {
+    pub(super) fn position(&self) -> Position {
+        Position { incarnation: self.incarnation, partition: 0, offset: Offset(self.marked_at) }
+    }
+}
+
 impl ImportRecord {
     pub(crate) fn key(link: &Link) -> StreamName {
         Self::key_of(&link.application)
@@ -78,6 +87,10 @@ impl ImportRecord {
 
     /// The application, the offset and the record of each import that any release has had.
     pub(crate) async fn all(journal: &dyn Journal) -> Result<Vec<(String, Offset, Self)>, Fault> {
+        // The journal of another backend may have no agenda, and then lists no records.
+        if journal.time_ms().is_none() {
+            return Ok(Vec::new());
+        }
         let (mut scan, mut all) = (RecordScan::new(journal, PREFIX, ""), Vec::new());
         while let Some(ScannedRecord { name, offset, record }) = scan.next().await? {
             all.push((name, offset, record));
@@ -110,40 +123,67 @@ impl ImportRecord {
             if record.incarnation.is_some() {
                 return Ok((offset, record));
             }
-            let (callee, journal) = (link.describe(agenda).await?, &*agenda.commands.node.journal);
-            record.check_origin(link, &callee, journal.incarnation())?;
-            let restores = Lineage::read(journal).await?.restores();
-            if let Some(backup) =
-                restores.iter().find(|it| it.incarnation == callee.position.incarnation)
-            {
-                record.begins_after = backup.offset.0;
+            let (callee, mut writes) = (link.describe(agenda).await?, Writes::default());
+            for (application, offset, former) in Self::of_former_imports(agenda).await? {
+                // The hand-over has named the application wrongly.
+                if let (None, Some(it)) = (&record.hand_over, former.awaited_hand_over())
+                    && origin::has_backup_after(&callee.restored_from, it.position())
+                {
+                    record.hand_over = Some(it.clone());
+                    writes = Self::removal(&application, offset);
+                }
             }
-            if record.begins_after == 0 {
-                // Before any job, so that a hand-over stays possible.
-                link.check_first_copy(journal).await?;
-            }
-            record.incarnation = Some(callee.position.incarnation);
-            record.replace(link, Some(offset), &agenda.commands).await?;
+            let common = origin::check((agenda, link), record.hand_over.as_ref(), &callee).await?;
+            (record.begins_after, record.incarnation) =
+                (common.0, Some(callee.position.incarnation));
+            writes.append(record.writes(link, Some(offset)));
+            commit(writes, &agenda.commands).await?;
         }
     }
 
-    /// Fails if a job could run on both sides or on none, since the callee has another backup than that of the hand-over.
-    fn check_origin(&self, link: &Link, callee: &Description, own: u64) -> Result<(), Fault> {
-        let backup_of =
-            |incarnation| callee.restored_from.iter().find(|it| it.incarnation == incarnation);
-        let why = match &self.hand_over {
-            None if backup_of(own).is_some() => {
-                "was restored from a backup of this application; use `imports hand-over`"
+    /// The incarnation of the callee for a direct command; none if this journal is in memory. It repeats
+    /// [`bound`](Self::bound) for up to `within`.
+    pub(crate) async fn known_incarnation(
+        link: &Link,
+        agenda: &Agenda,
+        within: Duration,
+    ) -> Result<Option<u64>, Fault> {
+        let node = &agenda.commands.node;
+        if node.journal.guarantees().survives == Survives::Nothing
+            || node.journal.time_ms().is_none()
+        {
+            return Ok(None);
+        }
+        check_resumed(agenda).await?;
+        let (until, mut refusal) = (node.host.now().saturating_add(within), None);
+        let bound = async {
+            loop {
+                match Self::bound(link, agenda).await {
+                    Ok((_, record)) => return Ok(record.incarnation),
+                    Err(fault) if fault.is_retryable() => refusal = Some(fault),
+                    Err(fault) => return Err(fault),
+                }
+                node.host.sleep(BIND_PAUSE).await;
             }
-            Some(it)
-                if backup_of(it.incarnation)
-                    .is_none_or(|backup| backup.offset.0 <= it.marked_at) =>
-            {
-                "was not restored from the backup that `imports hand-over` has made"
-            }
-            _ => return Ok(()),
         };
-        Err(Fault::new(FaultCode::DependencyUnavailable, format!("`{}` {why}", link.application)))
+        let bound = node.deadlines.by(until, bound).await;
+        let bound =
+            bound.unwrap_or_else(|_| Err(refusal.unwrap_or_else(|| link.unanswered(None, false))));
+        bound.map_err(|fault| fault.with_outcome(Outcome::NotExecuted))
+    }
+
+    /// As [`all`](Self::all), without the imports of this release.
+    pub(crate) async fn of_former_imports(
+        agenda: &Agenda,
+    ) -> Result<Vec<(String, Offset, Self)>, Fault> {
+        let mut all = Self::all(&*agenda.commands.node.journal).await?;
+        all.retain(|(application, ..)| agenda.links.get(application).is_err());
+        Ok(all)
+    }
+
+    /// The hand-over, from its backup until the new application has answered.
+    pub(crate) fn awaited_hand_over(&self) -> Option<&HandOverRecord> {
+        self.hand_over.as_ref().filter(|it| it.backup.is_some() && self.incarnation.is_none())
     }
 
     /// Writes the record, on condition that it was last written at `offset`.
@@ -161,9 +201,13 @@ impl ImportRecord {
         offset: Option<Offset>,
         commands: &Commands,
     ) -> Result<(), Fault> {
-        match commands.request_writes(self.writes(link, offset)).await {
-            Err(fault) if fault.code() != FaultCode::Contention => Err(fault),
-            _ => commands.node.confirmed_head(commands.node.limits.deadline).await.map(drop),
-        }
+        commit(self.writes(link, offset), commands).await
+    }
+}
+
+async fn commit(writes: Writes, commands: &Commands) -> Result<(), Fault> {
+    match commands.request_writes(writes).await {
+        Err(fault) if fault.code() != FaultCode::Contention => Err(fault),
+        _ => commands.node.confirmed_head(commands.node.limits.deadline).await.map(drop),
     }
 }

@@ -23,6 +23,9 @@ const PROBE_TIME: Duration = Duration::from_millis(250);
 const WAIT_MIN: Duration = Duration::from_secs(5);
 const WAIT_MAX: Duration = Duration::from_mins(10);
 
+/// The shortest pause between two questions about a saga.
+const POLL_PAUSE_MIN: Duration = Duration::from_secs(1);
+
 /// Binds a job to its callee. It is recorded before the first attempt, and the job never runs elsewhere afterwards.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RemoteJob {
@@ -42,7 +45,7 @@ pub(crate) struct RemoteJob {
     pub(crate) is_detached: bool,
 }
 
-/// What ends a job. Anything else is an [`AttemptError`].
+/// What the callee knows of a job. Anything else is an [`AttemptError`].
 #[derive(Clone, Debug)]
 pub(crate) enum JobAnswer {
     Recorded {
@@ -52,6 +55,11 @@ pub(crate) enum JobAnswer {
         at: Position,
     },
     Withdrawn,
+    /// Its saga has begun and not ended. The job asks again after `wait`.
+    Running {
+        state: Fault,
+        wait: Duration,
+    },
     /// The callee may have forgotten the key.
     Expired,
 }
@@ -67,6 +75,11 @@ pub(crate) struct JobCall {
     pub(crate) is_withdrawal: bool,
     /// False if a saga that has begun is an answer. That is the fault `saga-running`.
     pub(crate) waits_for_saga: bool,
+}
+
+/// The pause of a job with a time limit, of which `left` remains. The last attempts get an answer that is in time.
+pub(crate) fn pause_before_timeout(wait: Duration, left: Duration) -> Duration {
+    wait.min(left.saturating_sub(ATTEMPT_TIME).max(POLL_PAUSE_MIN))
 }
 
 impl RemoteJob {
@@ -105,7 +118,7 @@ impl JobCall {
             (Said::Fault(fault), Some(_))
                 if waits_for_saga && fault.code() == FaultCode::SagaRunning =>
             {
-                return Err(AttemptError::Postponed { error: fault.to_string(), wait });
+                return Ok(JobAnswer::Running { state: fault, wait: wait.max(POLL_PAUSE_MIN) });
             }
             (Said::Fault(fault), Some(at)) => (StepResult::Fault(fault), at),
             (Said::Fault(fault), None) if fault.code() == FaultCode::Expired => {
@@ -123,7 +136,9 @@ impl JobCall {
     async fn send(self, link: &Link, agenda: &Agenda) -> Result<CallAnswer, Fault> {
         let Self { job, origin, command, context, is_withdrawal, waits_for_saga } = self;
         let (_, record) = ImportRecord::bound(link, agenda).await?;
-        link.wait_for_first_read(&agenda.commands.node, ATTEMPT_TIME).await?;
+        if record.begins_after == 0 {
+            link.wait_for_first_read(&agenda.commands.node, ATTEMPT_TIME).await?;
+        }
         let round = match Failpoint::JobKeyOfAttempt.is_active() {
             true => agenda.commands.node.host.random() as u32,
             false => job.round,
@@ -137,8 +152,11 @@ impl JobCall {
         if is_withdrawal {
             request.headers.set(header::WITHDRAW, true);
         }
-        if !waits_for_saga {
-            request.headers.set(header::NO_WAIT, true);
+        let waiting = waits_for_saga.then(|| link.waiting.try_acquire());
+        match &waiting {
+            None => request.headers.set(header::NO_WAIT, true),
+            Some(Err(_)) => request.headers.set(header::BRIEF, true),
+            Some(Ok(_)) => {}
         }
         let time = if link.is_down() { PROBE_TIME } else { ATTEMPT_TIME };
         Ok(link.call(agenda, request, Repeat::Command, time).await)

@@ -40,23 +40,19 @@ const RETURN_TIME_MAX: Duration = Duration::from_millis(100);
 pub(crate) struct Link {
     pub(crate) application: String,
     transport: Arc<dyn CallTransport>,
-    copy_start: CopyStart,
+    /// The names of each copied type.
+    pub(crate) copied: Vec<&'static [&'static str]>,
+    /// The stream of the cursor, if the copy begins at its first read.
+    first_read: Option<StreamName>,
     in_flight: Semaphore,
+    /// Held by each call that may wait for a saga, so that those leave room for the others.
+    pub(super) waiting: Semaphore,
     /// The latest position that this node has seen of the callee.
     seen: Mutex<Option<Position>>,
     /// True from a call without any response until the next response.
     is_down: AtomicBool,
     /// Notified when the callee may have gone, come back or changed.
     pub(crate) changed: Notify,
-}
-
-/// Where the copy of the callee's events begins.
-#[derive(Debug)]
-pub(crate) enum CopyStart {
-    /// With the names of each copied type.
-    FirstEvent(Vec<&'static [&'static str]>),
-    /// With the stream of the cursor.
-    FirstRead(StreamName),
 }
 
 /// Whether a request is sent again within its time.
@@ -83,13 +79,16 @@ impl Link {
     pub(crate) fn new(
         application: String,
         transport: Arc<dyn CallTransport>,
-        copy_start: CopyStart,
+        copied: Vec<&'static [&'static str]>,
+        first_read: Option<StreamName>,
     ) -> Self {
         let (seen, is_down, changed) = Default::default();
         Self {
             application,
             transport,
-            copy_start,
+            copied,
+            first_read,
+            waiting: Semaphore::new(IN_FLIGHT_MAX / 2),
             in_flight: Semaphore::new(IN_FLIGHT_MAX),
             seen,
             is_down,
@@ -115,8 +114,7 @@ impl Link {
 
     /// Fails if a copy from the first event would repeat events, as after a module has moved without a hand-over.
     pub(crate) async fn check_first_copy(&self, journal: &dyn Journal) -> Result<(), Fault> {
-        let CopyStart::FirstEvent(types) = &self.copy_start else { return Ok(()) };
-        for names in types {
+        for names in self.copied.iter().filter(|_| self.first_read.is_none()) {
             let (mut after, end) = (Offset::ZERO, journal.applied().get());
             while after < end {
                 let page = journal.page(after, &Filter::Names(names), 1).await?;
@@ -143,8 +141,7 @@ impl Link {
         node: &NodeContext,
         within: Duration,
     ) -> Result<(), Fault> {
-        let (CopyStart::FirstRead(cursor), until) = (&self.copy_start, node.host.now() + within)
-        else {
+        let (Some(cursor), until) = (&self.first_read, node.host.now() + within) else {
             return Ok(());
         };
         loop {
@@ -311,7 +308,7 @@ impl Link {
         answer
     }
 
-    fn unanswered(&self, last_error: Option<Fault>, is_in_doubt: bool) -> Fault {
+    pub(super) fn unanswered(&self, last_error: Option<Fault>, is_in_doubt: bool) -> Fault {
         let why = self.transport.problem().or(last_error.map(|it| it.message().to_owned()));
         let (application, why) = (&self.application, why.as_deref().unwrap_or("no response came"));
         match is_in_doubt {

@@ -67,6 +67,8 @@ pub(crate) struct CallHeaders {
     pub(crate) job_since: Option<u64>,
     pub(crate) is_withdrawal: bool,
     pub(crate) waits_for_saga: bool,
+    /// True if this request does not wait for it, although the job does.
+    pub(crate) is_brief: bool,
     pub(crate) incarnation: Option<u64>,
 }
 
@@ -110,6 +112,7 @@ impl CallHeaders {
             job_since: parsed(headers, header::JOB_SINCE, "milliseconds", from_str)?,
             is_withdrawal: flag(header::WITHDRAW)?,
             waits_for_saga: !flag(header::NO_WAIT)?,
+            is_brief: flag(header::BRIEF)?,
             incarnation: parsed(headers, header::INCARNATION, "a hexadecimal number", hex)?,
         };
         read.check_job().map(|()| read)

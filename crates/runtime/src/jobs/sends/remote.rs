@@ -50,6 +50,7 @@ pub(super) async fn attempt(
             return Ok(StepResult::Reply(Default::default()));
         }
         JobAnswer::Recorded { result, .. } => return Ok(result),
+        JobAnswer::Running { .. } => return Ok(StepResult::Reply(Default::default())),
         JobAnswer::Withdrawn => Fault::new(FaultCode::WrongState, "the send was withdrawn"),
         JobAnswer::Expired => Fault::new(
             FaultCode::Expired,

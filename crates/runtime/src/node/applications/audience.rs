@@ -18,11 +18,12 @@ use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::answer::{CallAnswer, Said};
 use crate::jobs::calls::description::{self, Description, EventDescription};
 use crate::jobs::calls::request::CallHeaders;
-use crate::jobs::calls::{check_resumed, decryption};
+use crate::jobs::calls::{check_resumed, decryption, origin};
 use crate::node::NodeInner;
 use crate::read::subscription::Lineage;
 use crate::upkeep::copies::page;
 use crate::upkeep::copies::source::Source;
+use crate::upkeep::hand_over::event_use::{self, EventWatch};
 
 /// An export of a running node.
 pub(super) struct Audience {
@@ -32,6 +33,7 @@ pub(super) struct Audience {
     pub(super) callers: BTreeMap<String, bool>,
     messages: BTreeMap<&'static str, ExportedMessage>,
     source: Source,
+    events: EventWatch,
 }
 
 impl Audience {
@@ -43,6 +45,7 @@ impl Audience {
             callers: export.callers,
             messages,
             source: Source::new(export.events, export.has_people),
+            events: EventWatch::default(),
         }
     }
 
@@ -118,6 +121,7 @@ impl Audience {
                 Ok(description.expect("a description can be written as JSON").into())
             }
             page::NAME => self.source.answer(agenda, caller, body).await,
+            event_use::NAME => self.events.answer(agenda, &body).await,
             decryption::NAME if self.source.has_people => {
                 let (id, encrypted) = decryption::decode_request(body)?;
                 // An erasure counts from its acknowledgement.
@@ -152,6 +156,8 @@ impl Audience {
             durable: journal.guarantees().survives > Survives::Nothing,
             restored_from: Lineage::read(journal).await?.restores(),
             forgotten_upto: journal.forgotten_upto().0,
+            handed_over: Some(origin::handed_over(journal).await?),
+            taken_back: origin::taken_back(journal).await?,
         })
     }
 }
@@ -162,6 +168,9 @@ async fn direct_call(
     headers: &CallHeaders,
     body: Bytes,
 ) -> Result<CallAnswer, Fault> {
+    if let Some(known) = headers.incarnation {
+        origin::check_descends(&*node.context.journal, known).await?;
+    }
     let entry = node.agenda.catalog.get(message.message.name);
     let is_external = entry.is_ok_and(|it| matches!(it.handler, Handler::Plain(_)));
     if headers.is_repeated && is_external {

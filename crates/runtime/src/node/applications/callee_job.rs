@@ -116,7 +116,7 @@ impl<'a> CalleeJob<'a> {
                 return Ok(CallAnswer::unrecorded(Said::NotRepeated));
             }
         }
-        match self.run(&payload, is_plain).await {
+        match self.run(&payload, (is_plain, is_durable)).await {
             answer if is_durable && answer.recorded_at.is_some() => {
                 Ok(CallAnswer { is_external: self.is_external, ..answer })
             }
@@ -174,9 +174,10 @@ impl<'a> CalleeJob<'a> {
         })
     }
 
-    async fn run(&self, payload: &[u8], is_plain: bool) -> CallAnswer {
+    async fn run(&self, payload: &[u8], (is_plain, is_durable): (bool, bool)) -> CallAnswer {
         let (node, mut context) = (self.node, self.context.clone());
-        context.deadline = (!is_plain).then(|| self.time_left());
+        // A handler has the time that this node allows, and a later request gets its answer.
+        context.deadline = (!is_plain && !is_durable).then(|| self.time_left());
         let run = pin!(self.message.run(node, payload, context, self.headers.level));
         let running =
             || Fault::new(FaultCode::DeadlineInDoubt, "the handler has not returned").into();
@@ -184,7 +185,7 @@ impl<'a> CalleeJob<'a> {
             let limit = node.context.limits.attempt_timeout;
             return timeout(&*node.context.host, limit, run).await.unwrap_or_else(|_| running());
         }
-        if self.headers.waits_for_saga {
+        if self.waits_for_saga() {
             return run.await;
         }
         let watch = node.context.journal.watch_records(self.saga().stream().as_str());
@@ -313,9 +314,9 @@ impl<'a> CalleeJob<'a> {
 
     /// Waits for the end of the job's saga, which a withdrawal cancels; none if there is no such saga.
     async fn join_saga(&self) -> Result<Option<CallAnswer>, Fault> {
-        let CallHeaders { is_withdrawal, waits_for_saga, .. } = *self.headers;
+        let is_withdrawal = self.headers.is_withdrawal;
         let (saga, schemas) = (self.saga(), &self.message.schemas);
-        let until = if waits_for_saga { self.until } else { Duration::ZERO };
+        let until = if self.waits_for_saga() { self.until } else { Duration::ZERO };
         let Some((result, offset)) = saga.join(schemas, is_withdrawal, until).await? else {
             return Ok(None);
         };
@@ -345,6 +346,10 @@ impl<'a> CalleeJob<'a> {
             recorded_at: Some(self.node.context.position(offset)),
             is_external: self.is_external,
         })
+    }
+
+    fn waits_for_saga(&self) -> bool {
+        self.headers.waits_for_saga && !self.headers.is_brief
     }
 
     fn saga(&self) -> SagaOfJob<'a> {

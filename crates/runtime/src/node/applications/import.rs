@@ -6,8 +6,8 @@ use catga_calls::{CallTransport, check_application};
 use catga_core::{Contract, ContractList, DeclaredContract, RequestVisitor};
 use parking_lot::Mutex;
 
+use crate::jobs::calls::Link;
 use crate::jobs::calls::description::MessageDescription;
-use crate::jobs::calls::{CopyStart, Link};
 use crate::upkeep::copies::copier::Copy;
 use crate::upkeep::copies::cursor;
 use crate::upkeep::copies::event_type::EventTypes;
@@ -129,11 +129,9 @@ impl ImportOptions {
                 .then(|| invalid(format!("`ended` is {text:?}, and must be a time such as `30d`")));
             time
         });
-        let copy_start = match begins_now && is_copied {
-            true => CopyStart::FirstRead(cursor::stream_of(&application)),
-            false => CopyStart::FirstEvent(events.0.iter().map(|it| it.names).collect()),
-        };
-        let link = Arc::new(Link::new(application, transport, copy_start));
+        let first_read = (begins_now && is_copied).then(|| cursor::stream_of(&application));
+        let copied = events.0.iter().map(|it| it.names).collect();
+        let link = Arc::new(Link::new(application, transport, copied, first_read));
         let copy =
             Copy { begins_now, has_erasures, forget_after, ..Copy::new(link.clone(), events) };
         CheckedImport {
@@ -153,12 +151,14 @@ pub(crate) fn bad_import(application: &str, why: String) -> StartFault {
     StartFault::BadOption { option: "import", value: format!("{application:?}"), why }
 }
 
+#[diagnostic::do_not_recommend]
 impl Contract for NoMessages {
     const NAME: &'static str = "NoMessages";
 
     fn messages(_list: &mut ContractList) {}
 }
 
+#[diagnostic::do_not_recommend]
 impl DeclaredContract for NoMessages {
     fn visit(_visitor: &mut impl RequestVisitor) {}
 }

@@ -6,7 +6,7 @@ use std::task::{self, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_calls::header;
+use catga_calls::{CallRequest, header};
 use catga_core::saga::StepResult;
 use catga_core::{
     Answer, Call, CallSite, CatchPanic, Context, Dispatch, Envelope, Fault, FaultCode, Kind, Layer,
@@ -20,8 +20,8 @@ use crate::command::admission::{PayloadHashes, key_retention_ms};
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::payload;
 use crate::jobs::agenda::Agenda;
-use crate::jobs::calls::answer::Said;
-use crate::jobs::calls::{Link, Repeat, request};
+use crate::jobs::calls::answer::{CallAnswer, Said};
+use crate::jobs::calls::{ImportRecord, Link, Repeat, request};
 
 /// How long a delivery, a send or a step waits after it has found the callee down.
 const POSTPONEMENT: Duration = Duration::from_secs(5);
@@ -164,9 +164,8 @@ impl Callee {
                     Repeat::Query
                 }
             };
-            let within = context.deadline.unwrap_or(node.limits.deadline);
-            let result = match link.call(agenda, request, repeat, link.patience(within)).await.said
-            {
+            let within = link.patience(context.deadline.unwrap_or(node.limits.deadline));
+            let result = match self.send(request, repeat, within).await.said {
                 Said::Reply(reply) => StepResult::Reply(reply),
                 Said::Rejection(error) => StepResult::Rejection(error),
                 Said::Fault(fault) => StepResult::Fault(fault),
@@ -181,6 +180,20 @@ impl Callee {
             }
             result
         })
+    }
+
+    /// Sends a command only to the journal that this one knows, or to a restored one.
+    async fn send(&self, mut request: CallRequest, repeat: Repeat, within: Duration) -> CallAnswer {
+        let (Self { agenda, link }, host) = (self, &self.agenda.commands.node.host);
+        let began = host.now();
+        if repeat == Repeat::Command {
+            match ImportRecord::known_incarnation(link, agenda, within).await {
+                Ok(Some(it)) => request.headers.set(header::INCARNATION, format_args!("{it:x}")),
+                Ok(None) => {}
+                Err(fault) => return fault.into(),
+            }
+        }
+        link.call(agenda, request, repeat, within.saturating_sub(host.now() - began)).await
     }
 }
 

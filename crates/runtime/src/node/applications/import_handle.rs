@@ -1,10 +1,12 @@
 use std::fmt;
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, Format, NO_CONTEXT, Personal, Wire};
+use catga_core::{CallSite, Fault, FaultCode, Format, NO_CONTEXT, Personal, Wire};
 use serde::Serialize;
 
 use super::CheckedImport;
+use crate::base::context::NodeContext;
+use crate::base::incidents;
 use crate::base::late::Late;
 use crate::command::commit::Writes;
 use crate::jobs::agenda::Agenda;
@@ -13,7 +15,7 @@ use crate::jobs::saga::{LostStep, lost_steps};
 use crate::node::NodeInner;
 use crate::upkeep::copies::resumption::Resumption;
 use crate::upkeep::hand_over::hand_over;
-use crate::{BackupError, Backups, HandedOver};
+use crate::{BackupError, Backups, Finding, HandedOver};
 
 /// One import of a node, from [`Node::import`](crate::Node::import) or [`Wiring::import`](crate::Wiring::import). Its
 /// methods fail with `not-found` if the node has no such import.
@@ -36,7 +38,8 @@ pub struct Lost {
 
 impl ImportHandle {
     /// Asks the application to decrypt `data`; none once the person was erased there. Its export needs
-    /// [`people`](super::Export::people).
+    /// [`people`](super::Export::people). For background work, this application needs root keys and
+    /// [`erase_with_source`](super::Import::erase_with_source), since its errors are stored.
     ///
     /// # Errors
     /// When it does not answer, or does not know the person.
@@ -45,6 +48,7 @@ impl ImportHandle {
         data: &Personal<T, F>,
     ) -> Result<Option<T>, Fault> {
         let (import, agenda) = self.find()?;
+        check_erasable(&import, &agenda.commands.node);
         let body = decryption::encode_request(data.stored_person(), data.encrypted());
         let request = request::new((decryption::NAME, 1), body, &NO_CONTEXT);
         let (link, within) = (&import.link, agenda.commands.node.limits.deadline);
@@ -113,6 +117,27 @@ impl ImportHandle {
         };
         Ok((import.clone(), node.agenda.clone()))
     }
+}
+
+/// Reports background work that decrypts, if its error texts would outlast an erasure at the source.
+fn check_erasable(import: &CheckedImport, node: &NodeContext) {
+    let has_erasures = import.copy.as_ref().is_some_and(|it| it.has_erasures);
+    let remedy = match (node.error_texts.are_encrypted(), has_erasures) {
+        _ if CallSite::current() == CallSite::Other => return,
+        (true, true) => return,
+        (true, false) => "add `.erase_with_source()` to the import",
+        (false, true) => "give this application root keys",
+        (false, false) => {
+            "give this application root keys, and add `.erase_with_source()` to the import"
+        }
+    };
+    let application = &import.link.application;
+    let message = format!(
+        "a subscriber, a send or a step decrypts personal data of `{application}`, and an error text that quotes it \
+         would outlast its erasure; {remedy}"
+    );
+    let finding = Finding::new("import-unerasable", message).with("application", application);
+    incidents::warn(node, finding);
 }
 
 /// What an import has lost, and the writes that let it go on.

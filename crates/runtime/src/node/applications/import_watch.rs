@@ -14,6 +14,7 @@ use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::ImportRecord;
+use crate::upkeep::hand_over::event_use::EventWatch;
 
 /// The longest time between two comparisons, and the same while they have findings.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -26,9 +27,10 @@ const PAUSE: Duration = Duration::from_millis(250);
 pub(super) async fn run(import: Arc<CheckedImport>, agenda: Arc<Agenda>) {
     let (node, link) = (&agenda.commands.node, &import.link);
     let work = node.supervisor.work(WorkKind::Task, &format!("import of {}", link.application));
+    let events = EventWatch::default();
     let rounds = async {
         loop {
-            let wait = match compare(&import, &agenda).await {
+            let wait = match compare(&import, &events, &agenda).await {
                 Ok(findings) => {
                     work.advanced();
                     let wait = if findings.is_empty() { INTERVAL } else { INTERVAL_WITH_FINDINGS };
@@ -44,7 +46,11 @@ pub(super) async fn run(import: Arc<CheckedImport>, agenda: Arc<Agenda>) {
     unless(agenda.draining(), rounds).await;
 }
 
-async fn compare(import: &CheckedImport, agenda: &Agenda) -> Result<Vec<Finding>, Fault> {
+async fn compare(
+    import: &CheckedImport,
+    events: &EventWatch,
+    agenda: &Agenda,
+) -> Result<Vec<Finding>, Fault> {
     let (node, link) = (&agenda.commands.node, &import.link);
     let application = &link.application;
     let finding =
@@ -60,6 +66,9 @@ async fn compare(import: &CheckedImport, agenda: &Agenda) -> Result<Vec<Finding>
     });
     let mut findings: Vec<_> = mismatches.collect();
     if record.incarnation == Some(description.position.incarnation) {
+        if let Some(hand_over) = &record.hand_over {
+            findings.extend(events.compare(agenda, link, hand_over).await?);
+        }
         return Ok(findings);
     }
     if description.durable {

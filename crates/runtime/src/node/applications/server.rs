@@ -4,9 +4,9 @@ use std::future::{pending, ready};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use catga_calls::{CallHandler, CallRequest, CallResponse, CallTransport};
+use catga_calls::{CallHandler, CallRequest, CallResponse, CallTransport, header};
 use catga_core::{CatchPanic, Fault, FaultCode, Offset, Outcome};
-use catga_host::{BoxFuture, Task, timeout};
+use catga_host::{BoxFuture, Host, Task, timeout};
 use catga_journal::Watermark;
 use futures_util::future::{join, join_all};
 use tokio::sync::{Semaphore, oneshot};
@@ -29,6 +29,9 @@ const IN_FLIGHT_MAX: usize = 4096;
 
 /// How long the start waits for a transport.
 const START_WAIT: Duration = Duration::from_secs(2);
+
+/// How long a shutdown waits for a transport.
+const FLUSH_WAIT: Duration = Duration::from_secs(2);
 
 /// The time between two checks of a transport.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -79,6 +82,13 @@ impl ExportServer {
     pub(crate) async fn drain(&self) {
         self.draining.advance(Offset(1));
         drop(self.awaited.acquire_many(IN_FLIGHT_MAX as u32).await);
+    }
+
+    /// Waits until the last responses have left this process, which may end at once. The task of [`serve`](Self::serve)
+    /// must have ended.
+    pub(crate) async fn flush(&self, host: &dyn Host) {
+        let flushed = join_all(self.transports.iter().map(|it| it.flush()));
+        let _ = timeout(host, FLUSH_WAIT, flushed).await;
     }
 
     /// Starts the task that serves all transports, and waits for one attempt at each.
@@ -155,7 +165,7 @@ impl Medium {
     fn begin(
         &self,
         caller: &str,
-        request: CallRequest,
+        mut request: CallRequest,
     ) -> Result<oneshot::Receiver<CallResponse>, Fault> {
         let node = self.node.upgrade().ok_or_else(shutting_down)?;
         let denied =
@@ -180,6 +190,9 @@ impl Medium {
             .is_ok_and(|it| matches!(it.handler, Handler::Saga(_)));
         let awaited = (!is_saga && request.name != page::NAME)
             .then(|| server.awaited.clone().try_acquire_owned());
+        if is_saga && server.in_flight.available_permits() < IN_FLIGHT_MAX / 2 {
+            request.headers.set(header::BRIEF, true);
+        }
         let ((sender, receiver), host, caller) =
             (oneshot::channel(), node.context.host.clone(), caller.to_owned());
         let task = async move {

@@ -117,7 +117,8 @@ impl Subscriptions {
             };
             let message = format!(
                 "subscriber `{name}` has {state}: run a release that has it with `each = \"{each}\"`, use `subscribers hand-over` to \
-                 such a subscriber, or drop its undelivered events with `subscribers remove`"
+                 such a subscriber, or drop its undelivered events with `subscribers remove`; if its module is moving out, \
+                 run `imports hand-over` before that"
             );
             Finding::new("subscriber-without-owner", message)
                 .with("subscriber", name)

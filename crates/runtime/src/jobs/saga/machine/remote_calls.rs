@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::saga::{AttemptError, StepResult};
@@ -18,7 +19,7 @@ use super::runnable::PARALLEL_MAX;
 use super::{Machine, streaks};
 use crate::command::catalog::Handler;
 use crate::command::stored::StoredCommand;
-use crate::jobs::calls::{JobAnswer, JobCall, RemoteJob};
+use crate::jobs::calls::{JobAnswer, JobCall, RemoteJob, pause_before_timeout};
 use crate::jobs::saga::event::SagaChange;
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::remote_step::Settlement;
@@ -227,6 +228,11 @@ impl Machine {
                 (Some(result), settlement(has_run).answered_by(&job, at, is_external))
             }
             Ok(JobAnswer::Withdrawn) => (None, settlement(false)),
+            Ok(JobAnswer::Running { state, wait }) => {
+                self.postpone_call(step, purpose, &state.to_string(), wait);
+                streaks::note_result(self, step, &StepResult::Fault(state));
+                return Ok(());
+            }
             Ok(JobAnswer::Expired) => {
                 let reason = format!(
                     "`{}` of step {step} has had no answer from `{}` for a week; check there whether it has run, and \
@@ -290,6 +296,20 @@ impl Machine {
         }
     }
 
+    fn postpone_call(&mut self, step: u32, purpose: Purpose, why: &str, mut wait: Duration) {
+        if self.purpose(step) != Some(purpose) {
+            return;
+        }
+        if let Some(due) = self.saga.history.step(step).plan.due
+            && !(purpose.is_compensation || purpose.is_withdrawal)
+        {
+            let left = self.now.wall_at(due).as_millis().saturating_sub(self.now.wall.as_millis());
+            wait = pause_before_timeout(wait, Duration::from_millis(left));
+        }
+        self.agenda.metrics.count_step("postponed");
+        self.saga.failures.change(step, |it| it.postpone(why, wait, &self.agenda.commands));
+    }
+
     fn fail_call(
         &mut self,
         step: u32,
@@ -301,8 +321,7 @@ impl Machine {
             // The function has given the attempt up meanwhile.
             _ if self.purpose(step) != Some(purpose) => {}
             AttemptError::Postponed { error, wait } => {
-                self.agenda.metrics.count_step("postponed");
-                self.saga.failures.change(step, |it| it.postpone(&error, wait, commands));
+                self.postpone_call(step, purpose, &error, wait);
                 streaks::note_failure(self, step, Some(wait));
             }
             // No operator may skip a withdrawal, so it is repeated until it expires.

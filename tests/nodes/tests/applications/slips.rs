@@ -1,0 +1,170 @@
+//! Mistakes of operators and programs during the move of a module.
+
+use catga::Backups;
+
+use crate::fixture::*;
+use crate::hand_over::{FLOW, Move, refusal, with_payments};
+
+/// Why a direct command of `node` does not run.
+async fn why_refused(node: &Node) -> String {
+    let fault = fault(node.send(Charge { cents: 1000 }).await);
+    assert_eq!(fault.outcome(), Outcome::NotExecuted);
+    fault.message().to_owned()
+}
+
+#[test]
+fn no_command_runs_in_an_empty_directory_of_the_new_application() {
+    run(1, async |host| {
+        let (this, orders) = Move::begin(&host, FLOW).await;
+        let payments = || with_payments(Catga::builder()).export(export(&this.calls));
+        orders.import("payments").hand_over("/backups", &[]).await.expect("handed over");
+        let empty = this.start(payments(), "/empty").await;
+        assert!(why_refused(&orders).await.contains("was not restored from the backup"));
+        empty.shutdown().await;
+
+        let right = this.payments().await;
+        right.resume_restored().await.expect("resumed");
+        orders.send(Charge { cents: 3 }).await.expect("it runs");
+        right.shutdown().await;
+        let empty = this.start(payments(), "/empty").await;
+        assert!(why_refused(&orders).await.contains("has another journal"));
+        assert_eq!(charges(&empty).await, [0; 0]);
+    });
+}
+
+#[test]
+fn the_backup_of_a_hand_over_is_kept_until_the_new_application_answers() {
+    run(1, async |host| {
+        let (this, orders) = Move::begin(&host, FLOW).await;
+        let (machine, into) = (this.machines.host(0).clone(), Backups::new("/backups").keep(1));
+        let moved =
+            orders.import("payments").hand_over(into.clone(), &[]).await.expect("handed over");
+        orders.backup(into.clone()).await.expect("a backup");
+        let machine: std::sync::Arc<dyn catga_host::Host> = machine;
+        let which = catga::tools::Which::Number(moved.backup.number);
+        let restore = |dir| catga::tools::restore_on(&machine, "/backups", which, dir, "node1");
+        restore("/payments").await.expect("it is there");
+        let payments = with_payments(Catga::builder()).export(export(&this.calls));
+        let payments = this.start(payments, "/payments").await;
+        payments.resume_restored().await.expect("resumed");
+        orders.send(Charge { cents: 3 }).await.expect("it runs");
+        orders.backup(into).await.expect("a backup");
+        assert!(restore("/again").await.is_err());
+    });
+}
+
+#[test]
+fn a_journal_in_which_the_monolith_has_gone_on_is_not_the_new_application() {
+    run(1, async |host| {
+        let (this, first) = Move::begin(&host, FLOW).await;
+        first.import("payments").hand_over("/backups", &[]).await.expect("handed over");
+        this.restore().await;
+        let back = this.start(Move::monolith(FLOW), "/payments").await;
+        back.resume_restored().await.expect("resumed");
+        back.shutdown().await;
+        let payments = with_payments(Catga::builder()).export(export(&this.calls));
+        let _payments = this.start(payments, "/payments").await;
+        assert!(why_refused(&first).await.contains("has run as the whole program"));
+    });
+}
+
+#[test]
+fn an_application_from_another_backup_does_not_call_the_one_that_it_has_left() {
+    run(1, async |host| {
+        let (this, first) = Move::begin(&host, FLOW).await;
+        first.backup("/backups").await.expect("a backup");
+        this.restore().await;
+        first.shutdown().await;
+        // The former monolith exports the module, and its copy calls it.
+        let monolith = Move::monolith(FLOW).export(export(&this.calls));
+        let _monolith = this.start(monolith, "/data").await;
+        let copy = this.start(orders(FLOW, import(&this.calls, "orders")), "/payments").await;
+        copy.resume_restored().await.expect("resumed");
+        assert!(why_refused(&copy).await.contains("has jobs that this application would repeat"));
+    });
+}
+
+#[test]
+fn a_module_that_was_handed_over_under_a_wrong_name_goes_on_under_the_right_one() {
+    run(1, async |host| {
+        let (this, first) = Move::begin(&host, FLOW).await;
+        first.shutdown().await;
+        let wrong = Import::new("paymets", this.calls.of("orders")).contract::<PaymentsApi>();
+        let wrong = this.start(orders(FLOW, wrong), "/data").await;
+        wrong.import("paymets").hand_over("/backups", &[]).await.expect("handed over");
+        wrong.shutdown().await;
+        let orders = this.orders().await;
+        let again = orders.import("payments").hand_over("/backups", &[]).await;
+        assert!(refusal(again).contains("handed over to `paymets` in backup 1"));
+        let payments = this.payments().await;
+        payments.resume_restored().await.expect("resumed");
+        orders.send(Charge { cents: 3 }).await.expect("it runs");
+        host.advance(5 * MINUTE).await;
+        let sum = async |node| charges(node).await.iter().sum::<i64>();
+        assert_eq!((sum(&orders).await, sum(&payments).await), (142, 142));
+    });
+}
+
+#[test]
+fn steps_do_not_wait_for_a_first_read_after_a_move() {
+    run(1, async |host| {
+        let (this, first) = Move::begin(&host, FLOW).await;
+        first.shutdown().await;
+        let import = import(&this.calls, "orders").events::<(Signed,)>().from_now();
+        let orders = this.start(orders(FLOW, import), "/data").await;
+        orders.import("payments").hand_over("/backups", &[]).await.expect("handed over");
+        let payments = this.payments().await;
+        payments.resume_restored().await.expect("resumed");
+        let before = charges(&payments).await.len();
+        assert!(orders.send(Flow).key("new").deadline(10 * SECOND).await.is_err());
+        assert_eq!(charges(&payments).await[before..], [1]);
+    });
+}
+
+#[test]
+fn an_event_that_one_side_reads_and_only_the_other_records_is_reported() {
+    #[derive(Event, Serialize, Deserialize)]
+    #[event(name = "order.noted", stream = Note, key = id)]
+    struct Noted {
+        id: u32,
+    }
+    #[derive(Clone, Default)]
+    struct Note;
+    #[aggregate(name = "note")]
+    impl Note {
+        fn noted(&mut self, _event: &Noted) {}
+    }
+    run(1, async |host| {
+        let (this, first) = Move::begin(&host, FLOW).await;
+        first.import("payments").hand_over("/backups", &[]).await.expect("handed over");
+        first.shutdown().await;
+        let reader = |import| orders(FLOW, import).aggregate::<Account>();
+        let lacking = import(&this.calls, "orders").events::<(Charged,)>();
+        let lacking = this.start(reader(lacking), "/data").await;
+        this.restore().await;
+        let payments = with_payments(Catga::builder()).aggregate::<Note>();
+        let payments = this.start(payments.export(export(&this.calls)), "/payments").await;
+        payments.resume_restored().await.expect("resumed");
+        // Nothing is copied or called before the import has all that is exported.
+        assert!(fault(lacking.send(Charge { cents: 1 }).await).message().contains("`pay.signed`"));
+        lacking.shutdown().await;
+        let import = import(&this.calls, "orders").events::<(Charged, Signed)>();
+        let orders = this.start(reader(import), "/data").await;
+        let reported = async || {
+            host.advance(2 * MINUTE).await;
+            let findings = orders.health().findings.into_iter();
+            let findings = findings.filter(|it| it.code == "event-not-imported");
+            findings.map(|it| it.message).collect::<Vec<_>>()
+        };
+        // A send that was handed over closes an account.
+        let messages = reported().await;
+        assert_eq!(messages.len(), 1, "{messages:?}");
+        assert!(messages[0].starts_with("this application reads `pay.closed`"), "{messages:?}");
+
+        orders.publish(Noted { id: 1 }).await.expect("recorded");
+        assert!(reported().await.concat().contains("`payments` reads `order.noted`"));
+        // An event of both sides is none that a side has lost.
+        payments.publish(Noted { id: 2 }).await.expect("recorded");
+        assert_eq!(reported().await, messages);
+    });
+}
