@@ -1,18 +1,24 @@
-//! Files with the events of former releases, which the program must still read.
+//! Files with the events and messages of former releases, which the program must still read.
 
 mod check;
 mod event_type;
 mod fields;
 mod files;
 mod forms;
+mod messages;
 
 use std::any::TypeId;
 use std::env;
 use std::path::PathBuf;
 
-use catga_core::{Aggregate, EventVisitor, Projection, StreamEvent, StreamPlace, TableProjection};
+use bytes::Bytes;
+use catga_core::{
+    Aggregate, DeclaredContract, EventVisitor, Format, Projection, Request, StreamEvent,
+    StreamPlace, TableProjection, Wire, encoded,
+};
 
 use self::event_type::EventType;
+use self::messages::Messages;
 use crate::encoded_event::EncodedEvent;
 
 /// Checks that the program can still read the events of former releases.
@@ -55,14 +61,14 @@ pub struct Golden {
     folds: Vec<Fold>,
 }
 
-/// An event in its current schema.
+/// A value in its current schema.
 #[derive(Debug)]
 struct Sample {
-    event: EncodedEvent,
+    payload: Bytes,
     ty: EventType,
 }
 
-/// An aggregate or a projection, and the types of events that it folds.
+/// An aggregate, a projection or a contract, and the types that it needs.
 #[derive(Debug)]
 struct Fold {
     name: String,
@@ -88,8 +94,44 @@ impl Golden {
     #[must_use]
     #[track_caller]
     pub fn sample<E: StreamEvent>(mut self, event: E) -> Self {
-        let ty = self.add::<E>();
-        self.samples.push(Sample { event: EncodedEvent::of(event), ty });
+        let ty = self.add(EventType::of::<E>());
+        self.samples.push(Sample { payload: EncodedEvent::of(event).event.payload, ty });
+        self
+    }
+
+    /// Adds a command or a query that other applications send. A new field then needs a new version, since an older
+    /// callee would ignore it.
+    ///
+    /// # Panics
+    /// If the value cannot be encoded, as for its [`reply`](Self::reply) and its [`rejection`](Self::rejection).
+    #[must_use]
+    #[track_caller]
+    pub fn message<M: Request>(self, message: M) -> Self {
+        self.with::<M::Format, _>(EventType::message::<M>(), &message)
+    }
+
+    /// Adds a reply of `M`. It may only gain optional fields, since a recorded answer has no version.
+    #[must_use]
+    #[track_caller]
+    pub fn reply<M: Request>(self, reply: M::Reply) -> Self {
+        self.with::<M::Format, _>(EventType::reply::<M>(), &reply)
+    }
+
+    /// Adds a rejection of `M`. Add one for each variant.
+    #[must_use]
+    #[track_caller]
+    pub fn rejection<M: Request>(self, rejection: M::Error) -> Self {
+        self.with::<M::Format, _>(EventType::rejection::<M>(), &rejection)
+    }
+
+    /// Adds a contract. Each of its messages needs a sample, and so do their replies and rejections.
+    #[must_use]
+    pub fn contract<C: DeclaredContract>(mut self) -> Self {
+        let fold = Fold { name: format!("contract `{}`", C::NAME), events: Vec::new() };
+        let mut messages = Messages { golden: &mut self, fold };
+        C::visit(&mut messages);
+        let fold = messages.fold;
+        self.folds.push(fold);
         self
     }
 
@@ -153,8 +195,18 @@ impl Golden {
         );
     }
 
-    fn add<E: StreamEvent>(&mut self) -> EventType {
-        let ty = EventType::of::<E>();
+    #[track_caller]
+    fn with<F: Format, T: Wire>(mut self, ty: EventType, value: &T) -> Self {
+        let payload = match encoded::<F, _>(value) {
+            Ok(payload) => payload,
+            Err(error) => panic!("`{}` cannot be encoded: {error}", ty.type_name),
+        };
+        let ty = self.add(ty);
+        self.samples.push(Sample { payload, ty });
+        self
+    }
+
+    fn add(&mut self, ty: EventType) -> EventType {
         if !self.types.iter().any(|known| known.id == ty.id) {
             self.types.push(ty);
         }
@@ -170,7 +222,7 @@ struct Events<'a> {
 
 impl EventVisitor for Events<'_> {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
-        self.found.push(self.golden.add::<E>().id);
+        self.found.push(self.golden.add(EventType::of::<E>()).id);
     }
 }
 

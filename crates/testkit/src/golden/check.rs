@@ -3,13 +3,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::{EventMeta, Position, RecordedEvent, StreamName};
 
-use super::event_type::EventType;
+use super::event_type::{EventType, Part};
 use super::fields::{FIELDS_MAX, describe, fields, unread};
 use super::files::{StoredEvents, new_file, read_all};
 use super::forms::missing;
 use super::{Golden, Sample};
 use crate::clock::START;
 use crate::value::Value;
+
+const ANSWERS: &str = "A recorded answer has no version: give a new field `#[serde(default)]`, and make any other \
+                       change in a message with a new name";
 
 /// Returns a message for each problem and each written file.
 pub(super) fn check(golden: &Golden) -> Vec<String> {
@@ -108,6 +111,12 @@ fn fix(ty: &EventType, name: &str, version: u32) -> String {
             .to_owned();
     }
     match version.cmp(&ty.version) {
+        _ if matches!(ty.part, Part::Reply | Part::Rejection) => ANSWERS.to_owned(),
+        Ordering::Less | Ordering::Equal if ty.part == Part::Message => {
+            format!(
+                "Keep version {version} as a past schema of a higher one: `#[command(past = …)]`"
+            )
+        }
         Ordering::Less => format!("Add a past schema of version {version}: `#[event(past = …)]`"),
         Ordering::Equal => format!(
             "Give a new field `#[serde(default)]`, and a renamed one `#[serde(alias = …)]`; or raise the version to \
@@ -122,6 +131,9 @@ fn fix(ty: &EventType, name: &str, version: u32) -> String {
 fn fix_lost(ty: &EventType, name: &str, version: u32) -> String {
     if (ty.has_past)(name, version) {
         return "add it to the past schema".to_owned();
+    }
+    if ty.part != Part::Event {
+        return "keep the field, since other applications use it".to_owned();
     }
     let alias = "`#[serde(alias = \"FIELD\")]` on the field that took its place";
     match version < ty.version {
@@ -155,10 +167,14 @@ fn without_sample(golden: &Golden) -> Vec<String> {
         let has_sample = |ty: &EventType| golden.samples.iter().any(|sample| sample.ty.id == ty.id);
         let folded = golden.types.iter().filter(|ty| fold.events.contains(&ty.id));
         found.extend(folded.filter(|ty| !has_sample(ty)).map(|ty| {
-            format!(
-                "`{}` has no sample, and the {} folds it: add `.sample({} {{ … }})`",
-                ty.name, fold.name, ty.type_name
-            )
+            let (name, rust) = (ty.part.name_of(ty.name), ty.type_name);
+            let (verb, call) = match ty.part {
+                Part::Event => ("folds", format!("sample({rust} {{ … }})")),
+                Part::Message => ("has", format!("message({rust} {{ … }})")),
+                Part::Reply => ("has", "reply::<…>(…)".to_owned()),
+                Part::Rejection => ("has", "rejection::<…>(…)".to_owned()),
+            };
+            format!("`{name}` has no sample, and the {} {verb} it: add `.{call}`", fold.name)
         }));
     }
     found
@@ -168,8 +184,8 @@ fn without_sample(golden: &Golden) -> Vec<String> {
 fn by_event(samples: &[Sample]) -> BTreeMap<(String, u32), Vec<&Sample>> {
     let mut events: BTreeMap<_, Vec<&Sample>> = BTreeMap::new();
     for sample in samples {
-        let event = &sample.event.event;
-        events.entry((event.name.to_string(), event.schema)).or_default().push(sample);
+        let ty = sample.ty;
+        events.entry((ty.part.name_of(ty.name), ty.version)).or_default().push(sample);
     }
     events
 }
@@ -183,8 +199,7 @@ fn add_missing(
 ) -> Option<String> {
     let own = |stored: &&StoredEvents| stored.file.event == name && stored.file.version == version;
     let stored: Vec<_> = files.iter().filter(own).flat_map(|file| file.payloads.clone()).collect();
-    let payloads: Vec<_> =
-        samples.iter().map(|sample| (&*sample.event.event.payload, sample.ty)).collect();
+    let payloads: Vec<_> = samples.iter().map(|sample| (&*sample.payload, sample.ty)).collect();
     let missing = missing(&payloads, &stored);
     if missing.is_empty() {
         return None;
@@ -197,6 +212,21 @@ fn add_missing(
         true => "has no file".to_owned(),
         false => format!("has a form that {path} lacks"),
     };
+    let ty = samples[0].ty;
+    let fields_of = |payload: &[u8]| (ty.decode)(payload).map(|it| fields(&it)).unwrap_or_default();
+    let known: BTreeSet<_> = stored.iter().flat_map(|it| fields_of(it)).collect();
+    let added = missing
+        .iter()
+        .flat_map(|index| fields_of(payloads[*index].0))
+        .find(|it| !known.contains(it));
+    if let Some(field) = added.filter(|_| ty.part == Part::Message && !is_new) {
+        return Some(format!(
+            "{what} has the new field `{}`, which an older callee would ignore: raise the version to {} and keep the \
+             former shape as a past schema. If only the sample is new, delete {path}",
+            describe(&field),
+            version + 1
+        ));
+    }
     if !golden.writes {
         return Some(format!(
             "{what} {lacks}: run this test where `CI` is not set, and commit {path}, which it writes"

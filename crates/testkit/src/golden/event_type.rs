@@ -6,13 +6,35 @@ use catga_core::{Format, RecordedEvent, StreamEvent, encoded, panic_message};
 
 use crate::value::{DecodePayload, Value};
 
-/// A type-erased event type.
+/// What the values of a type are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Part {
+    Event,
+    /// A command or a query.
+    Message,
+    Reply,
+    Rejection,
+}
+
+impl Part {
+    /// The name under which a file keeps this part of the message `name`.
+    pub(super) fn name_of(self, name: &str) -> String {
+        match self {
+            Self::Event | Self::Message => name.to_owned(),
+            Self::Reply => format!("{name}.reply"),
+            Self::Rejection => format!("{name}.rejection"),
+        }
+    }
+}
+
+/// A type-erased event type, or a part of a contract.
 #[derive(Clone, Copy)]
 pub(super) struct EventType {
     pub(super) id: TypeId,
+    pub(super) part: Part,
     /// The name of the type, without its module.
     pub(super) type_name: &'static str,
-    /// The event's name.
+    /// The name of the event or the message.
     pub(super) name: &'static str,
     /// The schema version in which it is written.
     pub(super) version: u32,
@@ -26,24 +48,47 @@ pub(super) struct EventType {
     pub(super) digest: fn(&[u8]) -> u64,
     /// Encodes a decoded payload in each form of the format.
     pub(super) encode: [Encode; 2],
-    reread: fn(&RecordedEvent) -> Result<u64, String>,
+    pub(super) reread: Reread,
 }
 
+type Reread = fn(&RecordedEvent) -> Result<u64, String>;
 type Encode = fn(&Value) -> Option<Vec<u8>>;
 
 impl EventType {
     pub(super) fn of<E: StreamEvent>() -> Self {
         Self {
             id: TypeId::of::<E>(),
-            type_name: type_name::<E>().rsplit("::").next().unwrap_or_default(),
-            name: E::NAME,
             version: E::VERSION,
             reads: RecordedEvent::has_name_of::<E>,
             has_past: |name, version| E::past(name, version).is_some(),
-            decode: Value::read::<E::Format>,
-            digest: E::Format::digest,
-            encode: [encode::<E::Format>, encode_otherwise::<E::Format>],
-            reread: reread::<E>,
+            ..Self::new::<E::Format>(Part::Event, E::NAME, type_name::<E>(), reread::<E>)
+        }
+    }
+
+    /// A type with one version, which reads no file yet.
+    pub(super) fn new<F: Format>(
+        part: Part,
+        name: &'static str,
+        rust_name: &'static str,
+        reread: Reread,
+    ) -> Self {
+        let is_generic = rust_name.contains(['<', '(', '[']);
+        Self {
+            id: TypeId::of::<()>(),
+            part,
+            type_name: if is_generic {
+                rust_name
+            } else {
+                rust_name.rsplit("::").next().unwrap_or_default()
+            },
+            name,
+            version: 1,
+            reads: |_| false,
+            has_past: |_, _| false,
+            decode: Value::read::<F>,
+            digest: F::digest,
+            encode: [encode::<F>, encode_otherwise::<F>],
+            reread,
         }
     }
 

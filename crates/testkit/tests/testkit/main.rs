@@ -7,6 +7,7 @@ mod disk_faults;
 mod failures;
 mod given_when_then;
 mod golden;
+mod golden_contracts;
 mod machines;
 mod names;
 mod network;
