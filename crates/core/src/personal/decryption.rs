@@ -22,9 +22,9 @@ struct Counter {
 /// Where the values come from that a thread deserializes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Origin {
-    /// Such as in a task that the program has spawned.
+    /// The code of the program, which may parse what a caller has sent.
     Unknown,
-    Program,
+    Stored,
     Outside,
     /// From outside, and accepted.
     Watched,
@@ -53,7 +53,7 @@ pub(super) fn is_refused() -> bool {
 pub(super) fn note_read() {
     match ORIGIN.get() {
         Origin::Watched => ORIGIN.set(Origin::Seen),
-        Origin::Unknown if !CurrentCall::is_set() => {
+        Origin::Unknown => {
             if let Some(counter) = UNKNOWN_READS.get() {
                 (counter.add)();
             }
@@ -105,12 +105,21 @@ impl Decryption {
         CurrentCall::any().enter(run)
     }
 
-    /// Calls `read`, which deserializes stored data or runs a handler.
+    /// Polls a handler. What it deserializes itself is not refused, and is [counted](Self::unknown_reads).
+    #[doc(hidden)]
+    #[inline]
+    pub fn count_in<R>(poll: impl FnOnce() -> R) -> R {
+        let _former =
+            (ORIGIN.get() == Origin::Mixed).then(|| FormerOrigin(ORIGIN.replace(Origin::Unknown)));
+        poll()
+    }
+
+    /// Calls `read`, which deserializes stored data.
     #[doc(hidden)]
     #[inline]
     pub fn allow_stored_in<R>(read: impl FnOnce() -> R) -> R {
         let is_open = matches!(ORIGIN.get(), Origin::Unknown | Origin::Mixed);
-        let _former = is_open.then(|| FormerOrigin(ORIGIN.replace(Origin::Program)));
+        let _former = is_open.then(|| FormerOrigin(ORIGIN.replace(Origin::Stored)));
         read()
     }
 
@@ -121,7 +130,7 @@ impl Decryption {
         (read(), ORIGIN.get() == Origin::Seen)
     }
 
-    /// How often the program has deserialized personal data that is neither stored data nor read within a call.
+    /// How often the program has deserialized personal data that is not stored data.
     #[doc(hidden)]
     pub fn unknown_reads() -> u64 {
         UNKNOWN_READS.get().map_or(0, |counter| (counter.get)())

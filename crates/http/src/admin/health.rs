@@ -94,9 +94,9 @@ pub(crate) fn router(
         .route("/livez", get(async move || alive.response(Status::Healthy, Vec::new())))
 }
 
-/// A WebSocket runs in a task of its own, where no layer can refuse a `Personal`.
-const UNKNOWN_READ: &str = "the program has deserialized a `Personal` outside of a handler, such as in a WebSocket or a \
-     spawned task, and a caller could send the data of any person there; take the plain value from callers, and read \
+/// The program may parse its own values too, so no layer can refuse a `Personal` there.
+const UNKNOWN_READ: &str = "the program has deserialized a `Personal` itself, such as from a WebSocket or an \
+     uploaded file, and a caller could send the data of any person there; take the plain value from callers, and read \
      your own stored values with `catga::MessagePack::decode`";
 
 /// Adds the checks of the server to the node's health, for as long as it is in use.

@@ -245,6 +245,28 @@ async fn personal_data_that_a_spawned_task_reads_is_a_finding() {
     assert!(is_found());
 }
 
+#[tokio::test]
+async fn personal_data_that_a_handler_parses_is_a_finding() {
+    #[derive(Command, Serialize, Deserialize, utoipa::ToSchema)]
+    #[command(name = "file.upload", reply = bool)]
+    struct Upload {
+        file: String,
+    }
+    struct Files;
+    #[service]
+    impl Files {
+        async fn upload(&self, cmd: Upload, _tx: &mut Tx) -> Answer<bool> {
+            Ok(serde_json::from_str::<Refer>(&cmd.file).is_ok())
+        }
+    }
+    let node = Catga::builder().service(|_| Files).start().await.expect("it starts");
+    let routes = Routes::new("").route("/files", post::<Upload>());
+    let router = routes.into_router(node.clone()).expect("routes");
+    let body = serde_json::json!({ "file": ENCRYPTED }).to_string();
+    assert!(text(call(&router, "POST", "/files", &body).await).await.contains("true"));
+    assert!(node.health().findings.iter().any(|it| it.code == "personal-unverified"));
+}
+
 /// Its number stands for the title of a note.
 #[derive(Query, Serialize, Deserialize, utoipa::ToSchema)]
 #[query(name = "note.numbered", reply = bool)]

@@ -97,9 +97,9 @@ impl<M: Request> Future for CallFuture<'_, M> {
                 let envelope = inherit(this.envelope.take());
                 *this.current = current_call(this.node, &envelope.context);
                 let start = || this.node.start(message, Some(envelope), this.slot, cx);
-                this.current.enter(|| Decryption::allow_stored_in(start))
+                this.current.enter(|| Decryption::count_in(start))
             }
-            None => this.current.enter(|| Decryption::allow_stored_in(|| poll_slot(this.slot, cx))),
+            None => this.current.enter(|| Decryption::count_in(|| poll_slot(this.slot, cx))),
         };
         catga_core::count_call::<M>(is_first_poll, &polled);
         if let Poll::Ready(Err(Failure::Fault(fault))) = &mut polled {
