@@ -1,8 +1,9 @@
 //! Calls between applications, as requests of core NATS.
 
+mod backlog;
 mod lazy;
 mod serve;
-mod wire;
+pub(crate) mod wire;
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use catga_calls::{
 use catga_host::{BoxFuture, Host};
 use tokio::sync::watch;
 
+use self::backlog::Backlog;
 use self::lazy::LazyConnection;
 use crate::connection::link::RequestError;
 use crate::{NatsConnection, NatsOptions};
@@ -42,6 +44,7 @@ struct Shared {
     connection: LazyConnection,
     /// Has a receiver for each server that has stopped, and still has responses to send.
     closing: watch::Sender<()>,
+    backlog: Backlog,
 }
 
 impl NatsCalls {
@@ -49,8 +52,8 @@ impl NatsCalls {
     /// applications know this one.
     pub fn new(options: impl Into<NatsOptions>, application: impl Into<String>) -> Self {
         let (options, application) = (options.into(), application.into());
-        let (connection, closing) = Default::default();
-        let shared = Shared { options, application, connection, closing };
+        let (connection, closing, backlog) = Default::default();
+        let shared = Shared { options, application, connection, closing, backlog };
         Self { shared: Arc::new(shared), trusts_network: false }
     }
 
@@ -80,6 +83,11 @@ impl NatsCalls {
         if let Some(why) = link.outage() {
             return Err(CallError::NotSent(self.unreachable(why)));
         }
+        if let Some(error) =
+            link.denials().borrow().of_subscription().filter(|it| wire::names_inbox(it))
+        {
+            return Err(CallError::NotSent(self.denied(error)));
+        }
         wire::check_size("request", &headers, &body, link.client()).map_err(CallError::TooLarge)?;
         let subject = wire::subject(callee, application, &name);
         let pending = link.send_to(callee, subject.clone(), headers, body);
@@ -103,7 +111,8 @@ impl NatsCalls {
         let Shared { options, application, .. } = &*self.shared;
         format!(
             "NATS at {options} denies a subject ({error}): let the user publish to catga-call.*.{application}.> and \
-             catga-reply.*.{application}.>, and subscribe to catga-call.{application}.> and catga-reply.{application}.>"
+             catga-reply.*.{application}.>, and subscribe to catga-call.{application}.> and catga-reply.{application}.>; \
+             callers need the inbox prefix catga-reply.CALLER.{application}"
         )
     }
 }
@@ -154,7 +163,7 @@ impl CallTransport for NatsCalls {
         let is_checked = self.trusts_network
             || options.is_protected_without_login()
             || link.client().server_info().auth_required;
-        denied.or_else(|| {
+        denied.or_else(|| self.shared.backlog.problem()).or_else(|| {
             (!is_checked).then(|| {
                 format!(
                     "NATS at {options} asks for no login, so each of its clients can call as any application: give it \

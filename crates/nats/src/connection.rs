@@ -14,13 +14,11 @@ use catga_tape::{Address, Courier, StoreError};
 use tokio::sync::OnceCell;
 use tokio::task::{AbortHandle, JoinError};
 
+pub(crate) use self::connect::Role;
 use self::link::Link;
 use crate::NatsOptions;
 use crate::courier::NatsCourier;
 use crate::names::Application;
-
-/// The prefix of reply subjects that clients of NATS use by default.
-const INBOX: &str = "_INBOX";
 
 /// A connection to NATS, which is opened again whenever it is lost.
 ///
@@ -47,22 +45,14 @@ struct Shared {
 
 impl NatsConnection {
     pub(crate) async fn open(options: NatsOptions) -> Result<Self, StoreError> {
-        Self::open_as(options, "catga", INBOX.to_owned()).await
+        Self::open_as(options, Role::new("catga")).await
     }
 
-    /// Connects under the client name `name`. Responses arrive below `inbox_prefix`.
-    pub(crate) async fn open_as(
-        options: NatsOptions,
-        name: &'static str,
-        inbox_prefix: String,
-    ) -> Result<Self, StoreError> {
+    pub(crate) async fn open_as(options: NatsOptions, role: Role) -> Result<Self, StoreError> {
         let thread = IoThread::start("nats", 1).map_err(|error| {
             StoreError::Unavailable(format!("cannot start a thread for NATS: {error}"))
         })?;
-        let link = thread
-            .spawn(Link::open(options.clone(), name, inbox_prefix))
-            .await
-            .map_err(failed)??;
+        let link = thread.spawn(Link::open(options.clone(), role)).await.map_err(failed)??;
         Ok(Self(Arc::new(Shared { options, link, reader_link: OnceCell::new(), thread })))
     }
 
@@ -114,7 +104,7 @@ impl NatsConnection {
     /// The link of readers, which the first reader opens.
     pub(crate) async fn reader_link(&self) -> Result<&Link, StoreError> {
         let open = async || {
-            self.spawn(Link::open(self.options().clone(), "catga reader", INBOX.to_owned())).await?
+            self.spawn(Link::open(self.options().clone(), Role::new("catga reader"))).await?
         };
         self.0.reader_link.get_or_try_init(open).await
     }

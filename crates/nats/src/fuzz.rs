@@ -6,6 +6,7 @@ use catga_fuzz::Choices;
 use catga_tape::{Address, InstanceId};
 
 use crate::NatsOptions;
+use crate::calls::wire;
 use crate::jetstream::{monitor, reader, version};
 use crate::names::{read_address, write_address};
 use crate::options::urls;
@@ -72,5 +73,26 @@ fn texts_of_a_server_are_read_and_changed_ones_do_no_harm() {
         choices.change(&mut changed);
         let text = String::from_utf8_lossy(&changed);
         let _ = (reader::sequences(&text), monitor::parse(&changed), version::parse(&text));
+    });
+}
+
+#[test]
+fn the_subjects_of_a_call_name_one_caller() {
+    catga_fuzz::target!(10_000, 64, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let [callee, caller] = [(); 2].map(|()| *choices.one_of(&["a", "ab", "a-b", "b"]));
+        let name = choices.text(12);
+        let subject = wire::subject(callee, caller, &name);
+        assert_eq!(wire::read_subject(&subject, callee), Some((caller, &*name)));
+        let mut reply = format!("{}.id.1", wire::inbox_prefix(caller, callee)).into_bytes();
+        assert!(wire::is_inbox_of(&String::from_utf8_lossy(&reply), caller));
+        choices.change(&mut reply);
+        let reply = String::from_utf8_lossy(&reply);
+        if wire::is_inbox_of(&reply, caller) {
+            assert_eq!(reply.split('.').take(2).collect::<Vec<_>>(), ["catga-reply", caller]);
+        }
+        if let Some((caller, name)) = wire::read_subject(&reply.replace("reply", "call"), callee) {
+            assert_eq!(wire::subject(callee, caller, name), reply.replace("reply", "call"));
+        }
     });
 }

@@ -8,10 +8,14 @@ use futures_util::FutureExt;
 use futures_util::future::Shared;
 use parking_lot::Mutex;
 
+use crate::connection::Role;
 use crate::{NatsConnection, NatsOptions};
 
 /// How long a failure is given to further users, so that many calls do not make as many attempts.
 const FAILURE_KEPT: Duration = Duration::from_millis(100);
+
+/// So a burst of large answers may take the time of a usual deadline.
+const PING_INTERVAL: Duration = Duration::from_secs(3);
 
 type Attempt = Shared<BoxFuture<'static, Result<NatsConnection, (Instant, String)>>>;
 
@@ -50,7 +54,8 @@ impl LazyConnection {
         latest
             .take_if(|it| matches!(it.peek(), Some(Err((at, _))) if at.elapsed() >= FAILURE_KEPT));
         let begin = || {
-            let open = NatsConnection::open_as(options.clone(), "catga calls", inbox_prefix);
+            let role = Role { name: "catga calls", inbox_prefix, ping_interval: PING_INTERVAL };
+            let open = NatsConnection::open_as(options.clone(), role);
             open.map(|it| it.map_err(|error| (Instant::now(), error.to_string()))).boxed().shared()
         };
         latest.get_or_insert_with(begin).clone()

@@ -11,16 +11,20 @@ use futures_util::StreamExt;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
-use super::{NatsCalls, wire};
+use super::{Backlog, NatsCalls, wire};
 use crate::NatsConnection;
 use crate::connection::link::RequestError;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The queue of the client is bounded only by the number of messages. So a larger answer waits for the socket.
+const LARGE_BYTES: usize = 4 << 10;
+
 /// It holds no connection, so that it does not keep its own thread alive.
 struct CallServer {
     client: Client,
     application: String,
+    backlog: Backlog,
 }
 
 /// Stops its server when it is dropped.
@@ -51,7 +55,10 @@ pub(super) async fn start(
         return Err(calls.denied(error));
     }
     let (stop, dropped) = oneshot::channel();
-    connection.thread().spawn(CallServer { client, application }.run(requests, handler, dropped));
+    connection.thread().spawn(
+        CallServer { client, application, backlog: calls.shared.backlog.clone() }
+            .run(requests, handler, dropped),
+    );
     Ok(Box::new(Stop { stop: Some(stop), calls: calls.clone() }))
 }
 
@@ -102,27 +109,35 @@ impl CallServer {
                 closing = &mut dropped => break closing,
                 Some(_) = responses.join_next() => {}
                 message = requests.next() => match message {
+                    Some(message) if self.backlog.has_late_answers() => {
+                        let why = "the answers of this node wait for its connection to NATS";
+                        self.refuse(&message, &Fault::new(FaultCode::Overloaded, why)).await;
+                    }
                     Some(message) => self.handle(&message, &*handler, &mut responses),
                     None => return,
                 },
             }
         };
         drop(handler);
-        self.refuse(requests).await;
+        self.leave(requests).await;
         while responses.join_next().await.is_some() {}
     }
 
     /// Leaves the queue group. The callers of the requests that have arrived can try another node at once. The client
-    /// drops those that are still on their way, so their callers repeat them later.
-    async fn refuse(&self, mut requests: Subscriber) {
+    /// drops those that are still on their way, so they are repeated or end in doubt.
+    async fn leave(&self, mut requests: Subscriber) {
         if requests.drain().await.is_err() {
             return;
         }
         let stopped = Fault::new(FaultCode::ShuttingDown, "this node serves no more calls");
         while let Some(message) = requests.next().await {
-            if let Some((_, _, reply)) = self.accept(&message) {
-                respond(&self.client, reply, wire::problem(&stopped)).await;
-            }
+            self.refuse(&message, &stopped).await;
+        }
+    }
+
+    async fn refuse(&self, message: &Message, fault: &Fault) {
+        if let Some((_, _, reply)) = self.accept(message) {
+            respond(&self.client, reply, wire::problem(fault)).await;
         }
     }
 
@@ -147,10 +162,11 @@ impl CallServer {
         let (headers, body) =
             (wire::read_headers(message.headers.as_ref()), message.payload.clone());
         let response = handler.handle(caller, CallRequest { name: name.to_owned(), headers, body });
-        let client = self.client.clone();
+        let (client, backlog) = (self.client.clone(), self.backlog.clone());
         responses.spawn(async move {
             let stopped = || in_doubt(FaultCode::InDoubt, "the node has stopped".to_owned());
-            respond(&client, reply, response.await.unwrap_or_else(stopped)).await;
+            let response = response.await.unwrap_or_else(stopped);
+            backlog.watch(respond(&client, reply, response)).await;
         });
     }
 }
@@ -158,8 +174,11 @@ impl CallServer {
 async fn respond(client: &Client, reply: Subject, response: CallResponse) {
     let written = write(client, response).or_else(|problem| write(client, problem));
     if let Ok((headers, body)) = written {
+        let is_large = body.len() > LARGE_BYTES;
         // If it cannot be sent, the call times out.
-        let _ = client.publish_with_headers(reply, headers, body).await;
+        if client.publish_with_headers(reply, headers, body).await.is_ok() && is_large {
+            let _ = client.flush().await;
+        }
     }
 }
 

@@ -7,25 +7,30 @@ use catga_core::{Fault, Outcome};
 const CALLS: &str = "catga-call.";
 const REPLIES: &str = "catga-reply.";
 
-pub(super) fn subject(callee: &str, caller: &str, name: &str) -> String {
+pub(crate) fn subject(callee: &str, caller: &str, name: &str) -> String {
     format!("{CALLS}{callee}.{caller}.{name}")
 }
 
 /// A reply subject names its callee, so that permissions can keep all others from answering.
-pub(super) fn inbox_prefix(caller: &str, callee: &str) -> String {
+pub(crate) fn inbox_prefix(caller: &str, callee: &str) -> String {
     format!("{REPLIES}{caller}.{callee}")
 }
 
 /// The caller and the name of the message, if `subject` is that of a call to `callee`.
-pub(super) fn read_subject<'a>(subject: &'a str, callee: &str) -> Option<(&'a str, &'a str)> {
+pub(crate) fn read_subject<'a>(subject: &'a str, callee: &str) -> Option<(&'a str, &'a str)> {
     subject.strip_prefix(CALLS)?.strip_prefix(callee)?.strip_prefix('.')?.split_once('.')
 }
 
 /// The server does not check a reply subject. Any other one would let the caller publish with the callee's permissions.
 /// Earlier builds do not name the callee in it.
-pub(super) fn is_inbox_of(reply: &str, caller: &str) -> bool {
+pub(crate) fn is_inbox_of(reply: &str, caller: &str) -> bool {
     let owner = reply.strip_prefix(REPLIES).and_then(|rest| rest.split_once('.'));
     owner.is_some_and(|(owner, rest)| owner == caller && !rest.split('.').any(str::is_empty))
+}
+
+/// True if the `error` of a server is about a reply subject.
+pub(super) fn names_inbox(error: &str) -> bool {
+    error.split('"').nth(1).is_some_and(|subject| subject.starts_with(REPLIES))
 }
 
 pub(super) fn write_headers(headers: &Headers) -> Result<HeaderMap, String> {

@@ -19,9 +19,6 @@ use crate::options::Login;
 /// The timeout for each server, including TLS and the login.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The client disconnects from a silent server after three intervals.
-const PING_INTERVAL: Duration = Duration::from_secs(1);
-
 const RECONNECT_DELAY_STEP: Duration = Duration::from_millis(20);
 const RECONNECT_DELAY_MAX: Duration = Duration::from_millis(500);
 
@@ -29,18 +26,34 @@ const RECONNECT_DELAY_MAX: Duration = Duration::from_millis(500);
 /// behind by 32 MiB (`JsFlowControlMaxPending`), which may be many small records. Memory is allocated as needed.
 const SUBSCRIPTION_MESSAGES_MAX: usize = 1 << 19;
 
+/// What a connection is used for.
+pub(crate) struct Role {
+    /// The name of the client at the server.
+    pub(crate) name: &'static str,
+    /// Responses arrive below it.
+    pub(crate) inbox_prefix: String,
+    /// The client disconnects after three intervals without a pong. A ping waits behind all that was sent before.
+    pub(crate) ping_interval: Duration,
+}
+
+impl Role {
+    /// With the prefix that clients of NATS use by default.
+    pub(super) fn new(name: &'static str) -> Self {
+        Self { name, inbox_prefix: "_INBOX".to_owned(), ping_interval: Duration::from_secs(1) }
+    }
+}
+
 /// Tries each server once. The client then reconnects without a limit, and passes its events to `observe`.
 pub(super) async fn connect(
     options: &NatsOptions,
-    name: &str,
-    inbox_prefix: &str,
+    role: &Role,
     observe: impl Fn(Event) + Send + Sync + 'static,
 ) -> Result<Client, StoreError> {
     let client = with_login(options)?
-        .name(name)
-        .custom_inbox_prefix(inbox_prefix)
+        .name(role.name)
+        .custom_inbox_prefix(&role.inbox_prefix)
         .connection_timeout(CONNECT_TIMEOUT)
-        .ping_interval(PING_INTERVAL)
+        .ping_interval(role.ping_interval)
         .subscription_capacity(SUBSCRIPTION_MESSAGES_MAX)
         .reconnect_delay_callback(reconnect_delay)
         .event_callback(move |event| {

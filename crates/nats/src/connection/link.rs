@@ -1,6 +1,6 @@
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_nats::connection::State;
 use async_nats::{
@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::task::unconstrained;
 use tokio::time::{sleep, timeout};
 
-use super::connect::connect;
+use super::connect::{Role, connect};
 use super::denials::{DENIAL_KEPT, Denials, is_of_subscription};
 pub(crate) use super::requests::PendingRequest;
 use super::requests::{RequestTable, WAITING_MAX};
@@ -41,7 +41,7 @@ struct LinkState {
     /// Changes whenever the connection is lost.
     losses: watch::Sender<()>,
     denials: watch::Sender<Denials>,
-    /// Changes whenever the server denies or drops a subscription.
+    /// Changes whenever the server denies or drops a subscription, or may have done so.
     denied_subscriptions: watch::Sender<()>,
     /// Why the last attempt to reconnect failed.
     reconnect_error: Mutex<Option<String>>,
@@ -60,12 +60,8 @@ pub(crate) enum RequestError {
 }
 
 impl Link {
-    /// Connects under the client name `name`. Must run on the I/O thread.
-    pub(super) async fn open(
-        options: NatsOptions,
-        name: &'static str,
-        inbox_prefix: String,
-    ) -> Result<Self, StoreError> {
+    /// Connects. Must run on the I/O thread.
+    pub(super) async fn open(options: NatsOptions, role: Role) -> Result<Self, StoreError> {
         let state = Arc::new(LinkState {
             servers: options.to_string(),
             requests: Arc::default(),
@@ -75,9 +71,9 @@ impl Link {
             reconnect_error: Mutex::default(),
         });
         let (observer, denied) = (state.clone(), state.denied_subscriptions.subscribe());
-        let observe = move |event| observer.observe(name, event);
+        let observe = move |event| observer.observe(role.name, event);
         // Boxed, since it is large.
-        let client = Box::pin(connect(&options, name, &inbox_prefix, observe)).await?;
+        let client = Box::pin(connect(&options, &role, observe)).await?;
         let inbox = client.new_inbox();
         let link = Self { client, inbox, state };
         let mut responses =
@@ -240,7 +236,11 @@ impl LinkState {
                     self.denied_subscriptions.send_replace(());
                 }
                 if error.starts_with("Permissions Violation") {
-                    self.denials.send_modify(|it| it.last = Some((Instant::now(), error)));
+                    let mut is_burst = false;
+                    self.denials.send_modify(|it| is_burst = it.add(error));
+                    if is_burst {
+                        self.denied_subscriptions.send_replace(());
+                    }
                 }
             }
             _ => {}

@@ -1,6 +1,6 @@
 //! Calls between applications, on a server with the users and permissions of the manual.
 
-use std::future::ready;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ async fn client(server: &Nats, user: &str) -> Client {
     options.connect(server.url()).await.expect("the server runs")
 }
 
-/// Keeps the caller and the name of each request. A name that is a number asks for a response of that size, `slow`
+/// Keeps the caller and the name of each request. A name that ends with a number asks for a response of that size, `slow`
 /// for a late one, and `hang` for none.
 #[derive(Default)]
 struct Recorder(Mutex<Vec<String>>);
@@ -55,14 +55,17 @@ impl CallHandler for Recorder {
         if request.name == "hang" {
             return Box::pin(std::future::pending());
         }
-        if request.name == "slow" {
-            return Box::pin(async {
-                tokio::time::sleep(Duration::from_millis(300)).await;
-                Some(CallResponse { status: 200, ..CallResponse::default() })
-            });
-        }
-        let body = vec![7; request.name.parse().unwrap_or(0)].into();
-        Box::pin(ready(Some(CallResponse { status: 200, body, ..CallResponse::default() })))
+        let bytes = request.name.rsplit('.').next().and_then(|it| it.parse().ok()).unwrap_or(0);
+        Box::pin(async move {
+            if request.name.starts_with("slow") {
+                tokio::time::sleep(Duration::from_millis(700)).await;
+            }
+            Some(CallResponse {
+                status: 200,
+                body: vec![7; bytes].into(),
+                ..CallResponse::default()
+            })
+        })
     }
 }
 
@@ -199,6 +202,36 @@ async fn a_remote_server_that_asks_for_no_login_is_a_problem() {
         assert_eq!(payments.problem().is_some_and(|it| it.contains("no login")), is_open);
         assert_eq!(payments.trust_network().problem(), None);
     }
+}
+
+#[tokio::test]
+async fn a_caller_that_may_not_get_responses_sends_nothing() {
+    let mut server = server("");
+    reload(&mut server, r#", "catga-reply.orders.>""#, "").await;
+    let (recorder, _serving) = serve(&transport(&server, "payments", "payments")).await;
+    let orders = transport(&server, "orders", "orders");
+    assert!(orders.serve(Arc::<Recorder>::default()).await.is_err());
+    assert!(matches!(call(&orders, "charge").await, Err(CallError::NotSent(_))));
+    assert_eq!(*recorder.0.lock(), [""; 0]);
+}
+
+#[tokio::test]
+async fn answers_that_cannot_leave_are_a_problem() {
+    let mut server = server("");
+    let payments = transport(&server, "payments", "payments");
+    let (recorder, _serving) = serve(&payments).await;
+    let orders = transport(&server, "orders", "orders");
+    let _calls: Vec<_> = (0..40).map(|_| tokio::spawn(call(&orders, "slow.1000000"))).collect();
+    wait_until(async || (recorder.0.lock().len() == 40).then_some(())).await;
+    let mut signal = |name| {
+        let kill = format!("kill -{name} {}", server.pid().expect("it runs"));
+        assert!(Command::new("sh").args(["-c", &kill]).status().expect("a shell").success());
+    };
+    signal("STOP");
+    let problem = wait_until(async || payments.problem()).await;
+    signal("CONT");
+    assert!(problem.contains("calls are refused"), "{problem}");
+    wait_until(async || call(&orders, "1").await.ok().filter(|it| it.status == 200)).await;
 }
 
 #[tokio::test]
