@@ -34,9 +34,13 @@ pub const NO_WAIT: &str = "Catga-No-Wait";
 pub const BRIEF: &str = "Catga-Brief";
 /// The incarnation of the callee that a job or a command is meant for, in hexadecimal.
 pub const INCARNATION: &str = "Catga-Incarnation";
+/// Says from when the saga of a job gets events.
+pub const CAUSE: &str = "Catga-Cause";
 /// The status of a response, on a transport that has none.
 pub const STATUS: &str = "Catga-Status";
 /// Marks an answer that the callee has recorded under the key.
 pub const RECORDED: &str = "Catga-Recorded";
 /// Marks the answer of a job whose handler takes no `Tx`. It may have had an effect, whatever the answer is.
 pub const EXTERNAL: &str = "Catga-External";
+/// Marks the answer of a job whose handler is a saga.
+pub const SAGA: &str = "Catga-Saga";

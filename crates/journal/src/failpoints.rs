@@ -163,6 +163,8 @@ pub enum Failpoint {
     ForgetsPastImporter,
     /// A job runs on a callee that was restored.
     IncarnationIgnored,
+    /// The new application of a move keeps the jobs that were not handed over.
+    JobOnBothSides,
 }
 
 impl Failpoint {
@@ -191,7 +193,7 @@ impl Failpoint {
     ];
 
     /// The failpoints of calls between applications, which simulated runs of three applications detect.
-    pub const OF_CALLS: [Self; 15] = [
+    pub const OF_CALLS: [Self; 16] = [
         Self::JobKeyOfAttempt,
         Self::CallKeyWithoutOwner,
         Self::CompensatedWithoutWithdrawal,
@@ -207,6 +209,7 @@ impl Failpoint {
         Self::CopySkipsName,
         Self::ForgetsPastImporter,
         Self::IncarnationIgnored,
+        Self::JobOnBothSides,
     ];
 
     /// The failpoints that the simulator can inject. The tests of `catga-cluster` detect the failpoints that are in
@@ -346,6 +349,7 @@ impl Failpoint {
             Self::CopySkipsName => "copy-skips-name",
             Self::ForgetsPastImporter => "forgets-past-importer",
             Self::IncarnationIgnored => "incarnation-ignored",
+            Self::JobOnBothSides => "job-on-both-sides",
         }
     }
 

@@ -164,6 +164,7 @@ fn of_calls(bug: Failpoint) -> Option<&'static str> {
         Failpoint::CopySkipsName => "a copy skips the events that only another release imports",
         Failpoint::ForgetsPastImporter => "events are forgotten before an importer has them",
         Failpoint::IncarnationIgnored => "a job runs on a callee that was restored",
+        Failpoint::JobOnBothSides => "a job runs on both sides of a move",
         _ => return None,
     })
 }

@@ -121,7 +121,12 @@ fn check_alone(config: &Config, has_disk: bool) -> Result<(), StartFault> {
         let setting = server.path();
         match server.is_set() {
             // Tables and bridges may use the server too. A node in memory that names a database is a mistake.
-            true if has_disk || store == "jetstream" => tracing::warn!(setting, "{why}"),
+            true if has_disk || store == "jetstream" => {
+                tracing::warn!(
+                    setting,
+                    "{why}; that is right if only tables, bridges or calls use the server"
+                )
+            }
             true => return Err(invalid(setting, "set alone", why)),
             false => {}
         }

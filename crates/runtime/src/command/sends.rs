@@ -6,6 +6,7 @@ mod current_job;
 mod forbidden;
 pub(crate) mod ids;
 pub(crate) mod names;
+mod remote_cause;
 
 use catga_core::{Context, Fault, MessageId, StagedSend};
 
@@ -13,6 +14,7 @@ pub(crate) use self::cause::{Cause, Chain};
 pub(crate) use self::count::SendCount;
 pub(crate) use self::current_job::{CurrentJob, cause_of_call};
 pub(crate) use self::forbidden::report_forbidden;
+pub(crate) use self::remote_cause::{CauseOfJob, Earlier, RemoteCause};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 

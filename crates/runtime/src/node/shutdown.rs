@@ -91,8 +91,12 @@ impl Node {
             tracing::error!(node = %inner.context.name, "a subscriber or a fold blocks its thread: the node stops without it");
             drained = false;
         }
-        if let Some(server) = &inner.applications.server {
-            server.flush(&*inner.context.host).await;
+        let left = until.saturating_sub(inner.context.host.now());
+        if let Some(server) = &inner.applications.server
+            && !server.flush(&*inner.context.host, left).await
+        {
+            tracing::warn!(node = %inner.context.name, "answers to other applications were not sent");
+            drained = false;
         }
         inner.backups.erasures.finish().await;
         inner.subscriptions.finish(&inner.context.host).await;

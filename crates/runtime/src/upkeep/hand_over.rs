@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode};
 use catga_journal::Journal;
+use catga_journal::failpoints::Failpoint;
 
 use self::jobs::{Job, Jobs};
 use super::backup::BackupMaker;
@@ -17,7 +18,7 @@ use crate::command::catalog::{Catalog, Handler};
 use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::restore::HANDED_OVER;
-use crate::jobs::calls::{HandOverRecord, ImportRecord, Link, origin};
+use crate::jobs::calls::{HandOverRecord, ImportRecord, Link, origin, request};
 use crate::jobs::saga::rehearse_again;
 use crate::{Backup, BackupError, Backups};
 
@@ -113,7 +114,7 @@ pub(crate) async fn adopt(agenda: &Agenda) -> Result<(), Fault> {
         };
         let Some(is_monolith) = is_monolith(agenda, &application, &hand_over)? else { continue };
         let (jobs, own) = (Jobs::read(agenda).await?, journal.incarnation());
-        if !is_monolith {
+        if !is_monolith && !Failpoint::JobOnBothSides.is_active() {
             jobs.end(
                 agenda,
                 |job| ![HANDED_OVER, own].contains(&job.incarnation),
@@ -126,6 +127,14 @@ pub(crate) async fn adopt(agenda: &Agenda) -> Result<(), Fault> {
         let mut writes = ImportRecord::removal(&application, offset);
         if is_monolith && hand_over.incarnation != own {
             origin::take_back(&hand_over, &mut writes);
+        }
+        for link in agenda.links.0.iter().filter(|_| !is_monolith) {
+            // Each restore of this backup must give a job the same key.
+            let (offset, mut import) = ImportRecord::of(link, commands).await?;
+            if import.incarnation.is_none() {
+                import.secret = request::key_of(&[&record.secret]).into_bytes();
+                writes.append(import.writes(link, Some(offset)));
+            }
         }
         commands.request_writes(writes).await?;
         rehearse_again(agenda).await;

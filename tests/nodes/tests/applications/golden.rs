@@ -1,9 +1,11 @@
 //! Opens `tests/golden/calls`: two data directories, with a step and a send that have run and have no answer yet.
+//! `tests/golden/hand-over` has a monolith after its hand-over, and the backup of that.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use catga::DataDir;
+use catga::tools::{Which, restore};
 use catga_host::TokioHost;
 use catga_testkit::Wait;
 use catga_tests::copy_dir;
@@ -62,5 +64,39 @@ async fn stored_jobs_get_their_recorded_answers_and_the_copy_goes_on() {
     let has_sends = async || !orders.sends().list("", 1).await.expect("listed").items.is_empty();
     Wait::secs(30).until_async("the send", async || !has_sends().await).await;
     assert_eq!(charges(&payments).await, [1, 2, 3, 4, -1]);
+    tokio::join!(orders.shutdown(), payments.shutdown());
+}
+
+async fn write_hand_over(dir: &Path) {
+    let data = || DataDir::new(dir.join("orders")).segment_bytes(4096);
+    let monolith = Catga::builder().service(|it| Orders(FLOW, it.client()));
+    let monolith = monolith.service(|_| Payments(Arc::default())).data_dir(data());
+    let monolith = monolith.start().await.expect("it starts");
+    assert!(monolith.send(Transfer(3)).key("t").deadline(SECOND).await.is_err());
+    monolith.shutdown().await;
+    let orders = orders(FLOW, import(&MemoryCalls::new(), "orders").events::<(Charged,)>());
+    let orders = orders.data_dir(data()).start().await.expect("it starts");
+    orders.send(Transact::SendCharge(4)).await.expect("recorded");
+    orders.import("payments").hand_over(dir.join("backups"), &[]).await.expect("handed over");
+    orders.shutdown().await;
+}
+
+/// `GOLDEN_HAND_OVER=DIR` writes such a directory.
+#[tokio::test]
+async fn a_stored_hand_over_is_completed() {
+    if let Some(dir) = std::env::var_os("GOLDEN_HAND_OVER") {
+        write_hand_over(dir.as_ref()).await;
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    let dir = dir.path();
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/hand-over"), dir);
+    restore(dir.join("backups"), Which::Latest, dir.join("payments"), "node1")
+        .await
+        .expect("restored");
+    let [orders, payments] = start(dir, &MemoryCalls::new()).await;
+    payments.resume_restored().await.expect("resumed");
+    assert!(payments.send(Transfer(3)).key("t").deadline(MINUTE).await.is_ok());
+    wait_for(&orders, &[7, 4]).await;
+    assert_eq!(charges(&payments).await, [7, 4]);
     tokio::join!(orders.shutdown(), payments.shutdown());
 }

@@ -1,5 +1,6 @@
 //! Applications that call each other, on simulated machines.
 
+mod causes;
 mod copies;
 mod direct;
 mod fixture;

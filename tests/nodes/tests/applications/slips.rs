@@ -168,3 +168,30 @@ fn an_event_that_one_side_reads_and_only_the_other_records_is_reported() {
         assert_eq!(reported().await, messages);
     });
 }
+
+#[test]
+fn a_second_restore_of_the_hand_over_repeats_no_job() {
+    // Here the sagas move, and payments stay.
+    run(1, async |host| {
+        let (this, first) = Move::begin(&host, FLOW).await;
+        first.shutdown().await;
+        let rest = with_payments(Catga::builder()).export(export(&this.calls));
+        let rest = this
+            .start(rest.import(Import::new("orders", this.calls.of("payments"))), "/data")
+            .await;
+        rest.import("orders").hand_over("/backups", &[]).await.expect("handed over");
+        let machine: std::sync::Arc<dyn catga_host::Host> = this.machines.host(0).clone();
+        for dir in ["/lost", "/again"] {
+            let latest = catga::tools::Which::Latest;
+            catga::tools::restore_on(&machine, "/backups", latest, dir, "node1")
+                .await
+                .expect("restored");
+            let moved = this.start(orders(FLOW, import(&this.calls, "orders")), dir).await;
+            moved.resume_restored().await.expect("resumed");
+            let answer = moved.send(Flow).key("k").deadline(5 * MINUTE).await;
+            assert_eq!(answer, Err(Declined::Closed.into()));
+            moved.shutdown().await;
+        }
+        assert_eq!(charges(&rest).await.iter().filter(|it| [2, -1].contains(it)).count(), 2);
+    });
+}

@@ -7,6 +7,8 @@ use catga_engine::RecordedAnswer;
 use catga_journal::Journal;
 use prost::Message;
 
+use super::RemoteCause;
+
 /// Begins a cause that is recorded as the answer of an effect without a caller. No JSON or MessagePack has its first byte.
 const MARK: &[u8] = b"\xc1catga.cause";
 
@@ -41,6 +43,9 @@ pub(crate) struct Cause {
     /// The cause of the first send that a named send of this round has replaced. Its events are only reported.
     #[prost(message, optional, boxed, tag = "9")]
     pub(crate) replaced: Option<Box<Cause>>,
+    /// Set if the job of another application has begun the chain, and no round since.
+    #[prost(message, optional, boxed, tag = "10")]
+    pub(crate) remote: Option<Box<RemoteCause>>,
 }
 
 /// What the cause of a delivery takes from its event.
@@ -146,6 +151,30 @@ impl Cause {
         Chain { offset, event: (payload_hash(stream.as_bytes()), version), command }
     }
 
+    pub(crate) fn of_remote_job(remote: RemoteCause) -> Self {
+        Self { remote: Some(Box::new(remote)), ..Self::default() }
+    }
+
+    /// The offset at which the chain began, or the send that this one has replaced.
+    pub(super) fn earliest(&self) -> Option<u64> {
+        let replaced = self.replaced.as_ref().and_then(|it| it.offset);
+        self.first_offset.or(replaced).or(self.offset)
+    }
+
+    /// True if its sagas do not simply get the events since its [`earliest`](Self::earliest) offset.
+    pub(super) fn is_round(&self) -> bool {
+        self.first_offset.is_some() || self.replaced.is_some()
+    }
+
+    /// The `EVENT STREAM` of the events that it leaves out.
+    pub(super) fn linked(&self) -> impl Iterator<Item = &String> {
+        self.links.keys()
+    }
+
+    pub(super) fn is_begun_by(&self, event: &RecordedEvent) -> bool {
+        event.meta.stream.as_str() == self.stream && event.meta.version <= self.version
+    }
+
     /// True if an event has begun the chain.
     pub(crate) fn is_event(&self) -> bool {
         !self.stream.is_empty()
@@ -182,7 +211,7 @@ impl Cause {
     /// Begins a round at `offset`, or at the next job. Its sagas get an earlier event only if no other saga of the
     /// chain has got it.
     pub(crate) fn begin_again(&mut self, offset: Option<u64>) {
-        self.replaced = None;
+        (self.replaced, self.remote) = (None, None);
         let former =
             (replace(&mut self.offset, offset), take(&mut self.stream), take(&mut self.version));
         if self.first_offset.is_none() {

@@ -36,6 +36,8 @@ pub(crate) struct CallAnswer {
     pub(crate) recorded_at: Option<Position>,
     /// True if its handler takes no `Tx`, and may have had an effect although it has no reply.
     pub(crate) is_external: bool,
+    /// True if it is the answer of a job's saga.
+    pub(crate) is_saga: bool,
 }
 
 /// What only the type of a rejection tells.
@@ -92,7 +94,7 @@ impl From<Fault> for CallAnswer {
 
 impl CallAnswer {
     pub(crate) fn unrecorded(said: Said) -> Self {
-        Self { said, recorded_at: None, is_external: false }
+        Self { said, recorded_at: None, is_external: false, is_saga: false }
     }
 
     /// The response. `rejected` describes a rejection, and is none for any other answer.
@@ -104,6 +106,9 @@ impl CallAnswer {
         }
         if self.is_external {
             headers.set(header::EXTERNAL, true);
+        }
+        if self.is_saga {
+            headers.set(header::SAGA, true);
         }
         let problem = match (self.said, rejected) {
             (Said::Reply(body), _) => {
@@ -164,7 +169,12 @@ impl CallAnswer {
             }
         };
         let recorded_at = position.filter(|_| is_set(header::RECORDED));
-        Ok(Self { said, recorded_at, is_external: is_set(header::EXTERNAL) })
+        Ok(Self {
+            said,
+            recorded_at,
+            is_external: is_set(header::EXTERNAL),
+            is_saga: is_set(header::SAGA),
+        })
     }
 }
 

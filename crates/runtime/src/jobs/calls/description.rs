@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 /// The name of the query.
 pub(crate) const NAME: &str = "catga.contract";
 
+/// A higher version may be a date, whose past schemas no search finds.
+const VERSIONS_SEARCHED: u32 = 1024;
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Description {
@@ -34,7 +37,7 @@ pub(crate) struct MessageDescription {
     /// `command` or `query`.
     pub(crate) kind: String,
     pub(crate) version: u32,
-    /// The lowest version that can read the current reply.
+    /// The lowest version that has a past schema, and can read the current reply.
     pub(crate) oldest_version: u32,
     pub(crate) format: String,
 }
@@ -49,11 +52,18 @@ pub(crate) struct EventDescription {
 impl MessageDescription {
     pub(crate) fn of<M: catga_core::Request>() -> Self {
         use catga_core::{Format, Kind};
+        let since = crate::command::schemas::reply_since::<M>().max(1);
+        let oldest_version = match M::VERSION {
+            ..=VERSIONS_SEARCHED => {
+                (since..M::VERSION).find(|it| M::past_command(*it).is_some()).unwrap_or(M::VERSION)
+            }
+            _ => since,
+        };
         Self {
             name: M::NAME.to_owned(),
             kind: M::Kind::WORD.to_owned(),
             version: M::VERSION,
-            oldest_version: crate::command::schemas::reply_since::<M>().max(1),
+            oldest_version,
             format: M::Format::NAME.to_owned(),
         }
     }

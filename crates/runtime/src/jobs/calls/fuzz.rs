@@ -8,11 +8,12 @@ use super::request::{self, CallHeaders};
 
 #[test]
 fn the_user_of_a_call_crosses_unchanged_and_a_malformed_header_is_named() {
-    const NAMES: [&str; 6] = [
+    const NAMES: [&str; 7] = [
         header::KEY,
         header::VERSION,
         header::JOB_SINCE,
         header::TENANT,
+        header::CAUSE,
         header::READ,
         header::DEADLINE,
     ];
@@ -51,7 +52,8 @@ fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
         };
         let (said, recorded_at) =
             (choices.one_of(&all).clone(), choices.flip().then_some(position));
-        let answer = CallAnswer { said, recorded_at, is_external: choices.flip() };
+        let answer =
+            CallAnswer { said, recorded_at, is_external: choices.flip(), is_saga: choices.flip() };
         let rejected = Rejected {
             code: "no",
             text: choices.text(30),

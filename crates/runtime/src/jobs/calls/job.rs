@@ -10,6 +10,7 @@ use prost::Message;
 
 use super::answer::{CallAnswer, Said};
 use super::{ImportRecord, Link, Repeat, request};
+use crate::command::sends::CauseOfJob;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::Agenda;
 
@@ -52,6 +53,7 @@ pub(crate) enum JobAnswer {
         result: StepResult,
         /// True if its handler takes no `Tx`, so that it may have had an effect whatever the result is.
         is_external: bool,
+        is_saga: bool,
         at: Position,
     },
     Withdrawn,
@@ -72,6 +74,7 @@ pub(crate) struct JobCall {
     /// For a withdrawal, only its version counts.
     pub(crate) command: StoredCommand,
     pub(crate) context: Context,
+    pub(crate) cause: Option<CauseOfJob>,
     pub(crate) is_withdrawal: bool,
     /// False if a saga that has begun is an answer. That is the fault `saga-running`.
     pub(crate) waits_for_saga: bool,
@@ -130,11 +133,16 @@ impl JobCall {
                 return Err(AttemptError::Transient(error));
             }
         };
-        Ok(JobAnswer::Recorded { result, is_external: answer.is_external, at })
+        Ok(JobAnswer::Recorded {
+            result,
+            is_external: answer.is_external,
+            is_saga: answer.is_saga,
+            at,
+        })
     }
 
     async fn send(self, link: &Link, agenda: &Agenda) -> Result<CallAnswer, Fault> {
-        let Self { job, origin, command, context, is_withdrawal, waits_for_saga } = self;
+        let Self { job, origin, command, context, cause, is_withdrawal, waits_for_saga } = self;
         let (_, record) = ImportRecord::bound(link, agenda).await?;
         if record.begins_after == 0 {
             link.wait_for_first_read(&agenda.commands.node, ATTEMPT_TIME).await?;
@@ -149,6 +157,12 @@ impl JobCall {
         request.headers.set(header::JOB_SINCE, job.since_ms);
         let incarnation = record.incarnation.unwrap_or_default();
         request.headers.set(header::INCARNATION, format_args!("{incarnation:x}"));
+        if let Some(cause) = cause {
+            request::set_cause(
+                &mut request,
+                &cause.to_remote(&*agenda.commands.node.journal).await?,
+            );
+        }
         if is_withdrawal {
             request.headers.set(header::WITHDRAW, true);
         }

@@ -123,7 +123,8 @@ impl Link {
                         FaultCode::DependencyUnavailable,
                         format!(
                             "this journal has events `{}` from before the import, which the copy may repeat; move the \
-                         module with `imports hand-over`, or import them `.from_now()`",
+                         module with `imports hand-over`; only if its data and jobs are to stay here, import them \
+                         `.from_now()`",
                             event.name
                         ),
                     ));
@@ -287,6 +288,7 @@ impl Link {
                     said: Said::Fault(fault),
                     recorded_at: None,
                     is_external: false,
+                    ..
                 }) if is_of_one_node(&fault) => fault,
                 Ok(answer) => break Some(answer),
                 Err(CallError::TooLarge(why)) => {

@@ -4,11 +4,15 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use catga_calls::{CallRequest, Headers, header};
 use catga_core::{Context, Fault, ReadLevel, TraceContext};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use prost::Message;
 use sha2::{Digest, Sha256};
+
+use crate::command::sends::RemoteCause;
 
 /// The media type of a body in the format of its message.
 const OWN_FORMAT: &str = "application/vnd.catga.message";
@@ -37,6 +41,10 @@ pub(crate) fn new((name, version): (&str, u32), body: Bytes, context: &Context) 
     context.correlation.iter().for_each(|it| headers.set(header::CORRELATION, it));
     context.trace.iter().for_each(|it| headers.set(header::TRACE, it.to_traceparent()));
     CallRequest { name: name.to_owned(), headers, body }
+}
+
+pub(super) fn set_cause(request: &mut CallRequest, cause: &RemoteCause) {
+    request.headers.set(header::CAUSE, BASE64_STANDARD.encode(cause.encode_to_vec()));
 }
 
 pub(crate) fn set_level(request: &mut CallRequest, level: ReadLevel) {
@@ -70,6 +78,7 @@ pub(crate) struct CallHeaders {
     /// True if this request does not wait for it, although the job does.
     pub(crate) is_brief: bool,
     pub(crate) incarnation: Option<u64>,
+    pub(crate) cause: Option<RemoteCause>,
 }
 
 impl CallHeaders {
@@ -100,7 +109,9 @@ impl CallHeaders {
         };
         let hex = |it: &str| u64::from_str_radix(it, 16).ok();
         let version = |it: &str| from_str(it).filter(|version| *version > 0);
+        let cause = |it: &str| RemoteCause::decode(&*BASE64_STANDARD.decode(it).ok()?).ok();
         let read = Self {
+            cause: parsed(headers, header::CAUSE, "a cause in Base64", cause)?,
             context,
             version: parsed(headers, header::VERSION, "a number from 1", version)?.unwrap_or(1),
             is_json: parsed(headers, header::CONTENT_TYPE, "`application/json`", is_json)?

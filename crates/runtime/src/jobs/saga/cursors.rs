@@ -11,11 +11,12 @@ use super::event::{EventCursor, Plan, RunStart, SagaChange, StepKind};
 use super::function::Function;
 use super::instance::Instance;
 use super::run_history::RunHistory;
-use crate::command::sends::{Cause, Chain, CurrentJob};
+use crate::command::sends::{Cause, CauseOfJob, Chain, CurrentJob};
 use crate::command::stored::{derived_key, encode};
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::agenda::pointer::PREFIX;
 use crate::jobs::agenda::time::Now;
+use crate::jobs::calls::RemoteJob;
 
 /// The most cursors that the start of a run copies from the former run.
 const COPIED_MAX: usize = 32;
@@ -71,6 +72,25 @@ impl Instance {
             self.begin_round(&mut cause, Some(offset + 1));
         }
         cause
+    }
+
+    /// The cause of a step that another application runs. That knows no cursors of this family.
+    pub(super) fn cause_of_job(&self, job: &RemoteJob) -> CauseOfJob {
+        let (history, mut cause) = (&self.history, self.cause_of_own_work());
+        let (began, settled) = (&history.began, history.settled.as_deref());
+        cause.offset = self.events_from();
+        cause.skip(began.cursors.iter().map(|(name, cursor)| (name.clone(), cursor.version)));
+        CauseOfJob {
+            cause,
+            began_ms: history.began_at.as_millis(),
+            recorded_ms: job.since_ms,
+            last_event: history.last_event,
+            answered_at: settled.and_then(|it| it.first_answers.get(&job.application).copied()),
+            is_round: began.run > 0
+                || began.family.is_some()
+                || history.has_children
+                || settled.is_some_and(|it| it.may_have_saga),
+        }
     }
 
     /// Gives the calls of `function` their cause, before an attempt at one of them. Any earlier step may have taken an

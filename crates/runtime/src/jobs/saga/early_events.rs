@@ -19,9 +19,11 @@ pub(super) fn check(node: &NodeContext, saga: &Instance, event: &RecordedEvent) 
     let is_called = began.run == 0
         && began.parent.is_none()
         && began.cause.as_ref().is_none_or(|it| it.offset.is_none());
+    let remote = began.cause.as_ref().and_then(|it| it.remote.as_ref());
+    let since_ms = remote.map_or(saga.history.began_at.as_millis(), |it| it.since_ms);
     if let Some(source) = node.copied.source_of(stream.category())
         && is_called
-        && event.meta.at.as_millis().saturating_add(EARLY_MS) < saga.history.began_at.as_millis()
+        && event.meta.at.as_millis().saturating_add(EARLY_MS) < since_ms
     {
         let message = format!(
             "saga {} has got the event `{}` of {stream}, which `{source}` recorded at {}, before the saga began; if it \

@@ -5,6 +5,7 @@
 
 mod attempt;
 mod attempts;
+mod before_start;
 mod ending;
 mod event_wait;
 mod injection;

@@ -1,5 +1,7 @@
 //! What the history of a saga says about a step or a compensation that another application runs.
 
+use std::collections::BTreeMap;
+
 use catga_core::{Fault, Offset, Position, Timestamp};
 use catga_journal::{Filter, Journal};
 use prost::Message;
@@ -32,6 +34,28 @@ pub(crate) struct Settlement {
     /// True if its handler takes no `Tx`.
     #[prost(bool, tag = "6")]
     is_external: bool,
+    /// True if the callee has said that its handler is no saga, so that it has got no events.
+    #[prost(bool, tag = "7")]
+    pub(super) is_no_saga: bool,
+}
+
+/// What the settled steps of a run mean for the events of later ones.
+#[derive(Debug, Default)]
+pub(super) struct SettledSteps {
+    /// The lowest offset of an answer, for each callee.
+    pub(super) first_answers: BTreeMap<String, u64>,
+    pub(super) may_have_saga: bool,
+}
+
+impl SettledSteps {
+    pub(super) fn add(&mut self, settlement: &Settlement) {
+        self.may_have_saga |= !settlement.is_no_saga;
+        if settlement.offset > 0 {
+            let first =
+                self.first_answers.entry(settlement.application.clone()).or_insert(u64::MAX);
+            *first = settlement.offset.min(*first);
+        }
+    }
 }
 
 impl Settlement {

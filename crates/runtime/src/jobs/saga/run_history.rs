@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::dropped_events::DroppedEvents;
 use super::event::{Plan, ResultKind, RunStart, SagaChange, SagaEvent, StepKind, StoredResult};
-use super::remote_step::RemoteStep;
+use super::remote_step::{RemoteStep, SettledSteps};
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::time::Time;
@@ -26,8 +26,12 @@ pub(crate) struct RunHistory {
     pub(super) ended_at: Option<Timestamp>,
     /// The steps whose children have not ended.
     pub(super) children: BTreeSet<u32>,
+    /// True once a step has begun a child.
+    pub(super) has_children: bool,
     /// The steps of which it is not known whether another application has run them, or will.
     pub(super) unsettled: BTreeSet<u32>,
+    /// None before the first of them is settled.
+    pub(super) settled: Option<Box<SettledSteps>>,
     /// True if another application runs a step or a compensation.
     pub(super) has_remote_steps: bool,
     /// True if a step may be compensated out of order.
@@ -162,6 +166,7 @@ impl RunHistory {
             }
             SagaChange::Settled(settlement) => {
                 step?.remote.as_mut()?.settle(&settlement);
+                self.settled.get_or_insert_default().add(&settlement);
                 self.unsettled.remove(&number);
             }
             SagaChange::Retried(()) => {}
@@ -220,6 +225,7 @@ impl RunHistory {
         match plan.kind() {
             StepKind::Child if step.completion.is_none() => {
                 self.children.insert(number);
+                self.has_children = true;
                 self.unshared_cursors.clear();
                 self.dropped_events.began(&plan);
             }

@@ -48,6 +48,9 @@ pub(crate) struct SendRecord {
     /// Set before the first attempt, if another application runs the command.
     #[prost(message, optional, boxed, tag = "17")]
     pub(super) job: Option<Box<RemoteJob>>,
+    /// The wall time of its transaction, if it is not due at once.
+    #[prost(uint64, optional, tag = "18")]
+    pub(super) sent_ms: Option<u64>,
 }
 
 impl SendRecord {

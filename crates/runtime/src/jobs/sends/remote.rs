@@ -5,6 +5,7 @@ use catga_core::{Context, Fault, FaultCode};
 
 use super::SendRecord;
 use crate::command::catalog::{AttemptResult, Handler};
+use crate::command::sends::CauseOfJob;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::{JobAnswer, JobCall, RemoteJob};
@@ -27,12 +28,19 @@ pub(super) async fn rebind(agenda: &Agenda, send: &mut SendRecord) -> Result<boo
 /// Makes one attempt. As within one application, a send is done once its saga has begun.
 pub(super) async fn attempt(
     agenda: &Agenda,
-    (id, job): (&str, &RemoteJob),
+    (send, job): (&SendRecord, &RemoteJob),
     command: StoredCommand,
     context: &Context,
 ) -> AttemptResult {
-    let (origin, context) = (id.to_owned(), context.clone());
+    let (origin, context) = (send.id.clone(), context.clone());
+    let (cause, sent_ms) = (send.cause_of_handler(), send.sent_ms.unwrap_or(job.since_ms));
     let call = JobCall {
+        cause: Some(CauseOfJob {
+            cause,
+            began_ms: sent_ms,
+            recorded_ms: sent_ms,
+            ..CauseOfJob::default()
+        }),
         job: job.clone(),
         origin,
         command,

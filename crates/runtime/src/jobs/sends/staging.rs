@@ -49,6 +49,7 @@ pub(crate) fn stage(
                 }
                 record.series = is_of_series.then(|| Box::new(cause.clone()));
                 record.cause = (!is_of_series || *due == Due::NOW).then_some(cause);
+                record.sent_ms = (*due != Due::NOW).then(|| now.wall.as_millis());
                 let name = name.as_ref().unwrap_or(&record.id).clone();
                 record.write(commands, &name, Some(now.time_of(*due)), &mut writes);
             }

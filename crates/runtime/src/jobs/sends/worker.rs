@@ -242,7 +242,7 @@ impl DueSend<'_> {
                 let command =
                     StoredCommand { schema: entry.schemas.version, payload, ..command.clone() };
                 let answer =
-                    Box::pin(remote::attempt(agenda, (&record.id, job), command, context)).await;
+                    Box::pin(remote::attempt(agenda, (record, job), command, context)).await;
                 (answer, Some(removal.clone()))
             }
             (None, Handler::Imported(_)) => unreachable!("the send has recorded its job"),

@@ -16,6 +16,7 @@ use super::exported::{ExportedMessage, for_caller};
 use crate::base::race::unless;
 use crate::command::admission::job_keys::{JobMark, OWNER, SENT, job_key};
 use crate::command::catalog::Handler;
+use crate::command::sends::{Cause, CurrentJob};
 use crate::jobs::calls::answer::{CallAnswer, Said};
 use crate::jobs::calls::request::CallHeaders;
 use crate::jobs::saga::SagaOfJob;
@@ -70,6 +71,10 @@ impl<'a> CalleeJob<'a> {
         (context.key_owner, context.key_retention) = (Some(OWNER.into()), Some(KEY_RETENTION));
         if !headers.waits_for_saga {
             context.key = context.key.map(|key| [&key, SENT].concat().into());
+        }
+        if let Some(cause) = headers.cause.clone() {
+            context.job =
+                CurrentJob::of_cause(&*node.context.journal, Cause::of_remote_job(cause)).handle();
         }
         let until =
             node.context.host.now() + context.deadline.unwrap_or(node.context.limits.deadline);
@@ -327,7 +332,7 @@ impl<'a> CalleeJob<'a> {
             Said::Fault(fault) => Said::Fault(for_caller(fault)),
             said => said,
         };
-        self.answer_at(said, offset).map(Some)
+        Ok(Some(CallAnswer { is_saga: true, ..self.answer_at(said, offset)? }))
     }
 
     fn answer_at(&self, said: Said, offset: Offset) -> Result<CallAnswer, Fault> {
@@ -345,6 +350,7 @@ impl<'a> CalleeJob<'a> {
             said,
             recorded_at: Some(self.node.context.position(offset)),
             is_external: self.is_external,
+            is_saga: false,
         })
     }
 

@@ -125,7 +125,7 @@ impl ExportedMessage {
                 }
                 for_caller(fault).into()
             }
-            (said, recorded_at) => CallAnswer { said, recorded_at, is_external: false },
+            (said, recorded_at) => CallAnswer { recorded_at, ..CallAnswer::unrecorded(said) },
         }
     }
 }

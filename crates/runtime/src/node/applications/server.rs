@@ -8,7 +8,8 @@ use catga_calls::{CallHandler, CallRequest, CallResponse, CallTransport, header}
 use catga_core::{CatchPanic, Fault, FaultCode, Offset, Outcome};
 use catga_host::{BoxFuture, Host, Task, timeout};
 use catga_journal::Watermark;
-use futures_util::future::{join, join_all};
+use futures_util::FutureExt;
+use futures_util::future::join_all;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::Export;
@@ -30,7 +31,7 @@ const IN_FLIGHT_MAX: usize = 4096;
 /// How long the start waits for a transport.
 const START_WAIT: Duration = Duration::from_secs(2);
 
-/// How long a shutdown waits for a transport.
+/// How long a shutdown waits for a transport, at least.
 const FLUSH_WAIT: Duration = Duration::from_secs(2);
 
 /// The time between two checks of a transport.
@@ -85,10 +86,10 @@ impl ExportServer {
     }
 
     /// Waits until the last responses have left this process, which may end at once. The task of [`serve`](Self::serve)
-    /// must have ended.
-    pub(crate) async fn flush(&self, host: &dyn Host) {
+    /// must have ended. False if they have not left within `left`, or a short time if that is over.
+    pub(crate) async fn flush(&self, host: &dyn Host, left: Duration) -> bool {
         let flushed = join_all(self.transports.iter().map(|it| it.flush()));
-        let _ = timeout(host, FLUSH_WAIT, flushed).await;
+        timeout(host, left.max(FLUSH_WAIT), flushed).await.is_ok()
     }
 
     /// Starts the task that serves all transports, and waits for one attempt at each.
@@ -103,13 +104,16 @@ impl ExportServer {
         }
         let (stop, agenda) = (Stop(self.clone()), node.agenda.clone());
         let task = async move {
-            let resumed = report_until_resumed(&agenda);
-            unless(stop.0.draining.reach(Offset(1)), join(join_all(served), resumed)).await;
+            // A restored copy must not take requests from the nodes that are in use.
+            let resumed = report_until_resumed(&agenda).then(|()| join_all(served));
+            unless(stop.0.draining.reach(Offset(1)), resumed).await;
             pending::<()>().await;
             drop(stop);
         };
         let task = host.spawn("exports", Box::pin(task));
-        let _ = timeout(&**host, START_WAIT, join_all(tried)).await;
+        if check_resumed(&node.agenda).await.is_ok() {
+            let _ = timeout(&**host, START_WAIT, join_all(tried)).await;
+        }
         task
     }
 }
@@ -143,7 +147,12 @@ async fn report_until_resumed(agenda: &Agenda) {
     let node = &agenda.commands.node;
     let work = node.supervisor.work(WorkKind::Task, "exports");
     while let Err(fault) = check_resumed(agenda).await {
-        node.host.sleep(work.failed(&fault)).await;
+        // The reason is reported once for each pause, and any effect may be that of `resume`.
+        let until = node.host.now() + work.failed(&fault);
+        let next = || node.journal.applied().reach(node.journal.applied().get().next());
+        while node.deadlines.by(until, next()).await.is_ok() && check_resumed(agenda).await.is_err()
+        {
+        }
     }
     work.recovered();
 }
@@ -179,9 +188,6 @@ impl Medium {
                 format!("this node serves {IN_FLIGHT_MAX} calls; try again later"),
             )
         })?;
-        if server.draining.get() > Offset::ZERO {
-            return Err(shutting_down());
-        }
         // Neither a long poll nor the caller of a saga, which the next node can serve.
         let is_saga = node
             .agenda
@@ -190,6 +196,10 @@ impl Medium {
             .is_ok_and(|it| matches!(it.handler, Handler::Saga(_)));
         let awaited = (!is_saga && request.name != page::NAME)
             .then(|| server.awaited.clone().try_acquire_owned());
+        // After the permit, so that a shutdown waits for each request that it does not refuse.
+        if server.draining.get() > Offset::ZERO {
+            return Err(shutting_down());
+        }
         if is_saga && server.in_flight.available_permits() < IN_FLIGHT_MAX / 2 {
             request.headers.set(header::BRIEF, true);
         }

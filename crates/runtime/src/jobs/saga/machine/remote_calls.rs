@@ -181,6 +181,7 @@ impl Machine {
             return Some(Box::pin(ready(Ok(JobAnswer::Recorded {
                 result,
                 is_external: false,
+                is_saga: false,
                 at: Position::default(),
             }))));
         }
@@ -195,6 +196,7 @@ impl Machine {
         let origin =
             self.saga.origin_as(step, self.saga.history.step(step).identity, is_compensation);
         let call = JobCall {
+            cause: (!is_withdrawal && !is_compensation).then(|| self.saga.cause_of_job(&job)),
             job,
             origin,
             command,
@@ -223,9 +225,11 @@ impl Machine {
         let Some(job) = self.job_of(step, purpose).cloned() else { return Ok(()) };
         let settlement = |has_run| Settlement::new(has_run, purpose.is_compensation);
         let (result, settlement) = match attempted {
-            Ok(JobAnswer::Recorded { result, is_external, at }) => {
+            Ok(JobAnswer::Recorded { result, is_external, is_saga, at }) => {
                 let has_run = is_external || matches!(result, StepResult::Reply(_));
-                (Some(result), settlement(has_run).answered_by(&job, at, is_external))
+                let mut settlement = settlement(has_run).answered_by(&job, at, is_external);
+                settlement.is_no_saga = !is_saga;
+                (Some(result), settlement)
             }
             Ok(JobAnswer::Withdrawn) => (None, settlement(false)),
             Ok(JobAnswer::Running { state, wait }) => {

@@ -89,6 +89,13 @@ impl EventWait {
         let (chain, round) = saga.chain().unzip();
         let round = round.unwrap_or_default();
         let plan = &saga.history.step(self.step).plan;
+        let remote = saga.history.began.cause.as_ref().and_then(|it| it.remote.as_deref());
+        if let Some(cause) = remote.filter(|_| self.cursor.offset <= round)
+            && let Some(event) =
+                Box::pin(self.before_start(node, (saga, cause), Offset(round))).await?
+        {
+            return Ok(Some(event));
+        }
         let search = |chain| (chain, (self.stream.clone(), self.matches as usize));
         if let Some(chain) = chain.filter(|it| it.offset < round && self.cursor.offset <= round) {
             let version = self.cursor.version.max(chain.version_in(self.stream.as_str()));

@@ -1,0 +1,56 @@
+//! Gives the saga of another application's job the events between the cause of that job and the saga's start.
+
+use catga_core::{Fault, Offset, RecordedEvent};
+
+use super::event_wait::EventWait;
+use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::incidents;
+use crate::base::race::yield_now;
+use crate::command::sends::{Earlier, RemoteCause};
+use crate::jobs::saga::instance::Instance;
+
+/// The number of events in one read.
+const PAGE: usize = 16;
+
+impl EventWait {
+    /// The first awaited event before the offset `start` that counts. It reports one that is in doubt, unless the wait
+    /// has a name.
+    pub(super) async fn before_start(
+        &self,
+        node: &NodeContext,
+        (saga, cause): (&Instance, &RemoteCause),
+        start: Offset,
+    ) -> Result<Option<RecordedEvent>, Fault> {
+        let plan = &saga.history.step(self.step).plan;
+        let (name, mut before, mut first) = (plan.cursor_name(&plan.operation), start, None);
+        while before.0 > 1 {
+            let page = node.journal.stream_page_before(&self.stream, before, PAGE).await?;
+            for event in page.events {
+                match cause.judge(&event, &name) {
+                    _ if event.meta.version <= self.cursor.version => return Ok(first),
+                    Earlier::TooEarly => return Ok(first),
+                    Earlier::InDoubt if plan.name.is_some() => return Ok(first),
+                    _ if !(self.matches)(&event) => {}
+                    Earlier::Counts => first = Some(event),
+                    Earlier::InDoubt => {
+                        report(node, saga, &event);
+                        return Ok(first);
+                    }
+                }
+            }
+            before = page.upto;
+            yield_now().await;
+        }
+        Ok(first)
+    }
+}
+
+fn report(node: &NodeContext, saga: &Instance, event: &RecordedEvent) {
+    let message = format!(
+        "saga {} does not get the event `{}` of {}, which came before its job in another application, where an \
+         earlier saga may have got it; if it needs such events, send it earlier; if not, give the wait a name",
+        saga.id, event.name, event.meta.stream
+    );
+    incidents::warn(node, Finding::new("saga-missed-events", message));
+}
