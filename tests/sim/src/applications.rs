@@ -10,6 +10,7 @@ mod contracts;
 pub(crate) mod coverage;
 mod ledger;
 mod machine;
+mod moving;
 mod nemesis;
 mod operator;
 mod orders;
@@ -49,9 +50,11 @@ pub(crate) fn run(plan: Plan) -> Run {
         let story = Story::of(plan.seed);
         let world = World::new(&host, story.draw_cluster(&*host));
         host.trace().note(format_args!("{story:?}, cluster: {:?}", world.cluster));
-        observed::observe(Some(world.clone()));
         let time = FAULT_TIME_MIN.max(Duration::from_millis(plan.ticks));
-        let verdict = simulate(&world, story, time).await;
+        let verdict = match story {
+            Story::Move => Box::pin(moving::simulate(&world, time)).await,
+            _ => simulate(&world, story, time).await,
+        };
         if verdict.is_err() {
             host.trace().note(VIOLATION);
         }
@@ -63,6 +66,7 @@ pub(crate) fn run(plan: Plan) -> Run {
 }
 
 async fn simulate(world: &Arc<World>, story: Story, time: Duration) -> Result<(), Violation> {
+    observed::observe(Some(world.clone()));
     // The copy of `inventory` begins at its first read, which so competes with the first jobs.
     *world.wire.trouble.lock() = Some((Application::Inventory, Trouble::Cut));
     world.machines.iter().for_each(|machine| machine.start(world));

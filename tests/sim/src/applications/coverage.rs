@@ -41,6 +41,8 @@ cases! {
     MissedEvents "gaps after a restore",
     LostStep "steps lost by a restore",
     LostCopy "copies lost by a restore",
+    Move "moved modules",
+    InterruptedMove "power cuts within a move",
 }
 
 /// Counts that apply only to runs of three applications.

@@ -55,6 +55,8 @@ pub(super) struct Machine {
     process: Arc<Mutex<Process>>,
 }
 
+type Started = BoxFuture<'static, Result<Node, catga::StartError>>;
+
 #[derive(Default)]
 enum Process {
     #[default]
@@ -90,13 +92,13 @@ impl Machine {
 
     /// Starts the process in the background, unless it runs.
     pub(super) fn start(&self, world: &Arc<World>) {
-        if !matches!(*self.process.lock(), Process::Ended) {
-            return;
-        }
-        *self.process.lock() = Process::Starting;
+        self.start_with(|| self.started(world));
+    }
+
+    fn started(&self, world: &Arc<World>) -> Started {
         let data =
             DataDir::new(*self.data_dir.lock()).segment_bytes(32 << 10).checkpoint_bytes(32 << 10);
-        let started: BoxFuture<'static, _> = match world.cluster == Some(self.application) {
+        match world.cluster == Some(self.application) {
             true => {
                 let members =
                     world.all(self.application).map(|it| format!("http://{}:5001", it.name));
@@ -109,8 +111,16 @@ impl Machine {
                 Box::pin(self.program(world).backend(cluster).start())
             }
             false => Box::pin(self.program(world).backend(data).start()),
-        };
-        let (process, trace) = (self.process.clone(), self.host.trace());
+        }
+    }
+
+    /// As [`start`](Self::start), with another program.
+    pub(super) fn start_with(&self, start: impl FnOnce() -> Started) {
+        if !matches!(*self.process.lock(), Process::Ended) {
+            return;
+        }
+        *self.process.lock() = Process::Starting;
+        let (started, process, trace) = (start(), self.process.clone(), self.host.trace());
         let start = async move {
             let started =
                 started.await.inspect_err(|error| trace.note(format_args!("no start: {error}")));

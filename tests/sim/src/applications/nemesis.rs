@@ -32,19 +32,27 @@ pub(super) enum Story {
     RestoredCallee,
     /// `orders` is restored from a backup.
     RestoredCaller,
+    /// `payments` [moves](super::moving) out of a monolith. That has programs and faults of its own.
+    Move,
 }
 
 impl Story {
     pub(super) fn of(seed: u64) -> Self {
-        let all =
-            [Self::Leaders, Self::Outages, Self::Week, Self::RestoredCallee, Self::RestoredCaller];
+        let all = [
+            Self::Leaders,
+            Self::Outages,
+            Self::Week,
+            Self::RestoredCallee,
+            Self::RestoredCaller,
+            Self::Move,
+        ];
         all[(seed % all.len() as u64) as usize]
     }
 
     pub(super) fn draw_cluster(self, host: &dyn Host) -> Option<Application> {
         use Application::{Inventory, Orders, Payments};
         let all: &[_] = match self {
-            Self::Outages | Self::RestoredCaller => &[None],
+            Self::Outages | Self::RestoredCaller | Self::Move => &[None],
             Self::Leaders => &[Some(Orders), Some(Orders), Some(Payments), Some(Inventory)],
             Self::Week => &[None, None, None, None, None, None, Some(Orders), Some(Payments)],
             Self::RestoredCallee => &[None, None, None, None, None, Some(Orders)],
@@ -68,7 +76,7 @@ pub(super) async fn disturb(
     inject(world, story, time / 2).await?;
     match story {
         Story::Outages => outlast_deadlines(world).await?,
-        Story::Leaders => {}
+        Story::Leaders | Story::Move => {}
         Story::Week => pass_a_week(world).await?,
         Story::RestoredCallee => restore(world, Application::Payments).await?,
         Story::RestoredCaller => restore(world, Application::Orders).await?,

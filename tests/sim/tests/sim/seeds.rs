@@ -107,7 +107,7 @@ fn seeds_that_once_failed_pass() {
 
 #[test]
 fn applications_agree_after_calls_that_were_lost_doubled_and_delayed() {
-    cover(Nodes::Applications, 1..=by_tier(3, 25), 3_000);
+    cover(Nodes::Applications, by_tier(4..=6, 1..=30), 3_000);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use serde::Deserialize;
 const DETECTIONS: &str = include_str!("../../../../reliability/calls-failpoints.json");
 
 /// Seeds at this distance have the same story.
-const STORIES: usize = 5;
+const STORIES: usize = 6;
 
 #[derive(Deserialize)]
 struct Detection {
