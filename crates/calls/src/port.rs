@@ -14,7 +14,8 @@ use crate::{CallRequest, CallResponse};
 /// 2. [`NotSent`](CallError::NotSent) and [`TooLarge`](CallError::TooLarge) prove that no handler has got the request.
 ///    A callee without a handler is `NotSent`.
 /// 3. Names, bodies, statuses and headers arrive unchanged. A transport may add headers.
-/// 4. A call may never end. Its caller drops it at the deadline, which frees all that it holds.
+/// 4. A call may never end. Its caller drops it at the deadline, which frees all that it holds. A request that waits in a
+///    queue may still arrive later.
 /// 5. A lost connection is opened again, also for a handler that is served.
 pub trait CallTransport: fmt::Debug + fmt::Display + Send + Sync + 'static {
     /// Checks the options, without a connection.

@@ -1,5 +1,6 @@
 //! Passes the calls of an application to its handler, and publishes the responses.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,22 +8,18 @@ use async_nats::{Client, HeaderMap, Message, Subject, Subscriber};
 use bytes::Bytes;
 use catga_calls::{CallHandler, CallRequest, CallResponse, Serving, header};
 use catga_core::{Fault, FaultCode, Outcome};
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt};
 use tokio::sync::{oneshot, watch};
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, unconstrained};
 
 use super::{Backlog, NatsCalls, wire};
-use crate::NatsConnection;
-use crate::connection::link::RequestError;
+use crate::connection::link::{Link, RequestError};
 
-const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The queue of the client is bounded only by the number of messages. So a larger answer waits for the socket.
-const LARGE_BYTES: usize = 4 << 10;
+const ECHO_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// It holds no connection, so that it does not keep its own thread alive.
 struct CallServer {
-    client: Client,
+    link: Link,
     application: String,
     backlog: Backlog,
 }
@@ -46,17 +43,19 @@ pub(super) async fn start(
     handler: Arc<dyn CallHandler>,
 ) -> Result<Serving, String> {
     let (connection, application) = (calls.connection().await?, calls.shared.application.clone());
-    let (link, client) = (connection.link(), connection.client().clone());
+    let (link, client) = (connection.link(), connection.client());
     let subject = wire::subject(&application, "*", ">");
     let requests = link.enqueue(client.queue_subscribe(subject, application.clone()));
     let requests = requests.map_err(|why| calls.unreachable(why))?;
-    probe(connection, &application).await.map_err(|why| calls.unreachable(why))?;
+    let echoed = connection.thread().timeout(ECHO_TIMEOUT, link.echo(&application)).await;
+    let echoed = echoed.unwrap_or(Err(RequestError::TimedOut(ECHO_TIMEOUT)));
+    echoed.map_err(|why| calls.unreachable(why))?;
     if let Some(error) = link.denials().borrow().of_subscription() {
         return Err(calls.denied(error));
     }
     let (stop, dropped) = oneshot::channel();
     connection.thread().spawn(
-        CallServer { client, application, backlog: calls.shared.backlog.clone() }
+        CallServer { link: link.clone(), application, backlog: calls.shared.backlog.clone() }
             .run(requests, handler, dropped),
     );
     Ok(Box::new(Stop { stop: Some(stop), calls: calls.clone() }))
@@ -67,32 +66,8 @@ pub(super) async fn flush(calls: &NatsCalls) {
     calls.shared.closing.closed().await;
     if let Some(connection) = calls.shared.connection.get() {
         // Without a connection, their calls time out.
-        let _ = probe(connection, &calls.shared.application).await;
+        let _ = connection.link().echo(&calls.shared.application).await;
     }
-}
-
-/// Waits until the server has handled all that was sent before, which the client's `flush` does not. It sends a message
-/// to this connection, on a subject that each application may use. A denial is an answer too.
-async fn probe(connection: &NatsConnection, application: &str) -> Result<(), RequestError> {
-    let (link, client) = (connection.link(), connection.client());
-    let inbox = client.new_inbox();
-    let id = inbox.rsplit('.').next().unwrap_or_default();
-    let subject = wire::subject(application, application, &format!("catga.probe.{id}"));
-    let (mut denials, mut losses) = (link.denials(), link.losses());
-    let mut echo = link.subscribe(subject.clone())?;
-    // It has no reply subject, so the queue group ignores it.
-    link.enqueue(client.publish(subject.clone(), Bytes::new()))?;
-    let answer = async {
-        tokio::select! {
-            Some(_) = echo.next() => Ok(()),
-            _ = denials.wait_for(|it| it.of_subscription().is_some() || it.names(&subject)) => Ok(()),
-            _ = losses.changed() => Err(RequestError::Disconnected),
-        }
-    };
-    let answer = connection.thread().timeout(PROBE_TIMEOUT, answer).await;
-    // An application that only answers needs no permission to call.
-    link.forget_denial_of(&subject);
-    answer.unwrap_or(Err(RequestError::TimedOut(PROBE_TIMEOUT)))
 }
 
 impl CallServer {
@@ -103,15 +78,19 @@ impl CallServer {
         mut dropped: oneshot::Receiver<watch::Receiver<()>>,
     ) {
         let mut responses = JoinSet::new();
+        let mut watch = pin!(self.backlog.watch(&self.link, &self.application));
         let _closing = loop {
             tokio::select! {
                 biased;
                 closing = &mut dropped => break closing,
+                never = &mut watch => match never {},
                 Some(_) = responses.join_next() => {}
                 message = requests.next() => match message {
                     Some(message) if self.backlog.has_late_answers() => {
                         let why = "the answers of this node wait for its connection to NATS";
-                        self.refuse(&message, &Fault::new(FaultCode::Overloaded, why)).await;
+                        // Without room in the queue, the call times out.
+                        let fault = Fault::new(FaultCode::Overloaded, why);
+                        unconstrained(self.refuse(&message, &fault)).now_or_never();
                     }
                     Some(message) => self.handle(&message, &*handler, &mut responses),
                     None => return,
@@ -137,7 +116,7 @@ impl CallServer {
 
     async fn refuse(&self, message: &Message, fault: &Fault) {
         if let Some((_, _, reply)) = self.accept(message) {
-            respond(&self.client, reply, wire::problem(fault)).await;
+            respond(self.link.client(), reply, wire::problem(fault)).await;
         }
     }
 
@@ -162,11 +141,12 @@ impl CallServer {
         let (headers, body) =
             (wire::read_headers(message.headers.as_ref()), message.payload.clone());
         let response = handler.handle(caller, CallRequest { name: name.to_owned(), headers, body });
-        let (client, backlog) = (self.client.clone(), self.backlog.clone());
+        let (client, backlog) = (self.link.client().clone(), self.backlog.clone());
         responses.spawn(async move {
             let stopped = || in_doubt(FaultCode::InDoubt, "the node has stopped".to_owned());
             let response = response.await.unwrap_or_else(stopped);
-            backlog.watch(respond(&client, reply, response)).await;
+            backlog.note_answer();
+            respond(&client, reply, response).await;
         });
     }
 }
@@ -174,11 +154,8 @@ impl CallServer {
 async fn respond(client: &Client, reply: Subject, response: CallResponse) {
     let written = write(client, response).or_else(|problem| write(client, problem));
     if let Ok((headers, body)) = written {
-        let is_large = body.len() > LARGE_BYTES;
         // If it cannot be sent, the call times out.
-        if client.publish_with_headers(reply, headers, body).await.is_ok() && is_large {
-            let _ = client.flush().await;
-        }
+        let _ = client.publish_with_headers(reply, headers, body).await;
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 pub(super) const DENIAL_KEPT: Duration = Duration::from_secs(10);
 
 /// The client library drops its events beyond 128 that wait. So a burst may hide the denial of a subscription.
-const BURST: (u32, Duration) = (100, Duration::from_secs(1));
+const BURST: (u32, Duration) = (100, Duration::from_millis(100));
 
 /// The errors of the server, such as `Permissions Violation for Publish to "a.b"`.
 #[derive(Default)]
@@ -14,17 +14,18 @@ pub(crate) struct Denials {
     pub(super) last: Option<(Instant, String)>,
     /// The first one about a subscription on this connection. The subscription is missing until the next connection.
     pub(super) subscription: Option<String>,
-    /// The number of violations that have followed each other closely.
-    in_a_row: u32,
+    /// When the violations were last counted anew, and their number since.
+    counted: Option<(Instant, u32)>,
 }
 
 impl Denials {
     /// Notes a violation. True if it completes a burst.
     pub(super) fn add(&mut self, error: String) -> bool {
-        let former = self.last.replace((Instant::now(), error));
-        let is_close = former.is_some_and(|(at, _)| at.elapsed() < BURST.1);
-        self.in_a_row = if is_close { self.in_a_row % BURST.0 + 1 } else { 1 };
-        self.in_a_row == BURST.0
+        self.last = Some((Instant::now(), error));
+        self.counted.take_if(|(since, _)| since.elapsed() > BURST.1);
+        let (_, count) = self.counted.get_or_insert((Instant::now(), 0));
+        *count += 1;
+        *count == BURST.0
     }
 
     /// The last violation, if it is recent.
@@ -50,4 +51,5 @@ impl Denials {
 
 pub(super) fn is_of_subscription(error: &str) -> bool {
     error.starts_with("Permissions Violation for Subscription")
+        || error.eq_ignore_ascii_case("maximum subscriptions exceeded")
 }

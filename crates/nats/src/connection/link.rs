@@ -26,6 +26,7 @@ use crate::NatsOptions;
 const RESUBSCRIBE: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(30));
 
 /// One `async_nats` client, with its socket.
+#[derive(Clone)]
 pub(crate) struct Link {
     client: Client,
     /// The subject below which responses arrive. It has a `*` in place of the responder, if subjects name that.
@@ -121,6 +122,26 @@ impl Link {
         body: Bytes,
     ) -> Result<PendingRequest, RequestError> {
         self.send_with_inbox(&self.inbox.replace('*', responder), subject, headers, body)
+    }
+
+    /// Waits until the server has handled all that was sent before, which the client's `flush` does not. It sends itself
+    /// a response as `responder`. A denial is an answer too.
+    pub(crate) async fn echo(&self, responder: &str) -> Result<(), RequestError> {
+        let (mut denials, inbox) = (self.denials(), self.inbox.replace('*', responder));
+        let pending = self.state.requests.add(&inbox).ok_or(RequestError::Disconnected)?;
+        let subject = pending.reply.clone();
+        if let Some(why) = self.outage() {
+            return Err(RequestError::NotSent(why));
+        }
+        let sent = self.client.publish(subject.clone(), Bytes::new()).await;
+        sent.map_err(|error| RequestError::NotSent(error.to_string()))?;
+        let echoed = tokio::select! {
+            echo = pending.response() => echo.map(drop).ok_or(RequestError::Disconnected),
+            _ = denials.wait_for(|it| it.of_subscription().is_some() || it.names(&subject)) => Ok(()),
+        };
+        // The permissions for earlier builds deny it.
+        self.forget_denial_of(&subject);
+        echoed
     }
 
     fn send_with_inbox(

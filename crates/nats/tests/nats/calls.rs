@@ -156,7 +156,8 @@ async fn a_callee_cannot_answer_a_request_to_another_one() {
     let slow = CallRequest { name: "slow".to_owned(), ..CallRequest::default() };
     let second = tokio::spawn(orders.call(&host(), "orders", slow));
     wait_until(async || (!recorder.0.lock().is_empty()).then_some(())).await;
-    let next = reply.strip_suffix(".1").expect("the first number").to_owned() + ".2";
+    let (inbox, number) = reply.rsplit_once('.').expect("a number");
+    let next = format!("{inbox}.{}", number.parse::<u64>().expect("a number") + 1);
     for subject in [next.replace(".payments.", ".orders."), next] {
         forger.publish(subject, "forged".into()).await.expect("sent");
     }
@@ -221,7 +222,7 @@ async fn answers_that_cannot_leave_are_a_problem() {
     let payments = transport(&server, "payments", "payments");
     let (recorder, _serving) = serve(&payments).await;
     let orders = transport(&server, "orders", "orders");
-    let _calls: Vec<_> = (0..40).map(|_| tokio::spawn(call(&orders, "slow.1000000"))).collect();
+    let _calls: Vec<_> = (0..40).map(|_| tokio::spawn(call(&orders, "slow"))).collect();
     wait_until(async || (recorder.0.lock().len() == 40).then_some(())).await;
     let mut signal = |name| {
         let kill = format!("kill -{name} {}", server.pid().expect("it runs"));
