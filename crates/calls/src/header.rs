@@ -34,7 +34,7 @@ pub const NO_WAIT: &str = "Catga-No-Wait";
 pub const BRIEF: &str = "Catga-Brief";
 /// The incarnation of the callee that a job or a command is meant for, in hexadecimal.
 pub const INCARNATION: &str = "Catga-Incarnation";
-/// Says from when the saga of a job gets events.
+/// Says from when the saga of a job or a command gets events.
 pub const CAUSE: &str = "Catga-Cause";
 /// The status of a response, on a transport that has none.
 pub const STATUS: &str = "Catga-Status";
@@ -42,5 +42,5 @@ pub const STATUS: &str = "Catga-Status";
 pub const RECORDED: &str = "Catga-Recorded";
 /// Marks the answer of a job whose handler takes no `Tx`. It may have had an effect, whatever the answer is.
 pub const EXTERNAL: &str = "Catga-External";
-/// Marks the answer of a job whose handler is a saga.
-pub const SAGA: &str = "Catga-Saga";
+/// Lists the events that the saga of a job or a command has got.
+pub const GOT: &str = "Catga-Got";

@@ -2,6 +2,9 @@
 
 use catga_core::{Fault, StreamName};
 
+/// The category of the cursors of copies. Each effect of a copy has an event in one.
+pub(crate) const CURSOR_CATEGORY: &str = "catga.import";
+
 /// Each category as it is stored, with its application.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CopiedStreams(pub(crate) Vec<(String, String)>);

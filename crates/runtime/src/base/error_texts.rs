@@ -9,6 +9,7 @@
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD_NO_PAD as BASE64, Engine};
 use bytes::Bytes;
@@ -18,6 +19,7 @@ use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 use catga_telemetry::FaultTexts;
 use futures_util::FutureExt;
+use parking_lot::Mutex;
 
 use super::retry_after;
 use super::supervisor::Interrupted;
@@ -32,6 +34,9 @@ const ERROR_CHARS_MAX: usize = 500;
 /// The most bytes of those characters once they are encrypted, with their key.
 const ENCRYPTED_BYTES_MAX: usize = 3900;
 
+/// How long running code is assumed to keep what it has decrypted.
+const DECRYPTED_KEPT: Duration = Duration::from_hours(1);
+
 const MARK: &str = "[encrypted ";
 const ERASED: &str = "[withheld, since a person was erased afterwards]";
 const UNREADABLE: &str = "[withheld, since its key cannot be used]";
@@ -44,6 +49,8 @@ pub(crate) struct ErrorTexts {
     cipher: Option<Arc<dyn PersonCipher>>,
     /// The key of this process, encrypted with a root key.
     key: OnceLock<Bytes>,
+    /// The last erasure that [`watch_ongoing`](Self::watch_ongoing) has seen, and until when it counts as recent.
+    erasure: Mutex<(Option<Offset>, Duration)>,
 }
 
 /// The offset that was applied when an attempt began. It could decrypt the data of people who are erased later.
@@ -52,7 +59,10 @@ pub(crate) struct ErrorWatch(Offset);
 
 impl ErrorTexts {
     pub(crate) fn new(journal: Arc<dyn Journal>, cipher: Option<Arc<dyn PersonCipher>>) -> Self {
-        Self { journal, cipher, key: OnceLock::new() }
+        let mut this = Self { journal, cipher, key: OnceLock::new(), erasure: Mutex::default() };
+        let before_start = this.cipher.as_ref().and_then(|_| this.last_erasure());
+        this.erasure.get_mut().0 = before_start;
+        this
     }
 
     pub(crate) fn are_encrypted(&self) -> bool {
@@ -67,6 +77,16 @@ impl ErrorTexts {
     /// Call this before the program's code runs.
     pub(crate) fn watch(&self) -> ErrorWatch {
         ErrorWatch(self.cipher.as_ref().map_or(Offset::ZERO, |_| self.journal.applied().get()))
+    }
+
+    /// As [`watch`](Self::watch), within code that may have decrypted data some time before `now`.
+    pub(crate) fn watch_ongoing(&self, now: Duration) -> ErrorWatch {
+        let (watch, mut erasure) = (self.watch(), self.erasure.lock());
+        let last = self.cipher.as_ref().and_then(|_| self.last_erasure());
+        if last != erasure.0 {
+            *erasure = (last, now + DECRYPTED_KEPT);
+        }
+        if now < erasure.1 { ErrorWatch(Offset::ZERO) } else { watch }
     }
 
     /// Returns `error` as it may be stored and logged. The code of a fault and its wait stay readable.

@@ -32,7 +32,18 @@ struct AwaitApproval;
 #[command(name = "ship.charged", reply = i64, error = Declined)]
 struct AwaitCharge;
 
-contract! { ShippingApi: Charge, AwaitApproval, AwaitCharge }
+contract! { ShippingApi: Charge, AwaitApproval, AwaitCharge, AwaitInChild }
+
+/// Charges twice the next charge.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "ship.again", reply = i64, error = Declined)]
+struct ChargeAgain;
+
+/// After this approval, shipping sends [`ChargeAgain`].
+const OPENS: i64 = 50;
+
+/// After this one, the desk works for a while, and then calls [`AwaitApproval`] twice.
+const CALLS: i64 = 60;
 
 struct Shipping;
 
@@ -41,6 +52,23 @@ impl Shipping {
     async fn approval(&self, _: AwaitApproval, saga: &Saga) -> Reply {
         let cents = saga.next::<Approved>(&1).await?.number;
         saga.send(Charge { cents }).await.map(|_| cents)
+    }
+
+    async fn nested(&self, _: AwaitInChild, saga: &Saga) -> Reply {
+        saga.send(AwaitApproval).await
+    }
+
+    #[subscriber(name = "opened", each = "cluster", from = "start")]
+    async fn opened(&self, event: &Approved, tx: &mut Tx) -> Result<(), Fault> {
+        if event.number == OPENS {
+            tx.send(ChargeAgain);
+        }
+        Ok(())
+    }
+
+    async fn again(&self, _: ChargeAgain, saga: &Saga) -> Reply {
+        let cents = saga.next::<Charged>(&1).await?.cents;
+        saga.send(Charge { cents: 2 * cents }).await
     }
 
     async fn charged(&self, _: AwaitCharge, saga: &Saga) -> Reply {
@@ -53,12 +81,35 @@ impl Shipping {
 #[command(name = "order.send")]
 struct Send(u32, Option<i64>);
 
-struct Desk(Function);
+/// Replies with the next approval.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "order.await", reply = i64, error = Declined)]
+struct AwaitHere;
+
+/// Has a child that awaits the next approval.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "ship.nested", reply = i64, error = Declined)]
+struct AwaitInChild;
+
+struct Desk(Function, Client<ShippingApi>);
 
 #[service]
 impl Desk {
     async fn flow(&self, _: Flow, saga: &Saga) -> Reply {
         self.0(saga).await
+    }
+
+    async fn here(&self, _: AwaitHere, saga: &Saga) -> Reply {
+        Ok(saga.next::<Approved>(&1).await?.number)
+    }
+
+    #[subscriber(name = "calls", each = "cluster", from = "start")]
+    async fn calls(&self, event: &Approved) -> Result<(), String> {
+        for _ in (0..2).filter(|_| event.number == CALLS) {
+            tokio::time::sleep(3 * SECOND).await;
+            self.1.send(AwaitApproval).await.map_err(|it| it.to_string())?;
+        }
+        Ok(())
     }
 
     async fn send(&self, Send(seconds, approval): Send, tx: &mut Tx) -> Answer<()> {
@@ -90,7 +141,7 @@ impl Both {
             .import(Import::new("desk", calls.of("shipping")).events::<(Approved,)>());
         let desk = Catga::builder()
             .host(host.clone())
-            .service(move |_| Desk(function))
+            .service(move |it| Desk(function, it.client()))
             .export(Export::new().events::<(Approved,)>().caller("shipping").over(calls.of("desk")))
             .import(Import::new("shipping", calls.of("desk")).contract::<ShippingApi>());
         let shipping = Box::pin(shipping.start()).await.expect("it starts");
@@ -106,7 +157,8 @@ impl Both {
     }
 
     fn findings(&self) -> Vec<String> {
-        let codes = self.shipping.health().findings.into_iter().map(|it| it.code.to_string());
+        let findings = [&self.shipping, &self.desk].map(|it| it.health().findings);
+        let codes = findings.into_iter().flatten().map(|it| it.code.to_string());
         codes.filter(|it| it.starts_with("saga-")).collect()
     }
 }
@@ -144,20 +196,70 @@ fn a_step_gets_the_event_of_an_earlier_step_whatever_the_clocks_say() {
 }
 
 #[test]
-fn no_event_counts_for_two_sagas_of_one_caller_and_a_doubtful_one_is_reported() {
+fn each_event_counts_for_one_saga_of_a_family_on_either_side() {
     run(1, async |host| {
         let function = function!(|saga| {
-            let own = saga.next::<Approved>(&1).await?.number;
+            let mut digits = saga.next::<Approved>(&1).await?.number;
             saga.sleep(10 * SECOND).await;
-            Ok(100 * own + 10 * saga.send(AwaitApproval).await? + saga.send(AwaitApproval).await?)
+            digits = 10 * digits + saga.send(AwaitApproval).await?;
+            digits = 10 * digits + saga.send(AwaitApproval).await?;
+            Ok(10 * digits + saga.send(AwaitHere).await?)
         });
         let both = Both::start(&host, Duration::ZERO, function).await;
-        let flow = |within| both.desk.send(Flow).key("k").deadline(within);
-        for (number, within) in [(1, SECOND), (2, SECOND), (3, MINUTE)] {
-            assert!(flow(within).await.is_err());
+        assert!(both.desk.send(Flow).key("k").deadline(SECOND).await.is_err());
+        // All in one millisecond.
+        for number in 1..=4 {
             both.approve(number).await;
         }
-        assert_eq!(flow(MINUTE).await, Ok(123));
-        assert_eq!(both.findings(), ["saga-missed-events"]);
+        assert_eq!(both.desk.send(Flow).key("k").deadline(MINUTE).await, Ok(1234));
+        assert_eq!(both.findings(), [""; 0]);
+    });
+}
+
+#[test]
+fn an_event_that_an_unknown_saga_may_have_got_is_reported_and_does_not_count() {
+    let remote =
+        function!(|saga| Ok(10 * saga.send(AwaitInChild).await? + saga.send(AwaitApproval).await?));
+    let local =
+        function!(|saga| Ok(10 * saga.send(AwaitInChild).await? + saga.send(AwaitHere).await?));
+    for function in [remote, local] {
+        run(1, async |host| {
+            let both = Both::start(&host, Duration::ZERO, function).await;
+            let flow = |within| both.desk.send(Flow).key("k").deadline(within);
+            for (number, within) in [(1, SECOND), (2, MINUTE)] {
+                assert!(flow(within).await.is_err());
+                both.approve(number).await;
+            }
+            assert_eq!(flow(MINUTE).await, Ok(12));
+            assert_eq!(both.findings(), ["saga-missed-events"]);
+        });
+    }
+}
+
+#[test]
+fn the_saga_of_a_copied_event_gets_an_event_that_has_overtaken_the_copy() {
+    run(1, async |host| {
+        let both = Both::start(&host, Duration::ZERO, function!(|_| Ok(0))).await;
+        both.calls
+            .disturb(host.clone(), CallFaults { lost_requests: 1.0, ..CallFaults::default() });
+        host.sleep(10 * SECOND).await;
+        both.approve(OPENS).await;
+        host.sleep(SECOND).await;
+        both.shipping.send(Charge { cents: 4 }).await.expect("charged");
+        both.calls.heal();
+        host.sleep(MINUTE).await;
+        assert_eq!(charges(&both.shipping).await, [99, 4, 8]);
+    });
+}
+
+#[test]
+fn the_direct_calls_of_a_subscriber_get_the_events_after_its_own_one_by_one() {
+    run(1, async |host| {
+        let both = Both::start(&host, Duration::ZERO, function!(|_| Ok(0))).await;
+        for number in [CALLS, 1, 2] {
+            both.approve(number).await;
+        }
+        host.sleep(MINUTE).await;
+        assert_eq!(charges(&both.shipping).await, [99, 1, 2]);
     });
 }

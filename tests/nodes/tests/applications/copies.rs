@@ -237,3 +237,22 @@ fn background_work_that_decrypts_needs_root_keys_and_the_erasures_of_its_source(
         });
     }
 }
+
+#[test]
+fn a_type_that_is_imported_after_its_first_events_is_a_finding() {
+    for has_gap in [true, false] {
+        run(1, async |host| {
+            let mut shop = Shop::without_saga(&host).await;
+            if has_gap {
+                shop.node(PAYMENTS).send(Sign("Ann".to_owned())).await.expect("signed");
+            }
+            shop.node(PAYMENTS).send(Charge { cents: 1 }).await.expect("charged");
+            shop.assert_charges(ORDERS, &[1]).await;
+            shop.configure = |import| import.events::<(Charged, Signed)>();
+            shop.restart(ORDERS).await;
+            shop.pass(10 * SECOND).await;
+            let findings = shop.node(ORDERS).health().findings;
+            assert_eq!(findings.iter().any(|it| it.code == "copy-incomplete"), has_gap);
+        });
+    }
+}

@@ -7,7 +7,7 @@ use catga_engine::RecordedAnswer;
 use catga_journal::Journal;
 use prost::Message;
 
-use super::RemoteCause;
+use super::{GotEvents, RemoteCause};
 
 /// Begins a cause that is recorded as the answer of an effect without a caller. No JSON or MessagePack has its first byte.
 const MARK: &[u8] = b"\xc1catga.cause";
@@ -43,7 +43,7 @@ pub(crate) struct Cause {
     /// The cause of the first send that a named send of this round has replaced. Its events are only reported.
     #[prost(message, optional, boxed, tag = "9")]
     pub(crate) replaced: Option<Box<Cause>>,
-    /// Set if the job of another application has begun the chain, and no round since.
+    /// Set if the chain has begun in another application or has passed through one, and no round has begun since.
     #[prost(message, optional, boxed, tag = "10")]
     pub(crate) remote: Option<Box<RemoteCause>>,
 }
@@ -108,7 +108,7 @@ impl Cause {
             Err(fault) if fault.code() == FaultCode::Expired => None,
             outcome => Some(outcome?),
         };
-        if let Some(outcome) = outcome
+        if let Some(outcome) = &outcome
             && let Some(recorded) = outcome.payload.strip_prefix(MARK)
             && let Ok(mut cause) = Self::decode(recorded)
             && let is_new = cause.add(&format!("subscriber {subscriber}"))
@@ -124,6 +124,11 @@ impl Cause {
         }
         let (offset, stream) = (Some(event.offset.0), event.stream.to_string());
         let mut cause = Self { offset, stream, version: event.version, ..Self::default() };
+        // A command has an answer.
+        if outcome.is_none_or(|it| it.payload.is_empty()) {
+            cause.remote =
+                Box::pin(RemoteCause::of_copy(journal, event.offset)).await?.map(Box::new);
+        }
         cause.add(&format!("subscriber {subscriber}"));
         Ok(cause)
     }
@@ -166,9 +171,30 @@ impl Cause {
         self.first_offset.is_some() || self.replaced.is_some()
     }
 
-    /// The `EVENT STREAM` of the events that it leaves out.
-    pub(super) fn linked(&self) -> impl Iterator<Item = &String> {
-        self.links.keys()
+    /// The version up to which it leaves events out, for each `EVENT STREAM`.
+    pub(super) fn linked(&self) -> Vec<(String, u64)> {
+        self.links.clone().into_iter().collect()
+    }
+
+    /// The events that it leaves out because sagas have got them.
+    pub(crate) async fn got(&self, journal: &dyn Journal) -> Result<GotEvents, Fault> {
+        let mut got = GotEvents::of(journal, self.linked()).await?;
+        self.remote.iter().for_each(|it| got.add(&it.got));
+        Ok(got)
+    }
+
+    /// Leaves out the events that sagas of other applications have `got`. If those are unknown, the events between the
+    /// two wall times are in doubt.
+    pub(crate) fn skip_remote(&mut self, got: &GotEvents, (since_ms, now_ms): (u64, u64)) {
+        if got.is_empty() {
+            return;
+        }
+        let remote = self.remote.get_or_insert_default();
+        remote.got.add(got);
+        if take(&mut remote.got.is_unknown) {
+            remote.begin_round(since_ms, now_ms + 1);
+            (self.offset, self.first_offset, self.replaced) = (None, None, None);
+        }
     }
 
     pub(super) fn is_begun_by(&self, event: &RecordedEvent) -> bool {

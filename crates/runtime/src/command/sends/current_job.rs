@@ -9,6 +9,7 @@ use catga_core::{Context, Fault, JobHandle, MessageId, RecordedEvent, payload_ha
 use catga_journal::Journal;
 use parking_lot::Mutex;
 
+use super::GotEvents;
 use super::cause::{Cause, DeliveredEvent};
 
 /// An attempt at a delivery, a send or a step, or the calls of one run of a saga.
@@ -103,6 +104,16 @@ impl CurrentJob {
     pub(crate) fn change_cause(&self, change: impl FnOnce(&mut Cause)) {
         if let Origin::Caused(cause) = &mut *self.job.origin.lock() {
             change(cause);
+        }
+    }
+
+    /// The events that the sagas have got which have answered the call of another application.
+    pub(crate) async fn got(&self, journal: &dyn Journal) -> Result<GotEvents, Fault> {
+        let origin = self.job.origin.lock().clone();
+        match origin {
+            // Otherwise a round has begun.
+            Origin::Caused(cause) if cause.remote.is_some() => cause.got(journal).await,
+            _ => Ok(GotEvents::unknown()),
         }
     }
 

@@ -1,32 +1,28 @@
-//! The cause of a job as it crosses to another application. Offsets mean nothing there, so it has wall times.
+//! A cause as it crosses between applications. Offsets mean nothing in another journal, so it has wall times.
 //!
-//! Without it, an outage would decide which events the saga of a job gets.
+//! Without it, an outage would decide which events a saga gets.
 
-use catga_core::{Fault, Offset, RecordedEvent, payload_hash};
+use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal};
 use prost::Message;
 
-use super::Cause;
-
-/// The most types and streams that it lists. With more it is a round.
-const GOT_MAX: usize = 64;
+use super::{Cause, GotEvents};
+use crate::base::copied_streams::CURSOR_CATEGORY;
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RemoteCause {
-    /// The wall time from which events count.
-    #[prost(uint64, tag = "1")]
-    pub(crate) since_ms: u64,
+    /// The wall time from which events count; none if the cause is in this journal.
+    #[prost(uint64, optional, tag = "1")]
+    pub(crate) since_ms: Option<u64>,
     /// The offset of the callee's first answer to the same run. Events count from there, whatever the clocks say.
     #[prost(uint64, optional, tag = "2")]
-    pub(crate) answered_at: Option<u64>,
-    /// The hashes of `EVENT STREAM` of the events that the chain has got. Such events count from `later_ms`.
-    #[prost(fixed64, repeated, tag = "3")]
-    got: Vec<u64>,
-    #[prost(uint64, tag = "4")]
-    later_ms: u64,
-    /// True if an earlier saga may have got any event. Then all count from `later_ms`.
-    #[prost(bool, tag = "5")]
-    is_round: bool,
+    answered_at: Option<u64>,
+    /// They do not count.
+    #[prost(message, required, tag = "3")]
+    pub(crate) got: GotEvents,
+    /// Set if another saga may have got any event before this time.
+    #[prost(uint64, optional, tag = "4")]
+    round_ms: Option<u64>,
 }
 
 /// What an event from before the start of a saga means to it.
@@ -38,16 +34,17 @@ pub(crate) enum Earlier {
     TooEarly,
 }
 
-/// What a job knows of its cause without a read of the journal.
+/// What a job or a call knows of its cause without a read of the journal.
 #[derive(Default)]
 pub(crate) struct CauseOfJob {
     pub(crate) cause: Cause,
-    /// The wall times at which its saga has begun, and at which the job was recorded.
+    /// The wall time of the cause, if that has no event.
     pub(crate) began_ms: u64,
+    /// The wall time at which a round would begin, and the effect whose events belong to that round.
     pub(crate) recorded_ms: u64,
-    /// The offset of the last event that its saga has got.
-    pub(crate) last_event: Option<u64>,
+    pub(crate) recorded_at: Option<u64>,
     pub(crate) answered_at: Option<u64>,
+    /// True if sagas that the cause does not know may have got events.
     pub(crate) is_round: bool,
 }
 
@@ -55,47 +52,47 @@ impl CauseOfJob {
     pub(crate) async fn to_remote(&self, journal: &dyn Journal) -> Result<RemoteCause, Fault> {
         let (cause, former) = (&self.cause, self.cause.remote.as_deref());
         let first = events_at(journal, cause.earliest()).await?;
-        let since_ms = [time_of(&first), former.map(|it| it.since_ms)].into_iter().flatten();
-        let since_ms = since_ms.fold(self.began_ms, u64::min);
-        let mut got: Vec<_> = cause.linked().map(|name| payload_hash(name.as_bytes())).collect();
-        got.extend(former.iter().flat_map(|it| &it.got));
-        let later_ms = match time_of(&events_at(journal, self.last_event).await?) {
-            Some(at) => at + 1,
-            None if got.is_empty() => since_ms + 1,
-            None => self.recorded_ms,
-        };
-        let delivered = first.iter().filter(|it| cause.is_begun_by(it));
-        got.extend(
-            delivered.map(|it| payload_hash(format!("{} {}", it.name, it.meta.stream).as_bytes())),
-        );
-        let is_round = self.is_round
-            || cause.is_round()
-            || former.is_some_and(|it| it.is_round)
-            || got.len() > GOT_MAX;
-        Ok(match is_round {
-            true => RemoteCause {
-                since_ms,
-                later_ms: self.recorded_ms,
-                is_round,
-                ..RemoteCause::default()
-            },
-            false => {
-                RemoteCause { since_ms, answered_at: self.answered_at, got, later_ms, is_round }
-            }
-        })
+        let since_ms = [time_of(&first), former.and_then(|it| it.since_ms)].into_iter().flatten();
+        let since_ms = Some(since_ms.fold(self.began_ms, u64::min));
+        let mut got = GotEvents::of(journal, cause.linked()).await?;
+        former.iter().for_each(|it| got.add(&it.got));
+        for delivered in first.iter().filter(|it| cause.is_begun_by(it)) {
+            got.add_event(journal, delivered).await?;
+        }
+        let mut round_ms = former.and_then(|it| it.round_ms);
+        if self.is_round || cause.is_round() || got.is_unknown {
+            let recorded = events_at(journal, self.recorded_at).await?;
+            round_ms = time_of(&recorded).or(Some(self.recorded_ms));
+        }
+        Ok(RemoteCause { since_ms, answered_at: self.answered_at, got, round_ms })
     }
 }
 
 impl RemoteCause {
-    /// What `event` means to a wait whose cursor has this `name`.
-    pub(crate) fn judge(&self, event: &RecordedEvent, name: &str) -> Earlier {
+    /// The cause of what follows the event at `offset`, if that is a copy. Later events may have overtaken it.
+    pub(super) async fn of_copy(
+        journal: &dyn Journal,
+        offset: Offset,
+    ) -> Result<Option<Self>, Fault> {
+        let events = events_at(journal, Some(offset.0)).await?;
+        let is_copy = events.iter().any(|it| it.meta.stream.category() == CURSOR_CATEGORY);
+        Ok(is_copy.then(|| Self { since_ms: time_of(&events), ..Self::default() }))
+    }
+
+    /// Only events from `round_ms` on count, and those since `since_ms` are in doubt.
+    pub(super) fn begin_round(&mut self, since_ms: u64, round_ms: u64) {
+        self.since_ms = Some(self.since_ms.map_or(since_ms, |it| it.min(since_ms)));
+        self.round_ms = Some(round_ms);
+    }
+
+    pub(crate) fn judge(&self, event: &RecordedEvent) -> Earlier {
         let (at_ms, offset) = (event.meta.at.as_millis(), event.meta.position.offset.0);
-        let is_since = at_ms >= self.since_ms || self.answered_at.is_some_and(|it| offset >= it);
-        match (is_since, self.is_round || self.got.contains(&payload_hash(name.as_bytes()))) {
-            (true, false) => Earlier::Counts,
-            (true, true) if at_ms >= self.later_ms => Earlier::Counts,
-            (true, true) if self.is_round => Earlier::InDoubt,
-            _ => Earlier::TooEarly,
+        match self.since_ms.is_some_and(|it| at_ms >= it)
+            || self.answered_at.is_some_and(|it| offset >= it)
+        {
+            true if self.round_ms.is_some_and(|it| at_ms < it) => Earlier::InDoubt,
+            true => Earlier::Counts,
+            false => Earlier::TooEarly,
         }
     }
 }

@@ -8,8 +8,11 @@ use bytes::Bytes;
 use catga_calls::{CallResponse, Headers, header};
 use catga_core::saga::StepResult;
 use catga_core::{Fault, FaultCode, FieldFault, Outcome, Position};
+use prost::Message;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use crate::command::sends::GotEvents;
 
 const REJECTION: &str = "urn:catga:refusal:";
 const FAULT: &str = "urn:catga:fault:";
@@ -36,8 +39,8 @@ pub(crate) struct CallAnswer {
     pub(crate) recorded_at: Option<Position>,
     /// True if its handler takes no `Tx`, and may have had an effect although it has no reply.
     pub(crate) is_external: bool,
-    /// True if it is the answer of a job's saga.
-    pub(crate) is_saga: bool,
+    /// The events that its saga has got.
+    pub(crate) got: GotEvents,
 }
 
 /// What only the type of a rejection tells.
@@ -94,7 +97,7 @@ impl From<Fault> for CallAnswer {
 
 impl CallAnswer {
     pub(crate) fn unrecorded(said: Said) -> Self {
-        Self { said, recorded_at: None, is_external: false, is_saga: false }
+        Self { said, recorded_at: None, is_external: false, got: GotEvents::default() }
     }
 
     /// The response. `rejected` describes a rejection, and is none for any other answer.
@@ -107,8 +110,8 @@ impl CallAnswer {
         if self.is_external {
             headers.set(header::EXTERNAL, true);
         }
-        if self.is_saga {
-            headers.set(header::SAGA, true);
+        if !self.got.is_empty() {
+            headers.set(header::GOT, BASE64_STANDARD.encode(self.got.encode_to_vec()));
         }
         let problem = match (self.said, rejected) {
             (Said::Reply(body), _) => {
@@ -168,12 +171,15 @@ impl CallAnswer {
                 })?
             }
         };
+        let got = headers
+            .get(header::GOT)
+            .map(|it| GotEvents::decode(&*BASE64_STANDARD.decode(it).ok()?).ok());
         let recorded_at = position.filter(|_| is_set(header::RECORDED));
         Ok(Self {
             said,
             recorded_at,
             is_external: is_set(header::EXTERNAL),
-            is_saga: is_set(header::SAGA),
+            got: got.map_or_else(GotEvents::default, |it| it.unwrap_or_else(GotEvents::unknown)),
         })
     }
 }

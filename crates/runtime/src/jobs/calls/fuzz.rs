@@ -5,6 +5,7 @@ use catga_fuzz::Choices;
 
 use super::answer::{CallAnswer, Rejected, Said};
 use super::request::{self, CallHeaders};
+use crate::command::sends::GotEvents;
 
 #[test]
 fn the_user_of_a_call_crosses_unchanged_and_a_malformed_header_is_named() {
@@ -52,8 +53,12 @@ fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
         };
         let (said, recorded_at) =
             (choices.one_of(&all).clone(), choices.flip().then_some(position));
-        let answer =
-            CallAnswer { said, recorded_at, is_external: choices.flip(), is_saga: choices.flip() };
+        let answer = CallAnswer {
+            said,
+            recorded_at,
+            is_external: choices.flip(),
+            got: if choices.flip() { GotEvents::unknown() } else { GotEvents::default() },
+        };
         let rejected = Rejected {
             code: "no",
             text: choices.text(30),

@@ -10,7 +10,7 @@ use prost::Message;
 
 use super::answer::{CallAnswer, Said};
 use super::{ImportRecord, Link, Repeat, request};
-use crate::command::sends::CauseOfJob;
+use crate::command::sends::{CauseOfJob, GotEvents};
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::Agenda;
 
@@ -53,15 +53,13 @@ pub(crate) enum JobAnswer {
         result: StepResult,
         /// True if its handler takes no `Tx`, so that it may have had an effect whatever the result is.
         is_external: bool,
-        is_saga: bool,
         at: Position,
+        got: GotEvents,
     },
-    Withdrawn,
+    /// With the events that its saga has got before that.
+    Withdrawn(GotEvents),
     /// Its saga has begun and not ended. The job asks again after `wait`.
-    Running {
-        state: Fault,
-        wait: Duration,
-    },
+    Running { state: Fault, wait: Duration },
     /// The callee may have forgotten the key.
     Expired,
 }
@@ -103,7 +101,7 @@ impl JobCall {
             .await
             .map_err(|fault| AttemptError::Transient(fault.to_string()))?
         {
-            return Ok(JobAnswer::Withdrawn);
+            return Ok(JobAnswer::Withdrawn(GotEvents::default()));
         }
         let link = agenda.links.get(&self.job.application).map_err(AttemptError::Transient)?;
         let age_ms = agenda.commands.node.host.wall_ms().saturating_sub(self.job.since_ms);
@@ -112,7 +110,7 @@ impl JobCall {
         let answer = self.send(link, agenda).await.unwrap_or_else(CallAnswer::from);
         let is_unrecorded_final = Failpoint::UnrecordedRejectionEndsJob.is_active();
         let (result, at) = match (answer.said, answer.recorded_at) {
-            (Said::Withdrawn, _) => return Ok(JobAnswer::Withdrawn),
+            (Said::Withdrawn, _) => return Ok(JobAnswer::Withdrawn(answer.got)),
             (Said::Reply(reply), Some(at)) => (StepResult::Reply(reply), at),
             (Said::Rejection(error), Some(at)) => (StepResult::Rejection(error), at),
             (Said::Rejection(error), None) if is_unrecorded_final => {
@@ -133,12 +131,7 @@ impl JobCall {
                 return Err(AttemptError::Transient(error));
             }
         };
-        Ok(JobAnswer::Recorded {
-            result,
-            is_external: answer.is_external,
-            is_saga: answer.is_saga,
-            at,
-        })
+        Ok(JobAnswer::Recorded { result, is_external: answer.is_external, got: answer.got, at })
     }
 
     async fn send(self, link: &Link, agenda: &Agenda) -> Result<CallAnswer, Fault> {

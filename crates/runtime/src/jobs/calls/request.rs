@@ -43,7 +43,7 @@ pub(crate) fn new((name, version): (&str, u32), body: Bytes, context: &Context) 
     CallRequest { name: name.to_owned(), headers, body }
 }
 
-pub(super) fn set_cause(request: &mut CallRequest, cause: &RemoteCause) {
+pub(crate) fn set_cause(request: &mut CallRequest, cause: &RemoteCause) {
     request.headers.set(header::CAUSE, BASE64_STANDARD.encode(cause.encode_to_vec()));
 }
 

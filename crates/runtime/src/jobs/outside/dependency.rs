@@ -152,7 +152,7 @@ impl Dependency {
     pub(super) fn admit(&self, timeout: Duration) -> Result<BreakerPermit<'_>, Fault> {
         let ticket = self.state.lock().circuit.admit(self.host().now(), timeout);
         let ticket = ticket.map_err(|wait| self.breaker_is_open(wait))?;
-        let watch = self.node().map(|node| node.error_texts.watch());
+        let watch = self.node().map(|node| node.error_texts.watch_ongoing(node.host.now()));
         Ok(BreakerPermit { dependency: self, ticket, watch })
     }
 

@@ -11,7 +11,7 @@ use super::event::{EventCursor, Plan, RunStart, SagaChange, StepKind};
 use super::function::Function;
 use super::instance::Instance;
 use super::run_history::RunHistory;
-use crate::command::sends::{Cause, CauseOfJob, Chain, CurrentJob};
+use crate::command::sends::{Cause, CauseOfJob, Chain, CurrentJob, GotEvents};
 use crate::command::stored::{derived_key, encode};
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::agenda::pointer::PREFIX;
@@ -80,17 +80,40 @@ impl Instance {
         let (began, settled) = (&history.began, history.settled.as_deref());
         cause.offset = self.events_from();
         cause.skip(began.cursors.iter().map(|(name, cursor)| (name.clone(), cursor.version)));
+        self.skip_remote(&mut cause);
         CauseOfJob {
             cause,
             began_ms: history.began_at.as_millis(),
-            recorded_ms: job.since_ms,
-            last_event: history.last_event,
+            recorded_ms: job.since_ms + 1,
+            recorded_at: None,
             answered_at: settled.and_then(|it| it.first_answers.get(&job.application).copied()),
-            is_round: began.run > 0
-                || began.family.is_some()
-                || history.has_children
-                || settled.is_some_and(|it| it.may_have_saga),
+            is_round: began.run > 0 || began.family.is_some() || history.has_children,
         }
+    }
+
+    /// Leaves out the events that the remote steps of this run have got.
+    pub(super) fn skip_remote(&self, cause: &mut Cause) {
+        if let Some(settled) = &self.history.settled {
+            cause.skip_remote(&settled.got, (self.history.began_at.as_millis(), settled.got_ms));
+        }
+    }
+
+    /// True if its own cursors name each event that sagas of this application have got for it.
+    pub(super) fn has_all_cursors(&self) -> bool {
+        let history = &self.history;
+        history.began.run == 0 && !history.is_forgotten && !history.has_children
+    }
+
+    /// The events that this saga and its steps have got, for the application that has called it.
+    pub(super) async fn got_events(&self, journal: &dyn Journal) -> Result<GotEvents, Fault> {
+        if !self.has_all_cursors() {
+            return Ok(GotEvents::unknown());
+        }
+        let cursors = self.history.began.cursors.iter();
+        let versions = cursors.map(|(name, it)| (name.clone(), it.version)).collect();
+        let mut got = GotEvents::of(journal, versions).await?;
+        self.history.settled.iter().for_each(|it| got.add(&it.got));
+        Ok(got)
     }
 
     /// Gives the calls of `function` their cause, before an attempt at one of them. Any earlier step may have taken an
@@ -131,6 +154,7 @@ impl Instance {
         };
         cause.offset = self.events_from();
         cause.add(&began.input.name);
+        self.skip_remote(&mut cause);
         let (family, series) = (Some(self.family().to_owned()), began.series);
         if began.family.is_none() {
             self.cursor_records = CursorRecords::Possible;

@@ -20,7 +20,7 @@ pub(super) fn check(node: &NodeContext, saga: &Instance, event: &RecordedEvent) 
         && began.parent.is_none()
         && began.cause.as_ref().is_none_or(|it| it.offset.is_none());
     let remote = began.cause.as_ref().and_then(|it| it.remote.as_ref());
-    let since_ms = remote.map_or(saga.history.began_at.as_millis(), |it| it.since_ms);
+    let since_ms = remote.and_then(|it| it.since_ms).unwrap_or(saga.history.began_at.as_millis());
     if let Some(source) = node.copied.source_of(stream.category())
         && is_called
         && event.meta.at.as_millis().saturating_add(EARLY_MS) < since_ms

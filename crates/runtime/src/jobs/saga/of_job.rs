@@ -11,6 +11,7 @@ use crate::base::race::unless;
 use crate::command::admission::job_keys::OWNER;
 use crate::command::commit::Writes;
 use crate::command::schemas::CommandSchemas;
+use crate::command::sends::GotEvents;
 use crate::command::stored::{read, unreadable};
 use crate::jobs::agenda::Agenda;
 
@@ -29,14 +30,14 @@ impl<'a> SagaOfJob<'a> {
         self.id.stream()
     }
 
-    /// Waits for the end of the saga, and returns its answer; at `until` that is the fault `saga-running`. None if this
+    /// Waits for the end of the saga, and returns its answer and the events that it has got; at `until` that is the fault `saga-running`. None if this
     /// node knows no such saga.
     pub(crate) async fn join(
         &self,
         schemas: &CommandSchemas,
         mut must_cancel: bool,
         until: Duration,
-    ) -> Result<Option<(StepResult, Offset)>, Fault> {
+    ) -> Result<Option<(StepResult, Offset, GotEvents)>, Fault> {
         let (commands, journal) = (&self.agenda.commands, &*self.agenda.commands.node.journal);
         let watch = journal.watch_records(self.stream().as_str());
         while let Some((offset, record)) = read::<SagaRecord>(journal, self.stream()).await? {
@@ -54,6 +55,7 @@ impl<'a> SagaOfJob<'a> {
                 return Ok(Some((
                     StepResult::Fault(Fault::new(FaultCode::SagaRunning, message)),
                     offset,
+                    GotEvents::default(),
                 )));
             }
         }
@@ -74,6 +76,6 @@ impl<'a> SagaOfJob<'a> {
                 }
                 other => other,
             };
-        Ok(Some((result, saga.loaded_upto)))
+        Ok(Some((result, saga.loaded_upto, saga.got_events(journal).await?)))
     }
 }

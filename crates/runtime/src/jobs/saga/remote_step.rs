@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::event::{SETTLED, SagaChange, SagaEvent};
 use super::{PREFIX, SagaId};
 use crate::base::race::yield_now;
+use crate::command::sends::GotEvents;
 use crate::command::stored::decode;
 use crate::jobs::calls::RemoteJob;
 
@@ -34,9 +35,9 @@ pub(crate) struct Settlement {
     /// True if its handler takes no `Tx`.
     #[prost(bool, tag = "6")]
     is_external: bool,
-    /// True if the callee has said that its handler is no saga, so that it has got no events.
-    #[prost(bool, tag = "7")]
-    pub(super) is_no_saga: bool,
+    /// The events that its saga has got.
+    #[prost(message, optional, boxed, tag = "8")]
+    pub(super) got: Option<Box<GotEvents>>,
 }
 
 /// What the settled steps of a run mean for the events of later ones.
@@ -44,12 +45,17 @@ pub(crate) struct Settlement {
 pub(super) struct SettledSteps {
     /// The lowest offset of an answer, for each callee.
     pub(super) first_answers: BTreeMap<String, u64>,
-    pub(super) may_have_saga: bool,
+    pub(super) got: GotEvents,
+    /// The wall time at which the last of them was settled that has got events.
+    pub(super) got_ms: u64,
 }
 
 impl SettledSteps {
-    pub(super) fn add(&mut self, settlement: &Settlement) {
-        self.may_have_saga |= !settlement.is_no_saga;
+    pub(super) fn add(&mut self, settlement: &Settlement, at: Timestamp) {
+        if let Some(got) = &settlement.got {
+            self.got.add(got);
+            self.got_ms = at.as_millis();
+        }
         if settlement.offset > 0 {
             let first =
                 self.first_answers.entry(settlement.application.clone()).or_insert(u64::MAX);
@@ -61,6 +67,10 @@ impl SettledSteps {
 impl Settlement {
     pub(super) fn new(has_run: bool, is_compensation: bool) -> Self {
         Self { has_run, is_compensation, ..Self::default() }
+    }
+
+    pub(super) fn with(self, got: GotEvents) -> Self {
+        Self { got: (!got.is_empty()).then(|| Box::new(got)), ..self }
     }
 
     pub(super) fn answered_by(self, job: &RemoteJob, at: Position, is_external: bool) -> Self {

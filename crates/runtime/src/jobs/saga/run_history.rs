@@ -166,7 +166,7 @@ impl RunHistory {
             }
             SagaChange::Settled(settlement) => {
                 step?.remote.as_mut()?.settle(&settlement);
-                self.settled.get_or_insert_default().add(&settlement);
+                self.settled.get_or_insert_default().add(&settlement, at);
                 self.unsettled.remove(&number);
             }
             SagaChange::Retried(()) => {}

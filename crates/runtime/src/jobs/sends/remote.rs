@@ -39,6 +39,7 @@ pub(super) async fn attempt(
             cause,
             began_ms: sent_ms,
             recorded_ms: sent_ms,
+            recorded_at: send.sent_at,
             ..CauseOfJob::default()
         }),
         job: job.clone(),
@@ -59,7 +60,7 @@ pub(super) async fn attempt(
         }
         JobAnswer::Recorded { result, .. } => return Ok(result),
         JobAnswer::Running { .. } => return Ok(StepResult::Reply(Default::default())),
-        JobAnswer::Withdrawn => Fault::new(FaultCode::WrongState, "the send was withdrawn"),
+        JobAnswer::Withdrawn(_) => Fault::new(FaultCode::WrongState, "the send was withdrawn"),
         JobAnswer::Expired => Fault::new(
             FaultCode::Expired,
             format!(

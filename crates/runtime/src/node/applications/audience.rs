@@ -14,6 +14,7 @@ use super::{APPLICATION_PREFIX, Export};
 use crate::base::context::check_incarnation;
 use crate::command::catalog::Handler;
 use crate::command::people::person;
+use crate::command::sends::{Cause, CurrentJob, GotEvents};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::answer::{CallAnswer, Said};
 use crate::jobs::calls::description::{self, Description, EventDescription};
@@ -179,5 +180,14 @@ async fn direct_call(
     let (payload, mut context) =
         (message.payload(&node.context, headers, body)?, headers.context.clone());
     context.after.take_if(|seen| check_incarnation(&*node.context.journal, *seen).is_err());
-    Ok(CallAnswer { is_external, ..message.run(node, &payload, context, headers.level).await })
+    let journal = &*node.context.journal;
+    let job =
+        headers.cause.clone().map(|it| CurrentJob::of_cause(journal, Cause::of_remote_job(it)));
+    job.iter().for_each(|job| context.job = job.handle());
+    let answer = message.run(node, &payload, context, headers.level).await;
+    let got = match job {
+        Some(job) => job.got(journal).await.unwrap_or_else(|_| GotEvents::unknown()),
+        None => GotEvents::default(),
+    };
+    Ok(CallAnswer { is_external, got, ..answer })
 }

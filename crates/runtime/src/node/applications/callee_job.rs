@@ -16,7 +16,7 @@ use super::exported::{ExportedMessage, for_caller};
 use crate::base::race::unless;
 use crate::command::admission::job_keys::{JobMark, OWNER, SENT, job_key};
 use crate::command::catalog::Handler;
-use crate::command::sends::{Cause, CurrentJob};
+use crate::command::sends::{Cause, CurrentJob, GotEvents};
 use crate::jobs::calls::answer::{CallAnswer, Said};
 use crate::jobs::calls::request::CallHeaders;
 use crate::jobs::saga::SagaOfJob;
@@ -322,7 +322,7 @@ impl<'a> CalleeJob<'a> {
         let is_withdrawal = self.headers.is_withdrawal;
         let (saga, schemas) = (self.saga(), &self.message.schemas);
         let until = if self.waits_for_saga() { self.until } else { Duration::ZERO };
-        let Some((result, offset)) = saga.join(schemas, is_withdrawal, until).await? else {
+        let Some((result, offset, got)) = saga.join(schemas, is_withdrawal, until).await? else {
             return Ok(None);
         };
         let said = match Said::from(result) {
@@ -332,7 +332,7 @@ impl<'a> CalleeJob<'a> {
             Said::Fault(fault) => Said::Fault(for_caller(fault)),
             said => said,
         };
-        Ok(Some(CallAnswer { is_saga: true, ..self.answer_at(said, offset)? }))
+        Ok(Some(CallAnswer { got, ..self.answer_at(said, offset)? }))
     }
 
     fn answer_at(&self, said: Said, offset: Offset) -> Result<CallAnswer, Fault> {
@@ -350,7 +350,7 @@ impl<'a> CalleeJob<'a> {
             said,
             recorded_at: Some(self.node.context.position(offset)),
             is_external: self.is_external,
-            is_saga: false,
+            got: GotEvents::default(),
         })
     }
 

@@ -19,6 +19,7 @@ use crate::base::metrics::HandlerMetrics;
 use crate::command::admission::{PayloadHashes, key_retention_ms};
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::payload;
+use crate::command::sends::{CauseOfJob, CurrentJob};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::answer::{CallAnswer, Said};
 use crate::jobs::calls::{ImportRecord, Link, Repeat, request};
@@ -165,7 +166,15 @@ impl Callee {
                 }
             };
             let within = link.patience(context.deadline.unwrap_or(node.limits.deadline));
-            let result = match self.send(request, repeat, within).await.said {
+            let job =
+                CurrentJob::of_call(&*node.journal, context).filter(|_| repeat == Repeat::Command);
+            let answer = match job {
+                Some(job) => {
+                    self.send_for(&job, request, within).await.unwrap_or_else(CallAnswer::from)
+                }
+                None => self.send(request, repeat, within).await,
+            };
+            let result = match answer.said {
                 Said::Reply(reply) => StepResult::Reply(reply),
                 Said::Rejection(error) => StepResult::Rejection(error),
                 Said::Fault(fault) => StepResult::Fault(fault),
@@ -180,6 +189,29 @@ impl Callee {
             }
             result
         })
+    }
+
+    /// Sends the command of a delivery, a send or a step, whose cause counts for the sagas that it begins.
+    async fn send_for(
+        &self,
+        job: &CurrentJob,
+        mut request: CallRequest,
+        within: Duration,
+    ) -> Result<CallAnswer, Fault> {
+        let (commands, node) = (&self.agenda.commands, &self.agenda.commands.node);
+        let mut cause = job.cause(&*node.journal, &request.name, commands.ids.unrecorded()).await?;
+        if !cause.add(&request.name) {
+            cause.begin_again(None);
+        }
+        let now_ms = node.host.wall_ms();
+        let cause =
+            CauseOfJob { cause, began_ms: now_ms, recorded_ms: now_ms, ..CauseOfJob::default() };
+        let cause = cause.to_remote(&*node.journal).await?;
+        request::set_cause(&mut request, &cause);
+        let answer = self.send(request, Repeat::Command, within).await;
+        let times = (cause.since_ms.unwrap_or(now_ms), node.host.wall_ms());
+        job.change_cause(|cause| cause.skip_remote(&answer.got, times));
+        Ok(answer)
     }
 
     /// Sends a command only to the journal that this one knows, or to a restored one.

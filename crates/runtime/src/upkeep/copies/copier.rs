@@ -3,16 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, Fault, MessageId, Offset, StreamName, Timestamp};
+use catga_core::{Context, Fault, FaultCode, MessageId, Offset, StreamName, Timestamp};
 use catga_journal::failpoints::Failpoint;
 
 use super::cursor::{self, Cursor, Moved};
 use super::effects::{self, LocalEffect};
-use super::event_type::EventTypes;
+use super::event_type::{EventType, EventTypes};
 use super::importers::RECORD_INTERVAL;
 use super::page::{Place, Read};
 use super::reader::read_page;
+use crate::Finding;
 use crate::base::context::leadership_changed;
+use crate::base::incidents;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::commit::{InternalEffect, Writes};
@@ -98,6 +100,42 @@ impl Copy {
         record
     }
 
+    /// Reports it if the copy has passed events of the types that this release adds to `record`.
+    async fn report_gap(&self, agenda: &Agenda, record: &ImportRecord) -> Result<(), Fault> {
+        let (node, application) = (&agenda.commands.node, &self.link.application);
+        let is_new = |it: &&EventType| record.events.iter().all(|names| !it.has_one_of(names));
+        let events: Vec<_> =
+            self.events.0.iter().filter(is_new).map(|it| it.joined_names()).collect();
+        let passed = Cursor::read(&*node.journal, &self.cursor).await?.place;
+        let wants_all = record.begins_after > 0 || !self.begins_now;
+        let Some(passed) = passed.filter(|_| wants_all && !events.is_empty()) else {
+            return Ok(());
+        };
+        let (after, names) =
+            (Some(Place::new(record.begins_after, MessageId::default())), events.join("`, `"));
+        let read =
+            Read { events, after, stored: passed.offset, has_erasures: false, ..self.read(record) };
+        let has_gap = match read_page(&self.link, agenda, read).await {
+            Ok(page) => match page.effects.first() {
+                Some(first) => first.place.offset <= passed.offset,
+                None => page.upto.offset < passed.offset,
+            },
+            Err(fault) if fault.code() == FaultCode::Forgotten => true,
+            Err(fault) => return Err(fault),
+        };
+        if has_gap {
+            let message = format!(
+                "`{names}` of `{application}` is copied from now on, and earlier ones are missing here; check the views \
+                 that fold them, and cancel the sagas that wait for one"
+            );
+            incidents::warn(
+                node,
+                Finding::new("copy-incomplete", message).with("application", application),
+            );
+        }
+        Ok(())
+    }
+
     /// The read of everything that any release imports, with the types of this release first.
     pub(super) fn read(&self, record: &ImportRecord) -> Read {
         let own = self.events.0.iter().map(|it| it.joined_names());
@@ -121,6 +159,7 @@ impl Copy {
         let (recorded_at, record) = ImportRecord::bound(&self.link, agenda).await?;
         if self.extended(&record) != record {
             *ahead = None;
+            self.report_gap(agenda, &record).await?;
             return self.extended(&record).replace(&self.link, Some(recorded_at), commands).await;
         }
         let cursor = Cursor::read(&*node.journal, &self.cursor).await?;

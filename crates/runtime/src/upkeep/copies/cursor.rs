@@ -6,9 +6,8 @@ use prost::Message;
 
 use super::page::Place;
 use crate::base::context::last_event;
+use crate::base::copied_streams::CURSOR_CATEGORY;
 use crate::command::stored::{decode, encode};
-
-const CATEGORY: &str = "catga.import";
 
 /// The payload of each event of that stream.
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -29,11 +28,11 @@ pub(super) struct Cursor {
 }
 
 pub(crate) fn stream_of(application: &str) -> StreamName {
-    StreamName::new(CATEGORY, application)
+    StreamName::new(CURSOR_CATEGORY, application)
 }
 
 pub(super) fn is_cursor(event: &RecordedEvent) -> bool {
-    event.meta.stream.category() == CATEGORY
+    event.meta.stream.category() == CURSOR_CATEGORY
 }
 
 impl Moved {

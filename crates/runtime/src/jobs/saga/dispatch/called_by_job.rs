@@ -5,9 +5,7 @@ use catga_journal::Journal;
 
 use crate::command::sends::{Cause, CurrentJob};
 use crate::jobs::saga::SagaId;
-use crate::jobs::saga::event::StepKind;
 use crate::jobs::saga::instance::Instance;
-use crate::jobs::saga::run_history::RunHistory;
 
 /// The cause of the saga of `command` that the call `id` begins; none unless a job calls it.
 pub(super) async fn cause(
@@ -31,14 +29,12 @@ pub(super) async fn note_answer(
     id: &SagaId,
 ) -> Result<(), Fault> {
     let saga = Instance::load(journal, id).await.map_err(|it| it.with_outcome(Outcome::Unknown))?;
-    job.change_cause(|cause| match saga.map(|it| it.history).filter(has_all_cursors) {
-        Some(run) => cause.skip(run.began.cursors.into_iter().map(|(name, it)| (name, it.version))),
+    job.change_cause(|cause| match saga.filter(Instance::has_all_cursors) {
+        Some(saga) => {
+            saga.skip_remote(cause);
+            cause.skip(saga.history.began.cursors.into_iter().map(|(name, it)| (name, it.version)));
+        }
         None => cause.begin_again(None),
     });
     Ok(())
-}
-
-fn has_all_cursors(run: &RunHistory) -> bool {
-    let has_children = run.steps.iter().any(|step| step.plan.kind() == StepKind::Child);
-    run.began.run == 0 && !run.is_forgotten && !has_children
 }

@@ -1,4 +1,4 @@
-//! Gives the saga of another application's job the events between the cause of that job and the saga's start.
+//! Gives a saga the events between its start and a cause that lies in another application.
 
 use catga_core::{Fault, Offset, RecordedEvent};
 
@@ -23,15 +23,16 @@ impl EventWait {
         start: Offset,
     ) -> Result<Option<RecordedEvent>, Fault> {
         let plan = &saga.history.step(self.step).plan;
-        let (name, mut before, mut first) = (plan.cursor_name(&plan.operation), start, None);
+        let (mut before, mut first) = (start, None);
         while before.0 > 1 {
             let page = node.journal.stream_page_before(&self.stream, before, PAGE).await?;
             for event in page.events {
-                match cause.judge(&event, &name) {
+                match cause.judge(&event) {
                     _ if event.meta.version <= self.cursor.version => return Ok(first),
                     Earlier::TooEarly => return Ok(first),
                     Earlier::InDoubt if plan.name.is_some() => return Ok(first),
                     _ if !(self.matches)(&event) => {}
+                    _ if cause.got.has(&*node.journal, &event).await? => return Ok(first),
                     Earlier::Counts => first = Some(event),
                     Earlier::InDoubt => {
                         report(node, saga, &event);
@@ -48,8 +49,8 @@ impl EventWait {
 
 fn report(node: &NodeContext, saga: &Instance, event: &RecordedEvent) {
     let message = format!(
-        "saga {} does not get the event `{}` of {}, which came before its job in another application, where an \
-         earlier saga may have got it; if it needs such events, send it earlier; if not, give the wait a name",
+        "saga {} does not get the event `{}` of {}, which a saga of \
+         another application may have got; if it needs such events, send it earlier; if not, give the wait a name",
         saga.id, event.name, event.meta.stream
     );
     incidents::warn(node, Finding::new("saga-missed-events", message));

@@ -18,6 +18,7 @@ use catga_journal::failpoints::Failpoint;
 use super::runnable::PARALLEL_MAX;
 use super::{Machine, streaks};
 use crate::command::catalog::Handler;
+use crate::command::sends::GotEvents;
 use crate::command::stored::StoredCommand;
 use crate::jobs::calls::{JobAnswer, JobCall, RemoteJob, pause_before_timeout};
 use crate::jobs::saga::event::SagaChange;
@@ -171,7 +172,7 @@ impl Machine {
         let (Purpose { is_compensation, is_withdrawal }, agenda) =
             (purpose, Arc::clone(&self.agenda));
         if is_withdrawal && is_compensation && Failpoint::ReplacedWithoutWithdrawal.is_active() {
-            return Some(Box::pin(ready(Ok(JobAnswer::Withdrawn))));
+            return Some(Box::pin(ready(Ok(JobAnswer::Withdrawn(GotEvents::default())))));
         }
         if is_withdrawal
             && self.function.is_none()
@@ -181,7 +182,7 @@ impl Machine {
             return Some(Box::pin(ready(Ok(JobAnswer::Recorded {
                 result,
                 is_external: false,
-                is_saga: false,
+                got: GotEvents::default(),
                 at: Position::default(),
             }))));
         }
@@ -225,13 +226,11 @@ impl Machine {
         let Some(job) = self.job_of(step, purpose).cloned() else { return Ok(()) };
         let settlement = |has_run| Settlement::new(has_run, purpose.is_compensation);
         let (result, settlement) = match attempted {
-            Ok(JobAnswer::Recorded { result, is_external, is_saga, at }) => {
+            Ok(JobAnswer::Recorded { result, is_external, at, got }) => {
                 let has_run = is_external || matches!(result, StepResult::Reply(_));
-                let mut settlement = settlement(has_run).answered_by(&job, at, is_external);
-                settlement.is_no_saga = !is_saga;
-                (Some(result), settlement)
+                (Some(result), settlement(has_run).answered_by(&job, at, is_external).with(got))
             }
-            Ok(JobAnswer::Withdrawn) => (None, settlement(false)),
+            Ok(JobAnswer::Withdrawn(got)) => (None, settlement(false).with(got)),
             Ok(JobAnswer::Running { state, wait }) => {
                 self.postpone_call(step, purpose, &state.to_string(), wait);
                 streaks::note_result(self, step, &StepResult::Fault(state));

@@ -90,11 +90,12 @@ impl EventWait {
         let round = round.unwrap_or_default();
         let plan = &saga.history.step(self.step).plan;
         let remote = saga.history.began.cause.as_ref().and_then(|it| it.remote.as_deref());
-        if let Some(cause) = remote.filter(|_| self.cursor.offset <= round)
-            && let Some(event) =
-                Box::pin(self.before_start(node, (saga, cause), Offset(round))).await?
-        {
-            return Ok(Some(event));
+        if let Some(cause) = remote.filter(|_| self.cursor.offset <= round) {
+            let earlier = Box::pin(self.before_start(node, (saga, cause), Offset(round))).await?;
+            if earlier.is_some() {
+                return Ok(earlier);
+            }
+            wait.cursor.offset = round;
         }
         let search = |chain| (chain, (self.stream.clone(), self.matches as usize));
         if let Some(chain) = chain.filter(|it| it.offset < round && self.cursor.offset <= round) {
@@ -118,6 +119,11 @@ impl EventWait {
             let Some(chain) = chain else { return Ok(Some(event)) };
             wait.cursor =
                 EventCursor { offset: event.meta.position.offset.0, version: event.meta.version };
+            if let Some(cause) = remote
+                && Box::pin(cause.got.has(journal, &event)).await?
+            {
+                continue;
+            }
             let is_early = wait.cursor.offset < round;
             let applied = journal.applied().get();
             let unclaimed = *claims.unclaimed_upto.lock().get_or_insert(applied);
