@@ -77,13 +77,18 @@ fn a_downgrade_does_not_repeat_a_step_that_has_run_under_its_new_name() {
     let quote = function!(|it, partner, _| priced(it, partner, "quote").await);
     let price = function!(|it, partner, _| priced(it, partner, "price").await);
     // The step succeeds in the last of these releases. Then the one before it comes back.
-    for (releases, name) in [(vec![quote, price], "price"), (vec![quote, price, quote], "quote")] {
+    let cases = [(vec![quote, price], "price"), (vec![quote, price, quote], "quote")];
+    for ((releases, name), is_same_time) in cases.iter().flat_map(|it| [(it, false), (it, true)]) {
         run(1, async |host| {
             let mut app = TestApp::start(&host, quote).await;
             app.partner.fail_only(&["quote", "price"]);
+            let began = host.wall();
             app.begin().await;
             for release in &releases[1..] {
                 app.pass(SECOND).await;
+                if is_same_time {
+                    host.set_wall(began);
+                }
                 app.release(*release).await;
             }
             app.partner.fail_only(&[]);

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use catga_core::Timestamp;
 use catga_core::saga::{Action, StepRequest, StepResult};
 
 use super::Function;
@@ -165,6 +166,24 @@ impl Function {
             }
         }
         Ok(())
+    }
+
+    /// The time for the next plans. Steps of one time count as parallel, so it is not that of an open step which only
+    /// another release has asked for. The clocks of two nodes may show the same time one after the other.
+    pub(in crate::jobs::saga) fn time_of_batch(
+        &self,
+        mut now: Timestamp,
+        history: &RunHistory,
+    ) -> Timestamp {
+        if self.unclaimed.first().is_some() {
+            let unasked = self.unclaimed.all().into_iter().map(|it| history.step(it));
+            let taken: BTreeSet<_> =
+                unasked.filter(|it| it.is_open()).map(|it| it.planned_at).collect();
+            while taken.contains(&now) {
+                now = Timestamp::from_millis(now.as_millis() + 1);
+            }
+        }
+        now
     }
 
     /// True if `request` may be the step `number`, which the function has not asked for. `is_midway` is true if it has

@@ -28,6 +28,16 @@ impl Machine {
         &mut self,
         function: &mut Function,
     ) -> Result<Option<StoredCommand>, Blocker> {
+        let wall = self.now.wall;
+        if !function.new.is_empty() {
+            self.now.wall = function.time_of_batch(wall, &self.saga.history);
+        }
+        let planned = self.plan_batch(function);
+        self.now.wall = wall;
+        planned
+    }
+
+    fn plan_batch(&mut self, function: &mut Function) -> Result<Option<StoredCommand>, Blocker> {
         for step in std::mem::take(&mut function.dropped) {
             if self.saga.history.step(step).is_open() {
                 self.release(step);
