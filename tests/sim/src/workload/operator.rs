@@ -41,8 +41,10 @@ async fn act(node: &Node, finding: &Finding, world: &World) -> Result<(), Fault>
             node.hand_over_subscriber(parameter("subscriber"), successor).await?;
             world.count(Case::HandOver, 1);
         }
-        "sagas-paused" => {
-            for paused in node.sagas().list(Some(SagaState::Paused), "", 100).await?.items {
+        "sagas-paused" | "sagas-stuck" => {
+            let is_stuck = finding.code == "sagas-stuck";
+            let state = if is_stuck { SagaState::Stuck } else { SagaState::Paused };
+            for paused in node.sagas().list(Some(state), "", 100).await?.items {
                 let saga = node.sagas().get(&paused.command, &paused.key, None);
                 let reason = paused.reason.unwrap_or_default();
                 // The only step that a release renames.
