@@ -32,7 +32,7 @@ struct AwaitApproval;
 #[command(name = "ship.charged", reply = i64, error = Declined)]
 struct AwaitCharge;
 
-contract! { ShippingApi: Charge, AwaitApproval, AwaitCharge, AwaitInChild }
+contract! { ShippingApi: Charge, AwaitApproval, AwaitCharge, AwaitInChild, AwaitTwo, Bill }
 
 /// Charges twice the next charge.
 #[derive(Command, Serialize, Deserialize)]
@@ -44,6 +44,16 @@ const OPENS: i64 = 50;
 
 /// After this one, the desk works for a while, and then calls [`AwaitApproval`] twice.
 const CALLS: i64 = 60;
+
+/// Awaits two approvals.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "ship.two", reply = i64, error = Declined)]
+struct AwaitTwo;
+
+/// Sends [`AwaitApproval`].
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "ship.bill", reply = i64, error = Declined)]
+struct Bill;
 
 struct Shipping;
 
@@ -64,6 +74,16 @@ impl Shipping {
             tx.send(ChargeAgain);
         }
         Ok(())
+    }
+
+    async fn two(&self, _: AwaitTwo, saga: &Saga) -> Reply {
+        saga.next::<Approved>(&1).await?;
+        Ok(saga.next::<Approved>(&1).await?.number)
+    }
+
+    async fn bill(&self, _: Bill, tx: &mut Tx) -> Reply {
+        tx.send(AwaitApproval);
+        Ok(0)
     }
 
     async fn again(&self, _: ChargeAgain, saga: &Saga) -> Reply {
@@ -121,6 +141,7 @@ impl Desk {
 
 struct Both {
     calls: MemoryCalls,
+    copies: MemoryCalls,
     desk: Node,
     shipping: Node,
 }
@@ -129,6 +150,7 @@ impl Both {
     /// Both have an old event that no saga may get. The clock of shipping lags by `lag`.
     async fn start(host: &Arc<VirtualHost>, lag: Duration, function: Function) -> Self {
         let (calls, other) = (MemoryCalls::new(), VirtualHost::new(2));
+        let copies = MemoryCalls::new();
         other.step_wall_back(lag);
         let shipping = Catga::builder()
             .host(other)
@@ -138,14 +160,21 @@ impl Both {
             .export(
                 Export::new().contract::<ShippingApi>().caller("desk").over(calls.of("shipping")),
             )
-            .import(Import::new("desk", calls.of("shipping")).events::<(Approved,)>());
+            .import(Import::new("desk", copies.of("shipping")).events::<(Approved,)>());
         let desk = Catga::builder()
             .host(host.clone())
             .service(move |it| Desk(function, it.client()))
-            .export(Export::new().events::<(Approved,)>().caller("shipping").over(calls.of("desk")))
+            .export(
+                Export::new().events::<(Approved,)>().caller("shipping").over(copies.of("desk")),
+            )
             .import(Import::new("shipping", calls.of("desk")).contract::<ShippingApi>());
         let shipping = Box::pin(shipping.start()).await.expect("it starts");
-        let this = Self { desk: Box::pin(desk.start()).await.expect("it starts"), shipping, calls };
+        let this = Self {
+            desk: Box::pin(desk.start()).await.expect("it starts"),
+            shipping,
+            calls,
+            copies,
+        };
         this.approve(99).await;
         this.shipping.send(Charge { cents: 99 }).await.expect("charged");
         host.sleep(10 * SECOND).await;
@@ -240,13 +269,13 @@ fn an_event_that_an_unknown_saga_may_have_got_is_reported_and_does_not_count() {
 fn the_saga_of_a_copied_event_gets_an_event_that_has_overtaken_the_copy() {
     run(1, async |host| {
         let both = Both::start(&host, Duration::ZERO, function!(|_| Ok(0))).await;
-        both.calls
+        both.copies
             .disturb(host.clone(), CallFaults { lost_requests: 1.0, ..CallFaults::default() });
         host.sleep(10 * SECOND).await;
         both.approve(OPENS).await;
         host.sleep(SECOND).await;
         both.shipping.send(Charge { cents: 4 }).await.expect("charged");
-        both.calls.heal();
+        both.copies.heal();
         host.sleep(MINUTE).await;
         assert_eq!(charges(&both.shipping).await, [99, 4, 8]);
     });
@@ -262,4 +291,37 @@ fn the_direct_calls_of_a_subscriber_get_the_events_after_its_own_one_by_one() {
         host.sleep(MINUTE).await;
         assert_eq!(charges(&both.shipping).await, [99, 1, 2]);
     });
+}
+
+#[test]
+fn an_event_that_may_have_counted_before_is_never_booked_again_in_silence() {
+    let repeated = function!(|saga| {
+        saga.send(Bill).await?;
+        saga.sleep(MINUTE).await;
+        saga.send(Bill).await
+    });
+    let lagging = function!(|saga| {
+        saga.send(AwaitHere).await?;
+        saga.send(AwaitApproval).await
+    });
+    let withdrawn = function!(|saga| {
+        let _ = saga.send(AwaitTwo).within(MINUTE).await;
+        saga.send(AwaitApproval).await
+    });
+    for (function, booked) in [(repeated, &[99, 1][..]), (lagging, &[99]), (withdrawn, &[99])] {
+        run(1, async |host| {
+            let both = Both::start(&host, Duration::ZERO, function).await;
+            assert!(both.desk.send(Flow).key("k").deadline(SECOND).await.is_err());
+            // The copy arrives after the next job of the second case.
+            let faults = CallFaults { lost_requests: 1.0, ..CallFaults::default() };
+            both.copies.disturb(host.clone(), faults);
+            host.sleep(6 * SECOND).await;
+            both.approve(1).await;
+            host.sleep(SECOND).await;
+            both.copies.heal();
+            host.sleep(5 * MINUTE).await;
+            assert_eq!(charges(&both.shipping).await, booked);
+            assert_eq!(both.findings(), ["saga-missed-events"]);
+        });
+    }
 }

@@ -54,7 +54,10 @@ fn a_failed_or_expired_send_is_a_dead_letter() {
         let (name, first) = error().await;
         shop.node(ORDERS).sends().retry(&name).await.expect("retried");
         // A recorded fault would have lost its text.
-        assert_eq!([first, error().await.1], ["invalid-message: no cents"; 2]);
+        assert_eq!(
+            [first, error().await.1],
+            ["invalid-message: the callee has personal data, so only its log has the text"; 2]
+        );
         shop.node(ORDERS).sends().discard(&name).await.expect("discarded");
 
         shop.machines.host(PAYMENTS).step_wall(8 * DAY);

@@ -152,8 +152,8 @@ fn a_forbidden_rejection_and_a_permanent_fault_are_recorded() {
         let function = function!(|saga| {
             let (closed, invalid) = (charge(saga, 5).await, charge(saga, 0).await);
             assert_eq!(
-                (closed, fault(invalid).message()),
-                (Err(Declined::Closed.into()), "no cents")
+                (closed, fault(invalid).code()),
+                (Err(Declined::Closed.into()), FaultCode::InvalidMessage)
             );
             Ok(0)
         });
@@ -338,5 +338,20 @@ fn a_slow_handler_without_a_tx_runs_on_one_node_of_the_callee() {
         shop.restart(ORDERS).await;
         assert_eq!(shop.flow(2 * MINUTE).await, Ok(1));
         assert_eq!(shop.till.rings.load(Ordering::Relaxed), 1);
+    });
+}
+
+#[test]
+fn background_work_gets_no_text_of_a_fault_from_a_callee_with_personal_data() {
+    run(1, async |host| {
+        let shop = Shop::start(&host, function!(|saga| saga.send(Charge { cents: 0 }).await)).await;
+        let direct = fault(shop.node(ORDERS).send(Charge { cents: 0 }).await);
+        assert_eq!(direct.message(), "no cents");
+        assert!(shop.flow(MINUTE).await.is_err());
+        let status = format!("{:?}", shop.saga().status().await);
+        assert!(
+            status.contains("only its log has the text") && !status.contains("no cents"),
+            "{status}"
+        );
     });
 }

@@ -9,6 +9,9 @@ use prost::Message;
 use super::{Cause, GotEvents};
 use crate::base::copied_streams::CURSOR_CATEGORY;
 
+/// An event that precedes a cause by less than this may follow it by another clock.
+const SKEW_MS: u64 = 1000;
+
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RemoteCause {
     /// The wall time from which events count; none if the cause is in this journal.
@@ -23,6 +26,9 @@ pub(crate) struct RemoteCause {
     /// Set if another saga may have got any event before this time.
     #[prost(uint64, optional, tag = "4")]
     round_ms: Option<u64>,
+    /// True if the caller has sent the command before.
+    #[prost(bool, tag = "5")]
+    is_repeated: bool,
 }
 
 /// What an event from before the start of a saga means to it.
@@ -46,6 +52,7 @@ pub(crate) struct CauseOfJob {
     pub(crate) answered_at: Option<u64>,
     /// True if sagas that the cause does not know may have got events.
     pub(crate) is_round: bool,
+    pub(crate) is_repeated: bool,
 }
 
 impl CauseOfJob {
@@ -64,7 +71,13 @@ impl CauseOfJob {
             let recorded = events_at(journal, self.recorded_at).await?;
             round_ms = time_of(&recorded).or(Some(self.recorded_ms));
         }
-        Ok(RemoteCause { since_ms, answered_at: self.answered_at, got, round_ms })
+        Ok(RemoteCause {
+            since_ms,
+            answered_at: self.answered_at,
+            got,
+            round_ms,
+            is_repeated: self.is_repeated,
+        })
     }
 }
 
@@ -79,10 +92,23 @@ impl RemoteCause {
         Ok(is_copy.then(|| Self { since_ms: time_of(&events), ..Self::default() }))
     }
 
+    /// The cause for the sagas that a handler sends at `now_ms`. No answer says which events its former sagas have got.
+    pub(crate) fn for_handler(mut self, now_ms: u64) -> Self {
+        if self.is_repeated || self.round_ms.is_some() {
+            self.round_ms = Some(now_ms);
+        }
+        self
+    }
+
     /// Only events from `round_ms` on count, and those since `since_ms` are in doubt.
     pub(super) fn begin_round(&mut self, since_ms: u64, round_ms: u64) {
         self.since_ms = Some(self.since_ms.map_or(since_ms, |it| it.min(since_ms)));
         self.round_ms = Some(round_ms);
+    }
+
+    /// True if another saga may have got `event` before this round.
+    pub(crate) fn precedes_round(&self, event: &RecordedEvent) -> bool {
+        self.round_ms.is_some_and(|it| event.meta.at.as_millis() < it)
     }
 
     pub(crate) fn judge(&self, event: &RecordedEvent) -> Earlier {
@@ -90,8 +116,9 @@ impl RemoteCause {
         match self.since_ms.is_some_and(|it| at_ms >= it)
             || self.answered_at.is_some_and(|it| offset >= it)
         {
-            true if self.round_ms.is_some_and(|it| at_ms < it) => Earlier::InDoubt,
+            true if self.precedes_round(event) => Earlier::InDoubt,
             true => Earlier::Counts,
+            false if self.since_ms.is_some_and(|it| at_ms + SKEW_MS >= it) => Earlier::InDoubt,
             false => Earlier::TooEarly,
         }
     }

@@ -107,6 +107,8 @@ impl JobCall {
         let age_ms = agenda.commands.node.host.wall_ms().saturating_sub(self.job.since_ms);
         let wait = (Duration::from_millis(age_ms) / 10).min(WAIT_MAX);
         let waits_for_saga = self.waits_for_saga;
+        let texts = &agenda.commands.node.error_texts;
+        let watch = texts.watch();
         let answer = self.send(link, agenda).await.unwrap_or_else(CallAnswer::from);
         let is_unrecorded_final = Failpoint::UnrecordedRejectionEndsJob.is_active();
         let (result, at) = match (answer.said, answer.recorded_at) {
@@ -121,11 +123,18 @@ impl JobCall {
             {
                 return Ok(JobAnswer::Running { state: fault, wait: wait.max(POLL_PAUSE_MIN) });
             }
-            (Said::Fault(fault), Some(at)) => (StepResult::Fault(fault), at),
+            (Said::Fault(fault), Some(at)) => {
+                (StepResult::Fault(texts.clean_fault(watch, fault)), at)
+            }
             (Said::Fault(fault), None) if fault.code() == FaultCode::Expired => {
                 return Ok(JobAnswer::Expired);
             }
-            (Said::Fault(fault), None) => return Err(setback(link, &fault, wait)),
+            (Said::Fault(fault), None) if fault.is_retryable() => {
+                return Err(setback(link, &fault, wait));
+            }
+            (Said::Fault(fault), None) => {
+                return Err(setback(link, &texts.clean_fault(watch, fault), wait));
+            }
             _ => {
                 let error = format!("`{}` has rejected the command for now", link.application);
                 return Err(AttemptError::Transient(error));

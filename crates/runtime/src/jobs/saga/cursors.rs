@@ -75,7 +75,7 @@ impl Instance {
     }
 
     /// The cause of a step that another application runs. That knows no cursors of this family.
-    pub(super) fn cause_of_job(&self, job: &RemoteJob) -> CauseOfJob {
+    pub(super) fn cause_of_job(&self, step: u32, job: &RemoteJob) -> CauseOfJob {
         let (history, mut cause) = (&self.history, self.cause_of_own_work());
         let (began, settled) = (&history.began, history.settled.as_deref());
         cause.offset = self.events_from();
@@ -87,6 +87,7 @@ impl Instance {
             recorded_ms: job.since_ms + 1,
             recorded_at: None,
             answered_at: settled.and_then(|it| it.first_answers.get(&job.application).copied()),
+            is_repeated: history.step(step).repetition > 0 || history.step(step).is_next_round,
             is_round: began.run > 0 || began.family.is_some() || history.has_children,
         }
     }

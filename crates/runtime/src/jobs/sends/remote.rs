@@ -34,12 +34,14 @@ pub(super) async fn attempt(
 ) -> AttemptResult {
     let (origin, context) = (send.id.clone(), context.clone());
     let (cause, sent_ms) = (send.cause_of_handler(), send.sent_ms.unwrap_or(job.since_ms));
+    // The later sends of a series begin their rounds when they are due.
+    let is_later = send.series.is_some() && send.cause.is_none();
     let call = JobCall {
         cause: Some(CauseOfJob {
             cause,
             began_ms: sent_ms,
-            recorded_ms: sent_ms,
-            recorded_at: send.sent_at,
+            recorded_ms: if is_later { job.since_ms } else { sent_ms },
+            recorded_at: send.sent_at.filter(|_| !is_later),
             ..CauseOfJob::default()
         }),
         job: job.clone(),

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use catga_calls::{CallRequest, CallResponse};
 use catga_core::{Fault, FaultCode, Outcome};
 use catga_journal::Survives;
+use catga_telemetry::FaultTexts;
 
 use super::callee_job::{CalleeJob, RunningJobs};
 use super::exported::{ExportedMessage, for_caller};
@@ -14,7 +15,7 @@ use super::{APPLICATION_PREFIX, Export};
 use crate::base::context::check_incarnation;
 use crate::command::catalog::Handler;
 use crate::command::people::person;
-use crate::command::sends::{Cause, CurrentJob, GotEvents};
+use crate::command::sends::GotEvents;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::answer::{CallAnswer, Said};
 use crate::jobs::calls::description::{self, Description, EventDescription};
@@ -78,7 +79,11 @@ impl Audience {
             None => direct_call(&node, message, &headers, body).await?,
         };
         let mut rejected = None;
+        let is_stored = headers.job_since.is_some() || headers.cause.is_some();
         match &mut answer.said {
+            Said::Fault(fault) if is_stored && node.context.error_texts.are_encrypted() => {
+                withhold(fault, &name)
+            }
             Said::Reply(reply) if headers.is_json => {
                 let unwritable = || {
                     Fault::internal("the reply cannot be written as JSON")
@@ -181,8 +186,7 @@ async fn direct_call(
         (message.payload(&node.context, headers, body)?, headers.context.clone());
     context.after.take_if(|seen| check_incarnation(&*node.context.journal, *seen).is_err());
     let journal = &*node.context.journal;
-    let job =
-        headers.cause.clone().map(|it| CurrentJob::of_cause(journal, Cause::of_remote_job(it)));
+    let job = message.job_of(node, headers);
     job.iter().for_each(|job| context.job = job.handle());
     let answer = message.run(node, &payload, context, headers.level).await;
     let got = match job {
@@ -190,4 +194,17 @@ async fn direct_call(
         None => GotEvents::default(),
     };
     Ok(CallAnswer { is_external, got, ..answer })
+}
+
+/// Removes the text of a handler's fault for background work, which would store it beyond an erasure here.
+fn withhold(fault: &mut Fault, message: &str) {
+    use FaultCode::{Denied, InvalidMessage, NoHandler, NotFound, PayloadMismatch, WrongState};
+    if matches!(
+        fault.code(),
+        Denied | InvalidMessage | NoHandler | NotFound | PayloadMismatch | WrongState
+    ) {
+        tracing::warn!(message, fault = %FaultTexts::Withheld.logged(fault), "a call has failed");
+        let text = "the callee has personal data, so only its log has the text";
+        *fault = Fault::new(fault.code(), text).with_outcome(fault.outcome());
+    }
 }

@@ -16,7 +16,7 @@ use super::exported::{ExportedMessage, for_caller};
 use crate::base::race::unless;
 use crate::command::admission::job_keys::{JobMark, OWNER, SENT, job_key};
 use crate::command::catalog::Handler;
-use crate::command::sends::{Cause, CurrentJob, GotEvents};
+use crate::command::sends::GotEvents;
 use crate::jobs::calls::answer::{CallAnswer, Said};
 use crate::jobs::calls::request::CallHeaders;
 use crate::jobs::saga::SagaOfJob;
@@ -72,10 +72,7 @@ impl<'a> CalleeJob<'a> {
         if !headers.waits_for_saga {
             context.key = context.key.map(|key| [&key, SENT].concat().into());
         }
-        if let Some(cause) = headers.cause.clone() {
-            context.job =
-                CurrentJob::of_cause(&*node.context.journal, Cause::of_remote_job(cause)).handle();
-        }
+        message.job_of(node, headers).iter().for_each(|job| context.job = job.handle());
         let until =
             node.context.host.now() + context.deadline.unwrap_or(node.context.limits.deadline);
         Self { node, message, headers, context, is_external: false, begun_at: None, until }
@@ -332,6 +329,8 @@ impl<'a> CalleeJob<'a> {
             Said::Fault(fault) => Said::Fault(for_caller(fault)),
             said => said,
         };
+        // A saga that was given up may have dropped its events.
+        let got = if is_withdrawal && !got.is_empty() { GotEvents::unknown() } else { got };
         Ok(Some(CallAnswer { got, ..self.answer_at(said, offset)? }))
     }
 

@@ -16,9 +16,11 @@ use serde_json::Value;
 use super::import_dispatch::is_command;
 use crate::base::context::NodeContext;
 use crate::base::message_type::MessageType;
+use crate::command::catalog::Handler;
 use crate::command::durable::CommandVersions;
 use crate::command::releases::peer_fields;
 use crate::command::schemas::{CommandSchemas, upcast};
+use crate::command::sends::{Cause, CurrentJob};
 use crate::jobs::calls::answer::{CallAnswer, Rejected, Said};
 use crate::jobs::calls::description::MessageDescription;
 use crate::jobs::calls::request::CallHeaders;
@@ -46,6 +48,18 @@ pub(crate) struct ExportedMessage {
 }
 
 impl ExportedMessage {
+    /// Passes the cause in `headers` on to the sagas that this message begins.
+    pub(super) fn job_of(&self, node: &NodeInner, headers: &CallHeaders) -> Option<CurrentJob> {
+        let (cause, entry) = (headers.cause.clone()?, node.agenda.catalog.get(self.message.name));
+        let cause = match entry.is_ok_and(|it| matches!(it.handler, Handler::Saga(_))) {
+            true => cause,
+            false => {
+                cause.for_handler(headers.job_since.unwrap_or_else(|| node.context.host.wall_ms()))
+            }
+        };
+        Some(CurrentJob::of_cause(&*node.context.journal, Cause::of_remote_job(cause)))
+    }
+
     pub(super) fn of<M: Request>() -> Self {
         Self {
             message: MessageType::of::<M>(),

@@ -19,7 +19,7 @@ use crate::base::metrics::HandlerMetrics;
 use crate::command::admission::{PayloadHashes, key_retention_ms};
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::payload;
-use crate::command::sends::{CauseOfJob, CurrentJob};
+use crate::command::sends::{CauseOfJob, CurrentJob, RemoteCause};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::answer::{CallAnswer, Said};
 use crate::jobs::calls::{ImportRecord, Link, Repeat, request};
@@ -166,9 +166,13 @@ impl Callee {
                 }
             };
             let within = link.patience(context.deadline.unwrap_or(node.limits.deadline));
-            let job =
-                CurrentJob::of_call(&*node.journal, context).filter(|_| repeat == Repeat::Command);
+            let job = CurrentJob::of_call(&*node.journal, context);
             let answer = match job {
+                // A query begins no saga. The header tells that its fault may be stored.
+                Some(_) if repeat == Repeat::Query => {
+                    request::set_cause(&mut request, &RemoteCause::default());
+                    self.send(request, repeat, within).await
+                }
                 Some(job) => {
                     self.send_for(&job, request, within).await.unwrap_or_else(CallAnswer::from)
                 }

@@ -47,10 +47,10 @@ impl EventWait {
     }
 }
 
-fn report(node: &NodeContext, saga: &Instance, event: &RecordedEvent) {
+pub(super) fn report(node: &NodeContext, saga: &Instance, event: &RecordedEvent) {
     let message = format!(
         "saga {} does not get the event `{}` of {}, which a saga of \
-         another application may have got; if it needs such events, send it earlier; if not, give the wait a name",
+         another application may have got, or which another clock has recorded just before its cause; if it needs such events, send it earlier; if not, give the wait a name",
         saga.id, event.name, event.meta.stream
     );
     incidents::warn(node, Finding::new("saga-missed-events", message));

@@ -197,7 +197,7 @@ impl Machine {
         let origin =
             self.saga.origin_as(step, self.saga.history.step(step).identity, is_compensation);
         let call = JobCall {
-            cause: (!is_withdrawal && !is_compensation).then(|| self.saga.cause_of_job(&job)),
+            cause: (!is_withdrawal && !is_compensation).then(|| self.saga.cause_of_job(step, &job)),
             job,
             origin,
             command,

@@ -13,6 +13,7 @@ use catga_core::{Fault, Offset, RecordedEvent, payload_hash};
 use catga_journal::{Filter, Journal, KeptFrom};
 use parking_lot::Mutex;
 
+use super::before_start;
 use super::event_wait::EventWait;
 use super::result_index::ResultIndex;
 use crate::Finding;
@@ -122,6 +123,13 @@ impl EventWait {
             if let Some(cause) = remote
                 && Box::pin(cause.got.has(journal, &event)).await?
             {
+                continue;
+            }
+            // A copy may arrive after the start of a round that it precedes.
+            if remote.is_some_and(|it| it.precedes_round(&event))
+                && node.copied.source_of(self.stream.category()).is_some()
+            {
+                plan.name.is_none().then(|| before_start::report(node, saga, &event));
                 continue;
             }
             let is_early = wait.cursor.offset < round;
