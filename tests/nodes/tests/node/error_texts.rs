@@ -154,17 +154,19 @@ async fn a_late_cancel_does_not_quote_the_answer() {
 
 #[tokio::test]
 async fn a_breaker_withholds_what_its_caller_has_decrypted_before_an_erasure() {
-    let (breaker, (sender, mail)) =
+    let (breaker, (sender, post)) =
         (Breaker::new(1, Duration::from_secs(60)), std::sync::mpsc::channel());
     let builder = Catga::builder().personal_data(RootKeys::random()).service(move |n| {
-        let club = Club(n.people(), n.outside("mail").breaker_with(breaker, |_: &Fault| true));
-        sender.send(club.1.clone()).expect("it is kept");
-        club
+        let post = n.outside("post").breaker_with(breaker, |_: &Fault| true);
+        sender.send(post).expect("it is kept");
+        Club(n.people(), n.outside("mail"))
     });
     let node = builder.start().await.expect("it starts");
+    node.send(Enrol("ann@mail.test".into())).await.expect("enrolled");
     node.people().erase(&1_u32, "asked").await.expect("erased");
     let bounce = || std::future::ready(Err::<(), _>(Fault::internal(QUOTE)));
-    mail.recv().expect("it was wired").call(bounce).await.expect_err("it bounces");
-    let health = node.health().degraded.concat();
+    post.recv().expect("it was wired").call(bounce).await.expect_err("it bounces");
+    let health = node.health().degraded.into_iter().find(|it| it.contains("`post`"));
+    let health = health.expect("the breaker is open");
     assert!(health.contains("was erased") && !health.contains(QUOTE), "{health}");
 }
