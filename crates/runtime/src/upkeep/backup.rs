@@ -42,7 +42,7 @@ impl BackupMaker {
         let dir = into.dir().to_owned();
         let prepared = async {
             let head = commands.node.confirmed_head(commands.node.limits.deadline).await?;
-            let into = keeping_hand_over(commands, into).await?;
+            let into = keeping_hand_over(commands, into).await;
             Ok((with_erased(commands, into).await?, head.offset))
         };
         let backup = match prepared.await {
@@ -82,12 +82,16 @@ impl BackupMaker {
 }
 
 /// Removes no backup while a module waits in that of its hand-over. No other one has its jobs.
-async fn keeping_hand_over(commands: &Commands, into: Backups) -> Result<Backups, Fault> {
-    for (application, _, record) in ImportRecord::all(&*commands.node.journal).await? {
+async fn keeping_hand_over(commands: &Commands, into: Backups) -> Backups {
+    // A damaged index must not prevent a backup.
+    let Ok(records) = ImportRecord::all(&*commands.node.journal).await else {
+        return into.keep(usize::MAX);
+    };
+    for (application, _, record) in records {
         if record.awaited_hand_over().is_some() {
             tracing::info!(application, "all backups are kept until this application has answered");
-            return Ok(into.keep(usize::MAX));
+            return into.keep(usize::MAX);
         }
     }
-    Ok(into)
+    into
 }
