@@ -85,11 +85,18 @@ impl BackupMaker {
 async fn keeping_hand_over(commands: &Commands, into: Backups) -> Backups {
     // A damaged index must not prevent a backup.
     let Ok(records) = ImportRecord::all(&*commands.node.journal).await else {
+        tracing::warn!(
+            "this backup removes no older one, since the records of imports cannot be read"
+        );
         return into.keep(usize::MAX);
     };
     for (application, _, record) in records {
         if record.awaited_hand_over().is_some() {
-            tracing::info!(application, "all backups are kept until this application has answered");
+            tracing::warn!(
+                application,
+                "BACKUP_KEEP removes no backup until this application has answered; start it from the backup of \
+                 its hand-over"
+            );
             return into.keep(usize::MAX);
         }
     }

@@ -56,7 +56,8 @@ fn a_failed_or_expired_send_is_a_dead_letter() {
         // A recorded fault would have lost its text.
         assert_eq!(
             [first, error().await.1],
-            ["invalid-message: the callee has personal data, so only its log has the text"; 2]
+            ["invalid-message: the callee has personal data, and withholds the text; see its log";
+                2]
         );
         shop.node(ORDERS).sends().discard(&name).await.expect("discarded");
 

@@ -349,9 +349,6 @@ fn background_work_gets_no_text_of_a_fault_from_a_callee_with_personal_data() {
         assert_eq!(direct.message(), "no cents");
         assert!(shop.flow(MINUTE).await.is_err());
         let status = format!("{:?}", shop.saga().status().await);
-        assert!(
-            status.contains("only its log has the text") && !status.contains("no cents"),
-            "{status}"
-        );
+        assert!(status.contains("withholds the text") && !status.contains("no cents"), "{status}");
     });
 }

@@ -204,7 +204,7 @@ fn withhold(fault: &mut Fault, message: &str) {
         Denied | InvalidMessage | NoHandler | NotFound | PayloadMismatch | WrongState
     ) {
         tracing::warn!(message, fault = %FaultTexts::Withheld.logged(fault), "a call has failed");
-        let text = "the callee has personal data, so only its log has the text";
+        let text = "the callee has personal data, and withholds the text; see its log";
         *fault = Fault::new(fault.code(), text).with_outcome(fault.outcome());
     }
 }

@@ -14,8 +14,8 @@ use crate::jobs::saga::instance::Instance;
 const PAGE: usize = 16;
 
 impl EventWait {
-    /// The first awaited event before the offset `start` that counts. It reports one that is in doubt, unless the wait
-    /// has a name.
+    /// The first awaited event before the offset `start` that counts. An event in doubt is a finding, unless the
+    /// wait has a name.
     pub(super) async fn before_start(
         &self,
         node: &NodeContext,
@@ -49,8 +49,8 @@ impl EventWait {
 
 pub(super) fn report(node: &NodeContext, saga: &Instance, event: &RecordedEvent) {
     let message = format!(
-        "saga {} does not get the event `{}` of {}, which a saga of \
-         another application may have got, or which another clock has recorded just before its cause; if it needs such events, send it earlier; if not, give the wait a name",
+        "saga {} does not get the event `{}` of {}, since a saga of another application may have got it, or it \
+         came just before the cause; if the saga needs such events, send it earlier; if not, give the wait a name",
         saga.id, event.name, event.meta.stream
     );
     incidents::warn(node, Finding::new("saga-missed-events", message));
