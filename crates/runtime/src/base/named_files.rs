@@ -107,6 +107,12 @@ impl NamedFiles {
         created.map_err(|source| WriteError::Dir { dir: self.dir.clone(), source })
     }
 
+    /// Makes the names in the directory durable.
+    pub(crate) async fn sync(&self) -> Result<(), SegmentError> {
+        let synced = self.files.sync_dir(&self.dir).await;
+        synced.map_err(|source| SegmentError::Io { path: self.dir.clone(), source })
+    }
+
     /// Lists the files that belong to none of `names`. Blocks.
     pub(crate) fn others(&self, names: &[&str]) -> Result<Vec<String>, SegmentError> {
         let known: Vec<_> = names.iter().map(|name| file_name(name, self.extension)).collect();

@@ -7,14 +7,14 @@
 mod fuzz;
 
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, TryGetError};
 use catga_core::Offset;
 use catga_host::Files;
 use catga_journal::segment::{
-    FileKind, PAYLOAD_MAX, SegmentReader, read_whole, write_whole, write_whole_noted,
+    FileKind, PAYLOAD_MAX, SegmentError, SegmentReader, read_whole, write_whole, write_whole_noted,
 };
 use prost::Message;
 
@@ -51,6 +51,28 @@ impl ViewStore {
         Self(NamedFiles::new(files, dir, ".view"))
     }
 
+    /// Gives the checkpoint its proof, if an earlier process has ended before that. Blocks.
+    pub(crate) fn recover(&self, key: &CheckpointKey) -> Result<(), ReadError> {
+        let passing = |error: ReadError| if error.may_pass() { Err(error) } else { Ok(false) };
+        if self.has_state_of_next_proof(key).or_else(passing)? {
+            self.promote_next_proof(key)?;
+        }
+        Ok(())
+    }
+
+    /// True if the checkpoint is the one whose proof waits beside it, whatever its version.
+    fn has_state_of_next_proof(&self, key: &CheckpointKey) -> Result<bool, ReadError> {
+        let Some(next) = self.read_proof_at(&self.next_proof_path(key))? else { return Ok(false) };
+        let key = CheckpointKey { version: next.version, incarnation: next.incarnation, ..*key };
+        Ok(self.read(&key)?.is_some_and(|(offset, _)| offset.0 == next.offset))
+    }
+
+    fn promote_next_proof(&self, key: &CheckpointKey) -> Result<(), SegmentError> {
+        let path = self.proof_path(key);
+        let renamed = self.0.files.rename(&self.next_proof_path(key), &path);
+        renamed.map_err(|source| SegmentError::Io { path, source })
+    }
+
     /// Reads the last checkpoint: the offset up to which it is folded, and the state. Blocks.
     pub(crate) fn read(&self, key: &CheckpointKey) -> Result<Option<(Offset, Bytes)>, ReadError> {
         let found = read_whole(&*self.0.files, &self.path(key.projection), FileKind::View)?;
@@ -72,16 +94,18 @@ impl ViewStore {
         proof: &Proof,
         state: &[u8],
     ) -> Result<(), WriteError> {
-        let is_unrelated = matches!(
-            self.read(key),
-            Ok(None) | Err(ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_))
-        );
-        if !is_unrelated {
-            self.remove(key).await?;
-        }
+        let place = (Offset(proof.offset), proof.stamp);
         self.0.create_dir().await?;
+        if let Err(ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_)) = self.read(key) {
+            // A rollback may need the former checkpoint, so its proof stays as long as it does.
+            self.write_proof_at(&self.next_proof_path(key), proof).await?;
+            self.write(key, place, state).await?;
+            self.promote_next_proof(key)?;
+            return Ok(self.0.sync().await?);
+        }
+        self.remove(key).await?;
         self.write_proof(key, proof).await?;
-        self.write(key, (Offset(proof.offset), proof.stamp), state).await
+        self.write(key, place, state).await
     }
 
     /// Replaces a checkpoint of the same view. A crash may leave the new state with the former proof, so a proof with
@@ -123,10 +147,13 @@ impl ViewStore {
 
     /// Reads the proof of the checkpoint; none if a release without proofs has written that. Blocks.
     pub(crate) fn read_proof(&self, key: &CheckpointKey) -> Result<Option<Proof>, ReadError> {
-        let found = read_whole(&*self.0.files, &self.proof_path(key), FileKind::View);
-        let Some((_, content)) = found? else { return Ok(None) };
-        let proof = Proof::decode(content)?;
-        Ok(Some(proof).filter(|it| (it.version, it.incarnation) == (key.version, key.incarnation)))
+        let proof = self.read_proof_at(&self.proof_path(key))?;
+        Ok(proof.filter(|it| (it.version, it.incarnation) == (key.version, key.incarnation)))
+    }
+
+    fn read_proof_at(&self, path: &Path) -> Result<Option<Proof>, ReadError> {
+        let found = read_whole(&*self.0.files, path, FileKind::View)?;
+        Ok(found.map(|(_, content)| Proof::decode(content)).transpose()?)
     }
 
     /// Replaces the proof. It has a file of its own, so that earlier releases can read the checkpoint. Blocks.
@@ -135,20 +162,30 @@ impl ViewStore {
         key: &CheckpointKey,
         proof: &Proof,
     ) -> Result<(), WriteError> {
-        let (path, content) = (self.proof_path(key), proof.encode_to_vec());
-        Ok(write_whole(&*self.0.files, &path, FileKind::View, proof.offset, &content).await?)
+        self.write_proof_at(&self.proof_path(key), proof).await
     }
 
-    /// Removes the checkpoint. Blocks.
-    async fn remove(&self, key: &CheckpointKey) -> Result<(), WriteError> {
-        let path = self.path(key.projection);
-        let dir = path.parent().expect("it is in the store's directory");
-        let removed = match self.0.files.remove(&path) {
-            Ok(()) => self.0.files.sync_dir(dir).await,
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(error),
-        };
-        removed.map_err(|source| WriteError::Dir { dir: dir.to_owned(), source })
+    async fn write_proof_at(&self, path: &Path, proof: &Proof) -> Result<(), WriteError> {
+        let content = proof.encode_to_vec();
+        Ok(write_whole(&*self.0.files, path, FileKind::View, proof.offset, &content).await?)
+    }
+
+    /// Removes the checkpoint, and a proof that waits for another one. Blocks.
+    async fn remove(&self, key: &CheckpointKey) -> Result<(), SegmentError> {
+        for path in [self.path(key.projection), self.next_proof_path(key)] {
+            match self.0.files.remove(&path) {
+                Err(source) if source.kind() != ErrorKind::NotFound => {
+                    return Err(SegmentError::Io { path, source });
+                }
+                _ => {}
+            }
+        }
+        self.0.sync().await
+    }
+
+    /// Where a proof waits until its checkpoint has replaced that of another version.
+    fn next_proof_path(&self, key: &CheckpointKey) -> PathBuf {
+        self.path(key.projection).with_extension("next-proof")
     }
 
     fn proof_path(&self, key: &CheckpointKey) -> PathBuf {

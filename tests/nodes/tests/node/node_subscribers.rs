@@ -410,3 +410,21 @@ fn subscribers_of_cluster_nodes_resume_separately() {
         }
     });
 }
+
+#[test]
+fn a_cursor_whose_name_was_not_synced_survives_a_later_power_loss() {
+    catga_testkit::run(1, async |host| {
+        let mails = MailLog::default();
+        host.disk().fail(Fault::of(Call::SyncDir).every().on(|it| it.ends_with("subscribers")));
+        let mailer = Mailer(mails.clone());
+        let builder = shop().host(host.clone()).service(|_| mailer).data_dir("/data");
+        builder.start().await.expect_err("the first cursor is not durable");
+        host.crash().await;
+        host.disk().heal();
+
+        orders(&start(&host, &mails).await, 0..2).await;
+        host.sleep(Duration::from_secs(5)).await;
+        host.power_cut().await;
+        assert!(!is_paused(&start(&host, &mails).await));
+    });
+}

@@ -50,6 +50,8 @@ pub(super) struct Checkpointer {
     is_lossy: AtomicBool,
     /// The offset of the last checkpoint on disk; zero if there is none.
     checkpointed: AtomicU64,
+    /// The same for the last one that this process has written. An earlier process may have failed to sync its own.
+    synced: AtomicU64,
     schedule: Mutex<CheckpointSchedule>,
     forced: Mutex<ForcedPace>,
     /// True once the projection turned out to have no checkpoints.
@@ -88,6 +90,7 @@ impl Checkpointer {
             is_inherited: AtomicBool::new(is_inherited),
             is_lossy: AtomicBool::new(false),
             checkpointed: AtomicU64::new(offset.0),
+            synced: AtomicU64::new(0),
             schedule: Mutex::new(CheckpointSchedule::new(len)),
             forced: Mutex::default(),
             unsupported: AtomicBool::new(false),
@@ -100,6 +103,11 @@ impl Checkpointer {
     pub(super) fn checkpointed(&self) -> Option<Offset> {
         let offset = self.checkpointed.load(Ordering::Acquire);
         (offset > 0).then_some(Offset(offset))
+    }
+
+    /// The offset of the last checkpoint that is known to survive a power loss.
+    pub(super) fn synced(&self) -> Offset {
+        Offset(self.synced.load(Ordering::Acquire))
     }
 
     /// Why checkpoints keep failing, for the health of the node.
@@ -290,6 +298,7 @@ impl Checkpointer {
         match written.await {
             Ok(()) => {
                 self.checkpointed.store(offset.0, Ordering::Release);
+                self.synced.store(offset.0, Ordering::Release);
                 self.is_inherited.store(is_inherited, Ordering::Relaxed);
                 let projection = self.key.projection;
                 self.schedule().set_retry(None);

@@ -20,13 +20,15 @@ impl Projector {
         let Some(checkpointer) = self.checkpointer.get().filter(|it| it.is_supported()) else {
             return upto(self.folded.get()).await;
         };
-        let checkpointed = checkpointer.checkpointed().unwrap_or_default();
+        let synced = checkpointer.synced();
+        // A restored checkpoint is written again, since no sync makes up for a failed one.
+        let is_restored = checkpointer.checkpointed().is_some_and(|it| it > synced);
         // A new checkpoint gets past events that cannot be read.
-        let stored = upto(checkpointed).await.unwrap_or(checkpointed);
+        let stored = if is_restored { synced } else { upto(synced).await.unwrap_or(synced) };
         if stored >= needed || self.folded.get() <= stored || self.cell.quarantined().is_some() {
             return Ok(stored);
         }
         checkpointer.force(host).await;
-        upto(checkpointer.checkpointed().unwrap_or_default()).await
+        upto(checkpointer.synced()).await
     }
 }

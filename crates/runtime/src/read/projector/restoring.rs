@@ -30,7 +30,8 @@ impl Stored {
         journal: &dyn Journal,
     ) -> Result<Self, Fault> {
         let stamped = |(offset, state)| Ok((offset, state, store.read_stamp(key)?));
-        let checkpoint = store.read(key).and_then(|found| found.map(stamped).transpose());
+        let found = store.recover(key).and_then(|()| store.read(key));
+        let checkpoint = found.and_then(|found| found.map(stamped).transpose());
         let proof = if let Ok(Some(_)) = checkpoint { store.read_proof(key) } else { Ok(None) };
         match checkpoint.as_ref().err().or(proof.as_ref().err()) {
             Some(error) if error.may_pass() && journal.forgotten_upto() > Offset::ZERO => {

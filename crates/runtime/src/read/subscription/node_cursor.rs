@@ -23,6 +23,8 @@ pub(super) struct NodeCursor {
     store: CursorStore,
     journal: Arc<dyn Journal>,
     key: CursorKey,
+    /// True if the start has found no usable file.
+    is_new: bool,
     current: Mutex<CursorState>,
     file: AsyncMutex<FileState>,
     /// Wakes the task that writes the cursors.
@@ -63,7 +65,7 @@ impl NodeCursor {
         moved: Arc<Notify>,
     ) -> Result<Self, SegmentError> {
         let (subscriber, offset) = (key.subscriber, beginning.upto);
-        let (mut error, mut state) = (None, FileState::default());
+        let (mut error, mut state, mut is_new) = (None, FileState::default(), true);
         let cursor = match store.open(key).await {
             Ok(Some((file, cursor))) if !has_history(&*journal, cursor.upto, file.stamp).await => {
                 let why = "the journal has lost effects that were delivered, so the cursor would skip others";
@@ -72,7 +74,12 @@ impl NodeCursor {
             }
             Ok(Some((file, cursor))) => {
                 tracing::info!(subscriber, offset = %cursor.upto, "the subscriber continues after its cursor");
-                state = FileState { file: Some(file), written: Some(cursor), synced: Some(cursor) };
+                is_new = false;
+                // Otherwise the file is created again: its name may not be durable, and no sync makes up for a failed one.
+                if store.began(key)?.is_some() {
+                    state =
+                        FileState { file: Some(file), written: Some(cursor), synced: Some(cursor) };
+                }
                 Some(cursor)
             }
             Ok(None) if store.began(key)?.is_some() => {
@@ -104,9 +111,9 @@ impl NodeCursor {
             is_inherited: false,
             former_names: store.former_names(subscriber, key.incarnation)?,
         };
-        let began = cursor.filter(|_| state.file.is_none()).unwrap_or_default().upto;
+        let began = cursor.filter(|_| is_new).unwrap_or_default().upto;
         let (current, file) = (Mutex::new(current), AsyncMutex::new(state));
-        let this = Self { store, journal, key, current, file, moved };
+        let this = Self { store, journal, key, is_new, current, file, moved };
         if this.save(true).await
             && let Err(error) = this.store.remember(key, began).await
         {
@@ -197,7 +204,7 @@ impl NodeCursor {
     pub(super) async fn creation_error(&self) -> Option<String> {
         let has_file = self.file.lock().await.file.is_some();
         let current = self.current.lock();
-        current.error.clone().filter(|_| current.cursor.is_some() && !has_file)
+        current.error.clone().filter(|_| current.cursor.is_some() && self.is_new && !has_file)
     }
 
     /// Why the file cannot be written, while the subscriber continues.

@@ -57,3 +57,58 @@ fn a_checkpoint_that_lacks_events_is_never_stored_before_a_proof_that_says_so() 
         });
     }
 }
+
+#[test]
+fn a_checkpoint_keeps_its_proof_until_another_version_has_replaced_it() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct NextCoins(u64);
+
+    #[projection(name = "coins", version = 2, needs_forgotten = false)]
+    impl NextCoins {
+        fn filled(&mut self, _event: &Filled) {
+            self.0 += 1;
+        }
+    }
+
+    for (nth, is_replaced) in [(2, false), (3, true)] {
+        run(1, async |host| {
+            release::<Coins>(&host, &[Create, Fill(3), BeginAgain, Fill(2)], |it| it.0).await;
+            let rename = disk::Fault::of(disk::Call::Rename).nth(nth);
+            host.disk().fail(rename.on(|path| path.to_string_lossy().contains("coins")));
+            release::<NextCoins>(&host, &[], |it| it.0).await;
+            host.disk().heal();
+            if is_replaced {
+                assert_eq!(release::<NextCoins>(&host, &[], |it| it.0).await, (2, vec![]));
+                assert!(host.disk().contents("/data/views/coins.next-proof").is_err());
+            } else {
+                assert_eq!(release::<Coins>(&host, &[], |it| it.0).await, (5, vec![]));
+            }
+        });
+    }
+}
+
+#[test]
+fn a_checkpoint_whose_sync_has_failed_lets_no_event_be_forgotten() {
+    run(1, async |host| {
+        release::<Coins>(&host, &[Create, Fill(3)], |it| it.0).await;
+        let start = async || {
+            let builder = Catga::builder().host(host.clone()).data_dir("/data").service(|n| {
+                n.projection::<Coins>();
+                Ledger::default()
+            });
+            builder.start().await.expect("it starts")
+        };
+        let node = start().await;
+        host.disk()
+            .fail(disk::Fault::of(disk::Call::SyncDir).every().on(|it| it.ends_with("views")));
+        change(&node, 1, &[Fill(1), BeginAgain, Fill(2)]).await.expect("changed");
+        host.sleep(2 * MINUTE).await;
+        host.crash().await;
+        host.disk().heal();
+
+        let _node = start().await;
+        host.sleep(5 * MINUTE).await;
+        host.power_cut().await;
+        assert_eq!(release::<Coins>(&host, &[], |it| it.0).await, (6, vec![]));
+    });
+}
