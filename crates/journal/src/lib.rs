@@ -21,6 +21,7 @@ pub mod conformance;
 mod tests;
 
 pub use memory_log::{LogLimits, MemoryLog};
+pub use port::annotation::Annotation;
 pub use port::answer_version::AnswerVersion;
 pub use port::compaction::Compaction;
 pub use port::entry_times::EntryTimes;

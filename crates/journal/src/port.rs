@@ -1,5 +1,6 @@
 //! The traits that separate the runtime from a journal, and a replica from a log.
 
+pub(crate) mod annotation;
 pub(crate) mod answer_version;
 pub(crate) mod compaction;
 pub(crate) mod default_reads;

@@ -93,6 +93,18 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     /// When there is no record at `offset`, or it cannot be read.
     fn outcome(&self, offset: Offset) -> BoxFuture<'_, Result<RecordedOutcome, Fault>>;
 
+    /// As [`outcome`](Self::outcome), with the annotation of the effect.
+    ///
+    /// # Errors
+    /// When there is no record at `offset`, or it cannot be read.
+    fn annotated_outcome(
+        &self,
+        offset: Offset,
+    ) -> BoxFuture<'_, Result<(RecordedOutcome, Option<crate::Annotation>), Fault>> {
+        let outcome = self.outcome(offset);
+        Box::pin(async { Ok((outcome.await?, None)) })
+    }
+
     /// Returns the id of the effect at `offset`, also after a compaction has removed its answer.
     ///
     /// # Errors

@@ -85,6 +85,13 @@ impl<L: Log> Journal for Replica<L> {
         Box::pin(ready(reads::outcome(&self.shared, offset)))
     }
 
+    fn annotated_outcome(
+        &self,
+        offset: Offset,
+    ) -> BoxFuture<'_, Result<(RecordedOutcome, Option<crate::Annotation>), Fault>> {
+        Box::pin(ready(reads::annotated_outcome(&self.shared, offset)))
+    }
+
     fn message_id(&self, offset: Offset) -> BoxFuture<'_, Result<MessageId, Fault>> {
         Box::pin(ready(reads::message_id(&self.shared, offset)))
     }

@@ -7,10 +7,19 @@ use super::shared::ReplicaShared;
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::heads::{MarkLookups, RecordLookup, record_head};
 use crate::storage::history::History;
-use crate::{EventScan, Filter, Page, RecordPage, RecordedOutcome};
+use crate::{Annotation, EventScan, Filter, Page, RecordPage, RecordedOutcome};
 
 pub(super) fn outcome(shared: &ReplicaShared, offset: Offset) -> Result<RecordedOutcome, Fault> {
     effect(shared, offset, History::outcome, DurableState::outcome)
+}
+
+pub(super) fn annotated_outcome(
+    shared: &ReplicaShared,
+    offset: Offset,
+) -> Result<(RecordedOutcome, Option<Annotation>), Fault> {
+    effect(shared, offset, History::annotated_outcome, |older, offset| {
+        Ok((older.outcome(offset)?, older.annotation(offset)?))
+    })
 }
 
 pub(super) fn message_id(shared: &ReplicaShared, offset: Offset) -> Result<MessageId, Fault> {

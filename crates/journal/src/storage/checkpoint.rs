@@ -128,6 +128,11 @@ impl DurableState {
         Ok(record.outcome())
     }
 
+    /// The annotation of the effect at `offset`.
+    pub(crate) fn annotation(&self, offset: Offset) -> Result<Option<crate::Annotation>, Fault> {
+        Ok(crate::Annotation::of(&self.shared_record(offset)?.record.effect.records))
+    }
+
     /// The digest of the command whose effect is at `offset`.
     pub(crate) fn digest(&self, offset: Offset) -> Result<u64, Fault> {
         Ok(self.record(offset)?.effect.digest)

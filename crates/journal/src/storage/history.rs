@@ -201,6 +201,15 @@ impl History {
         }
     }
 
+    /// As [`outcome`](Self::outcome), with the annotation of the effect.
+    pub(crate) fn annotated_outcome(
+        &self,
+        offset: Offset,
+    ) -> Option<(RecordedOutcome, Option<crate::Annotation>)> {
+        let effect = self.effects.get(self.index_of(offset)?)?;
+        Some((self.outcome(offset)?, crate::Annotation::of(&effect.records)))
+    }
+
     /// The answer of the effect at `offset`; none if it is not in this history.
     pub(crate) fn outcome(&self, offset: Offset) -> Option<RecordedOutcome> {
         let effect = self.effects.get(self.index_of(offset)?)?;

@@ -44,7 +44,9 @@ pub(super) fn write_headers(headers: &Headers) -> Result<HeaderMap, String> {
 
 pub(super) fn read_headers(headers: Option<&HeaderMap>) -> Headers {
     let all = headers.into_iter().flat_map(HeaderMap::iter);
-    all.filter_map(|(name, values)| Some((name.to_string(), values.first()?))).collect()
+    Headers::received(
+        all.filter_map(|(name, values)| Some((name.as_ref(), values.first()?.as_str()))),
+    )
 }
 
 pub(super) fn read_response(message: Message) -> Result<CallResponse, String> {

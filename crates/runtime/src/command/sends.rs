@@ -7,6 +7,7 @@ mod forbidden;
 mod got_events;
 pub(crate) mod ids;
 pub(crate) mod names;
+mod passed_cause;
 mod remote_cause;
 
 use catga_core::{Context, Fault, MessageId, StagedSend};
@@ -16,6 +17,7 @@ pub(crate) use self::count::SendCount;
 pub(crate) use self::current_job::{CurrentJob, cause_of_call};
 pub(crate) use self::forbidden::report_forbidden;
 pub(crate) use self::got_events::GotEvents;
+pub(crate) use self::passed_cause::PassedCause;
 pub(crate) use self::remote_cause::{CauseOfJob, Earlier, RemoteCause};
 use crate::command::Commands;
 use crate::command::commit::Writes;

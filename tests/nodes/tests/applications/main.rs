@@ -1,6 +1,7 @@
 //! Applications that call each other, on simulated machines.
 
 mod causes;
+mod chains;
 mod copies;
 mod direct;
 mod fixture;

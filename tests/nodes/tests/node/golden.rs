@@ -76,6 +76,7 @@ fn golden() -> Vec<PathBuf> {
         "bridges-halted",
         "bridges-origins",
         "calls",
+        "chains",
         "hand-over",
         "held-time",
         "keyed-sagas",

@@ -5,7 +5,7 @@ use super::Committer;
 use crate::command::admission::call_context::metadata;
 use crate::command::faults::in_doubt;
 use crate::command::ids::SessionGuard;
-use crate::command::sends::Cause;
+use crate::command::sends::{Cause, PassedCause};
 
 /// An effect that comes from this node and not from a command: the events of a subscriber, the move of
 /// its cursor, or a directive to the engine.
@@ -68,7 +68,7 @@ impl Committer {
         (effect.at, effect.events) = (at, events);
         (effect.records, effect.conditions) = (records, conditions);
         effect.directive = directive;
-        effect.answer = cause.as_ref().map(Cause::to_answer).unwrap_or_default();
+        effect.answer = cause.as_ref().map(PassedCause::answer).unwrap_or_default();
         effect.metadata = metadata(context);
         self.node.check_metadata(&effect);
         effect

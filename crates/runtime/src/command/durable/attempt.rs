@@ -16,6 +16,7 @@ use super::encoding::recorded;
 use super::stream_reader::StreamReader;
 use super::{DurableDispatch, Execution};
 use crate::base::telemetry::Stage;
+use crate::command::admission::job_keys::is_job;
 use crate::command::admission::with_order;
 use crate::command::admission::{AdmittedCommand, InspectPayload};
 use crate::command::commit::{Proposal, changed_meanwhile};
@@ -24,7 +25,7 @@ use crate::command::payload_order::list_order;
 use crate::command::people::keys::people_added;
 use crate::command::sends::ids::{OF_MESSAGE, check_unused};
 use crate::command::sends::names::{Replaced, check_replaced};
-use crate::command::sends::{Cause, CurrentJob, SendOrigin, cause_of_call};
+use crate::command::sends::{Cause, CurrentJob, PassedCause, SendOrigin, cause_of_call};
 use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::queues::EffectDecision;
 use crate::command::streams::{boundary_writes, not_ended};
@@ -123,7 +124,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         {
             return Ok(Execution::Failed(fault));
         }
-        let job = CurrentJob::of_call(journal, context).filter(|_| tx.has_sends());
+        let job =
+            CurrentJob::of_call(journal, context).filter(|_| tx.has_sends() || is_job(context));
         let cause = match cause_of_call(job, journal, (M::NAME, call.id)).await {
             Ok(cause) => cause,
             Err(fault) => return Ok(Execution::Failed(fault)),
@@ -279,6 +281,12 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             let sender = SendOrigin { context, origin, id: call.id, is_job, cause, replaced };
             commands.send_writes(&staged.sends, &sender)?.join(&mut effect);
         }
+        if let Some(cause) = &of_caller
+            && is_job(context)
+            && !effect.events.is_empty()
+        {
+            effect.records.extend(PassedCause::annotation(cause));
+        }
         if let Some(joined) = call.joined {
             // No caller can ask for the answer.
             let answer = match std::mem::take(&mut effect.answer) {
@@ -291,7 +299,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             if let Some(cause) =
                 joined.cause.filter(|it| it.is_event() && !effect.events.is_empty())
             {
-                effect.answer = cause.to_answer();
+                effect.answer = PassedCause::answer(cause);
             }
             (joined.writes)(answer)?.join(&mut effect);
         } else if let Some(version) = self.versions.of_answer::<M>(call) {

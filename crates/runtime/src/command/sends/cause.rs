@@ -2,15 +2,11 @@ use std::collections::BTreeMap;
 use std::mem::{replace, take};
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName, payload_hash};
-use catga_engine::RecordedAnswer;
+use catga_core::{Fault, Offset, RecordedEvent, StreamName, payload_hash};
 use catga_journal::Journal;
 use prost::Message;
 
-use super::{GotEvents, RemoteCause};
-
-/// Begins a cause that is recorded as the answer of an effect without a caller. No JSON or MessagePack has its first byte.
-const MARK: &[u8] = b"\xc1catga.cause";
+use super::{GotEvents, PassedCause, RemoteCause};
 
 /// The most links that a job passes from the sagas that it has called to the next one, which records them, and
 /// that a subscriber passes to its next round.
@@ -55,6 +51,7 @@ pub(crate) struct DeliveredEvent {
     stream: StreamName,
     version: u64,
     offset: Offset,
+    at_ms: u64,
 }
 
 impl From<&RecordedEvent> for DeliveredEvent {
@@ -64,6 +61,7 @@ impl From<&RecordedEvent> for DeliveredEvent {
             stream: meta.stream.clone(),
             version: meta.version,
             offset: meta.position.offset,
+            at_ms: meta.at.as_millis(),
         }
     }
 }
@@ -102,30 +100,25 @@ impl Cause {
         subscriber: &str,
         event: &DeliveredEvent,
     ) -> Result<Self, Fault> {
-        // Also without a causation, which a new cluster keeps only once it has activated its engine version.
-        let outcome = match journal.outcome(event.offset).await {
-            // A compaction has removed the answer.
-            Err(fault) if fault.code() == FaultCode::Expired => None,
-            outcome => Some(outcome?),
-        };
-        if let Some(outcome) = &outcome
-            && let Some(recorded) = outcome.payload.strip_prefix(MARK)
-            && let Ok(mut cause) = Self::decode(recorded)
-            && let is_new = cause.add(&format!("subscriber {subscriber}"))
-            && (is_new || cause.links.len() < LINKS_MAX)
-        {
-            if !is_new {
-                cause.begin_again(Some(event.offset.0));
-                // Without its version: earlier events of other types in this stream count.
-                cause.stream = event.stream.to_string();
+        let mut passed = PassedCause::read(journal, event.offset).await?;
+        if let PassedCause::Chain(cause) = &mut passed {
+            cause.remote.iter_mut().for_each(|it| it.enter(event.at_ms));
+            let is_new = cause.add(&format!("subscriber {subscriber}"));
+            if is_new || cause.links.len() < LINKS_MAX {
+                if !is_new {
+                    cause.begin_again(Some(event.offset.0));
+                }
+                if !is_new || cause.offset.is_none() {
+                    // Without its version: earlier events of other types in this stream count.
+                    (cause.offset, cause.stream) = (Some(event.offset.0), event.stream.to_string());
+                }
+                cause.links.insert(format!("{} {}", event.name, event.stream), event.version);
+                return Ok(take(cause));
             }
-            cause.links.insert(format!("{} {}", event.name, event.stream), event.version);
-            return Ok(cause);
         }
         let (offset, stream) = (Some(event.offset.0), event.stream.to_string());
         let mut cause = Self { offset, stream, version: event.version, ..Self::default() };
-        // A command has an answer.
-        if outcome.is_none_or(|it| it.payload.is_empty()) {
+        if let PassedCause::Unknown = passed {
             cause.remote =
                 Box::pin(RemoteCause::of_copy(journal, event.offset)).await?.map(Box::new);
         }
@@ -203,12 +196,12 @@ impl Cause {
 
     /// True if an event has begun the chain.
     pub(crate) fn is_event(&self) -> bool {
-        !self.stream.is_empty()
+        !self.stream.is_empty() || self.remote.as_ref().is_some_and(|it| it.is_passed_on())
     }
 
-    /// The answer of an effect in the chain, from which the subscribers of its events read their cause.
-    pub(crate) fn to_answer(&self) -> RecordedAnswer {
-        RecordedAnswer::Reply([MARK, &self.encode_to_vec()].concat().into())
+    /// The hashes of the names in the chain, if an event has begun it.
+    pub(super) fn passed_names(&self) -> &[u32] {
+        if self.is_event() { &self.commands } else { &[] }
     }
 
     /// The version of `stream` after which events count. `names` has their `EVENT STREAM`. The events that began the
@@ -231,6 +224,7 @@ impl Cause {
         let hash = payload_hash(command.as_bytes()) as u32;
         let is_new = !self.commands.contains(&hash);
         self.commands.extend(is_new.then_some(hash));
+        self.remote.iter_mut().for_each(|it| it.note_name(hash));
         is_new
     }
 

@@ -2,6 +2,8 @@
 //!
 //! Without it, an outage would decide which events a saga gets.
 
+use std::mem::take;
+
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal};
 use prost::Message;
@@ -29,6 +31,12 @@ pub(crate) struct RemoteCause {
     /// True if the caller has sent the command before.
     #[prost(bool, tag = "5")]
     is_repeated: bool,
+    /// The hashes of the names of the commands and subscribers in the chain; empty unless an event has begun it.
+    #[prost(fixed32, repeated, tag = "6")]
+    names: Vec<u32>,
+    /// The time of the first event by which the chain has reached a subscriber of this application.
+    #[prost(uint64, optional, tag = "7")]
+    entered_ms: Option<u64>,
 }
 
 /// What an event from before the start of a saga means to it.
@@ -71,7 +79,13 @@ impl CauseOfJob {
             let recorded = events_at(journal, self.recorded_at).await?;
             round_ms = time_of(&recorded).or(Some(self.recorded_ms));
         }
+        let mut names = former.map(|it| it.names.clone()).unwrap_or_default();
+        names.extend(cause.passed_names());
+        names.sort_unstable();
+        names.dedup();
         Ok(RemoteCause {
+            names,
+            entered_ms: None,
             since_ms,
             answered_at: self.answered_at,
             got,
@@ -90,6 +104,32 @@ impl RemoteCause {
         let events = events_at(journal, Some(offset.0)).await?;
         let is_copy = events.iter().any(|it| it.meta.stream.category() == CURSOR_CATEGORY);
         Ok(is_copy.then(|| Self { since_ms: time_of(&events), ..Self::default() }))
+    }
+
+    /// True if the events of its handlers belong to the chain.
+    pub(super) fn is_passed_on(&self) -> bool {
+        !self.names.is_empty() && !self.is_repeated
+    }
+
+    /// A short form, in which no earlier event counts.
+    pub(super) fn in_doubt(&self) -> Self {
+        let names = self.names.iter().take(1).copied().collect();
+        Self { since_ms: self.since_ms, got: GotEvents::unknown(), names, ..Self::default() }
+    }
+
+    /// Notes that an event of `at_ms` has passed the chain on to a subscriber.
+    pub(super) fn enter(&mut self, at_ms: u64) {
+        self.entered_ms.get_or_insert(at_ms);
+        if take(&mut self.got.is_unknown) {
+            self.round_ms = self.round_ms.max(Some(at_ms));
+        }
+    }
+
+    /// Begins a round if the chain has had the command or the subscriber with this `hash` in another application.
+    pub(super) fn note_name(&mut self, hash: u32) {
+        if self.names.contains(&hash) {
+            self.round_ms = self.round_ms.max(self.entered_ms);
+        }
     }
 
     /// The cause for the sagas that a handler sends at `now_ms`. No answer says which events its former sagas have got.

@@ -187,7 +187,7 @@ impl Copy {
                 Timestamp::from_millis(node.host.wall_ms()),
                 Writes { events, ..Writes::default() },
             );
-            effects.push(LocalEffect { at, context: Context::default(), writes });
+            effects.push(LocalEffect { at, context: Context::default(), writes, cause: None });
         }
         self.commit(agenda, (recorded_at, cursor), effects).await.and(rest)
     }
@@ -202,7 +202,7 @@ impl Copy {
         let Some(first) = effects.first_mut() else { return Ok(()) };
         first.writes.require(ImportRecord::key(&self.link), Some(recorded_at));
         first.writes.conditions.push(cursor.unmoved(&self.cursor));
-        let effects = effects.iter_mut().map(|LocalEffect { at, context, writes }| {
+        let effects = effects.iter_mut().map(|LocalEffect { at, context, writes, cause }| {
             let Writes { events, records, conditions } = std::mem::take(writes);
             InternalEffect {
                 at: *at,
@@ -211,7 +211,7 @@ impl Copy {
                 records,
                 conditions,
                 directive: None,
-                cause: None,
+                cause: cause.take(),
             }
         });
         agenda.commands.committer.commit_chain(&self.cursor, effects.collect()).await.map(drop)

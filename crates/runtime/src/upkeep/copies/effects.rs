@@ -14,6 +14,7 @@ use crate::base::context::{Feature, last_event};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::people::keys::{RecordedPerson, person_erased};
+use crate::command::sends::Cause;
 use crate::command::stored::encode;
 use crate::command::streams::boundaries::ended_key;
 use crate::command::streams::retention_queue::RetentionQueue;
@@ -23,6 +24,7 @@ pub(super) struct LocalEffect {
     pub(super) at: Timestamp,
     pub(super) context: Context,
     pub(super) writes: Writes,
+    pub(super) cause: Option<Cause>,
 }
 
 struct Translation<'a> {
@@ -92,6 +94,7 @@ impl Translation<'_> {
             at: Timestamp::from_millis(effect.at_ms),
             context: effect.context.to_context(),
             writes,
+            cause: effect.cause.map(|it| Cause::of_remote_job(*it)),
         })
     }
 

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use catga_core::{MessageId, payload_hash};
 use prost::Message;
 
+use crate::command::sends::RemoteCause;
 use crate::command::stored::StoredContext;
 
 /// The name of the query.
@@ -87,6 +88,9 @@ pub(super) struct CopiedEffect {
     /// The stored ids of the people whom it has erased.
     #[prost(string, repeated, tag = "5")]
     pub(super) erased: Vec<String>,
+    /// Set if its events belong to a chain of subscribers and sends.
+    #[prost(message, optional, boxed, tag = "6")]
+    pub(super) cause: Option<Box<RemoteCause>>,
 }
 
 #[derive(Clone, PartialEq, Message)]

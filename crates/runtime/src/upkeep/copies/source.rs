@@ -14,6 +14,7 @@ use super::page::{CopiedEffect, CopiedEvent, PART_BYTES, Page, Place, Read, STRE
 use crate::base::context::NodeContext;
 use crate::base::race::unless;
 use crate::command::people::keys::person_of;
+use crate::command::sends::PassedCause;
 use crate::command::stored::StoredContext;
 use crate::jobs::agenda::Agenda;
 use crate::read::provenance::ForgottenEvents;
@@ -125,11 +126,13 @@ impl Wanted<'_> {
             let read = releases.page(&*node.journal, upto, &Filter::All, PAGE_EVENTS).await?;
             for events in read.events.chunk_by(|one, next| one.meta.position == next.meta.position)
             {
-                let Some(effect) = self.copy_of(events) else {
+                let Some(mut effect) = self.copy_of(events) else {
                     // Two applications that import each other must come to rest.
                     page.has_passed_events |= !events.iter().any(cursor::is_cursor);
                     continue;
                 };
+                effect.cause =
+                    PassedCause::for_copy(&*node.journal, &events[0].meta).await?.map(Box::new);
                 bytes += effect.encoded_len();
                 if bytes <= PAGE_BYTES || page.effects.is_empty() {
                     page.effects.push(effect);
@@ -173,6 +176,7 @@ impl Wanted<'_> {
             context: StoredContext::new(&meta.context(), MessageId::default()),
             events,
             erased,
+            cause: None,
         })
     }
 

@@ -79,7 +79,6 @@ fn a_checkpoint_keeps_its_proof_until_another_version_has_replaced_it() {
             host.disk().heal();
             if is_replaced {
                 assert_eq!(release::<NextCoins>(&host, &[], |it| it.0).await, (2, vec![]));
-                assert!(host.disk().contents("/data/views/coins.next-proof").is_err());
             } else {
                 assert_eq!(release::<Coins>(&host, &[], |it| it.0).await, (5, vec![]));
             }

@@ -1,0 +1,26 @@
+use catga_core::StreamName;
+use catga_engine::RecordWrite;
+
+const PREFIX: &str = "catga.annotation/";
+
+/// A text that the history keeps with the answer of an effect.
+///
+/// An effect carries it as an [`AnswerVersion`](crate::AnswerVersion), and for the same reason.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Annotation(pub String);
+
+impl Annotation {
+    /// The most bytes of the text.
+    pub const BYTES_MAX: usize = 480;
+
+    /// The write that an effect needs to carry it.
+    pub fn to_write(&self) -> RecordWrite {
+        RecordWrite { key: StreamName::from_stored([PREFIX, &self.0].concat()), value: None }
+    }
+
+    /// The annotation among the writes of an effect, if it has one.
+    pub fn of(writes: &[RecordWrite]) -> Option<Self> {
+        let text = writes.iter().find_map(|write| write.key.as_str().strip_prefix(PREFIX))?;
+        Some(Self(text.to_owned()))
+    }
+}
