@@ -104,10 +104,7 @@ impl ReplicaApplier {
             let message = format!("cannot apply the entry at {:?}: {error}", delivered.index);
             Fault::new(FaultCode::Unreadable, message)
         })?;
-        match is_own {
-            true => self.shared.clock.own_entry_applied(state.engine.time_ms()),
-            false => self.shared.clock.entry_applied(state.engine.time_ms()),
-        }
+        self.shared.clock.entry_applied(&entry, is_own, state.engine.time_ms());
         let mut versions = &*self.outcome.versions;
         let no_waiters = self.shared.effect_waiters.is_empty();
         let archives_keys = entry.engine >= KEYS_IN_STATE && state.durable.is_some();

@@ -20,7 +20,7 @@ use super::proposals::{Proposal, ProposalId, VerdictSender};
 use super::shared::ReplicaShared;
 use super::{ReplicaOptions, faults, proposals};
 use crate::failpoints::Failpoint;
-use crate::{AppendError, Log, LogIndex, Watermark};
+use crate::{AppendError, Log, LogIndex, Role, Watermark};
 
 /// An effect that waits for its entry.
 #[derive(Debug)]
@@ -52,6 +52,8 @@ pub(super) struct Batcher<L> {
     returning: ReturningCallers,
     /// At most [`ReplicaOptions::appends_in_flight_max`].
     in_flight: Vec<PendingAppend>,
+    /// The last term in which this node was seen to have applied the entries of all former leaders.
+    led_term: Option<u64>,
 }
 
 /// Decides whether to yield to other tasks before an entry is proposed.
@@ -124,6 +126,7 @@ impl<L: Log> Batcher<L> {
             yield_policy: YieldPolicy::default(),
             returning: ReturningCallers::new(host),
             in_flight: Vec::new(),
+            led_term: None,
         }
     }
 
@@ -237,6 +240,15 @@ impl<L: Log> Batcher<L> {
         }
     }
 
+    /// False while this node is elected and has not applied all former entries.
+    fn is_leading(&mut self) -> bool {
+        if self.led_term != Some(self.log.term()) {
+            let leadership = self.log.leadership();
+            self.led_term = (leadership.role == Role::Leader).then_some(leadership.term);
+        }
+        self.led_term.is_some()
+    }
+
     /// Appends one entry with pending effects.
     fn propose(&mut self, cx: &mut Context<'_>) {
         self.reject_other_terms();
@@ -244,7 +256,8 @@ impl<L: Log> Batcher<L> {
             return;
         }
         let count = self.batch_len();
-        let stamp = self.shared.clock.stamp();
+        let is_leading = self.is_leading();
+        let stamp = self.shared.clock.stamp(is_leading);
         let mut entry = Entry {
             engine: self.shared.engine_version(),
             elapsed_ms: stamp.elapsed_ms,
@@ -318,6 +331,7 @@ impl<L: Log> Batcher<L> {
             }
             Err(AppendError::InDoubt(why)) => {
                 tracing::warn!(node = %self.shared.node, why, "append ended in doubt");
+                self.shared.clock.entry_in_doubt(stamp);
                 self.shared.proposals.keep_in_doubt(proposal_id, self.options.doubtful_max);
             }
         }

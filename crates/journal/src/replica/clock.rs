@@ -1,8 +1,10 @@
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use catga_core::Timestamp;
+use catga_engine::Entry;
 use catga_host::Host;
 use parking_lot::Mutex;
 
@@ -25,6 +27,8 @@ struct ClockState {
     time_ms: u64,
     /// Incremented for each entry or snapshot from another node.
     generation: u64,
+    /// The times of the entries whose appends have ended in doubt. Their proposals may be dropped before they are applied.
+    doubtful: VecDeque<(u64, Timestamp)>,
 }
 
 /// The times of an entry.
@@ -38,7 +42,8 @@ pub(super) struct Stamp {
 
 impl EntryClock {
     pub(super) fn new(host: Arc<dyn Host>, time_ms: u64) -> Self {
-        let state = Mutex::new(ClockState { counted: host.now(), time_ms, generation: 0 });
+        let (counted, doubtful) = (host.now(), VecDeque::new());
+        let state = Mutex::new(ClockState { counted, time_ms, generation: 0, doubtful });
         Self { host, state, times_entries: AtomicBool::new(false) }
     }
 
@@ -51,10 +56,11 @@ impl EntryClock {
         self.times_entries.load(Ordering::Relaxed).then(|| self.host.now())
     }
 
-    /// The times of the next entry.
-    pub(super) fn stamp(&self) -> Stamp {
+    /// The times of the next entry. It counts no time unless this node `has_applied_former` entries, which may count
+    /// the same.
+    pub(super) fn stamp(&self, has_applied_former: bool) -> Stamp {
         let mut state = self.state.lock();
-        let elapsed_ms = self.since(&state);
+        let elapsed_ms = if has_applied_former { self.since(&state) } else { 0 };
         // Not the current time, so that the fraction of a millisecond counts for the next entry.
         state.counted += Duration::from_millis(elapsed_ms);
         state.time_ms += elapsed_ms;
@@ -89,18 +95,30 @@ impl EntryClock {
         self.host.wall_ms()
     }
 
+    /// Remembers an entry that may still be applied.
+    pub(super) fn entry_in_doubt(&self, stamp: Stamp) {
+        self.state.lock().doubtful.push_back((stamp.elapsed_ms, stamp.wall));
+    }
+
     /// Resets the clock to the journal time `time_ms` after an entry or a snapshot from another node.
-    pub(super) fn entry_applied(&self, time_ms: u64) {
+    pub(super) fn reset(&self, time_ms: u64) {
         let mut state = self.state.lock();
         state.counted = self.host.now().max(state.counted);
         state.time_ms = time_ms;
         state.generation += 1;
+        state.doubtful.clear();
     }
 
-    /// Catches up with the journal time `time_ms` after an entry of this node. An older entry of another node may have
-    /// reset the clock since its stamp. Timers from a clock that lags would fire early under the next leader.
-    pub(super) fn own_entry_applied(&self, time_ms: u64) {
+    /// Notes the journal time `time_ms` after `entry`. An entry of this node never sets the clock back, since later
+    /// ones may follow it. Timers from a clock that lags would fire early.
+    pub(super) fn entry_applied(&self, entry: &Entry, is_proposed: bool, time_ms: u64) {
         let mut state = self.state.lock();
+        let doubtful = state.doubtful.iter().position(|it| *it == (entry.elapsed_ms, entry.wall));
+        if !is_proposed && doubtful.is_none() {
+            drop(state);
+            return self.reset(time_ms);
+        }
+        state.doubtful.drain(..doubtful.map_or(0, |index| index + 1));
         state.time_ms = state.time_ms.max(time_ms);
     }
 

@@ -114,7 +114,7 @@ impl ReplicaShared {
         // Dropped outside of the lock, since freeing a history is slow.
         drop(former);
         self.set_engine_version(version);
-        self.clock.entry_applied(time_ms);
+        self.clock.reset(time_ms);
         self.applied.advance(offset);
         self.complete_known(offset);
         Ok(())

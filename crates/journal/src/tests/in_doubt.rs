@@ -7,7 +7,7 @@ use catga_host::{TokioHost, timeout};
 use super::replica::options;
 use super::scripted::{Step, scripted_replica};
 use crate::conformance::effects::{append, counted, open_session};
-use crate::{AppendRejection, Journal, Pending};
+use crate::{AppendRejection, Journal, Pending, Role};
 
 async fn is_pending(pending: &mut Pending) -> bool {
     let host = TokioHost::current();
@@ -129,4 +129,37 @@ async fn the_clock_keeps_the_time_of_an_entry_that_follows_one_of_a_former_leade
     assert_eq!(journal.log().deliver_withheld(), 1);
     own.await.unwrap();
     assert!(journal.time_ms() >= Some(5000), "{:?}", journal.time_ms());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_entry_whose_caller_is_gone_does_not_set_the_clock_back() {
+    let journal = scripted_replica(options()).await;
+    let session = open_session(&*journal, 1).await.unwrap();
+    journal.log().script([Step::DoubtWithheld; 3]);
+    for sequence in 1..=3 {
+        assert!(is_pending(&mut journal.commit(append(session, sequence, "a"))).await);
+    }
+    let before = journal.time_ms();
+    for entry in journal.log().take_withheld() {
+        journal.log().deliver(entry).unwrap();
+        assert_eq!(journal.time_ms(), before);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_elected_node_counts_no_time_that_an_entry_of_the_former_leader_counts() {
+    let journal = scripted_replica(options()).await;
+    let session = open_session(&*journal, 1).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    journal.log().set_term(9);
+    journal.log().set_role(Role::Candidate);
+    journal.log().script([Step::DoubtWithheld]);
+    let own = journal.commit(append(session, 1, "a"));
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    let (engine, wall) = (journal.engine().active, Timestamp::from_millis(0));
+    let former = Entry { engine, elapsed_ms: 4000, wall, effects: Vec::new() };
+    journal.log().deliver(former.encode()).unwrap();
+    journal.log().deliver_withheld();
+    own.await.unwrap();
+    assert!(journal.time_ms() <= Some(5001), "{:?}", journal.time_ms());
 }

@@ -17,6 +17,7 @@ pub(crate) struct ScriptedLog {
     inner: Mutex<Inner>,
     open: watch::Sender<bool>,
     term: watch::Sender<u64>,
+    role: Mutex<Role>,
 }
 
 struct Inner {
@@ -57,6 +58,7 @@ pub(crate) async fn scripted_replica_on(
             }),
             open: watch::Sender::new(true),
             term: watch::Sender::new(1),
+            role: Mutex::new(Role::Leader),
         })
     };
     Replica::open(host, options, open).await
@@ -65,6 +67,10 @@ pub(crate) async fn scripted_replica_on(
 impl ScriptedLog {
     pub(crate) fn script(&self, steps: impl IntoIterator<Item = Step>) {
         self.inner.lock().unwrap().script.extend(steps);
+    }
+
+    pub(crate) fn set_role(&self, role: Role) {
+        *self.role.lock().unwrap() = role;
     }
 
     /// Starts a new term, with the same leader.
@@ -187,7 +193,7 @@ impl Log for ScriptedLog {
     fn leadership(&self) -> Leadership {
         Leadership {
             term: *self.term.borrow(),
-            role: Role::Leader,
+            role: *self.role.lock().unwrap(),
             leader: Some(NodeName::new("n1")),
         }
     }
