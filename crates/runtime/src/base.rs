@@ -5,6 +5,7 @@ pub(crate) mod copied_streams;
 pub(crate) mod error_texts;
 pub(crate) mod followers;
 pub(crate) mod guarded_tags;
+pub(crate) mod hex;
 pub(crate) mod incidents;
 pub(crate) mod late;
 pub(crate) mod lifecycle;

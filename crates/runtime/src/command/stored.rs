@@ -24,7 +24,8 @@ pub(crate) fn encode(value: &impl Message) -> Bytes {
 pub(crate) fn encode_as(format: u8, value: &impl Message) -> Bytes {
     let mut bytes = Vec::with_capacity(1 + value.encoded_len());
     bytes.push(format);
-    value.encode(&mut bytes).expect("a vector grows");
+    // `encode` would compute the length again.
+    value.encode_raw(&mut bytes);
     bytes.into()
 }
 

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use catga_core::StreamName;
 
+use crate::base::hex::push_hex;
 use crate::command::commit::Writes;
 
 /// The prefix of both queues.
@@ -28,7 +29,12 @@ impl RetentionQueue {
 
     /// Adds an entry to the effect with the event `version` of `stream`.
     pub(crate) fn push(self, time_ms: u64, stream: &StreamName, version: u64, writes: &mut Writes) {
-        let key = format!("{}{time_ms:016x}/{version:x}/{stream}", self.prefix());
+        let mut key = String::with_capacity(self.prefix().len() + 34 + stream.as_str().len());
+        key.push_str(self.prefix());
+        push_hex(&mut key, time_ms, 16);
+        key.push('/');
+        push_hex(&mut key, version, 1);
+        key.extend(["/", stream.as_str()]);
         writes.put(StreamName::from_stored(key), Bytes::new());
     }
 

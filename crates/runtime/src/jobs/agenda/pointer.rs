@@ -5,6 +5,7 @@ use catga_core::StreamName;
 use prost::Message;
 
 use super::time::{Clock, Time};
+use crate::base::hex::push_hex;
 
 pub(crate) const PREFIX: &str = "catga.agenda/";
 
@@ -35,16 +36,9 @@ impl JobKind {
         key.extend([PREFIX, kind, "/", clock, "/"]);
         push_hex(&mut key, ms, 16);
         key.push('/');
-        push_hex(&mut key, nonce, nonce.max(1).ilog2() / 4 + 1);
+        push_hex(&mut key, nonce, 1);
         key.extend(["/", job]);
         StreamName::from_stored(key)
-    }
-}
-
-/// Appends the last `digits` hexadecimal digits of `number`.
-fn push_hex(text: &mut String, number: u64, digits: u32) {
-    for digit in (0..digits).rev() {
-        text.push(char::from(b"0123456789abcdef"[(number >> (4 * digit)) as usize & 15]));
     }
 }
 

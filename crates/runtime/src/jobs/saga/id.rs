@@ -1,4 +1,4 @@
-use std::fmt;
+use std::fmt::{self, Write};
 
 use bytes::Bytes;
 use catga_core::saga::CATEGORY;
@@ -72,7 +72,10 @@ impl SagaId {
 
     /// The key for a call without one. It includes the incarnation, since a restored journal repeats message ids.
     pub(super) fn key_of_call(incarnation: u64, id: MessageId) -> String {
-        derived_key(&format!("{incarnation}/{id}"))
+        // `format!` would grow the text several times.
+        let mut origin = String::with_capacity(64);
+        write!(origin, "{incarnation}/{id}").expect("a String takes any text");
+        derived_key(&origin)
     }
 
     /// The child that the step with this [origin](super::instance::Instance::origin) begins.

@@ -199,9 +199,9 @@ impl Instance {
         });
         let got = if let SagaChange::Completed(result) = &change { result.event } else { None };
         let event = SagaEvent { summary, ..SagaEvent::new(at, step, change) };
-        self.append(&event);
+        let bytes = self.append(&event);
         let history = &mut self.history;
-        history.apply(event).expect("a new event is about a planned step");
+        history.apply_sized(bytes, event).expect("a new event is about a planned step");
         self.record.is_compensating = history.outcome.is_some();
         self.record.is_half_full =
             history.steps.len() > STEPS_MAX / 2 || history.bytes > RUN_BYTES_MAX / 2;
@@ -211,11 +211,14 @@ impl Instance {
         }
     }
 
-    fn append(&mut self, event: &SagaEvent) {
+    /// Returns the length of its encoding, without the format byte.
+    fn append(&mut self, event: &SagaEvent) -> usize {
         let event = event.to_event(self.id.stream());
+        let bytes = event.payload.len() - 1;
         self.pending_bytes += event.payload.len() + event.stream.as_str().len();
         self.pending.events.push(event);
         self.record.version += 1;
+        bytes
     }
 
     /// Resumes a paused or stuck saga.
@@ -292,7 +295,7 @@ impl Instance {
     /// The effect that adds only `event` to the stored saga. Dropping it leaves the instance unchanged.
     pub(super) fn draft(&self, event: Option<&SagaEvent>) -> Writes {
         let mut draft = Self::of_record(self.id.clone(), self.stored.clone());
-        event.into_iter().for_each(|event| draft.append(event));
+        event.into_iter().for_each(|event| _ = draft.append(event));
         draft.take_writes()
     }
 

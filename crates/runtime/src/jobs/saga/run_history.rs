@@ -106,7 +106,12 @@ pub(super) struct Completion {
 impl RunHistory {
     /// Folds an event. None if it is unknown, or about a step that does not exist.
     pub(crate) fn apply(&mut self, event: SagaEvent) -> Option<()> {
-        self.bytes += event.encoded_len();
+        self.apply_sized(event.encoded_len(), event)
+    }
+
+    /// As [`apply`](Self::apply), for an event whose encoding is known to have `bytes`.
+    pub(super) fn apply_sized(&mut self, bytes: usize, event: SagaEvent) -> Option<()> {
+        self.bytes += bytes;
         let (at, number) = (Timestamp::from_millis(event.at_ms), event.step);
         let step = self.steps.get_mut(number as usize);
         if let Some(SagaChange::Compensated(()) | SagaChange::CompensationSkipped(())) =
