@@ -368,6 +368,10 @@ pub(crate) fn storage_fault(error: SegmentError) -> Fault {
             let advice = "the node rebuilds its index by itself; if it has stopped, start it again";
             return Fault::new(FaultCode::HistoryDamaged, format!("{error}; {advice}"));
         }
+        // Background work waits after such an error, as after one with a number.
+        SegmentError::Io { source, .. } if source.raw_os_error().is_none() && !error.is_loss() => {
+            return Fault::internal(format!("{error} (os error without a number)"));
+        }
         SegmentError::Io { .. } => FaultCode::Internal,
         _ => FaultCode::Unreadable,
     };
