@@ -15,6 +15,7 @@ use catga_calls::{
     CallError, CallHandler, CallRequest, CallResponse, CallTransport, Headers, Serving,
 };
 use catga_host::{BoxFuture, Host};
+use percent_encoding::{CONTROLS, percent_encode};
 
 use self::connector::Tls;
 use self::node_url::NodeUrl;
@@ -142,7 +143,10 @@ impl fmt::Debug for HttpCalls {
 pub(crate) fn call_headers(headers: &HeaderMap) -> Headers {
     let is_credential = |name: &str| matches!(name, "authorization" | "x-api-key" | "cookie");
     let passed = headers.iter().filter(|(name, _)| !is_credential(name.as_str()));
-    passed.map(|(name, value)| (name.as_str(), String::from_utf8_lossy(value.as_bytes()))).collect()
+    // Byte by byte, so that keys in another encoding than UTF-8 stay distinct.
+    passed
+        .map(|(name, value)| (name.as_str(), percent_encode(value.as_bytes(), CONTROLS)))
+        .collect()
 }
 
 /// The headers of HTTP. The values of the port are always valid, and so are the names that Catga uses.
@@ -151,4 +155,20 @@ pub(crate) fn http_headers(headers: &Headers) -> HeaderMap {
         Some((HeaderName::try_from(name).ok()?, HeaderValue::try_from(value).ok()?))
     };
     headers.iter().filter_map(convert).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_in_latin_1_stay_distinct() {
+        let key = |bytes: &[u8]| {
+            let value = HeaderValue::from_bytes(bytes).expect("HTTP allows it");
+            call_headers(
+                &[(HeaderName::from_static("idempotency-key"), value)].into_iter().collect(),
+            )
+        };
+        assert_ne!(key(b"j\xfcrgen-1"), key(b"j\xf6rgen-1"));
+    }
 }

@@ -135,7 +135,7 @@ async fn the_clock_keeps_the_time_of_an_entry_that_follows_one_of_a_former_leade
 async fn an_entry_whose_caller_is_gone_does_not_set_the_clock_back() {
     let journal = scripted_replica(options()).await;
     let session = open_session(&*journal, 1).await.unwrap();
-    journal.log().script([Step::DoubtWithheld; 3]);
+    journal.log().script(vec![Step::DoubtWithheld; 3]);
     for sequence in 1..=3 {
         assert!(is_pending(&mut journal.commit(append(session, sequence, "a"))).await);
     }

@@ -54,8 +54,10 @@ impl Backlog {
             if timeout(SEND_TIME, &mut echo).await.is_err() {
                 self.0.late.fetch_add(1, Ordering::Relaxed);
                 let _late = Late(&self.0);
-                // A lost connection has no backlog.
-                let _ = echo.await;
+                // A lost connection has no backlog. An echo may be lost too, so another one follows it.
+                while timeout(REPORTED, &mut echo).await.is_err() {
+                    echo.set(link.echo(application));
+                }
             }
             sleep(PAUSE).await;
         }

@@ -1,5 +1,6 @@
 //! Remembers the violations of permissions, which the server reports without naming the request.
 
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 /// How long failed requests are attributed to the last violation.
@@ -14,6 +15,8 @@ pub(crate) struct Denials {
     pub(super) last: Option<(Instant, String)>,
     /// The first one about a subscription on this connection. The subscription is missing until the next connection.
     pub(super) subscription: Option<String>,
+    /// The subjects of the last violations. Several may arrive before a waiting task has looked.
+    subjects: VecDeque<String>,
     /// When the violations were last counted anew, and their number since.
     counted: Option<(Instant, u32)>,
 }
@@ -21,6 +24,8 @@ pub(crate) struct Denials {
 impl Denials {
     /// Notes a violation. True if it completes a burst.
     pub(super) fn add(&mut self, error: String) -> bool {
+        self.subjects.truncate(BURST.0 as usize);
+        subject_of(&error).into_iter().for_each(|it| self.subjects.push_front(it.to_owned()));
         self.last = Some((Instant::now(), error));
         self.counted.take_if(|(since, _)| since.elapsed() > BURST.1);
         let (_, count) = self.counted.get_or_insert((Instant::now(), 0));
@@ -45,8 +50,17 @@ impl Denials {
 
     /// True if the last violation is about `subject`.
     pub(crate) fn names(&self, subject: &str) -> bool {
-        self.last.as_ref().is_some_and(|(_, error)| error.split('"').nth(1) == Some(subject))
+        self.last.as_ref().is_some_and(|(_, error)| subject_of(error) == Some(subject))
     }
+
+    /// True if one of the last violations is about `subject`.
+    pub(crate) fn has_named(&self, subject: &str) -> bool {
+        self.subjects.iter().any(|it| it == subject)
+    }
+}
+
+fn subject_of(error: &str) -> Option<&str> {
+    error.split('"').nth(1)
 }
 
 pub(super) fn is_of_subscription(error: &str) -> bool {

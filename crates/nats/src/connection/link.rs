@@ -137,7 +137,7 @@ impl Link {
         sent.map_err(|error| RequestError::NotSent(error.to_string()))?;
         let echoed = tokio::select! {
             echo = pending.response() => echo.map(drop).ok_or(RequestError::Disconnected),
-            _ = denials.wait_for(|it| it.of_subscription().is_some() || it.names(&subject)) => Ok(()),
+            _ = denials.wait_for(|it| it.of_subscription().is_some() || it.has_named(&subject)) => Ok(()),
         };
         // The permissions for earlier builds deny it.
         self.forget_denial_of(&subject);

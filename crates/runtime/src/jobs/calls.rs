@@ -8,6 +8,7 @@ pub(crate) mod decryption;
 pub(crate) mod description;
 #[cfg(test)]
 mod fuzz;
+mod hedging;
 mod import_record;
 mod job;
 mod link;

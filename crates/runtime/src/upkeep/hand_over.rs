@@ -14,7 +14,9 @@ use catga_journal::failpoints::Failpoint;
 
 use self::jobs::{Job, Jobs};
 use super::backup::BackupMaker;
+use crate::command::Commands;
 use crate::command::catalog::{Catalog, Handler};
+use crate::command::commit::Writes;
 use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::restore::HANDED_OVER;
@@ -113,6 +115,11 @@ pub(crate) async fn adopt(agenda: &Agenda) -> Result<(), Fault> {
             continue;
         };
         let Some(is_monolith) = is_monolith(agenda, &application, &hand_over)? else { continue };
+        if !is_monolith && origin::taken_back(journal).await? == Some(hand_over.incarnation) {
+            let message = "the former program has run on this journal since its restore, so work would be \
+                           repeated; restore the backup of the hand-over again";
+            return Err(Fault::new(FaultCode::WrongState, message).of_call());
+        }
         let (jobs, own) = (Jobs::read(agenda).await?, journal.incarnation());
         if !is_monolith && !Failpoint::JobOnBothSides.is_active() {
             jobs.end(
@@ -161,6 +168,31 @@ pub(crate) async fn check_not_handed_over(
     Ok(())
 }
 
+/// Notes that the former program starts on the backup of a hand-over. Its subscribers run before `resume`.
+pub(crate) async fn note_former_program(
+    commands: &Commands,
+    catalog: &Catalog,
+) -> Result<(), Fault> {
+    let journal = &*commands.node.journal;
+    for (_, _, record) in ImportRecord::all(journal).await? {
+        if let Some(hand_over) = record.hand_over
+            && hand_over.backup.is_none()
+            && hand_over.incarnation != journal.incarnation()
+            && 2 * commands_left_in(catalog, &hand_over) > hand_over.commands_left.len()
+            && origin::taken_back(journal).await? != Some(hand_over.incarnation)
+        {
+            let mut writes = Writes::default();
+            origin::take_back(&hand_over, &mut writes);
+            commands.request_writes(writes).await?;
+        }
+    }
+    Ok(())
+}
+
+fn commands_left_in(catalog: &Catalog, hand_over: &HandOverRecord) -> usize {
+    hand_over.commands_left.iter().filter(|name| handles(catalog, name)).count()
+}
+
 fn handles(catalog: &Catalog, command: &str) -> bool {
     catalog.get(command).is_ok_and(|it| !matches!(it.handler, Handler::Imported(_)))
 }
@@ -172,9 +204,8 @@ fn is_monolith(
     application: &str,
     hand_over: &HandOverRecord,
 ) -> Result<Option<bool>, Fault> {
-    let is_own = |name: &&String| handles(&agenda.catalog, name);
     let (left, own_left) =
-        (hand_over.commands_left.len(), hand_over.commands_left.iter().filter(is_own).count());
+        (hand_over.commands_left.len(), commands_left_in(&agenda.catalog, hand_over));
     let is_restored = hand_over.incarnation != agenda.commands.node.journal.incarnation();
     let is_new = is_restored && 2 * own_left <= left;
     let message = match hand_over.backup {

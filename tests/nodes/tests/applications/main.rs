@@ -9,6 +9,7 @@ mod golden;
 mod hand_over;
 mod sends;
 mod slips;
+mod slow_callees;
 mod start;
 mod steps;
 mod waits;

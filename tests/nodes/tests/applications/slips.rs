@@ -195,3 +195,48 @@ fn a_second_restore_of_the_hand_over_repeats_no_job() {
         assert_eq!(charges(&rest).await.iter().filter(|it| [2, -1].contains(it)).count(), 2);
     });
 }
+
+#[test]
+fn a_new_application_without_its_data_neither_copies_nor_calls() {
+    for stage in ["before the hand-over", "before the restore", "after the move"] {
+        run(1, async |host| {
+            let (this, first) = Move::begin(&host, FLOW).await;
+            first.shutdown().await;
+            let back = Export::new().contract::<DeskApi>().caller("payments");
+            let desk = orders(FLOW, import(&this.calls, "orders").events::<(Charged,)>());
+            let desk = this.start(desk.export(back.over(this.calls.of("orders"))), "/data").await;
+            let payments = || {
+                let back = Import::new("orders", this.calls.of("payments")).contract::<DeskApi>();
+                with_payments(Catga::builder()).export(export(&this.calls)).import(back)
+            };
+            if stage != "before the hand-over" {
+                desk.import("payments").hand_over("/backups", &[]).await.expect("handed over");
+            }
+            if stage == "after the move" {
+                this.restore().await;
+                let right = this.start(payments(), "/payments").await;
+                right.resume_restored().await.expect("resumed");
+                right.send(Transact::SendCharge(1)).await.expect("it runs");
+                right.shutdown().await;
+            }
+            let empty = this.start(payments(), "/empty").await;
+            let refused = fault(empty.send(Transact::SendCharge(1)).await);
+            assert!(refused.message().contains("has the earlier work"), "{stage}: {refused}");
+        });
+    }
+}
+
+contract! { DeskApi: Transact }
+
+#[test]
+fn a_backup_on_which_the_monolith_has_started_is_not_resumed_as_the_new_application() {
+    run(1, async |host| {
+        let (this, first) = Move::begin(&host, FLOW).await;
+        first.import("payments").hand_over("/backups", &[]).await.expect("handed over");
+        this.restore().await;
+        this.start(Move::monolith(FLOW), "/payments").await.shutdown().await;
+        let payments = with_payments(Catga::builder()).export(export(&this.calls));
+        let resumed = this.start(payments, "/payments").await.resume_restored().await;
+        assert!(resumed.expect_err("it is refused").message().contains("restore the backup"));
+    });
+}

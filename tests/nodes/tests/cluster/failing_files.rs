@@ -51,6 +51,9 @@ struct End(u32);
 #[command(name = "person.register", reply = Personal<u32>)]
 struct Register(u32);
 
+/// The delivery after nine commands takes a while.
+const SLOW_DELIVERY: u32 = 9 * 400;
+
 struct Lists {
     _count: View<Count>,
     delivered: Arc<AtomicU32>,
@@ -76,7 +79,9 @@ impl Lists {
 
     #[subscriber(name = "mail", each = "node", from = "start")]
     async fn mail(&self, _event: &Added) -> Result<(), Fault> {
-        self.delivered.fetch_add(1, Ordering::Relaxed);
+        if self.delivered.fetch_add(1, Ordering::Relaxed) == SLOW_DELIVERY {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+        }
         Ok(())
     }
 }
@@ -437,4 +442,24 @@ fn new_members_found_no_cluster_while_one_with_a_journal_stores_its_membership()
             assert_eq!(node.events().of::<Added>().page(2).await.expect("read").events.len(), 1);
         }
     });
+}
+
+#[test]
+fn a_subscriber_goes_on_once_the_history_can_be_read_again() {
+    // With an error number, and without one.
+    for fault in [every(Call::Read).os_error(EACCES), every(Call::Read)] {
+        on_machine(async |machine| {
+            machine.filled(9).await.shutdown().await;
+            let files = [machine.files(".cursor"), machine.files(".known/mail.known")];
+            files.concat().into_iter().for_each(|it| machine.remove(it));
+            let node = machine.start().await;
+            let is_history = |path: &Path| path.to_string_lossy().ends_with(".history");
+            machine.cluster.host(0).disk().fail(fault.on(is_history));
+            machine.pass(10).await;
+            assert!(machine.delivered.load(Ordering::Relaxed) < 7200, "it reads the files");
+            machine.heal();
+            machine.pass(60).await;
+            assert_eq!(machine.delivered.load(Ordering::Relaxed), 7200, "{:?}", node.health());
+        });
+    }
 }

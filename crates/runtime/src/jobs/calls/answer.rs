@@ -12,6 +12,8 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::decryption;
+use super::request::OWN_FORMAT;
 use crate::command::sends::GotEvents;
 
 const REJECTION: &str = "urn:catga:refusal:";
@@ -115,9 +117,9 @@ impl CallAnswer {
         }
         let problem = match (self.said, rejected) {
             (Said::Reply(body), _) => {
-                if is_json {
-                    headers.set(header::CONTENT_TYPE, "application/json");
-                }
+                // A proxy would otherwise guess one.
+                let media = if is_json { "application/json" } else { OWN_FORMAT };
+                headers.set(header::CONTENT_TYPE, media);
                 return CallResponse { status: 200, headers, body };
             }
             (Said::Rejection(encoded), Some(it)) => Problem {
@@ -153,13 +155,21 @@ impl CallAnswer {
         CallResponse { status: problem.status, headers, body: body.into() }
     }
 
+    /// Reads the response to the message `name`.
+    ///
     /// # Errors
     /// If the response is not that of a node, such as the error page of a proxy.
-    pub(crate) fn read(response: CallResponse) -> Result<Self, String> {
+    pub(crate) fn read(name: &str, response: CallResponse) -> Result<Self, String> {
         let CallResponse { status, headers, body } = response;
         let is_set = |name| headers.get(name) == Some("true");
         let position = headers.get(header::POSITION).and_then(|it| it.parse().ok());
-        let is_page = headers.get(header::CONTENT_TYPE).is_some_and(|it| it.starts_with("text/"));
+        let is_page = match headers.get(header::CONTENT_TYPE) {
+            // An empty body would say that a person is erased.
+            media if name == decryption::NAME && body.is_empty() => {
+                media != Some(OWN_FORMAT) && headers.get(header::STATUS).is_none()
+            }
+            media => media.is_some_and(|it| it.starts_with("text/")),
+        };
         let said = match status {
             200 if !is_page => Said::Reply(body),
             _ => {

@@ -25,9 +25,15 @@ pub(crate) struct Description {
     pub(crate) forgotten_upto: u64,
     /// For each module that it has handed over, the position that the backup exceeds. None from an earlier build.
     pub(crate) handed_over: Option<Vec<catga_core::Position>>,
+    /// Its `limits.deadline`; zero from an earlier build.
+    #[serde(default)]
+    pub(crate) deadline_ms: u64,
     /// The incarnation whose hand-over was undone in this journal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) taken_back: Option<u64>,
+    /// Set if this application and its caller were one: the incarnation that it knows of the caller, or zero.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) parted_from: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

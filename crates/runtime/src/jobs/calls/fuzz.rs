@@ -22,6 +22,7 @@ fn the_user_of_a_call_crosses_unchanged_and_a_malformed_header_is_named() {
         let (mut choices, mut context) = (Choices::new(input), Context::default());
         context.principal = choices.flip().then(|| choices.text(20).into());
         context.tenant = choices.flip().then(|| choices.text(20).into());
+        context.correlation = choices.flip().then(|| format!("<{}>", choices.text(20)).into());
         let mut headers = request::new(("a.b", 3), Bytes::new(), &context).headers;
         let read = CallHeaders::read(&headers).expect("it is well-formed");
         assert_eq!((read.context, read.version, read.is_json), (context, 3, false));
@@ -67,12 +68,22 @@ fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
             value: None,
         };
         let mut response = answer.clone().into_response(false, Some(rejected));
-        assert_eq!(CallAnswer::read(response.clone()), Ok(answer));
+        assert_eq!(CallAnswer::read("a.b", response.clone()), Ok(answer));
         let (status, mut body) = (response.status, response.body.to_vec());
         choices.change(&mut body);
         response.body = body.into();
-        let is_reply =
-            matches!(CallAnswer::read(response), Ok(CallAnswer { said: Said::Reply(_), .. }));
+        let is_reply = matches!(
+            CallAnswer::read("a.b", response),
+            Ok(CallAnswer { said: Said::Reply(_), .. })
+        );
         assert_eq!(is_reply, status == 200);
     });
+}
+
+#[test]
+fn only_an_export_can_say_that_a_person_is_erased() {
+    let erased = CallAnswer::unrecorded(Said::Reply(super::decryption::encode_reply(None)));
+    let read = |response| CallAnswer::read(super::decryption::NAME, response);
+    assert_eq!(read(erased.clone().into_response(false, None)), Ok(erased));
+    assert!(read(catga_calls::CallResponse { status: 200, ..Default::default() }).is_err());
 }

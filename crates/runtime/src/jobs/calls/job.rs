@@ -14,8 +14,11 @@ use crate::command::sends::{CauseOfJob, GotEvents};
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::Agenda;
 
-/// The time of one attempt.
+/// The least time of one attempt.
 const ATTEMPT_TIME: Duration = Duration::from_secs(10);
+
+/// By how much an attempt outlasts the callee's deadline, so that it gets the fault of a handler that is too slow.
+const FAULT_TIME: Duration = Duration::from_secs(1);
 
 /// The same while the callee is down, so that waiting jobs take no workers.
 const PROBE_TIME: Duration = Duration::from_millis(250);
@@ -174,7 +177,10 @@ impl JobCall {
             Some(Err(_)) => request.headers.set(header::BRIEF, true),
             Some(Ok(_)) => {}
         }
-        let time = if link.is_down() { PROBE_TIME } else { ATTEMPT_TIME };
+        let time = match link.is_down() {
+            true => PROBE_TIME,
+            false => ATTEMPT_TIME.max(link.deadline().min(request::DEADLINE_MAX) + FAULT_TIME),
+        };
         Ok(link.call(agenda, request, Repeat::Command, time).await)
     }
 }
@@ -190,6 +196,10 @@ fn setback(link: &Link, fault: &Fault, wait: Duration) -> AttemptError {
             link.changed.notify_one();
             AttemptError::Postponed { error, wait: wait.max(WAIT_MIN) }
         }
+        FaultCode::DeadlineBeforeStart => AttemptError::Transient(format!(
+            "{error}; if its handler needs longer, raise `limits.deadline` of `{}`",
+            link.application
+        )),
         _ => AttemptError::Transient(error),
     }
 }

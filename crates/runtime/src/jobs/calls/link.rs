@@ -2,7 +2,7 @@
 
 use std::future::pending;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,13 +11,14 @@ use catga_core::{CallSite, Fault, FaultCode, NO_CONTEXT, Offset, Outcome, Positi
 use catga_host::Backoff;
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{Filter, Journal};
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 use super::answer::{CallAnswer, Said};
 use super::description::{self, Description};
+use super::hedging::Hedging;
 use super::{check_resumed, request};
 use crate::base::context::{NodeContext, last_event};
 use crate::base::race::yield_now;
@@ -28,6 +29,9 @@ const IN_FLIGHT_MAX: usize = 1024;
 
 /// How long the first attempt may be silent before another one begins beside it. It doubles for each further one.
 const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The pause of a query that must wait for the [budget](Hedging) of further attempts.
+const HEDGE_PAUSE: Duration = Duration::from_millis(250);
 
 /// The pauses after attempts that have failed.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
@@ -47,6 +51,9 @@ pub(crate) struct Link {
     in_flight: Semaphore,
     /// Held by each call that may wait for a saga, so that those leave room for the others.
     pub(super) waiting: Semaphore,
+    hedging: Hedging,
+    /// The milliseconds that the callee gives a handler with a `Tx`; zero if that is not known.
+    deadline_ms: AtomicU64,
     /// The latest position that this node has seen of the callee.
     seen: Mutex<Option<Position>>,
     /// True from a call without any response until the next response.
@@ -82,7 +89,7 @@ impl Link {
         copied: Vec<&'static [&'static str]>,
         first_read: Option<StreamName>,
     ) -> Self {
-        let (seen, is_down, changed) = Default::default();
+        let (hedging, deadline_ms, seen, is_down, changed) = Default::default();
         Self {
             application,
             transport,
@@ -90,6 +97,8 @@ impl Link {
             first_read,
             waiting: Semaphore::new(IN_FLIGHT_MAX / 2),
             in_flight: Semaphore::new(IN_FLIGHT_MAX),
+            hedging,
+            deadline_ms,
             seen,
             is_down,
             changed,
@@ -98,6 +107,11 @@ impl Link {
 
     pub(crate) fn seen(&self) -> Option<Position> {
         *self.seen.lock()
+    }
+
+    /// The time that the callee gives a handler with a `Tx`, by its last description.
+    pub(super) fn deadline(&self) -> Duration {
+        Duration::from_millis(self.deadline_ms.load(Ordering::Relaxed))
     }
 
     pub(crate) fn is_down(&self) -> bool {
@@ -114,26 +128,31 @@ impl Link {
 
     /// Fails if a copy from the first event would repeat events, as after a module has moved without a hand-over.
     pub(crate) async fn check_first_copy(&self, journal: &dyn Journal) -> Result<(), Fault> {
+        let Some(name) = self.first_own_event(journal).await? else { return Ok(()) };
+        let message = format!(
+            "this journal has events `{name}` from before the import, which the copy may repeat; move the module with \
+             `imports hand-over`; only if its data and jobs are to stay here, import them `.from_now()`"
+        );
+        Err(Fault::new(FaultCode::DependencyUnavailable, message))
+    }
+
+    /// The name of an event of this journal that a copy from the first event would repeat.
+    pub(super) async fn first_own_event(
+        &self,
+        journal: &dyn Journal,
+    ) -> Result<Option<Arc<str>>, Fault> {
         for names in self.copied.iter().filter(|_| self.first_read.is_none()) {
             let (mut after, end) = (Offset::ZERO, journal.applied().get());
             while after < end {
                 let page = journal.page(after, &Filter::Names(names), 1).await?;
                 if let Some(event) = page.events.first() {
-                    return Err(Fault::new(
-                        FaultCode::DependencyUnavailable,
-                        format!(
-                            "this journal has events `{}` from before the import, which the copy may repeat; move the \
-                         module with `imports hand-over`; only if its data and jobs are to stay here, import them \
-                         `.from_now()`",
-                            event.name
-                        ),
-                    ));
+                    return Ok(Some(event.name.clone()));
                 }
                 after = page.upto;
                 yield_now().await;
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Ready once the copy would get the events of a job. A saga could miss the event of its own step otherwise.
@@ -165,7 +184,10 @@ impl Link {
         let request = request::new((description::NAME, 1), Bytes::new(), &NO_CONTEXT);
         let repeat = if self.is_down() { Repeat::Never } else { Repeat::Query };
         let body = self.reply(agenda, request, repeat, PATIENCE * 2).await?;
-        serde_json::from_slice(&body).map_err(|error| self.unreadable(&error))
+        let described: Description =
+            serde_json::from_slice(&body).map_err(|error| self.unreadable(&error))?;
+        self.deadline_ms.store(described.deadline_ms, Ordering::Relaxed);
+        Ok(described)
     }
 
     /// The reply to one of Catga's own queries.
@@ -252,12 +274,19 @@ impl Link {
         let (host, mut running) = (&node.host, FuturesUnordered::new());
         let (mut next_at, until) = (Some(host.now()), host.now().saturating_add(within));
         let (mut patience, mut may_repeat) = (PATIENCE, repeat != Repeat::Never);
+        // The callee runs each attempt of a query. It runs a command once.
+        let (is_budgeted, mut hedges) = (repeat == Repeat::Query, 0);
         let answer = loop {
             let now = host.now();
             if now >= until || (next_at.is_none() && running.is_empty()) {
                 break None;
             }
-            if next_at.is_some_and(|at| at <= now) {
+            let is_due = next_at.is_some_and(|at| at <= now);
+            let is_hedge = is_due && is_budgeted && !running.is_empty();
+            if is_hedge && !self.hedging.take() {
+                next_at = Some(now + HEDGE_PAUSE);
+            } else if is_due {
+                hedges += u32::from(is_hedge);
                 if repeat == Repeat::Command && (attempts.is_in_doubt || !running.is_empty()) {
                     request.headers.set(header::REPEATED, true);
                 }
@@ -265,7 +294,8 @@ impl Link {
                 request
                     .headers
                     .set(header::DEADLINE, (left - RETURN_TIME_MAX.min(left / 10)).as_millis());
-                running.push(self.transport.call(host, &self.application, request.clone()));
+                let response = self.transport.call(host, &self.application, request.clone());
+                running.push(response.map(move |response| (response, hedges)));
                 patience = if running.len() > 1 { patience * 2 } else { patience };
                 next_at = may_repeat.then(|| now + patience);
             }
@@ -276,8 +306,12 @@ impl Link {
                 }
             };
             let wake_at = next_at.map_or(until, |at| at.min(until));
-            let Ok(ended) = node.deadlines.by(wake_at, ended).await else { continue };
-            let answer = ended.and_then(|it| CallAnswer::read(it).map_err(CallError::Unknown));
+            let Ok((ended, useful)) = node.deadlines.by(wake_at, ended).await else { continue };
+            let read = |it| CallAnswer::read(&request.name, it).map_err(CallError::Unknown);
+            let answer = ended.and_then(read);
+            if answer.is_ok() {
+                self.hedging.answered(useful);
+            }
             attempts.has_response |= answer.is_ok();
             let error = match answer {
                 Ok(CallAnswer { said: Said::NotRepeated, .. }) => {

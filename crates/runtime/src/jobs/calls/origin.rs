@@ -31,6 +31,18 @@ pub(crate) async fn handed_over(journal: &dyn Journal) -> Result<Vec<Position>, 
     Ok(records.filter_map(|(_, _, record)| Some(record.hand_over?.position())).collect())
 }
 
+/// The incarnation that this journal knows of `caller`, or zero; none unless it has the earlier events of `caller`.
+pub(crate) async fn parted_from(agenda: &Agenda, caller: &str) -> Result<Option<u64>, Fault> {
+    let (Ok(link), journal) = (agenda.links.get(caller), &*agenda.commands.node.journal) else {
+        return Ok(None);
+    };
+    let record = read::<ImportRecord>(journal, &ImportRecord::key(link)).await?;
+    let record = record.map(|(_, it)| it).unwrap_or_default();
+    let is_parted = record.begins_after > 0
+        || (record.incarnation.is_none() && link.first_own_event(journal).await?.is_some());
+    Ok(is_parted.then(|| record.incarnation.unwrap_or_default()))
+}
+
 /// True if one of `restores` had a backup that was made after the jobs were `marked`.
 pub(super) fn has_backup_after(restores: &[Position], marked: Position) -> bool {
     restores.iter().any(|it| it.incarnation == marked.incarnation && it.offset > marked.offset)
@@ -47,6 +59,9 @@ pub(super) async fn check(
     let (own, restores) = (journal.incarnation(), Lineage::read(journal).await?.restores());
     let backup = restores.iter().find(|it| it.incarnation == callee.position.incarnation);
     let is_undone = |incarnation, taken_back| taken_back == Some(incarnation);
+    let has_backup_of_callee =
+        || callee.handed_over.iter().flatten().any(|it| has_backup_after(&restores, *it));
+    let is_known = |known| known == own || restores.iter().any(|it| it.incarnation == known);
     let common = match (hand_over, backup) {
         (Some(it), _) if !has_backup_after(&callee.restored_from, it.position()) => {
             Err("was not restored from the backup that `imports hand-over` has made")
@@ -70,6 +85,14 @@ pub(super) async fn check(
                      `imports hand-over` has made there, and resume it with the new program",
                 ),
             }
+        }
+        (None, None)
+            if callee.parted_from.is_some_and(|it| !is_known(it)) && !has_backup_of_callee() =>
+        {
+            Err(
+                "has the earlier work of this application, which this journal would repeat; give this one its data \
+                 directory, or the backup of `imports hand-over`",
+            )
         }
         (None, None) => Ok(Offset::ZERO),
     };

@@ -8,20 +8,25 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use catga_calls::{CallRequest, Headers, header};
 use catga_core::{Context, Fault, ReadLevel, TraceContext};
-use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{
+    AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode,
+};
 use prost::Message;
 use sha2::{Digest, Sha256};
 
 use crate::command::sends::RemoteCause;
 
 /// The media type of a body in the format of its message.
-const OWN_FORMAT: &str = "application/vnd.catga.message";
+pub(super) const OWN_FORMAT: &str = "application/vnd.catga.message";
 
 /// The longest key, principal, tenant and correlation id.
 const TEXT_BYTES_MAX: usize = 255;
 
+/// What is percent-encoded in a correlation id, beside all that is not ASCII.
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+
 /// The longest deadline that a callee grants.
-const DEADLINE_MAX: Duration = Duration::from_mins(5);
+pub(super) const DEADLINE_MAX: Duration = Duration::from_mins(5);
 
 const LEVELS: [(&str, ReadLevel); 3] = [
     ("local", ReadLevel::Local),
@@ -38,7 +43,9 @@ pub(crate) fn new((name, version): (&str, u32), body: Bytes, context: &Context) 
     {
         text.iter().for_each(|it| headers.set(name, utf8_percent_encode(it, NON_ALPHANUMERIC)));
     }
-    context.correlation.iter().for_each(|it| headers.set(header::CORRELATION, it));
+    if let Some(id) = &context.correlation {
+        headers.set(header::CORRELATION, utf8_percent_encode(id, ESCAPED));
+    }
     context.trace.iter().for_each(|it| headers.set(header::TRACE, it.to_traceparent()));
     CallRequest { name: name.to_owned(), headers, body }
 }
@@ -89,7 +96,7 @@ impl CallHeaders {
         let decoded = |it: &str| percent_decode_str(it).decode_utf8().ok().map(Arc::from);
         let millis = |it: &str| it.parse().ok().map(Duration::from_millis);
         let mut context = Context::default();
-        context.key = parsed(headers, header::KEY, "1 to 255 characters", text)?;
+        context.key = parsed(headers, header::KEY, "1 to 255 characters of ASCII", text)?;
         context.key_retention = parsed(headers, header::REMEMBERED, "milliseconds", millis)?;
         context.principal = parsed(headers, header::PRINCIPAL, "percent-encoded UTF-8", decoded)?;
         context.tenant = parsed(headers, header::TENANT, "percent-encoded UTF-8", decoded)?;
@@ -97,9 +104,10 @@ impl CallHeaders {
         context.deadline = parsed(headers, header::DEADLINE, "milliseconds", millis)?
             .map(|it| it.min(DEADLINE_MAX));
         context.trace = headers.get(header::TRACE).and_then(TraceContext::parse);
-        let correlation = headers.get(header::CORRELATION);
-        context.correlation =
-            correlation.and_then(|it| text(it.get(..TEXT_BYTES_MAX).unwrap_or(it)));
+        context.correlation = headers.get(header::CORRELATION).and_then(|encoded| {
+            let id = percent_decode_str(encoded).decode_utf8().unwrap_or(encoded.into());
+            text(&id[..id.floor_char_boundary(TEXT_BYTES_MAX)])
+        });
         let level =
             |it: &str| Some(LEVELS.iter().find(|(name, _)| it.eq_ignore_ascii_case(name))?.1);
         let flag = |name| {

@@ -123,7 +123,7 @@ impl Audience {
     ) -> Result<Bytes, Fault> {
         match name {
             description::NAME => {
-                let description = serde_json::to_vec(&self.describe(agenda).await?);
+                let description = serde_json::to_vec(&self.describe(agenda, caller).await?);
                 Ok(description.expect("a description can be written as JSON").into())
             }
             page::NAME => self.source.answer(agenda, caller, body).await,
@@ -148,7 +148,7 @@ impl Audience {
         }
     }
 
-    async fn describe(&self, agenda: &Agenda) -> Result<Description, Fault> {
+    async fn describe(&self, agenda: &Agenda, caller: &str) -> Result<Description, Fault> {
         let (node, journal) = (&agenda.commands.node, &*agenda.commands.node.journal);
         let events = self.source.events.0.iter().map(|it| EventDescription {
             names: it.names.iter().map(|name| (*name).to_owned()).collect(),
@@ -158,12 +158,14 @@ impl Audience {
             messages: self.messages.values().map(|it| it.description.clone()).collect(),
             events: events.collect(),
             people: self.source.has_people,
+            deadline_ms: node.limits.deadline.as_millis().try_into().unwrap_or(u64::MAX),
             position: node.position(journal.applied().get()),
             durable: journal.guarantees().survives > Survives::Nothing,
             restored_from: Lineage::read(journal).await?.restores(),
             forgotten_upto: journal.forgotten_upto().0,
             handed_over: Some(origin::handed_over(journal).await?),
             taken_back: origin::taken_back(journal).await?,
+            parted_from: origin::parted_from(agenda, caller).await?,
         })
     }
 }

@@ -26,7 +26,7 @@ use crate::node::health::keep_checking;
 use crate::read::projector::resume;
 use crate::read::tables::open as open_tables;
 use crate::upkeep::engine_upgrade::EngineUpgrade;
-use crate::upkeep::hand_over::check_not_handed_over;
+use crate::upkeep::hand_over::{check_not_handed_over, note_former_program};
 use crate::upkeep::new_journal::activate_version;
 use crate::upkeep::people::{check_root_keys, erase_again};
 use crate::upkeep::retention::{Readers, Retention, withdraw_report};
@@ -248,6 +248,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             Box::pin(activate_version(&commands)).await?;
             check_root_keys(&commands).await?;
             Box::pin(check_not_handed_over(&*journal, &assembly.catalog)).await?;
+            Box::pin(note_former_program(&commands, &assembly.catalog)).await?;
             let upgrade = EngineUpgrade(commands.clone());
             Box::pin(upgrade.close_restored_sessions(data_dir.as_deref())).await?;
             if let Some(dir) = &data_dir {
