@@ -39,6 +39,7 @@ mod state;
 mod stream_landmarks;
 mod stream_pages;
 mod summarizer;
+mod sweeper;
 
 use std::fmt;
 use std::future::poll_fn;

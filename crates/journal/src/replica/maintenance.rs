@@ -7,7 +7,7 @@ use catga_host::{Host, Task};
 use parking_lot::Mutex;
 
 use super::shared::ReplicaShared;
-use super::{compactor, history_scrub, index_repair, summarizer};
+use super::{compactor, history_scrub, index_repair, summarizer, sweeper};
 use crate::Log;
 
 /// The tasks of that work.
@@ -28,6 +28,7 @@ impl MaintenanceTasks {
             tasks.push(host.spawn("history-scrub", Box::pin(scrub)));
             tasks.push(host.spawn("index-repair", Box::pin(index_repair::run(Arc::clone(shared)))));
             tasks.push(host.spawn("summarizer", Box::pin(summarizer::run(Arc::clone(shared)))));
+            tasks.push(host.spawn("sweeper", Box::pin(sweeper::run(Arc::clone(shared)))));
         }
         Self(Mutex::new(tasks), Arc::clone(shared))
     }

@@ -463,3 +463,20 @@ fn a_subscriber_goes_on_once_the_history_can_be_read_again() {
         });
     }
 }
+
+#[test]
+fn an_idle_node_removes_old_checkpoints_once_it_can() {
+    on_machine(async |machine| {
+        machine.fail(every(Call::Remove), ".checkpoint");
+        let node = machine.start().await;
+        for _ in 0..4 {
+            node.send(Fill(0)).await.expect("it is filled");
+            machine.pass(10).await;
+        }
+        machine.pass(30).await;
+        assert_degraded(&node, "cannot remove old files");
+        machine.heal();
+        machine.pass(30).await;
+        assert_eq!((machine.files(".checkpoint").len(), node.health().degraded), (2, vec![]));
+    });
+}

@@ -182,7 +182,7 @@ fn a_log_segment_that_cannot_be_removed_is_named_until_it_can() {
         let node = filled(&cluster, started).await;
         assert_degraded(&node, &["cannot remove", "/data/log"]);
         disk.heal();
-        let node = filled(&cluster, Ok::<_, ()>(node)).await;
+        pass(&cluster, 30).await;
         assert_eq!(node.health().degraded, [""; 0]);
     });
 }

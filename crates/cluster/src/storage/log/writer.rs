@@ -30,6 +30,9 @@ const JOBS_MAX: usize = 1024;
 /// the synced position of the previous batches.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(50);
 
+/// The pause before the removal of a purged segment is repeated.
+const REMOVAL_RETRY: Duration = Duration::from_secs(10);
+
 /// How often to check that the segment file still exists: writes to a deleted file succeed, and are
 /// lost with the process.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -110,9 +113,11 @@ impl LogWriter {
         let mut jobs = Vec::new();
         let mut needs_mark = false;
         loop {
+            let has_old_files = shared.removal_error.lock().is_some();
             let wait = match (needs_mark, self.spare.is_none()) {
                 (true, _) => IDLE_TIMEOUT,
                 (false, true) => FULL_DISK_RETRY,
+                (false, false) if has_old_files => REMOVAL_RETRY,
                 (false, false) => Duration::MAX,
             };
             let host = Arc::clone(&self.host);
@@ -152,6 +157,7 @@ impl LogWriter {
                         return fail(&error, &shared, &mut queue);
                     }
                 }
+                None if has_old_files => self.remove_purged(&shared),
                 None => {}
             }
             if let Err(error) = self.prepare_next(&shared).await {

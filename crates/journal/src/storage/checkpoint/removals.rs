@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use catga_core::Timestamp;
 use catga_host::Host;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 /// The number of failures in a row that degrade a replica.
 const LASTING: u32 = 3;
@@ -14,9 +15,13 @@ const LASTING: u32 = 3;
 /// How long a directory of backups is named after its last backup. The node may never use it again.
 const BACKUPS_SHOWN_MS: u64 = 48 * 60 * 60 * 1000;
 
-/// The failures in a row, by directory.
 #[derive(Debug, Default)]
-pub(crate) struct Removals(Mutex<BTreeMap<PathBuf, Failures>>);
+pub(crate) struct Removals {
+    /// The failures in a row, by directory.
+    failing: Mutex<BTreeMap<PathBuf, Failures>>,
+    /// Notified after a failure in the journal's own directory.
+    pub(crate) failed: Notify,
+}
 
 #[derive(Debug)]
 struct Failures {
@@ -33,11 +38,14 @@ impl Removals {
         backup_at: Option<Timestamp>,
         removed: Result<(), impl Display>,
     ) {
-        let mut failing = self.0.lock();
+        let mut failing = self.failing.lock();
         let count = failing.remove(dir).map_or(1, |before| before.count.saturating_add(1));
         if let Err(error) = removed {
             tracing::warn!(%error, dir = %dir.display(), "cannot remove old files; retrying later");
             failing.insert(dir.to_owned(), Failures { count, error: error.to_string(), backup_at });
+            if backup_at.is_none() {
+                self.failed.notify_one();
+            }
         }
     }
 
@@ -45,7 +53,7 @@ impl Removals {
     pub(crate) fn degraded(&self, host: &dyn Host) -> Option<String> {
         let is_recent =
             |at: Timestamp| host.wall_ms().saturating_sub(at.as_millis()) < BACKUPS_SHOWN_MS;
-        let failing = self.0.lock();
+        let failing = self.failing.lock();
         let (dir, Failures { error, .. }) = failing
             .iter()
             .find(|(_, it)| it.count >= LASTING && it.backup_at.is_none_or(is_recent))?;

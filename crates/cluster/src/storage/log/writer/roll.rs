@@ -107,8 +107,10 @@ impl LogWriter {
         {
             let number = *number;
             let path = segment_path(&self.dir, number);
-            if let Err(error) = self.files.remove(&path) {
-                // The next start removes the file.
+            // An operator may have removed it after a failure.
+            if let Err(error) = self.files.remove(&path)
+                && error.kind() != std::io::ErrorKind::NotFound
+            {
                 tracing::warn!(path = %path.display(), %error, "cannot remove a purged log segment");
                 let why = format!(
                     "cannot remove the old file {}: {error}; check its permissions and the disk",
