@@ -44,3 +44,6 @@ pub const RECORDED: &str = "Catga-Recorded";
 pub const EXTERNAL: &str = "Catga-External";
 /// Lists the events that the saga of a job or a command has got.
 pub const GOT: &str = "Catga-Got";
+
+/// The handler has failed. With more than zero, a guard has postponed it for so many milliseconds.
+pub const POSTPONED: &str = "Catga-Postponed-Ms";

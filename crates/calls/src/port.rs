@@ -24,6 +24,11 @@ pub trait CallTransport: fmt::Debug + fmt::Display + Send + Sync + 'static {
     /// Says what is wrong.
     fn check(&self) -> Result<(), String>;
 
+    /// Equal for transports that would get the same requests, so that a node serves only one of them. It is never shown.
+    fn identity(&self) -> String {
+        self.to_string()
+    }
+
     /// Sends `request` to one node of the application `callee`.
     fn call(
         &self,

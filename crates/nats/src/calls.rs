@@ -6,6 +6,7 @@ mod serve;
 pub(crate) mod wire;
 
 use std::fmt;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use async_nats::StatusCode;
@@ -132,6 +133,13 @@ impl CallTransport for NatsCalls {
         ))
     }
 
+    /// Two logins may be in different accounts.
+    fn identity(&self) -> String {
+        let (options, mut hasher) = (&self.shared.options, DefaultHasher::new());
+        (options.login(), &options.tls_identity).hash(&mut hasher);
+        format!("{self} {:x}", hasher.finish())
+    }
+
     fn call(
         &self,
         _host: &Arc<dyn Host>,
@@ -204,6 +212,8 @@ mod tests {
         assert_eq!(remote.trust_network().check(), Ok(()));
         let with_login = NatsCalls::new("orders:secret@nats.example.com", "orders");
         assert_eq!(with_login.check(), Ok(()));
+        let other_login = NatsCalls::new("partner:secret@nats.example.com", "orders");
+        assert_ne!(other_login.identity(), with_login.identity());
         let shown = "NatsCalls(NATS at nats://nats.example.com:4222 as `orders`)";
         assert_eq!(format!("{with_login:?}"), shown);
     }

@@ -37,7 +37,7 @@ pub struct NatsOptions {
 }
 
 /// The credentials of a client. It has no `Debug`, because they are secret.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Login {
     User { name: String, password: String },
     Token(String),

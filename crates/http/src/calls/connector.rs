@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use axum::http::Uri;
 use catga_host::{BoxFuture, Connection, Host, timeout};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use hyper::rt::{Executor, Read, ReadBufCursor, Write};
 use hyper_util::client::legacy::connect::{self, Connected};
 use hyper_util::rt::TokioIo;
@@ -16,6 +18,9 @@ use tower::Service;
 
 /// The time for the name, the connection and the TLS handshake.
 const CONNECT_WAIT: Duration = Duration::from_secs(5);
+
+/// The Connection Attempt Delay of RFC 8305.
+const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
 #[derive(Clone)]
 pub(super) struct Connector {
@@ -45,10 +50,29 @@ impl Tls {
 }
 
 impl Connector {
+    /// Tries the next address of the name while the former ones are silent.
+    async fn connect_to_any(&self, address: &str) -> io::Result<Connection> {
+        let found = self.host.resolve(address).await?;
+        if found.len() < 2 {
+            return self.host.connect(address).await;
+        }
+        let (mut untried, mut running) = (found.into_iter(), FuturesUnordered::new());
+        let mut last_error = io::Error::other("it has no address");
+        loop {
+            running.extend(untried.next().map(|address| self.host.connect(&address)));
+            match timeout(&*self.host, NEXT_ADDRESS_AFTER, running.next()).await {
+                Ok(Some(Ok(connection))) => return Ok(connection),
+                Ok(Some(Err(error))) => last_error = error,
+                Ok(None) => return Err(last_error),
+                Err(_) => {}
+            }
+        }
+    }
+
     async fn connect(&self, url: &Uri) -> io::Result<Connection> {
         let (name, is_tls) = (url.host().unwrap_or_default(), url.scheme_str() == Some("https"));
         let port = url.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
-        let connection = self.host.connect(&format!("{name}:{port}")).await?;
+        let connection = self.connect_to_any(&format!("{name}:{port}")).await?;
         match &self.tls {
             _ if !is_tls => Ok(connection),
             #[cfg(feature = "tls-client")]

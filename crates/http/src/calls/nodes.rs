@@ -34,7 +34,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Nodes {
     host: Arc<dyn Host>,
-    client: Client<Connector, Full<Bytes>>,
+    connector: Connector,
     authorization: Option<HeaderValue>,
     all: Vec<CalleeNode>,
     turn: AtomicUsize,
@@ -43,6 +43,8 @@ pub(super) struct Nodes {
 struct CalleeNode {
     url: NodeUrl,
     avoided_until: Mutex<Duration>,
+    /// None before the first request, and after a silent one: its other connections may be dead too.
+    client: Mutex<Option<Client<Connector, Full<Bytes>>>>,
 }
 
 /// A request to one node. At its end, the node is avoided if it has failed or was silent.
@@ -61,13 +63,13 @@ impl Nodes {
         tls: Tls,
     ) -> Self {
         let connector = Connector { host: host.clone(), tls };
-        let client = Client::builder(connector.clone())
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .pool_max_idle_per_host(IDLE_MAX)
-            .build(connector);
-        let all = urls.into_iter().map(|url| CalleeNode { url, avoided_until: Mutex::default() });
+        let all = urls.into_iter().map(|url| CalleeNode {
+            url,
+            avoided_until: Mutex::default(),
+            client: Mutex::default(),
+        });
         let (host, all) = (host.clone(), all.collect());
-        Self { host, client, authorization, all, turn: AtomicUsize::new(0) }
+        Self { host, connector, authorization, all, turn: AtomicUsize::new(0) }
     }
 
     /// Sends `request` to the first node that accepts a connection.
@@ -75,7 +77,7 @@ impl Nodes {
         let (host, mut reasons) = (&*self.host, Vec::new());
         for node in self.in_order() {
             let mut attempt = Attempt { host, node, began: host.now(), has_failed: None };
-            let sent = self.send(&node.url, &request).await;
+            let sent = self.send(node, &request).await;
             attempt.has_failed =
                 Some(!sent.as_ref().is_ok_and(|it| !matches!(it.status, 502 | 503)));
             match sent {
@@ -100,7 +102,15 @@ impl Nodes {
         usable
     }
 
-    async fn send(&self, url: &NodeUrl, call: &CallRequest) -> Result<CallResponse, CallError> {
+    fn new_client(&self) -> Client<Connector, Full<Bytes>> {
+        Client::builder(self.connector.clone())
+            .pool_idle_timeout(IDLE_TIMEOUT)
+            .pool_max_idle_per_host(IDLE_MAX)
+            .build(self.connector.clone())
+    }
+
+    async fn send(&self, node: &CalleeNode, call: &CallRequest) -> Result<CallResponse, CallError> {
+        let url = &node.url;
         let mut request = Request::new(Full::new(call.body.clone()));
         *request.method_mut() = Method::POST;
         *request.uri_mut() = url.of_call(&call.name).map_err(CallError::NotSent)?;
@@ -108,11 +118,11 @@ impl Nodes {
         request.headers_mut().extend(self.authorization.clone().map(|it| (AUTHORIZATION, it)));
         let unknown = |why: String| CallError::Unknown(format!("no response from {url}: {why}"));
         // The client repeats a request only if an idle connection has closed before its first byte.
-        let response =
-            self.client.request(request).await.map_err(|error| match error.is_connect() {
-                true => CallError::NotSent(format!("cannot connect to {url}: {}", cause(&error))),
-                false => unknown(cause(&error)),
-            })?;
+        let response = node.client.lock().get_or_insert_with(|| self.new_client()).request(request);
+        let response = response.await.map_err(|error| match error.is_connect() {
+            true => CallError::NotSent(format!("cannot connect to {url}: {}", cause(&error))),
+            false => unknown(cause(&error)),
+        })?;
         let (head, body) = response.into_parts();
         let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| {
             unknown(match error.is::<LengthLimitError>() {
@@ -130,6 +140,7 @@ impl Drop for Attempt<'_> {
         let now = self.host.now();
         if self.has_failed.unwrap_or(now >= self.began + SILENCE_MAX) {
             *self.node.avoided_until.lock() = now + AVOIDED_FOR;
+            self.node.client.lock().take_if(|_| self.has_failed.is_none());
         }
     }
 }

@@ -24,6 +24,9 @@ use crate::jobs::calls::{HandOverRecord, ImportRecord, Link, origin, request};
 use crate::jobs::saga::rehearse_again;
 use crate::{Backup, BackupError, Backups};
 
+/// The mark of an interrupted hand-over after which the module has run here again. No backup exceeds it.
+const OUTDATED: u64 = u64::MAX;
+
 /// What a [hand-over](crate::ImportHandle::hand_over) has done.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -49,12 +52,10 @@ pub(crate) async fn hand_over(
     let journal = commands.node.current_journal().await?;
     let (offset, mut record) = ImportRecord::of(link, commands).await?;
     if let Some(number) = record.hand_over.as_ref().and_then(|it| it.backup) {
-        Jobs::read(agenda)
-            .await?
-            .end(agenda, |job| job.incarnation == HANDED_OVER, application)
-            .await?;
+        end_marked(agenda, application).await?;
+        let backup = backup_name(number);
         return Err(refused(format!(
-            "the module was handed over to `{application}` before, in backup {number}"
+            "the module was handed over to `{application}` before, in {backup}"
         )));
     }
     if record.incarnation.is_some() {
@@ -88,7 +89,10 @@ pub(crate) async fn hand_over(
     commands.request_writes(record.writes(link, Some(offset))).await?;
     let backup = backups.make(into).await?;
     let (offset, mut record) = ImportRecord::of(link, commands).await?;
-    record.hand_over.iter_mut().for_each(|it| it.backup = Some(backup.number));
+    let Some(hand_over) = record.hand_over.as_mut().filter(|it| it.marked_at == marked_at) else {
+        return Err(refused("a release with the module has started meanwhile".to_owned()));
+    };
+    hand_over.backup = Some(backup.number);
     commands.request_writes(record.writes(link, Some(offset))).await?;
 
     let jobs = Jobs::read(agenda).await?;
@@ -104,16 +108,36 @@ pub(crate) async fn hand_over(
     })
 }
 
+/// Ends the jobs that an interrupted hand-over has left.
+async fn end_marked(agenda: &Agenda, application: &str) -> Result<(), Fault> {
+    let jobs = Jobs::read(agenda).await?;
+    jobs.end(agenda, |job| job.incarnation == HANDED_OVER, application).await.map(drop)
+}
+
+fn backup_name(number: u64) -> String {
+    match number {
+        0 => "the backup of the hand-over".to_owned(),
+        _ => format!("backup {number}"),
+    }
+}
+
 /// Runs before `resume`. If this journal is the backup of a hand-over, it keeps only the jobs that were handed over. A
 /// program that has the module and the rest again takes them back.
 pub(crate) async fn adopt(agenda: &Agenda) -> Result<(), Fault> {
     let commands = &*agenda.commands;
     let journal = commands.node.current_journal().await?;
-    for (application, offset, record) in ImportRecord::all(journal).await? {
-        let Some(hand_over) = record.hand_over.filter(|_| agenda.links.get(&application).is_err())
-        else {
+    let all = ImportRecord::all(journal).await?;
+    let is_under_way =
+        all.iter().any(|(.., it)| it.hand_over.as_ref().is_some_and(|it| it.backup.is_none()));
+    for (application, offset, record) in all {
+        let Some(hand_over) = record.hand_over else { continue };
+        if agenda.links.get(&application).is_ok() {
+            // The jobs of another module may be marked for a hand-over that is under way.
+            if hand_over.backup.is_some() && !is_under_way {
+                end_marked(agenda, &application).await?;
+            }
             continue;
-        };
+        }
         let Some(is_monolith) = is_monolith(agenda, &application, &hand_over)? else { continue };
         if !is_monolith && origin::taken_back(journal).await? == Some(hand_over.incarnation) {
             let message = "the former program has run on this journal since its restore, so work would be \
@@ -160,7 +184,8 @@ pub(crate) async fn check_not_handed_over(
         {
             let message = format!(
                 "this program handles `{command}`, and this journal has handed that module over to `{application}`; \
-                 run a release that imports it, or restore backup {number} if this is the new application"
+                 run a release that imports it, or restore {} if this is the new application",
+                backup_name(number)
             );
             return Err(Fault::new(FaultCode::WrongState, message));
         }
@@ -168,22 +193,39 @@ pub(crate) async fn check_not_handed_over(
     Ok(())
 }
 
-/// Notes that the former program starts on the backup of a hand-over. Its subscribers run before `resume`.
+/// Notes that the former program starts on the backup of a hand-over, or after an interrupted one. Either way that
+/// backup would repeat or lack work, since commands and subscribers run before `resume`.
 pub(crate) async fn note_former_program(
     commands: &Commands,
     catalog: &Catalog,
 ) -> Result<(), Fault> {
     let journal = &*commands.node.journal;
-    for (_, _, record) in ImportRecord::all(journal).await? {
-        if let Some(hand_over) = record.hand_over
-            && hand_over.backup.is_none()
-            && hand_over.incarnation != journal.incarnation()
-            && 2 * commands_left_in(catalog, &hand_over) > hand_over.commands_left.len()
-            && origin::taken_back(journal).await? != Some(hand_over.incarnation)
+    for (application, offset, mut record) in ImportRecord::all(journal).await? {
+        let Some(hand_over) = record.hand_over.as_mut().filter(|it| it.backup.is_none()) else {
+            continue;
+        };
+        let mut writes = Writes::default();
+        if hand_over.incarnation != journal.incarnation() {
+            if 2 * commands_left_in(catalog, hand_over) <= hand_over.commands_left.len() {
+                continue;
+            }
+            if origin::taken_back(journal).await? != Some(hand_over.incarnation) {
+                origin::take_back(hand_over, &mut writes);
+            }
+        }
+        if hand_over.marked_at != OUTDATED
+            && hand_over.commands_moved.iter().any(|it| handles(catalog, it))
         {
-            let mut writes = Writes::default();
-            origin::take_back(&hand_over, &mut writes);
-            commands.request_writes(writes).await?;
+            hand_over.marked_at = OUTDATED;
+            writes.append(record.writes_of(&application, Some(offset)));
+        }
+        if writes.records.is_empty() {
+            continue;
+        }
+        match commands.request_writes(writes).await {
+            // Another node has started at the same time.
+            Err(fault) if fault.code() == FaultCode::Contention => {}
+            written => written?,
         }
     }
     Ok(())

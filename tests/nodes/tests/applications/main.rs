@@ -6,6 +6,7 @@ mod copies;
 mod direct;
 mod fixture;
 mod golden;
+mod guards;
 mod hand_over;
 mod sends;
 mod slips;

@@ -240,3 +240,53 @@ fn a_backup_on_which_the_monolith_has_started_is_not_resumed_as_the_new_applicat
         assert!(resumed.expect_err("it is refused").message().contains("restore the backup"));
     });
 }
+
+/// The hand-over has made its backup, which payments have restored, and has not recorded that.
+async fn interrupted(host: &std::sync::Arc<catga_testkit::VirtualHost>) -> (Move, Node) {
+    let (this, first) = Move::begin(host, FLOW).await;
+    let disk = this.machines.host(0).disk();
+    let is_written = || disk.paths().iter().any(|it| it.ends_with("00000001.backup"));
+    let written = async {
+        while !is_written() {
+            tokio::time::sleep(Duration::from_micros(100)).await;
+        }
+    };
+    let import = first.import("payments");
+    tokio::select! {
+        biased;
+        () = written => {}
+        done = import.hand_over("/backups", &[]) => panic!("{done:?}"),
+    }
+    first.shutdown().await;
+    this.restore().await;
+    let payments = with_payments(Catga::builder()).export(export(&this.calls));
+    let payments = this.start(payments, "/payments").await;
+    payments.resume_restored().await.expect("resumed");
+    (this, payments)
+}
+
+#[test]
+fn an_interrupted_hand_over_counts_once_its_backup_has_answered() {
+    run(1, async |host| {
+        let (this, _payments) = interrupted(&host).await;
+        let orders = this.orders().await;
+        orders.send(Charge { cents: 3 }).await.expect("it runs");
+        orders.resume_restored().await.expect("resumed");
+        host.advance(5 * MINUTE).await;
+        assert!(orders.sends().list("", 9).await.expect("listed").items.is_empty());
+        orders.shutdown().await;
+        let monolith = this.machines.assign(0, Move::monolith(FLOW)).data_dir("/data");
+        let refused = Box::pin(monolith.start()).await.expect_err("it does not start");
+        assert!(refused.to_string().contains("has handed that module over"), "{refused}");
+    });
+}
+
+#[test]
+fn the_backup_of_an_interrupted_hand_over_is_void_once_the_module_has_run_again() {
+    run(1, async |host| {
+        let (this, _payments) = interrupted(&host).await;
+        this.start(Move::monolith(FLOW), "/data").await.shutdown().await;
+        let why = why_refused(&this.orders().await).await;
+        assert!(why.contains("was not restored from the backup"), "{why}");
+    });
+}

@@ -43,6 +43,8 @@ pub(crate) struct CallAnswer {
     pub(crate) is_external: bool,
     /// The events that its saga has got.
     pub(crate) got: GotEvents,
+    /// Set if its handler has failed. Zero if that counts as an attempt.
+    pub(crate) postponed: Option<Duration>,
 }
 
 /// What only the type of a rejection tells.
@@ -99,7 +101,13 @@ impl From<Fault> for CallAnswer {
 
 impl CallAnswer {
     pub(crate) fn unrecorded(said: Said) -> Self {
-        Self { said, recorded_at: None, is_external: false, got: GotEvents::default() }
+        Self {
+            said,
+            recorded_at: None,
+            is_external: false,
+            got: GotEvents::default(),
+            postponed: None,
+        }
     }
 
     /// The response. `rejected` describes a rejection, and is none for any other answer.
@@ -112,6 +120,7 @@ impl CallAnswer {
         if self.is_external {
             headers.set(header::EXTERNAL, true);
         }
+        self.postponed.iter().for_each(|it| headers.set(header::POSTPONED, it.as_millis()));
         if !self.got.is_empty() {
             headers.set(header::GOT, BASE64_STANDARD.encode(self.got.encode_to_vec()));
         }
@@ -184,11 +193,13 @@ impl CallAnswer {
         let got = headers
             .get(header::GOT)
             .map(|it| GotEvents::decode(&*BASE64_STANDARD.decode(it).ok()?).ok());
+        let postponed = headers.get(header::POSTPONED).and_then(|it| it.parse().ok());
         let recorded_at = position.filter(|_| is_set(header::RECORDED));
         Ok(Self {
             said,
             recorded_at,
             is_external: is_set(header::EXTERNAL),
+            postponed: postponed.map(|ms: u32| Duration::from_millis(ms.into())),
             got: got.map_or_else(GotEvents::default, |it| it.unwrap_or_else(GotEvents::unknown)),
         })
     }

@@ -58,6 +58,9 @@ fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
             said,
             recorded_at,
             is_external: choices.flip(),
+            postponed: choices
+                .flip()
+                .then(|| std::time::Duration::from_millis(choices.below(9) as u64)),
             got: if choices.flip() { GotEvents::unknown() } else { GotEvents::default() },
         };
         let rejected = Rejected {

@@ -53,7 +53,8 @@ pub(crate) struct HandOverRecord {
     /// The commands that stay in this application.
     #[prost(string, repeated, tag = "3")]
     pub(crate) commands_left: Vec<String>,
-    /// The number of the backup, once it is made. The marked jobs are ended then.
+    /// The number of the backup, once it is made. The marked jobs are ended then. Zero if the hand-over was interrupted,
+    /// and the new application has its backup.
     #[prost(uint64, optional, tag = "4")]
     pub(crate) backup: Option<u64>,
     /// The commands that this application imports from the new one.
@@ -136,6 +137,7 @@ impl ImportRecord {
             let common = origin::check((agenda, link), record.hand_over.as_ref(), &callee).await?;
             (record.begins_after, record.incarnation) =
                 (common.0, Some(callee.position.incarnation));
+            record.hand_over.iter_mut().for_each(|it| _ = it.backup.get_or_insert(0));
             writes.append(record.writes(link, Some(offset)));
             commit(writes, &agenda.commands).await?;
         }
@@ -188,9 +190,14 @@ impl ImportRecord {
 
     /// Writes the record, on condition that it was last written at `offset`.
     pub(crate) fn writes(&self, link: &Link, offset: Option<Offset>) -> Writes {
-        let mut writes = Writes::default();
-        writes.require(Self::key(link), offset);
-        writes.put(Self::key(link), encode(self));
+        self.writes_of(&link.application, offset)
+    }
+
+    /// The same for an import that this release may lack.
+    pub(crate) fn writes_of(&self, application: &str, offset: Option<Offset>) -> Writes {
+        let (mut writes, key) = (Writes::default(), Self::key_of(application));
+        writes.require(key.clone(), offset);
+        writes.put(key, encode(self));
         writes
     }
 

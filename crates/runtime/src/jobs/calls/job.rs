@@ -133,10 +133,14 @@ impl JobCall {
                 return Ok(JobAnswer::Expired);
             }
             (Said::Fault(fault), None) if fault.is_retryable() => {
-                return Err(setback(link, &fault, wait));
+                return Err(setback(link, &fault, (wait, answer.postponed)));
             }
             (Said::Fault(fault), None) => {
-                return Err(setback(link, &texts.clean_fault(watch, fault), wait));
+                return Err(setback(
+                    link,
+                    &texts.clean_fault(watch, fault),
+                    (wait, answer.postponed),
+                ));
             }
             _ => {
                 let error = format!("`{}` has rejected the command for now", link.application);
@@ -185,10 +189,18 @@ impl JobCall {
     }
 }
 
-/// An attempt does not count while the callee is down or restored.
-fn setback(link: &Link, fault: &Fault, wait: Duration) -> AttemptError {
+/// An attempt does not count while the callee is down or restored, or if a guard there has `postponed` it.
+fn setback(
+    link: &Link,
+    fault: &Fault,
+    (wait, postponed): (Duration, Option<Duration>),
+) -> AttemptError {
     let error = fault.to_string();
     match fault.code() {
+        _ if postponed > Some(Duration::ZERO) => {
+            AttemptError::Postponed { error, wait: wait.max(postponed.unwrap_or_default()) }
+        }
+        FaultCode::DependencyUnavailable if postponed.is_some() => AttemptError::Transient(error),
         FaultCode::DependencyUnavailable | FaultCode::DeadlineInDoubt | FaultCode::Overloaded => {
             AttemptError::Postponed { error, wait: wait.max(WAIT_MIN) }
         }

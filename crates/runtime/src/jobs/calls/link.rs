@@ -245,8 +245,8 @@ impl Link {
                     seen.filter(|it| it.incarnation == position.incarnation).max(Some(position));
                 answer
             }
-            Some(CallAnswer { said: Said::Fault(fault), .. }) if is_in_doubt => {
-                fault.with_outcome(Outcome::Unknown).into()
+            Some(CallAnswer { said: Said::Fault(fault), postponed, .. }) if is_in_doubt => {
+                CallAnswer { postponed, ..fault.with_outcome(Outcome::Unknown).into() }
             }
             // It says nothing about the other attempts.
             Some(CallAnswer { said: Said::Rejection(_), .. })

@@ -137,6 +137,11 @@ impl CallHeaders {
         read.check_job().map(|()| read)
     }
 
+    /// True for a job, and for a direct call of a delivery, a send or a step.
+    pub(crate) fn is_background(&self) -> bool {
+        self.job_since.is_some() || self.cause.is_some()
+    }
+
     /// The keys of the jobs of all callers share one scope, so they must be hashes.
     fn check_job(&self) -> Result<(), Fault> {
         let is_hash = |key: &str| key.len() == 64 && key.bytes().all(|it| it.is_ascii_hexdigit());

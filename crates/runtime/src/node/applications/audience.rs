@@ -79,7 +79,7 @@ impl Audience {
             None => direct_call(&node, message, &headers, body).await?,
         };
         let mut rejected = None;
-        let is_stored = headers.job_since.is_some() || headers.cause.is_some();
+        let is_stored = headers.is_background();
         match &mut answer.said {
             Said::Fault(fault) if is_stored && node.context.error_texts.are_encrypted() => {
                 withhold(fault, &name)
@@ -190,7 +190,7 @@ async fn direct_call(
     let journal = &*node.context.journal;
     let job = message.job_of(node, headers);
     job.iter().for_each(|job| context.job = job.handle());
-    let answer = message.run(node, &payload, context, headers.level).await;
+    let answer = message.run(node, &payload, context, headers).await;
     let got = match job {
         Some(job) => job.got(journal).await.unwrap_or_else(|_| GotEvents::unknown()),
         None => GotEvents::default(),

@@ -180,7 +180,7 @@ impl<'a> CalleeJob<'a> {
         let (node, mut context) = (self.node, self.context.clone());
         // A handler has the time that this node allows, and a later request gets its answer.
         context.deadline = (!is_plain && !is_durable).then(|| self.time_left());
-        let run = pin!(self.message.run(node, payload, context, self.headers.level));
+        let run = pin!(self.message.run(node, payload, context, self.headers));
         let running =
             || Fault::new(FaultCode::DeadlineInDoubt, "the handler has not returned").into();
         if is_plain {
@@ -350,6 +350,7 @@ impl<'a> CalleeJob<'a> {
             recorded_at: Some(self.node.context.position(offset)),
             is_external: self.is_external,
             got: GotEvents::default(),
+            postponed: None,
         })
     }
 

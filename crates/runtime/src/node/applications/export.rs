@@ -90,7 +90,7 @@ impl Export {
 
     /// Equal for the exports that get their requests together.
     pub(super) fn medium(&self) -> Option<String> {
-        self.transport.as_ref().map(ToString::to_string)
+        self.transport.as_ref().map(|it| it.identity())
     }
 
     /// Adds what is wrong with this export, alone or beside the `former` ones, to `faults`.

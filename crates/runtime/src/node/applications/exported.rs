@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use catga_core::saga::StepResult;
 use catga_core::{
-    Answer, Context, Decryption, DomainError, Envelope, Fault, FaultCode, Format, Offset, Outcome,
-    Position, ReadLevel, Request, encoded, read_back,
+    Answer, CallSite, Context, Decryption, DomainError, Envelope, Fault, FaultCode, Format, Offset,
+    Outcome, Position, ReadLevel, Request, encoded, read_back,
 };
 use catga_host::BoxFuture;
 use catga_journal::RecordedOutcome;
@@ -130,14 +130,21 @@ impl ExportedMessage {
         node: &NodeInner,
         payload: &[u8],
         context: Context,
-        level: ReadLevel,
+        headers: &CallHeaders,
     ) -> CallAnswer {
-        match (self.run)(node, payload, context, level).await {
+        // As within one application, a guard leaves the retries to background work, and may postpone it.
+        let handler = || node.agenda.catalog.get(self.message.name).ok().map(|it| &it.handler);
+        let is_attempt = headers.is_background()
+            && !matches!(handler(), Some(Handler::Durable | Handler::Saga(_)));
+        let site = if is_attempt { CallSite::Attempt } else { CallSite::Other };
+        let (said, postponed) = site.scope((self.run)(node, payload, context, headers.level)).await;
+        match said {
             (Said::Fault(fault), _) => {
                 if fault.status() == 500 {
                     tracing::warn!(message = self.message.name, fault = %node.context.error_texts.in_logs().logged(&fault), "a call failed");
                 }
-                for_caller(fault).into()
+                let postponed = Some(postponed.unwrap_or_default());
+                CallAnswer { postponed, ..for_caller(fault).into() }
             }
             (said, recorded_at) => CallAnswer { recorded_at, ..CallAnswer::unrecorded(said) },
         }

@@ -184,9 +184,11 @@ impl Callee {
                 Said::Fault(fault) => StepResult::Fault(fault),
                 other => StepResult::Fault(link.unreadable(&format_args!("it is {other:?}"))),
             };
+            answer.postponed.into_iter().filter(|it| !it.is_zero()).for_each(CallSite::postpone);
             match &result {
                 StepResult::Fault(fault) if fault.code() == FaultCode::DependencyUnavailable => {
-                    (!CallSite::has_called()).then(|| CallSite::postpone(POSTPONEMENT));
+                    let is_down = answer.postponed.is_none() && !CallSite::has_called();
+                    is_down.then(|| CallSite::postpone(POSTPONEMENT));
                 }
                 _ if repeat == Repeat::Command => CallSite::note_call(),
                 _ => {}

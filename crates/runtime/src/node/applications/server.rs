@@ -62,8 +62,8 @@ pub(super) struct Medium {
 impl ExportServer {
     pub(super) fn new(exports: Vec<Export>) -> Self {
         let mut transports: Vec<_> = exports.iter().filter_map(|it| it.transport.clone()).collect();
-        transports.sort_by_key(ToString::to_string);
-        transports.dedup_by_key(|it| it.to_string());
+        transports.sort_by_key(|it| it.identity());
+        transports.dedup_by_key(|it| it.identity());
         Self {
             audiences: exports.into_iter().map(Audience::new).collect(),
             transports,
@@ -98,7 +98,7 @@ impl ExportServer {
         for transport in &self.transports {
             let (has_tried, is_tried) = oneshot::channel();
             let medium =
-                Arc::new(Medium { node: Arc::downgrade(node), name: Some(transport.to_string()) });
+                Arc::new(Medium { node: Arc::downgrade(node), name: Some(transport.identity()) });
             served.push(keep_serving(transport.clone(), medium, node.agenda.clone(), has_tried));
             tried.push(is_tried);
         }

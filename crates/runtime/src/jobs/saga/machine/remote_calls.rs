@@ -257,10 +257,13 @@ impl Machine {
         // A cancel that has withdrawn the step gives the function no result.
         let times_out = self.cancel.is_none() || self.is_late(step);
         let result = result.or_else(|| {
-            let message = format!(
+            let mut message = format!(
                 "`{}` had no result in time, and `{}` never runs it",
                 job.command, job.application
             );
+            if let Some(failures) = self.saga.failures.get(step) {
+                message = format!("{message}; the last error was: {}", failures.last_error);
+            }
             times_out.then(|| StepResult::Fault(Fault::new(FaultCode::StepTimedOut, message)))
         });
         let change = result
