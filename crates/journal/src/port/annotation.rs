@@ -5,7 +5,7 @@ const PREFIX: &str = "catga.annotation/";
 
 /// A text that the history keeps with the answer of an effect.
 ///
-/// An effect carries it as an [`AnswerVersion`](crate::AnswerVersion), and for the same reason.
+/// An effect carries it as the deletion of a record that never exists, like an [`AnswerVersion`](crate::AnswerVersion).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Annotation(pub String);
 

@@ -1,4 +1,4 @@
-//! A callee that is slow is neither overloaded by repetitions, nor taken for one that is down.
+//! A callee that is slow is neither overloaded by repetitions, nor taken for a callee that is down.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -50,7 +50,7 @@ pub(super) struct Checkpointer {
     is_lossy: AtomicBool,
     /// The offset of the last checkpoint on disk; zero if there is none.
     checkpointed: AtomicU64,
-    /// The same for the last one that this process has written. An earlier process may have failed to sync its own.
+    /// The offset of the last checkpoint that this process has written. An earlier one may have failed to sync its own.
     synced: AtomicU64,
     schedule: Mutex<CheckpointSchedule>,
     forced: Mutex<ForcedPace>,
