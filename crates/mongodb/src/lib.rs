@@ -1,0 +1,1 @@
+//! Catga's log in MongoDB.

@@ -1,0 +1,1 @@
+//! Logs in real replica sets of MongoDB.
