@@ -60,8 +60,10 @@ impl QueueReader {
             (responses.map_err(Unavailable::new)?, connection.link().losses());
         let info = consumer.cached_info().clone();
         let unreadable = oldest_pending(&info, stored).await.filter(|it| it.breaks_client);
-        let waits = info.num_ack_pending > 0 && info.config.ack_wait <= ACK_WAIT_MAX;
-        let earlier_due = waits.then(|| Instant::now() + info.config.ack_wait + ACK_WAIT_MARGIN);
+        // A reader that was dropped just now may still be handing its message back.
+        let wait = Some(info.config.ack_wait).filter(|it| *it <= ACK_WAIT_MAX).unwrap_or(IDLE);
+        let earlier_due =
+            (info.num_ack_pending > 0).then(|| Instant::now() + wait + ACK_WAIT_MARGIN);
         let (responses, held) = (Some(responses), Held::default());
         let reader = Self { connection, consumer, inbox, responses, losses, held, earlier_due };
         let unreadable = unreadable.map(|StoredMessage { sequence, time, message, .. }| {

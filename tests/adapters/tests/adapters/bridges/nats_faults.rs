@@ -86,6 +86,25 @@ async fn a_consumer_that_is_dropped_hands_its_message_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_message_that_is_handed_back_late_is_not_overtaken() {
+    let broker = Broker::start(Duration::from_secs(600)).await;
+    broker.publish(1..=3).await;
+    let queue = broker.nats.consumer("in", "worker");
+    let mut former = queue.consume().await.expect("a consumer");
+    former.next().await.expect("a delivery").expect("read");
+    let mut later = queue.consume().await.expect("a consumer");
+    let drop_former = async {
+        let consumer =
+            broker.context.get_consumer_from_stream::<pull::Config, _, _>("worker", "in");
+        let mut consumer = consumer.await.expect("a consumer");
+        while consumer.info().await.expect("its state").delivered.stream_sequence < 2 {}
+        drop(former);
+    };
+    let (next, ()) = tokio::join!(later.next(), drop_former);
+    assert_eq!(numbers_of(&[next.expect("a delivery").expect("read").message]), [1]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_message_of_a_crashed_consumer_is_not_overtaken() {
     let broker = Broker::start(Duration::from_secs(2)).await;
     broker.publish(1..=3).await;
