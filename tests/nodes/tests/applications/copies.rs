@@ -68,6 +68,28 @@ fn a_copy_from_now_has_the_event_of_the_first_step() {
 }
 
 #[test]
+fn a_copy_from_now_begins_at_the_same_event_after_a_restore() {
+    let function = function!(|saga| {
+        saga.send(Charge { cents: 5 }).await?;
+        Ok(saga.next::<Charged>(&1).await?.cents)
+    });
+    run(1, async |host| {
+        let mut shop = Shop::new(&host, function);
+        shop.configure = |import| import.events::<(Charged,)>().from_now();
+        shop.restart(ORDERS).await;
+        shop.assert_running_for(SECOND).await;
+        shop.back_up(ORDERS).await;
+        shop.restart(PAYMENTS).await;
+        assert_eq!(shop.flow(MINUTE).await, Ok(5));
+        shop.restore(ORDERS).await;
+        shop.node(ORDERS).resume_restored().await.expect("resumed");
+        assert_eq!(shop.flow(MINUTE).await, Ok(5));
+        shop.assert_charges(ORDERS, &[5]).await;
+        shop.assert_charges(PAYMENTS, &[5]).await;
+    });
+}
+
+#[test]
 fn the_private_end_of_a_stream_ends_a_wait() {
     run(1, async |host| {
         let function = function!(|saga| Ok(i64::from(

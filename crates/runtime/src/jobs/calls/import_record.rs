@@ -183,6 +183,11 @@ impl ImportRecord {
         Ok(all)
     }
 
+    /// Identifies the copy to its source, without revealing the secret.
+    pub(crate) fn copy_id(&self) -> u64 {
+        catga_core::payload_hash(&self.secret)
+    }
+
     /// The hand-over, from its backup until the new application has answered.
     pub(crate) fn awaited_hand_over(&self) -> Option<&HandOverRecord> {
         self.hand_over.as_ref().filter(|it| it.backup.is_some() && self.incarnation.is_none())

@@ -150,6 +150,7 @@ impl Copy {
             incarnation: record.incarnation.unwrap_or_default(),
             missed_upto: record.missed_upto,
             has_erasures: record.has_erasures,
+            copy: record.copy_id(),
             ..Read::default()
         }
     }

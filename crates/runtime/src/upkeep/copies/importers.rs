@@ -6,6 +6,7 @@ use std::time::Duration;
 use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_journal::Journal;
 use parking_lot::Mutex;
+use prost::Message;
 
 use crate::command::Commands;
 use crate::command::commit::Writes;
@@ -13,6 +14,7 @@ use crate::command::stored::{encode, read};
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
 
 const PREFIX: &str = "catga.agenda/importer/";
+const STARTS: &str = "catga.agenda/copy-start/";
 
 /// How often a cursor that advances is recorded.
 pub(super) const RECORD_INTERVAL: Duration = Duration::from_secs(60);
@@ -23,6 +25,37 @@ pub(crate) struct Importers(Mutex<BTreeMap<String, Duration>>);
 
 fn key(importer: &str) -> StreamName {
     StreamName::from_stored([PREFIX, importer].concat())
+}
+
+/// Where a copy that begins now has begun.
+#[derive(Clone, PartialEq, Message)]
+struct Start {
+    #[prost(fixed64, tag = "1")]
+    copy: u64,
+    #[prost(uint64, tag = "2")]
+    offset: u64,
+}
+
+fn start_key(importer: &str) -> StreamName {
+    StreamName::from_stored([STARTS, importer].concat())
+}
+
+/// The offset after which the copy `copy` begins: the `head` at its first read. An importer repeats that read if it is
+/// restored from an earlier backup, and would otherwise miss the events of the steps that it has sent since.
+pub(super) async fn start_of(
+    commands: &Commands,
+    importer: &str,
+    copy: u64,
+    head: Offset,
+) -> Result<Offset, Fault> {
+    let (key, mut writes) = (start_key(importer), Writes::default());
+    let known = read::<Start>(&*commands.node.journal, &key).await?;
+    if let Some((_, start)) = known.as_ref().filter(|(_, it)| it.copy == copy && copy != 0) {
+        return Ok(Offset(start.offset));
+    }
+    writes.require(key.clone(), known.map(|(offset, _)| offset));
+    writes.put(key, encode(&Start { copy, offset: head.0 }));
+    commands.request_writes(writes).await.map(|()| head)
 }
 
 impl Importers {
@@ -66,5 +99,6 @@ pub(crate) async fn forget(commands: &Commands, importer: &str) -> Result<(), Fa
     }
     let mut writes = Writes::default();
     writes.delete(key(importer));
+    writes.delete(start_key(importer));
     commands.request_writes(writes).await
 }

@@ -61,6 +61,9 @@ pub(crate) struct Read {
     /// True if the importer only asks whether the source has the place `after`.
     #[prost(bool, tag = "8")]
     pub(super) is_probe: bool,
+    /// Without `after`: identifies the copy, also in a backup of the importer. Zero if it is not known.
+    #[prost(fixed64, tag = "9")]
+    pub(super) copy: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -9,7 +9,7 @@ use prost::Message;
 
 use super::cursor;
 use super::event_type::{EventType, EventTypes};
-use super::importers::Importers;
+use super::importers::{self, Importers};
 use super::page::{CopiedEffect, CopiedEvent, PART_BYTES, Page, Place, Read, STREAM_ENDED};
 use crate::base::context::NodeContext;
 use crate::base::race::unless;
@@ -69,8 +69,9 @@ impl Source {
         }
         let Some(after) = read.after else {
             let head = commands.node.confirmed_head(POLL_TIME).await?.offset;
-            self.importers.note(commands, importer, head.0).await?;
-            return Ok(Page { upto: place_at(agenda, head).await?, ..Page::default() }.part(0));
+            let start = importers::start_of(commands, importer, read.copy, head).await?;
+            self.importers.note(commands, importer, start.0).await?;
+            return Ok(Page { upto: place_at(agenda, start).await?, ..Page::default() }.part(0));
         };
         check_place(agenda, after).await?;
         if read.is_probe {
