@@ -253,6 +253,17 @@ impl Shop {
 
     pub(crate) async fn restart(&mut self, application: usize) {
         self.power_cut(application).await;
+        self.start_again(application).await;
+    }
+
+    /// Unlike a power cut, a kill keeps what is not synced.
+    pub(crate) async fn kill_and_restart(&mut self, application: usize) {
+        self.machines.kill(application).await;
+        self.nodes[application] = None;
+        self.start_again(application).await;
+    }
+
+    async fn start_again(&mut self, application: usize) {
         let till = self.till.clone();
         let builder = match application {
             ORDERS => orders(self.function, (self.configure)(import(&self.calls, "orders"))),

@@ -352,3 +352,16 @@ fn background_work_gets_no_text_of_a_fault_from_a_callee_with_personal_data() {
         assert!(status.contains("withholds the text") && !status.contains("no cents"), "{status}");
     });
 }
+
+#[test]
+fn kills_are_not_held_against_a_saga_that_waits_for_its_callee() {
+    run(1, async |host| {
+        let mut shop = Shop::start(&host, function!(|saga| saga.send(Transfer(30)).await)).await;
+        shop.assert_running_for(SECOND).await;
+        for _ in 0..8 {
+            shop.kill_and_restart(ORDERS).await;
+            shop.pass(SECOND).await;
+        }
+        assert_eq!(shop.flow(MINUTE).await, Ok(7));
+    });
+}

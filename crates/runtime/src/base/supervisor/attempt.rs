@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use super::Work;
+use super::suspects::Noted;
 
 /// An attempt that is running. Dropping it shows that it did not end the process.
 #[derive(Debug)]
@@ -8,7 +9,7 @@ use super::Work;
 pub(crate) struct Attempt {
     pub(super) work: Work,
     /// Where the attempt is written down, if it is.
-    pub(super) slot: Option<usize>,
+    pub(super) slot: Option<Noted>,
     /// True if the program lets it take long.
     pub(super) is_long: bool,
     /// Its group in the [`Ages`](super::ages::Ages); none while it rests.
@@ -19,6 +20,13 @@ impl Attempt {
     /// Notes progress of an attempt with several parts, and of its work.
     pub(crate) fn advanced(&mut self) {
         self.work.advance(|progress| progress.set_ageing(self.is_long, &mut self.group, true));
+    }
+
+    /// A harmless attempt only waits for another application, so a crash is not held against it.
+    pub(crate) fn set_harmless(&self, is_harmless: bool) {
+        if let Some(noted) = self.slot {
+            self.work.set_harmless(noted, is_harmless);
+        }
     }
 
     /// A resting attempt does not age: it waits for parts that are [watched](Work::watch) themselves.

@@ -73,6 +73,13 @@ pub(super) struct Suspicion {
     crashes: u16,
 }
 
+/// An attempt that is written down.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Noted {
+    slot: usize,
+    note: Note,
+}
+
 impl Suspects {
     pub(super) fn open(files: Arc<dyn Files>, data_dir: Option<&Path>) -> Self {
         let path = data_dir.map(|dir| dir.join(FILE));
@@ -111,8 +118,8 @@ impl Suspects {
         }
     }
 
-    /// Writes down that an attempt begins, and returns its slot.
-    pub(super) fn note(&self, suspicion: Suspicion) -> Result<usize, Interrupted> {
+    /// Writes down that an attempt begins.
+    pub(super) fn note(&self, suspicion: Suspicion) -> Result<Noted, Interrupted> {
         let Suspicion { item, crashes } = suspicion;
         let mut notes = self.notes.as_ref().expect("a suspicion comes from notes").lock();
         let inherited = notes.inherited.remove(&item).map(|(slot, _)| slot);
@@ -122,12 +129,19 @@ impl Suspects {
         }
         let slot = inherited.or_else(|| notes.free.pop()).unwrap_or(notes.slots);
         notes.slots = notes.slots.max(slot + 1);
-        notes.write(slot, Some(Note { item, crashes: crashes + 1, starts: 0 }));
-        Ok(slot)
+        let note = Note { item, crashes: crashes + 1, starts: 0 };
+        notes.write(slot, Some(note));
+        Ok(Noted { slot, note })
+    }
+
+    /// Erases the note of an attempt that runs no code of the program for now, or writes it again.
+    pub(super) fn set_harmless(&self, Noted { slot, note }: Noted, is_harmless: bool) {
+        let notes = self.notes.as_ref().expect("a slot comes from notes").lock();
+        notes.write(slot, (!is_harmless).then_some(note));
     }
 
     /// Erases the note of an attempt that has ended.
-    pub(super) fn clear(&self, slot: usize) {
+    pub(super) fn clear(&self, Noted { slot, .. }: Noted) {
         let mut notes = self.notes.as_ref().expect("a slot comes from notes").lock();
         notes.write(slot, None);
         notes.free.push(slot);

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::ages::Ages;
-use super::suspects::{Probation, Suspicion};
+use super::suspects::{Noted, Probation, Suspicion};
 use super::{Attempt, Interrupted, Supervisor};
 use crate::Finding;
 use crate::base::race::unless;
@@ -224,6 +224,10 @@ impl Work {
             }
         });
         Attempt { work: self.clone(), slot: None, is_long, group }
+    }
+
+    pub(super) fn set_harmless(&self, noted: Noted, is_harmless: bool) {
+        self.0.supervisor.suspects.set_harmless(noted, is_harmless);
     }
 
     pub(super) fn end_attempt(&self, attempt: &Attempt) {

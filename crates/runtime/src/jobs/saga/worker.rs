@@ -330,6 +330,10 @@ impl Worker<'_> {
 
     async fn wait_for_attempts(&self, attempt: &mut Attempt) {
         let commands = &self.agenda.commands;
+        let is_harmless = self.machine.lock().only_calls_applications();
+        if is_harmless {
+            attempt.set_harmless(true);
+        }
         let timer = async {
             self.machine.lock().watch_attempts(&self.mailbox.work);
             attempt.set_resting(true);
@@ -343,6 +347,9 @@ impl Worker<'_> {
         let attempts = poll_fn(|cx| self.machine.lock().poll_attempts(cx));
         unless(attempts, unless(self.mailbox.filled(), timer)).await;
         attempt.set_resting(false);
+        if is_harmless {
+            attempt.set_harmless(false);
+        }
         // A call that wakes itself must not starve other tasks.
         tokio::task::coop::consume_budget().await;
     }

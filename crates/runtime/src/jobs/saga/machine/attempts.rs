@@ -142,6 +142,11 @@ impl Machine {
         self.running().next().is_some() || !self.remote_calls.is_empty()
     }
 
+    /// True if all running attempts are at other applications.
+    pub(in crate::jobs::saga) fn only_calls_applications(&self) -> bool {
+        self.attempts.is_empty() && !self.remote_calls.is_empty()
+    }
+
     /// True if dropping the machine would repeat no attempt.
     pub(in crate::jobs::saga) fn is_idle(&self) -> bool {
         self.attempts.is_empty() && self.remote_calls.is_empty()
