@@ -2,6 +2,6 @@
 //! of dead letters, sagas and sends.
 
 pub use catga_runtime::{
-    Backup, BackupError, Backups, ClusterView, DeadLetter, Listing, MembershipChange,
-    MembershipError, People, SagaAnswer, SagaHandle, Sagas, Sends,
+    Backup, BackupError, Backups, ClusterChanges, ClusterView, DeadLetter, Listing,
+    MembershipChange, MembershipError, People, SagaAnswer, SagaHandle, Sagas, Sends,
 };

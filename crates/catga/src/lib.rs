@@ -1,5 +1,5 @@
 //! A framework for commands, queries, events and projections. The same program runs as a single process, as an
-//! embedded Raft cluster, or on NATS, PostgreSQL or Redis.
+//! embedded Raft cluster, or on NATS, PostgreSQL, Redis or MongoDB.
 //!
 //! ```
 //! use catga::prelude::*;
@@ -90,8 +90,10 @@
 //! | `enrolment` | the module `enrolment` | `http`, `tls` |
 //! | `nats` | `.nats(…)`: nodes that connect through NATS, with the journal in JetStream; bridges to JetStream | `servers` |
 //! | `redis` | the journal of such nodes in Redis or Valkey | `nats` |
+//! | `mongodb` | the journal of such nodes in MongoDB | `nats` |
+//! | `mongodb-srv` | also its URLs with `mongodb+srv://` | `mongodb` |
 //! | `postgres` | `.postgres(…)`: the journal in PostgreSQL; tables that all nodes share there | `servers` |
-//! | `servers` | the code that those three share; choose one of them instead | `cluster` |
+//! | `servers` | the code that those share; choose one of them instead | `cluster` |
 //! | `sqlite` | tables in SQLite | |
 //! | `kafka`, `rabbitmq` | bridges to these brokers | |
 //! | `personal` | `RootKeys`, for [`Personal`] data that can be erased | |
@@ -164,6 +166,8 @@ pub use axum;
 pub use catga_cluster::{Tls, certificate_name};
 #[cfg(feature = "http")]
 pub use catga_http::{self as http, Routes};
+#[cfg(feature = "mongodb")]
+pub use catga_mongodb::{Mongo, mongodb};
 #[cfg(feature = "postgres")]
 pub use catga_postgres::Postgres;
 #[cfg(feature = "redis")]
@@ -188,7 +192,7 @@ pub use catga_macros::{
     Command, DomainError, Event, Id, Past, Query, aggregate, contract, projection, service, table,
 };
 pub use catga_runtime::{
-    Asking, Builder, CallOptions, Client, Limits, Missed, Module, Node, Outside, OutsideError,
+    Appended, Appending, Asking, Builder, CallOptions, Client, Lease, LeaseRequest, SingletonResult, Limits, Missed, Module, Node, Outside, OutsideError,
     Schedule, Sending, StartError, StartFault, Wiring,
 };
 

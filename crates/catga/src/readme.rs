@@ -28,6 +28,7 @@ pages! {
     Resilience: "docs/guide/resilience.md",
     Sagas: "docs/guide/sagas.md",
     SendsAndSchedules: "docs/guide/sends-and-schedules.md",
+    Leases: "docs/guide/leases.md",
     Bridges: "docs/guide/bridges.md",
     Http: "docs/guide/http.md",
     History: "docs/guide/history.md",

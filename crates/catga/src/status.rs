@@ -1,7 +1,7 @@
 //! What a [`Node`](crate::Node) reports about itself, its cluster and its work.
 
 pub use catga_runtime::{
-    CertificateStatus, ClusterStatus, CompensationState, Finding, Health, MemberState,
+    CertificateStatus, ClusterStatus, CompensationState, Finding, Health, LeaseStatus, MemberState,
     MemberStatus, ModuleStatus, NodeState, OwnerlessSubscriber, ProjectionStatus, Rehearsal,
     SagaState, SagaStatus, SagaSummary, ScheduleStatus, SendStatus, StepState, StepStatus,
     SubscriberState, SubscriberStatus,

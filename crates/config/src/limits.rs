@@ -80,6 +80,8 @@ limits! {
     stall_wait: Duration = time("30s", above_zero), "How long background work may be due without progress";
     /// The send is then a dead letter, and the saga is paused or stuck.
     retry_period: Duration = time("24h"), "How long a failing send or step is retried";
+    /// The holder renews its leases after a third of it. It must outlast a failover of the journal.
+    lease_time: Duration = time("30s", above_zero), "How long the leases of a silent process last";
     /// Its answer stays. [`Duration::MAX`] keeps everything.
     ended_sagas: Duration = time("720h"), "How long the steps of an ended saga are kept";
     /// A longer pause lets one round forget more streams, and costs fewer checkpoints of views.

@@ -134,6 +134,10 @@ codes! {
     StreamExists = "stream-exists", Mismatch, NotExecuted;
     /// The stream has ended, so it is neither loaded nor appended to.
     StreamEnded = "stream-ended", Mismatch, NotExecuted;
+    /// The stream is not at the version that an append expects.
+    WrongVersion = "wrong-version", Mismatch, NotExecuted;
+    /// The lease is not held with the token that the command requires.
+    LeaseLost = "lease-lost", Mismatch, NotExecuted;
     /// The events that the answer needs are forgotten.
     Forgotten = "forgotten", Invalid, NotExecuted;
     /// The person was erased, so no more data of the person is recorded.
@@ -324,6 +328,7 @@ impl Fault {
                 | FaultCode::AnswerTooLarge
                 | FaultCode::StreamExists
                 | FaultCode::StreamEnded
+                | FaultCode::LeaseLost
                 | FaultCode::Forgotten
                 | FaultCode::PersonErased
         )

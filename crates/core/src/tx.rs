@@ -230,6 +230,23 @@ impl Tx {
         }
     }
 
+    /// Makes the effect count only while the lease `name` is held with the fencing token `token`.
+    ///
+    /// # Errors
+    /// [`LeaseLost`](FaultCode::LeaseLost) if the lease was released, has expired or has another token. The handler
+    /// runs again and gets this fault if that happens before its effect is applied. The transaction then records
+    /// nothing, even if the handler ignores the fault.
+    ///
+    /// # Cancel safety
+    /// Dropping the future leaves the transaction unchanged.
+    pub async fn require_lease(&mut self, name: &str, token: u64) -> Result<(), Fault> {
+        let condition = self.shared.source.lease(name, token).await;
+        let mut staged = self.shared.staged();
+        let condition = condition.inspect_err(|fault| staged.fail(fault.clone()))?;
+        push(&mut staged.conditions, condition);
+        Ok(())
+    }
+
     /// Takes the streams that must exist for the appended events; called by the runtime. No condition is needed, since
     /// a stream exists for good.
     #[doc(hidden)]

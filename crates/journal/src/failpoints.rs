@@ -165,6 +165,14 @@ pub enum Failpoint {
     IncarnationIgnored,
     /// The new application of a move keeps the jobs that were not handed over.
     JobOnBothSides,
+    /// The leases of a holder expire although it has renewed them meanwhile.
+    ExpiryWithoutCondition,
+    /// A holder renews leases that have expired.
+    RenewalWithoutCondition,
+    /// A holder counts the time of its leases from the response to a renewal.
+    LeaseCountsFromResponse,
+    /// Fencing tokens ignore the wall clock, so they fall after a restore.
+    TokenIgnoresClock,
 }
 
 impl Failpoint {
@@ -210,6 +218,14 @@ impl Failpoint {
         Self::ForgetsPastImporter,
         Self::IncarnationIgnored,
         Self::JobOnBothSides,
+    ];
+
+    /// The failpoints of leases.
+    pub const OF_LEASES: [Self; 4] = [
+        Self::ExpiryWithoutCondition,
+        Self::RenewalWithoutCondition,
+        Self::LeaseCountsFromResponse,
+        Self::TokenIgnoresClock,
     ];
 
     /// The failpoints that the simulator can inject. The tests of `catga-cluster` detect the failpoints that are in
@@ -350,6 +366,10 @@ impl Failpoint {
             Self::ForgetsPastImporter => "forgets-past-importer",
             Self::IncarnationIgnored => "incarnation-ignored",
             Self::JobOnBothSides => "job-on-both-sides",
+            Self::ExpiryWithoutCondition => "expiry-without-condition",
+            Self::RenewalWithoutCondition => "renewal-without-condition",
+            Self::LeaseCountsFromResponse => "lease-counts-from-response",
+            Self::TokenIgnoresClock => "token-ignores-clock",
         }
     }
 

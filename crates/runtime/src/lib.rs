@@ -30,6 +30,7 @@ pub use catga_journal::{
 pub use command::admission::check_key_retention;
 pub use command::people::People;
 pub use jobs::agenda::listing::Listing;
+pub use jobs::leases::{Lease, LeaseStatus};
 pub use jobs::outside::{Breaker, Outside, OutsideError, Rate, Retry};
 #[doc(hidden)]
 pub use jobs::saga::hook::{AttemptFuture, DueAttempt, Moment, SagaHook};
@@ -48,9 +49,12 @@ pub use node::backend::{Backend, Memory, OpenListener, Parts};
 #[doc(hidden)]
 pub use node::builder::{AnyBackend, Overridable};
 pub use node::builder::{Builder, Module, Wiring};
-pub use node::call::{Asking, CallOptions, Client, Sending};
+pub use node::call::{Appended, Appending, Asking, CallOptions, Client, Sending};
+pub use node::cluster_changes::ClusterChanges;
 pub use node::cluster_view::ClusterView;
 pub use node::health::Health;
+pub use node::leases::LeaseRequest;
+pub use node::leases::singleton::SingletonResult;
 pub use node::modules::ModuleStatus;
 #[doc(hidden)]
 pub use node::route_keys::RouteKeys;

@@ -5,10 +5,12 @@ pub(crate) mod applications;
 pub(crate) mod backend;
 pub(crate) mod builder;
 pub(crate) mod call;
+pub(crate) mod cluster_changes;
 pub(crate) mod cluster_view;
 mod features;
 mod handle;
 pub(crate) mod health;
+pub(crate) mod leases;
 pub(crate) mod metrics;
 pub(crate) mod modules;
 pub(crate) mod peer_requests;
@@ -29,7 +31,7 @@ use std::{fmt, task};
 use catga_config::Settings;
 use catga_core::{
     Answer, Command, Contract, Envelope, Event, Failure, Fault, Message, NodeName, Position, Query,
-    ReadLevel, Registry, Request, Slot,
+    ReadLevel, Registry, Request, Slot, StreamEvent,
 };
 use catga_host::{Connection, Host, Listener, StopSignals, Task, timeout};
 use futures_util::future::{Either, select};
@@ -48,6 +50,7 @@ use crate::command::peer_effects::PeerEffects;
 use crate::command::views::Views;
 use crate::command::{Commands, Running};
 use crate::jobs::agenda::Agenda;
+use crate::jobs::leases::Leases;
 use crate::jobs::outside::Dependencies;
 use crate::node::call::future::CallFuture;
 use crate::node::health::checks::Checks;
@@ -56,7 +59,7 @@ use crate::read::projector::Projections;
 use crate::read::subscription::Subscriptions;
 use crate::read::tables::Tables;
 use crate::upkeep::backup::BackupMaker;
-use crate::{Asking, Client, ClusterView, Limits, OpenListener, Sending};
+use crate::{Appending, Asking, Client, ClusterView, Limits, OpenListener, Sending};
 
 /// A running node, to which commands, queries and events are sent.
 ///
@@ -84,6 +87,7 @@ pub(crate) struct NodeInner {
     pub(crate) settings: Option<Arc<Settings>>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) agenda: Arc<Agenda>,
+    pub(crate) leases: Leases,
     pub(crate) applications: applications::Applications,
     pub(crate) backups: Arc<BackupMaker>,
     pub(crate) metrics: Arc<Metrics>,
@@ -147,6 +151,25 @@ impl Node {
                 catga_core::count_side_effects(-1);
             }
         })
+    }
+
+    /// Appends `events` to their stream without a handler, all of them or none. They must belong to one stream.
+    ///
+    /// No layer runs, and no aggregate is loaded. A retry with the same [key](crate::CallOptions::key) gets the first
+    /// result.
+    ///
+    /// ```
+    /// # use catga_runtime::{CallOptions, Node};
+    /// # async fn example<E: catga_core::StreamEvent>(node: Node, paid: E) -> Result<(), catga_core::Fault> {
+    /// let appended = node.append([paid]).expect(3).key("payment-17").await?;
+    /// assert_eq!(appended.version, 4);
+    /// # Ok(()) }
+    /// ```
+    pub fn append<E: StreamEvent>(
+        &self,
+        events: impl IntoIterator<Item = E>,
+    ) -> Appending<'_, E::Stream> {
+        Appending::new(&self.0).and(events)
     }
 
     /// Returns a client of the contract `C`, which may be a service.

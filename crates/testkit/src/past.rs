@@ -61,7 +61,7 @@ impl PastEvents {
                 let tagged = self.0.iter().filter(|event| event.tags.contains(tag));
                 tagged.last().filter(|last| last.meta.position.offset > *after)
             }
-            // No person is erased in a test without a node.
+            // No person is erased and no lease is lost in a test without a node.
             Condition::RecordAt { .. } => None,
             other => panic!("the test kit does not support the condition {other:?}"),
         }
@@ -83,5 +83,16 @@ impl Source for PastEvents {
         id: &'a Arc<str>,
     ) -> Pin<Box<dyn Future<Output = Result<StagedPerson, Fault>> + Send + 'a>> {
         Box::pin(async { Ok(StagedPerson { person: test_person(id), recorded: None }) })
+    }
+
+    /// A test without a node holds each lease with each token.
+    fn lease<'a>(
+        &'a self,
+        name: &'a str,
+        _token: u64,
+    ) -> Pin<Box<dyn Future<Output = Result<Condition, Fault>> + Send + 'a>> {
+        Box::pin(async move {
+            Ok(Condition::RecordAt { key: StreamName::from_stored(name), offset: None })
+        })
     }
 }

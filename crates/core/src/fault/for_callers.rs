@@ -39,6 +39,8 @@ impl Fault {
         (FaultCode::PersonErased, _) => "the person was erased",
         (FaultCode::StreamExists, _) => "the stream exists already",
         (FaultCode::StreamEnded, _) => "the stream has ended",
+        (FaultCode::WrongVersion, _) => "the stream is at another version",
+        (FaultCode::LeaseLost, _) => "the lease is not held with this token",
         (FaultCode::Forgotten, _) => "the events that the request needs are forgotten",
         (FaultCode::ProjectionQuarantined, _) => "a view that the request needs has stopped",
         (FaultCode::DependencyUnavailable, _) => "a system that the request needs is unavailable",
@@ -70,6 +72,8 @@ impl FaultCode {
             Self::KeysExhausted => 429,
             Self::StreamExists
             | Self::StreamEnded
+            | Self::WrongVersion
+            | Self::LeaseLost
             | Self::SagaCancelled
             | Self::SagaFailed
             | Self::WrongState => 409,

@@ -74,6 +74,16 @@ pub trait Source: Send + Sync + 'static {
         let _ = id;
         Box::pin(async { Err(Fault::internal("this transaction has no personal data")) })
     }
+
+    /// Returns the condition that the lease `name` still has `token`. Fails unless it has that token now.
+    fn lease<'a>(
+        &'a self,
+        name: &'a str,
+        token: u64,
+    ) -> Pin<Box<dyn Future<Output = Result<Condition, Fault>> + Send + 'a>> {
+        let (_, _) = (name, token);
+        Box::pin(async { Err(Fault::internal("this transaction has no leases")) })
+    }
 }
 
 /// The events of one stream.

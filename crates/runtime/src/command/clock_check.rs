@@ -109,7 +109,7 @@ impl ClockCheck {
                 }
                 None => {
                     return Err(format!(
-                        "dates and schedules wait: the wall clock of the leader differs from that of {}; synchronize \
+                        "dates and schedules wait: the wall clock of this node differs from that of {}; synchronize \
                          the clocks",
                         differing.join(", ")
                     ));

@@ -1,8 +1,8 @@
 //! Records events and requests that no handler has made.
 
 use catga_core::{
-    Condition, Context, Event, EventIdentity, Fault, FaultCode, NO_CONTEXT, NewEvent, Source,
-    StreamPlace, new_event,
+    Condition, Context, Event, EventIdentity, Fault, FaultCode, NO_CONTEXT, NewEvent, Offset,
+    Source, StreamPlace, new_event,
 };
 use catga_engine::RecordWrite;
 
@@ -72,11 +72,16 @@ impl Commands {
         let hashes = PayloadHashes::of_bytes(&event.payload);
         let mut call = self.admission.admit(&event.name, &event.payload, hashes, &context).await?;
         let writes = Writes { events: vec![event], records, conditions };
-        self.committer.append_writes(&mut call, writes, &context).await
+        self.committer.append_writes(&mut call, writes, &context).await.map(drop)
     }
 
     /// Commits the request of an operator from any node.
     pub(crate) async fn request_writes(&self, writes: Writes) -> Result<(), Fault> {
+        self.request_effect(writes).await.map(drop)
+    }
+
+    /// As [`request_writes`](Self::request_writes); returns the offset of the effect.
+    pub(crate) async fn request_effect(&self, writes: Writes) -> Result<Offset, Fault> {
         let mut call =
             self.admission.admit("a request", &[], PayloadHashes::default(), &NO_CONTEXT).await?;
         self.node.wait_for(Feature::Agenda, call.until).await;

@@ -12,8 +12,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{
-    AggregateSlice, AggregateState, AggregateType, Boundary, EventIdentity, Fault, Offset,
-    SnapshotCodec, Source, StagedPerson, StreamName, StreamSlice,
+    AggregateSlice, AggregateState, AggregateType, Boundary, Condition, EventIdentity, Fault,
+    Offset, SnapshotCodec, Source, StagedPerson, StreamName, StreamSlice,
 };
 use catga_engine::Lookup;
 use catga_host::BoxFuture;
@@ -25,6 +25,7 @@ use self::queues::StreamQueues;
 use self::snapshots::Snapshots;
 use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
+use crate::command::leases::held_with;
 use crate::command::people::keys::PersonKeys;
 use crate::command::releases::Releases;
 use crate::command::streams::queues::{StreamPermit, UndecidedEffect};
@@ -247,5 +248,9 @@ impl Source for Streams {
 
     fn person<'a>(&'a self, id: &'a Arc<str>) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
         Box::pin(self.people.person_to_encrypt(id))
+    }
+
+    fn lease<'a>(&'a self, name: &'a str, token: u64) -> BoxFuture<'a, Result<Condition, Fault>> {
+        Box::pin(held_with(&self.node, name, token))
     }
 }

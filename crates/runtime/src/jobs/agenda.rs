@@ -45,7 +45,7 @@ use crate::jobs::schedule::{CheckedSchedule, LATE_MAX_MS};
 use crate::{Finding, SagaHook};
 
 /// The value of a watermark that serves as a signal.
-const SIGNALLED: Offset = Offset(1);
+pub(crate) const SIGNALLED: Offset = Offset(1);
 
 /// The shared state with which a node runs sends, schedules and sagas.
 pub(crate) struct Agenda {

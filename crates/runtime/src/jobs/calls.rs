@@ -24,7 +24,6 @@ pub(crate) use self::job::{JobAnswer, JobCall, RemoteJob, pause_before_timeout};
 pub(crate) use self::link::{Link, Repeat};
 use crate::command::Commands;
 use crate::jobs::agenda::Agenda;
-use crate::read::subscription::Lineage;
 
 /// The links of a node, one for each import.
 #[derive(Debug, Default)]
@@ -48,8 +47,7 @@ impl Links {
 /// Fails while the journal is a restored one that no operator has resumed. It may be a copy for tests, so it neither
 /// makes nor serves calls.
 pub(crate) async fn check_resumed(agenda: &Agenda) -> Result<(), Fault> {
-    let journal = &*agenda.commands.node.journal;
-    if Lineage::read(journal).await?.restores().is_empty() || agenda.is_resumed().await? {
+    if !agenda.awaits_resume().await? {
         return Ok(());
     }
     let message =

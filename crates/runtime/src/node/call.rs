@@ -1,11 +1,13 @@
-//! The caller's API: the futures of `send` and `ask`, their options, and the client of a contract.
+//! The caller's API: the futures of `send`, `ask` and `append`, their options, and the client of a contract.
 
+mod appending;
 mod asking;
 mod client;
 pub(crate) mod future;
 mod options;
 mod sending;
 
+pub use self::appending::{Appended, Appending};
 pub use self::asking::Asking;
 pub use self::client::Client;
 pub use self::options::CallOptions;

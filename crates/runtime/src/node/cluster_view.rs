@@ -7,7 +7,8 @@ use catga_journal::Role;
 
 use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::{
-    ClusterStatus, MemberState, MemberStatus, MembershipChange, MembershipError, Node, NodeState,
+    ClusterChanges, ClusterStatus, MemberState, MemberStatus, MembershipChange, MembershipError,
+    Node, NodeState,
 };
 
 /// The cluster as one node sees it. A node that runs alone is its own leader.
@@ -67,6 +68,14 @@ impl ClusterView {
             sessions: self.node.0.context.journal.nodes().into_iter().map(NodeName::new).collect(),
             certificate: peers.and_then(|peers| peers.certificate()),
         }
+    }
+
+    /// The [status](Self::status) now, and after each change of the leader, the term or the role of this node.
+    ///
+    /// It is a hint: a node learns late that it no longer leads. Work that only one node may do belongs in a
+    /// [singleton](crate::Builder::singleton).
+    pub fn changes(&self) -> ClusterChanges {
+        ClusterChanges::new(self.node.clone())
     }
 
     /// True if this node accepts peers at its port without authenticating them.

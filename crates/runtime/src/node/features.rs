@@ -1,4 +1,4 @@
-//! The accessors of the history, of jobs, of people and of backups. Each feature has its own handle.
+//! The accessors of the history, of jobs, of leases, of people and of backups. Each feature has its own handle.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,12 +12,13 @@ use crate::base::late::Late;
 use crate::command::Running;
 use crate::command::commit::Writes;
 use crate::command::people::{erase, person};
+use crate::jobs::leases;
 use crate::jobs::schedule::Schedules;
 use crate::upkeep::hand_over::adopt;
 use crate::upkeep::people::{find_person, rotate_keys};
 use crate::{
-    Backup, BackupError, Backups, Events, Exports, ImportHandle, People, SagaHandle, Sagas,
-    ScheduleStatus, Sends, StateHistory,
+    Backup, BackupError, Backups, Events, Exports, ImportHandle, LeaseRequest, LeaseStatus,
+    Listing, People, SagaHandle, Sagas, ScheduleStatus, Sends, StateHistory,
 };
 
 impl Node {
@@ -82,6 +83,28 @@ impl Node {
         Sends(&self.0.agenda)
     }
 
+    /// The lease `name`: a lock that one task of the cluster holds at a time, and that passes on when its process is
+    /// silent for `limits.lease_time`.
+    ///
+    /// ```
+    /// # async fn print(page: &str, token: u64) {}
+    /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
+    /// let lease = node.lease("printer").acquire().await?;
+    /// print("a page", lease.token()).await; // The printer refuses lower tokens than it has seen.
+    /// # Ok(()) }
+    /// ```
+    pub fn lease(&self, name: impl Into<String>) -> LeaseRequest {
+        LeaseRequest { leases: self.0.leases.clone(), name: name.into() }
+    }
+
+    /// Lists at most `limit` leases of all nodes, from the name `from` on.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn leases(&self, from: &str, limit: usize) -> Result<Listing<LeaseStatus>, Fault> {
+        leases::list(self.0.context.current_journal().await?, from, limit).await
+    }
+
     /// The import of `application`.
     pub fn import(&self, application: &str) -> ImportHandle {
         ImportHandle { node: Late::of(&self.0), application: application.to_owned() }
@@ -116,7 +139,7 @@ impl Node {
         Schedules(&self.0.agenda).remove(name).await
     }
 
-    /// Lets the sends, schedules and sagas of a restored backup run. They are held until then.
+    /// Lets the sends, schedules and sagas of a restored backup run, and leases be granted. They are held until then.
     ///
     /// ```
     /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {

@@ -81,6 +81,7 @@ impl Node {
     pub fn held(&self) -> Vec<FillLevel> {
         let mut held = self.0.commands.held();
         held.extend(self.0.context.journal.held());
+        held.push(self.0.leases.held());
         held.extend(self.0.gauges.tables());
         held
     }

@@ -3,12 +3,15 @@
 mod backup;
 mod bootstrap;
 mod certificate_rotation;
+mod direct_appends;
 mod failing_files;
 mod frozen_nodes;
 mod full_disks;
 mod history_repair;
 mod history_scrub;
 mod index_repair;
+mod leadership_changes;
+mod leases;
 mod membership;
 mod partial_releases;
 mod quorum;

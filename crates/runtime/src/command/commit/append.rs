@@ -26,7 +26,7 @@ impl Committer {
         &self,
         call: &mut AdmittedCommand<'_>,
         effect: Effect,
-    ) -> Result<(), Fault> {
+    ) -> Result<Offset, Fault> {
         let mut leader_call = self.forwarder.leader_call(call);
         let appended = loop {
             match leader_call.next_target().await {
@@ -54,8 +54,9 @@ impl Committer {
         };
         call.set_in_doubt(appended.is_err() && leader_call.is_in_doubt());
         // So that the publisher can read the event on this node.
-        self.node.wait_applied(appended?).await;
-        Ok(())
+        let offset = appended?;
+        self.node.wait_applied(offset).await;
+        Ok(offset)
     }
 
     /// The same effect under a new attempt id of this node.

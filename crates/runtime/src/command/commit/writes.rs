@@ -95,13 +95,13 @@ impl Committer {
         }
     }
 
-    /// Commits `writes` from any node. The fault is `Contention` if a condition does not hold.
+    /// Commits `writes` from any node, and returns the offset. The fault is `Contention` if a condition does not hold.
     pub(crate) async fn append_writes(
         &self,
         call: &mut AdmittedCommand<'_>,
         writes: Writes,
         context: &Context,
-    ) -> Result<(), Fault> {
+    ) -> Result<Offset, Fault> {
         let Writes { events, records, conditions } = writes;
         let mut effect = self.effect(call, context, RecordedAnswer::None, events, conditions);
         effect.records = records;
@@ -116,14 +116,18 @@ impl Committer {
         context: &Context,
     ) -> Result<(), Fault> {
         let effect = self.effect(call, context, answer, Vec::new(), Vec::new());
-        self.append(call, effect).await
+        self.append(call, effect).await.map(drop)
     }
 
-    async fn append(&self, call: &mut AdmittedCommand<'_>, effect: Effect) -> Result<(), Fault> {
+    async fn append(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        effect: Effect,
+    ) -> Result<Offset, Fault> {
         let appended = if self.node.peers.is_some() {
             Box::pin(self.append_at_leader(call, effect)).await
         } else {
-            self.append_locally(call, effect).await.map(drop)
+            self.append_locally(call, effect).await
         };
         appended.inspect_err(|fault| self.ids.check_expired(call.id, fault))
     }

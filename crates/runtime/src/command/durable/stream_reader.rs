@@ -3,9 +3,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{
-    AggregateSlice, AggregateState, AggregateType, AttemptId, EventIdentity, Fault, Offset,
-    SnapshotCodec, Source, Staged, StagedPerson, StreamName, StreamSlice,
+    AggregateSlice, AggregateState, AggregateType, AttemptId, Condition, EventIdentity, Fault,
+    Offset, SnapshotCodec, Source, Staged, StagedPerson, StreamName, StreamSlice,
 };
+use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -219,5 +220,9 @@ impl Source for StreamReader {
         id: &'a Arc<str>,
     ) -> Pin<Box<dyn Future<Output = Result<StagedPerson, Fault>> + Send + 'a>> {
         self.streams.person(id)
+    }
+
+    fn lease<'a>(&'a self, name: &'a str, token: u64) -> BoxFuture<'a, Result<Condition, Fault>> {
+        self.streams.lease(name, token)
     }
 }

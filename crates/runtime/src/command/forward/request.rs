@@ -264,8 +264,8 @@ fn read_effect(entry: &Bytes) -> Result<Effect, ReadRequestError> {
         }
     };
     let is_internal = |condition: &Condition| match condition {
-        // A published event that begins its stream.
-        Condition::StreamAbsent { stream }
+        // Events that begin their stream, or are appended at an expected version.
+        Condition::StreamAbsent { stream } | Condition::StreamAt { stream, .. }
             if effect.events.iter().any(|it| it.stream == *stream) =>
         {
             true

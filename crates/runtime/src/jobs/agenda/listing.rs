@@ -14,7 +14,7 @@ const PAGE: usize = 256;
 /// The most items of a [`Listing`].
 const ITEMS_MAX: usize = 1000;
 
-/// A page of sends or sagas, in the order of their names.
+/// A page of sends, sagas or leases, in the order of their names.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Listing<T> {
@@ -72,13 +72,22 @@ impl<'a> RecordScan<'a> {
 
     /// Lists the first `limit` records for which `item` returns `Some`.
     pub(crate) async fn list<T: Message + Default, I>(
-        mut self,
+        self,
         limit: usize,
         item: impl Fn(&str, T) -> Option<I>,
     ) -> Result<Listing<I>, Fault> {
+        self.list_at(limit, move |name, _, record| item(name, record)).await
+    }
+
+    /// As [`list`](Self::list), with the offset of each record.
+    pub(crate) async fn list_at<T: Message + Default, I>(
+        mut self,
+        limit: usize,
+        item: impl Fn(&str, Offset, T) -> Option<I>,
+    ) -> Result<Listing<I>, Fault> {
         let mut items = Vec::new();
-        while let Some(ScannedRecord { name, record, .. }) = self.next().await? {
-            let Some(item) = item(&name, record) else { continue };
+        while let Some(ScannedRecord { name, offset, record }) = self.next().await? {
+            let Some(item) = item(&name, offset, record) else { continue };
             if items.len() == limit.clamp(1, ITEMS_MAX) {
                 return Ok(Listing { items, next: Some(name) });
             }

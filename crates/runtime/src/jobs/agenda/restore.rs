@@ -8,6 +8,7 @@ use super::census::HELD;
 use crate::Finding;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
+use crate::read::subscription::Lineage;
 
 /// The key of the record that stores the incarnation in which an operator resumed the restored jobs.
 pub(crate) const RESUMED: &str = "catga.agenda/resumed";
@@ -36,6 +37,12 @@ impl Agenda {
             encode(&self.commands.node.journal.incarnation()),
         );
         self.commands.request_writes(writes).await
+    }
+
+    /// True if the journal is a restored one that no operator has resumed. It may be a copy for tests.
+    pub(crate) async fn awaits_resume(&self) -> Result<bool, Fault> {
+        let is_restored = !Lineage::read(&*self.commands.node.journal).await?.restores().is_empty();
+        Ok(is_restored && !self.is_resumed().await?)
     }
 
     pub(crate) async fn is_resumed(&self) -> Result<bool, Fault> {

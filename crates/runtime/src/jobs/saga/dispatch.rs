@@ -274,7 +274,7 @@ impl<'a> Caller<'a> {
         match commands.committer.append_writes(call, writes, self.context).await {
             // Another call with the same key has begun the saga.
             Err(fault) if fault.code() == FaultCode::Contention => Ok(None),
-            appended => appended.map(|()| offer),
+            appended => appended.map(|_| offer),
         }
     }
 

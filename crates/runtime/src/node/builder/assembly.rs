@@ -28,10 +28,12 @@ use crate::command::releases::Release;
 use crate::command::views::Views;
 use crate::command::{Commands, Running};
 use crate::jobs::agenda::Agenda;
+use crate::jobs::leases::Leases;
 use crate::jobs::schedule::CheckedSchedule;
 use crate::node::NodeInner;
 use crate::node::applications::Applications;
 use crate::node::health::checks::Checks;
+use crate::node::leases::singleton::Singleton;
 use crate::node::metrics::Gauges;
 use crate::node::modules::ModuleParts;
 use crate::node::peer_requests::PeerRequestHandler;
@@ -68,6 +70,7 @@ pub(super) struct Assembly {
     pub(super) remote: Vec<&'static str>,
     pub(super) catalog: Catalog,
     pub(super) schedules: Vec<CheckedSchedule>,
+    pub(super) singletons: Vec<Singleton>,
     pub(super) saga_hook: Option<Arc<dyn SagaHook>>,
     /// Set once the databases of the tables are open.
     pub(super) table_projectors: Vec<TableProjector>,
@@ -108,6 +111,7 @@ impl Assembly {
             remote: Vec::new(),
             catalog: Catalog::default(),
             schedules: Vec::new(),
+            singletons: Vec::new(),
             table_projectors: Vec::new(),
             person_cipher: None,
             person_ids_are_global: false,
@@ -282,6 +286,8 @@ impl Assembly {
             tasks.push(host.spawn_thread("table", Box::pin(projector.run(commands.clone()))));
         }
         tasks.extend(self.subscriptions.start(&commands, now));
+        let leases = Leases::new(agenda.clone());
+        tasks.push(host.spawn("leases", Box::pin(leases.clone().run())));
         tracing::info!(node = %name, log = journal.guarantees().log, "started");
         let node = Arc::new(NodeInner {
             context,
@@ -299,6 +305,7 @@ impl Assembly {
             modules: self.modules,
             settings: self.settings,
             subscriptions: self.subscriptions,
+            leases,
             agenda,
             applications: self.applications,
             metrics,

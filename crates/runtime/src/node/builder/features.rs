@@ -1,4 +1,4 @@
-//! The options of the builder for balanced nodes, bridges, schedules and tests.
+//! The options of the builder for balanced nodes, bridges, schedules, singletons and tests.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -7,8 +7,11 @@ use catga_core::{Command, Layer, Service};
 
 use super::Builder;
 use super::assembly::Assembly;
+use crate::node::leases::singleton::Singleton;
 use crate::read::subscription::Subscription;
-use crate::{Backend, Inbox, Outbox, SagaHook, Schedule, StartFault, Wiring};
+use crate::{
+    Backend, Inbox, Lease, Node, Outbox, SagaHook, Schedule, SingletonResult, StartFault, Wiring,
+};
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// The current backend, so that another backend can build on it.
@@ -92,6 +95,34 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[must_use]
     pub fn schedule_with(mut self, schedule: Schedule) -> Self {
         self.options.schedules.push(schedule);
+        self
+    }
+
+    /// Runs `task` on one node at a time, under the [lease](Node::lease) `name`.
+    ///
+    /// Its future is dropped when the lease is lost or the node drains. If it fails, panics or returns, it is started
+    /// again after a backoff, on any node. While it runs, it keeps its node running, so end that with
+    /// [`shutdown`](Node::shutdown).
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # async fn poll(node: &Node, token: u64) -> Result<(), Fault> { Ok(()) }
+    /// let builder = Catga::builder().singleton("poller", |node, lease| async move {
+    ///     loop {
+    ///         poll(&node, lease.token()).await?;
+    ///     }
+    /// });
+    /// ```
+    #[must_use]
+    pub fn singleton<F: Future<Output = SingletonResult> + Send + 'static>(
+        mut self,
+        name: &str,
+        task: impl Fn(Node, Lease) -> F + Send + Sync + 'static,
+    ) -> Self {
+        let (name, run) =
+            (name.trim().to_owned(), move |node, lease| Box::pin(task(node, lease)) as _);
+        let singleton = Singleton { name, run: Box::new(run) };
+        self.steps.push(Box::new(|assembly| assembly.singletons.push(singleton)));
         self
     }
 }

@@ -23,6 +23,7 @@ use crate::jobs::saga::{rehearse, rehearse_at_start};
 use crate::jobs::sends::stage;
 use crate::node::applications;
 use crate::node::health::keep_checking;
+use crate::node::leases::singleton::Singleton;
 use crate::read::projector::resume;
 use crate::read::tables::open as open_tables;
 use crate::upkeep::engine_upgrade::EngineUpgrade;
@@ -152,6 +153,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
                 Err(fault) => assembly.wiring.faults.push(fault),
             }
         }
+        Singleton::check(&assembly.singletons, &mut assembly.wiring.faults);
         let handled = std::mem::take(&mut assembly.handled);
         assembly.wiring.check_contracts(|message| handled.contains_key(&message));
         let is_held = is_hold_requested(&Environment::of_process()).unwrap_or_else(|fault| {
@@ -298,6 +300,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             journal.shutdown().await;
             return Err(journal_fault(error));
         }
+        let singletons = std::mem::take(&mut assembly.singletons);
         let node = assembly.launch(now, commands, deadlines_task, listener);
         *node.0.agenda.last_reading.lock() = last_reading;
         if let Some(dir) = data_dir {
@@ -331,6 +334,10 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         node.0.tasks.lock().extend(tasks);
         let tasks = applications::start(&node.0).await;
         node.0.tasks.lock().extend(tasks);
+        for singleton in singletons.into_iter().filter(|_| !is_held) {
+            let task = singleton.spawn(&node);
+            node.0.tasks.lock().push(task);
+        }
         Ok(node)
     })
 }

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use catga_core::{Context, Grants, MessageId, Position, TraceContext};
 
-/// Options of a call, on [`Sending`](crate::Sending) and [`Asking`](crate::Asking).
+/// Options of a call, on [`Sending`](crate::Sending), [`Asking`](crate::Asking) and [`Appending`](crate::Appending).
 ///
 /// A call that a handler makes inherits unset options from [`Context::current`].
 pub trait CallOptions: Sized {

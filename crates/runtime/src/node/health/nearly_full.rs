@@ -67,6 +67,7 @@ fn warning(held: &FillLevel) -> Option<String> {
              remove members that will not come back"
         }
         "sends" => "commands that send others are rejected: raise `limits.sends`",
+        "leases" => "further leases are refused: drop those that are not needed any more",
         "connections" => {
             "new clients get status 503: let clients reuse their connections, or raise the limits \
              of connections and open files"

@@ -69,7 +69,7 @@ impl MeasuredNode<'_> {
             | "journal-watch" | "link deadlines" | "log-flush" | "history-repair"
             | "membership" | "raft" | "session" | "engine-upgrade" | "releases" | "agenda" => 1,
             "compaction" | "compactor" | "summarizer" | "retention" => 1,
-            "health" | "foreign-cursors" | "index-repair" | "followers" => 1,
+            "health" | "foreign-cursors" | "index-repair" | "followers" | "leases" => 1,
             "history-scrub" | "segment-scrub" => 1,
             // One cluster subscriber, and the per-node subscribers.
             "subscriber" => 1 + NODE_SUBSCRIBERS,

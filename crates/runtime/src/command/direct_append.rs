@@ -1,0 +1,170 @@
+//! Appends events that no handler has decided to one stream, at an expected version and under a key.
+
+use catga_core::{
+    Condition, Context, Fault, FaultCode, NewEvent, Offset, Outcome, StreamName, StreamPlace,
+    payload_hash,
+};
+
+use super::Commands;
+use super::admission::call_context::check_tenant;
+use super::admission::{AdmittedCommand, CommandLookup, PayloadHashes, PayloadShape};
+use super::commit::Writes;
+use super::faults::{in_doubt, too_late};
+use super::streams::boundaries::has_begun;
+use super::streams::not_ended;
+use crate::base::context::{Feature, last_event};
+
+/// The scope of the keys, in the place of a command's name.
+const NAME: &str = "catga.append";
+
+/// The events for one stream.
+#[derive(Debug, Default)]
+pub(crate) struct DirectAppend {
+    events: Vec<NewEvent>,
+    /// Where the first event may stand in its stream.
+    place: Option<StreamPlace>,
+    pub(crate) expected: Option<u64>,
+}
+
+impl DirectAppend {
+    /// Adds an event, unless its aggregate could not fold it there.
+    pub(crate) fn push(
+        &mut self,
+        event: NewEvent,
+        place: Option<StreamPlace>,
+    ) -> Result<(), Fault> {
+        let place = place.ok_or_else(|| Fault::not_folded(&event.stream, &event.name))?;
+        match self.events.first() {
+            None => self.place = Some(place),
+            Some(first) if first.stream != event.stream => {
+                return Err(Fault::invalid(format!(
+                    "`append` has events of the streams {} and {}; only a command records several streams at once",
+                    first.stream, event.stream
+                )));
+            }
+            Some(_) if place == StreamPlace::First => {
+                return Err(Fault::stream_exists(&event.stream, &event.name));
+            }
+            Some(_) => {}
+        }
+        self.events.push(event);
+        Ok(())
+    }
+
+    /// Returns the offset of the effect, and the version of the stream after it.
+    pub(crate) async fn run(
+        self,
+        commands: &Commands,
+        context: &Context,
+    ) -> Result<(Offset, u64), Fault> {
+        let first = self.events.first().ok_or_else(|| Fault::invalid("`append` has no events"))?;
+        let (stream, node, payload) = (first.stream.clone(), &commands.node, self.payload());
+        let exact = payload_hash(&payload);
+        let hashes = PayloadHashes { exact, digest: exact.max(1) };
+        let mut call = commands.admission.admit_call(NAME, &payload, hashes, context).await?;
+        let inspect = || PayloadShape { has_unordered_data: false, orders: [0; 2] };
+        let offset = match commands.admission.look_up(&call, &inspect).await? {
+            CommandLookup::Recorded(offset, _) => offset,
+            CommandLookup::Run(_in_flight) => self.commit(commands, &mut call, context).await?,
+        };
+        let recorded = async {
+            if node.deadlines.by(call.until, node.journal.applied().reach(offset)).await != Ok(true)
+            {
+                return Err(in_doubt(
+                    "the events are recorded, but this node has not applied them in time",
+                ));
+            }
+            let page = node.journal.stream_page_before(&stream, offset.next(), 1).await?;
+            let forgotten =
+                || Fault::new(FaultCode::Forgotten, "the events were recorded, and are forgotten");
+            page.events.first().map(|event| event.meta.version).ok_or_else(forgotten)
+        };
+        let version = recorded.await.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
+        if context.tenant.is_some() && context.key.is_some() {
+            check_tenant(node, NAME, context, node.outcome(offset).await?.tenant.as_deref())?;
+        }
+        Ok((offset, version))
+    }
+
+    /// What a retry must repeat. It lacks the expected version, which the caller may have read again.
+    fn payload(&self) -> Vec<u8> {
+        let mut payload = Vec::new();
+        for event in &self.events {
+            let tags = event.tags.iter().map(|tag| tag.as_str().as_bytes());
+            let parts = [event.stream.as_str().as_bytes(), event.name.as_bytes(), &event.payload];
+            for part in parts.into_iter().chain(tags) {
+                payload.extend((part.len() as u64).to_le_bytes());
+                payload.extend(part);
+            }
+        }
+        payload
+    }
+
+    async fn commit(
+        &self,
+        commands: &Commands,
+        call: &mut AdmittedCommand<'_>,
+        context: &Context,
+    ) -> Result<Offset, Fault> {
+        let (node, first) = (&commands.node, &self.events[0]);
+        let stream = &first.stream;
+        node.wait_for(Feature::Agenda, call.until).await;
+        node.check_agenda()?;
+        for event in &self.events {
+            commands.gate.admit_published(event).await?;
+        }
+        let expected = match (self.place, self.expected) {
+            (Some(StreamPlace::First), Some(1..)) => {
+                return Err(Fault::stream_exists(stream, &first.name));
+            }
+            (Some(StreamPlace::First), _) => Some(0),
+            (Some(StreamPlace::Later), Some(0)) => return Err(Fault::stream_absent(stream)),
+            (Some(StreamPlace::Later), None) => {
+                let read = node.deadlines.by(call.until, has_begun(&*node.journal, stream));
+                if !read.await.map_err(|_| too_late())?? {
+                    return Err(Fault::stream_absent(stream));
+                }
+                None
+            }
+            (_, expected) => expected,
+        };
+        let mut conditions = vec![not_ended(stream)];
+        conditions.extend(expected.map(|version| match (version, stream.clone()) {
+            (0, stream) => Condition::StreamAbsent { stream },
+            (version, stream) => Condition::StreamAt { stream, version },
+        }));
+        let writes = Writes { events: self.events.clone(), records: Vec::new(), conditions };
+        match commands.committer.append_writes(call, writes, context).await {
+            Err(fault) if fault.code() == FaultCode::Contention => {
+                Err(self.conflict(commands, stream).await.with_outcome(fault.outcome()))
+            }
+            Err(fault) if fault.code() == FaultCode::InvalidMessage && !node.runs_here() => {
+                let message =
+                    format!("the leader refuses `append`; upgrade it: {}", fault.message());
+                Err(Fault::new(FaultCode::UpgradePending, message).with_outcome(fault.outcome()))
+            }
+            appended => appended,
+        }
+    }
+
+    /// Says which condition has failed.
+    async fn conflict(&self, commands: &Commands, stream: &StreamName) -> Fault {
+        let node = &commands.node;
+        let version = async {
+            node.confirmed_head(node.limits.deadline).await?;
+            commands.streams.check_not_ended(stream).await?;
+            Ok(last_event(&*node.journal, stream).await?.map_or(0, |event| event.meta.version))
+        };
+        match (version.await, self.expected) {
+            (Err(fault), _) => fault,
+            (Ok(_), None) => Fault::stream_exists(stream, &self.events[0].name),
+            (Ok(version), Some(expected)) => Fault::new(
+                FaultCode::WrongVersion,
+                format!(
+                    "stream {stream} was not at the expected version {expected}, and is at {version} now; read it \
+                     and decide again"
+                ),
+            ),
+        }
+    }
+}

@@ -1,0 +1,127 @@
+use std::fmt;
+use std::marker::PhantomData;
+
+use catga_core::{
+    Context, EventIdentity, Fault, Outcome, Position, Source, StreamEvent, UnkeyedCalls,
+    count_side_effects, new_event,
+};
+use catga_host::{BoxFuture, timeout};
+
+use crate::CallOptions;
+use crate::command::direct_append::DirectAppend;
+use crate::node::NodeInner;
+
+/// Events for one stream of the aggregate `S` that are not recorded yet, from [`Node::append`](crate::Node::append).
+/// Set [options](CallOptions) such as a key, and await it.
+///
+/// After dropping the future, the events may be recorded. Retry it with the same key to find out.
+#[must_use = "events that are not awaited are not recorded"]
+pub struct Appending<'a, S> {
+    node: &'a NodeInner,
+    append: Result<DirectAppend, Fault>,
+    context: Context,
+    inherits: bool,
+    stream: PhantomData<fn(S)>,
+}
+
+/// Where [`Node::append`](crate::Node::append) has recorded its events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Appended {
+    /// The version of the last event in its stream.
+    pub version: u64,
+    /// The position of the events in the journal, for reads on other nodes.
+    pub position: Position,
+}
+
+impl<'a, S> Appending<'a, S> {
+    pub(crate) fn new(node: &'a NodeInner) -> Self {
+        let (append, context) = (Ok(DirectAppend::default()), Context::default());
+        Self { node, append, context, inherits: true, stream: PhantomData }
+    }
+
+    /// Adds `events`, which may have another type than those before.
+    pub fn and<E: StreamEvent<Stream = S>>(mut self, events: impl IntoIterator<Item = E>) -> Self {
+        self.node.commands.streams.note_appended(EventIdentity::of::<E>());
+        self.append = self.append.and_then(|mut append| {
+            for event in events {
+                append.push(new_event(&event)?.0, E::place_in_stream())?;
+            }
+            Ok(append)
+        });
+        self
+    }
+
+    /// Records the events only if the stream is at `version`, which is zero for a stream that does not exist.
+    /// Otherwise the fault is `wrong-version`.
+    pub fn expect(mut self, version: u64) -> Self {
+        if let Ok(append) = &mut self.append {
+            append.expected = Some(version);
+        }
+        self
+    }
+}
+
+impl<S> CallOptions for Appending<'_, S> {
+    fn context_mut(&mut self) -> &mut Context {
+        &mut self.context
+    }
+
+    fn context(mut self, context: Context) -> Self {
+        super::options::replace_context(&mut self.context, context);
+        self.inherits = false;
+        self
+    }
+}
+
+impl<'a, S> IntoFuture for Appending<'a, S> {
+    type Output = Result<Appended, Fault>;
+    type IntoFuture = BoxFuture<'a, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        run(self.node, self.append, self.context, self.inherits)
+    }
+}
+
+/// Not generic, so that this crate compiles it, instead of every program.
+fn run(
+    node: &NodeInner,
+    append: Result<DirectAppend, Fault>,
+    mut context: Context,
+    inherits: bool,
+) -> BoxFuture<'_, Result<Appended, Fault>> {
+    Box::pin(async move {
+        let append = append?;
+        node.context.lifecycle.check_call()?;
+        if inherits {
+            context.inherit();
+        }
+        if let Some(seen) = context.after {
+            crate::base::context::check_incarnation(&*node.context.journal, seen)?;
+        }
+        let side_effects = i32::from(context.key.is_none() && context.message_id.is_none());
+        if side_effects > 0 {
+            UnkeyedCalls::note_publication();
+        }
+        count_side_effects(side_effects);
+        let (offset, version) =
+            append.run(&node.commands, &context).await.inspect_err(|fault| {
+                if fault.outcome() == Outcome::NotExecuted {
+                    count_side_effects(-side_effects);
+                }
+            })?;
+        let (host, wait) = (&node.context.host, node.context.limits.visible_wait);
+        let visible = async {
+            node.projections.reach(offset).await;
+            node.tables.reach(offset, host).await;
+        };
+        let _ = timeout(&**host, wait, visible).await;
+        Ok(Appended { version, position: node.context.position(offset) })
+    })
+}
+
+impl<S> fmt::Debug for Appending<'_, S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Appending").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,132 @@
+//! A task of the program that runs on one node at a time, under the lease with its name.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use catga_core::{CatchPanic, FaultCode};
+use catga_host::{BoxFuture, Task};
+use parking_lot::Mutex;
+
+use crate::base::race::unless;
+use crate::base::supervisor::BACKOFF;
+use crate::command::leases::checked_name;
+use crate::jobs::leases::Leases;
+use crate::node::NodeInner;
+use crate::{Finding, Lease, Node, StartFault};
+
+/// A failure within this time after another continues its streak. A streak is a finding for as long.
+const STREAK_GAP: Duration = Duration::from_mins(10);
+
+/// The result of a [singleton](crate::Builder::singleton). `?` converts any error into it.
+pub type SingletonResult = Result<(), Box<dyn std::error::Error + Send + Sync>>;
+
+type Run = Box<dyn Fn(Node, Lease) -> BoxFuture<'static, SingletonResult> + Send + Sync>;
+
+pub(crate) struct Singleton {
+    pub(crate) name: String,
+    pub(crate) run: Run,
+}
+
+/// The recent failures of a singleton on this node.
+#[derive(Default)]
+struct Streak {
+    failures: u32,
+    last_at: Duration,
+    last_error: String,
+}
+
+/// Ends the lease of a run, even if the program has kept a clone.
+struct GiveUpOnDrop(Lease);
+
+impl Singleton {
+    pub(crate) fn check(all: &[Self], faults: &mut Vec<StartFault>) {
+        for (index, Self { name, .. }) in all.iter().enumerate() {
+            let why = match checked_name(name) {
+                Err(fault) => fault.message().to_owned(),
+                Ok(_) if all[..index].iter().any(|other| other.name == *name) => {
+                    "two singletons have this name, so only one of them would run".to_owned()
+                }
+                Ok(_) => continue,
+            };
+            faults.push(StartFault::BadOption {
+                option: "singleton",
+                value: format!("{name:?}"),
+                why,
+            });
+        }
+    }
+
+    /// Starts the task that runs it until the node drains.
+    pub(crate) fn spawn(self, node: &Node) -> Task {
+        let (context, streak) = (node.0.context.clone(), Arc::<Mutex<Streak>>::default());
+        let (name, host, watched) =
+            (self.name.clone(), context.host.clone(), Arc::downgrade(&streak));
+        node.register_check(move || {
+            Some(Vec::from_iter(watched.upgrade()?.lock().finding(&name, host.now())))
+        });
+        let (agenda, leases) = (node.0.agenda.clone(), node.0.leases.clone());
+        let weak = Arc::downgrade(&node.0);
+        let runs = async move {
+            while let Some(error) = self.run_once(&leases, &weak).await {
+                tracing::warn!(
+                    singleton = self.name,
+                    error,
+                    "a singleton has ended; starting it again"
+                );
+                let before = streak.lock().extend(error, context.host.now());
+                context.host.sleep(BACKOFF.delay(before, context.host.random())).await;
+            }
+        };
+        node.host()
+            .spawn("singleton", Box::pin(async move { _ = unless(agenda.draining(), runs).await }))
+    }
+
+    /// Waits for the lease and runs the task. Returns why it has ended; none if the node stops.
+    async fn run_once(&self, leases: &Leases, node: &Weak<NodeInner>) -> Option<String> {
+        let lease = match leases.acquire(&self.name, true).await {
+            Ok(lease) => GiveUpOnDrop(lease?),
+            Err(fault) if fault.code() == FaultCode::ShuttingDown => return None,
+            Err(fault) => return Some(fault.to_string()),
+        };
+        let (node, GiveUpOnDrop(held)) = (Node(node.upgrade()?), &lease);
+        tracing::info!(
+            singleton = self.name,
+            token = held.token(),
+            "a singleton runs on this node"
+        );
+        let context = node.0.context.clone();
+        let watch = context.error_texts.watch();
+        let run = CatchPanic::new(async { (self.run)(node, held.clone()).await });
+        Some(match unless(held.lost(), run).await {
+            None => "it has lost its lease".to_owned(),
+            Some(Ok(Ok(()))) => {
+                "it has returned; a singleton must run until it is dropped".to_owned()
+            }
+            Some(Ok(Err(error))) => context.error_texts.clean(watch, error),
+            Some(Err(panic)) => context.error_texts.clean(watch, format!("it panicked: {panic}")),
+        })
+    }
+}
+
+impl Streak {
+    /// Returns the number of failures before this one.
+    fn extend(&mut self, error: String, now: Duration) -> u32 {
+        let before = if now < self.last_at + STREAK_GAP { self.failures } else { 0 };
+        *self = Self { failures: before.saturating_add(1), last_at: now, last_error: error };
+        before
+    }
+
+    fn finding(&self, name: &str, now: Duration) -> Option<Finding> {
+        let Self { failures, last_at, last_error } = self;
+        (*failures > 1 && now < *last_at + STREAK_GAP).then(|| {
+            let message = format!("singleton `{name}` has ended {failures} times: {last_error}");
+            Finding::new("work-failing", message).with("kind", "singleton").with("name", name)
+        })
+    }
+}
+
+impl Drop for GiveUpOnDrop {
+    fn drop(&mut self) {
+        self.0.give_up();
+    }
+}
