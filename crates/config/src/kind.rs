@@ -161,6 +161,8 @@ pub enum JournalKind {
     Redis,
     /// PostgreSQL.
     Postgres,
+    /// MongoDB.
+    Mongo,
 }
 
 pub(crate) fn journal() -> Kind<JournalKind> {
@@ -169,9 +171,10 @@ pub(crate) fn journal() -> Kind<JournalKind> {
             "jetstream" | "nats" => Some(JournalKind::JetStream),
             "redis" | "valkey" => Some(JournalKind::Redis),
             "postgres" | "postgresql" => Some(JournalKind::Postgres),
+            "mongodb" | "mongo" => Some(JournalKind::Mongo),
             _ => None,
         };
-        parsed(from, name, parse, "it must be jetstream, redis or postgres")
+        parsed(from, name, parse, "it must be jetstream, redis, postgres or mongodb")
     })
 }
 

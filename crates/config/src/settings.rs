@@ -37,6 +37,7 @@ sections! {
         [nats]: NatsSettings;
         [redis]: RedisSettings;
         [postgres]: PostgresSettings;
+        [mongo]: MongoSettings;
         [http]: HttpSettings;
         [traces]: TraceSettings;
         [backup]: BackupSettings;
@@ -67,7 +68,7 @@ sections! {
         founding_wait: Duration = time().default("5m"), "The wait for the other members of a new cluster";
     }
     JournalSettings {
-        r#in: JournalKind = journal().variable("Journal__In"), "The store: `jetstream`, `redis` or `postgres`";
+        r#in: JournalKind = journal().variable("Journal__In"), "The store: `jetstream`, `redis`, `postgres` or `mongodb`";
     }
     NatsSettings {
         url: String = connection().variable("Nats__Url").default("nats://localhost:4222"), "The NATS servers";
@@ -87,6 +88,9 @@ sections! {
     }
     PostgresSettings {
         connection: String = connection().variable("Postgres__Connection"), "The PostgreSQL database";
+    }
+    MongoSettings {
+        connection: String = connection().variable("Mongo__Connection").default("mongodb://localhost:27017"), "The replica set of MongoDB";
     }
     HttpSettings {
         port: u16 = port().default("5001"), "The port on which the node listens";

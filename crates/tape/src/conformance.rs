@@ -2,7 +2,7 @@
 //!
 //! The author of an adapter describes it as a [`Subject`], and runs [`store_suite`] and [`tape_suite`]. A check that
 //! fails panics with the port and the number of its rule, such as `tape 2`. A courier has [`courier_suite`].
-//! [`log_suite`] runs the whole log on the adapter, and [`crash_suite`] kills its server.
+//! [`log_suite`] runs the whole log on the adapter, [`crash_suite`] kills its server, and [`stall_suite`] suspends it.
 //!
 //! ```no_run
 //! # use std::sync::Arc;
@@ -28,8 +28,8 @@ mod tape_reads;
 mod tape_writes;
 
 pub use courier::courier_suite;
-pub use crashes::crash_suite;
+pub use crashes::{crash_suite, stall_suite};
 pub use log::log_suite;
 pub use store::store_suite;
-pub use subject::Subject;
+pub use subject::{Subject, assert_unusable, record};
 pub use tape::tape_suite;

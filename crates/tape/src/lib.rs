@@ -1,8 +1,8 @@
 //! Catga's log on servers that a team already runs: any store with a compare-and-set append.
 //!
 //! A [`Store`] holds the [`Tape`]s of one application, and a [`Courier`] carries requests between its nodes. The
-//! adapters for NATS, PostgreSQL and Redis implement these ports. [`TapeLog`] is the log on any of them, and
-//! [`open()`] starts a journal on it. `docs/internals/tape.md` has the rules.
+//! adapters for NATS, PostgreSQL, Redis and MongoDB implement these ports. [`TapeLog`] is the log on any of them,
+//! and [`open()`] starts a journal on it. `docs/internals/tape.md` has the rules.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -24,6 +24,8 @@
 //! ```
 
 mod port;
+
+pub mod adapter;
 
 // Without I/O.
 mod chain;

@@ -109,7 +109,7 @@ pub(super) fn own_variables(
     let of_keys = SETTINGS.limits.keys.variable();
     let is_own = |(name, _): &(String, OsString)| {
         let name = visible_name(name).to_ascii_uppercase();
-        let of_servers = ["JOURNAL__", "NATS__", "REDIS__", "POSTGRES__"];
+        let of_servers = ["JOURNAL__", "NATS__", "REDIS__", "POSTGRES__", "MONGO__"];
         let is_parent_dir = has_parent && name.replace('_', "").ends_with("NODEDATADIR");
         name != "CLUSTER_ID" && !is_parent_dir && !of_servers.iter().any(|it| name.starts_with(it))
     };

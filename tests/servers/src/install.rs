@@ -17,14 +17,13 @@ pub fn install_packages(packages: &[&str]) -> Result<()> {
 
 pub(crate) fn install(program: &Program) -> Result<()> {
     let Program { name, debian, conda, variable, .. } = *program;
-    if user::is_root() && has("apt-get") {
+    let package = program.package();
+    if !debian.is_empty() && user::is_root() && has("apt-get") {
         say(&format!("installing {name} for the tests: apt-get install {debian}"));
         return install_packages(&[debian]);
     }
     if conda.is_empty() {
-        bail!(
-            "the tests need {name}: install the package `{debian}`, or set {variable} to its directory"
-        );
+        bail!("the tests need {name}: install {package}, or set {variable} to its directory");
     }
     if has("micromamba") {
         let prefix = private_directory().join(conda);
@@ -34,7 +33,7 @@ pub(crate) fn install(program: &Program) -> Result<()> {
         return run(create.arg(prefix).arg(conda));
     }
     bail!(
-        "the tests need {name}: install the package `{debian}`, or micromamba and run this again, or set {variable} \
+        "the tests need {name}: install {package}, or micromamba and run this again, or set {variable} \
          to the directory with its programs"
     )
 }

@@ -5,7 +5,7 @@ use crate::{nats, rabbitmq};
 
 /// Installs the missing servers that tests need, and prints each installation.
 ///
-/// Debian packages need root. Otherwise `micromamba` installs conda-forge packages into a private directory. NATS and its
+/// Debian packages need root. Otherwise, and for MongoDB, `micromamba` installs conda-forge packages into a private directory. NATS and its
 /// client for Python are always installed with pip. Tansu [is built](crate::Tansu::install_if_missing) only on
 /// demand.
 ///

@@ -20,7 +20,7 @@ pub struct Program {
     pub variable: &'static str,
     /// Directories outside `PATH` where distributions install the programs; `*` is a version.
     pub directories: &'static [&'static str],
-    /// The package of Debian and its descendants.
+    /// The package of Debian and its descendants; empty if it has none.
     pub debian: &'static str,
     /// The package of conda-forge; empty if it has none.
     pub conda: &'static str,
@@ -56,6 +56,16 @@ pub const REDIS: Program = Program {
     conda: "redis-server",
 };
 
+/// The database MongoDB.
+pub const MONGODB: Program = Program {
+    name: "MongoDB",
+    programs: &["mongod"],
+    variable: "MONGODB_BIN",
+    directories: &["/opt/homebrew/bin"],
+    debian: "",
+    conda: "mongodb",
+};
+
 /// A client of Kafka that contains a mock broker.
 pub(crate) const KCAT: Program = Program {
     name: "kcat",
@@ -77,7 +87,7 @@ pub const VALGRIND: Program = Program {
 };
 
 /// The servers that `Program::directory` can find. NATS, RabbitMQ and Tansu have their own lookup.
-pub(crate) const ALL: [Program; 4] = [POSTGRES, PGBOUNCER, REDIS, KCAT];
+pub(crate) const ALL: [Program; 5] = [POSTGRES, PGBOUNCER, REDIS, KCAT, MONGODB];
 
 impl Program {
     /// Returns the directory with the programs. Uses the [variable](Self::variable) if it is set. Otherwise searches
@@ -100,10 +110,10 @@ impl Program {
         match places.find_map(|place| self.in_directory(&place)) {
             Some(found) => Ok(found),
             None => bail!(
-                "{} is missing: run `cargo xtask test`, which installs it, install the package `{}`, or set {} to \
+                "{} is missing: run `cargo xtask test`, which installs it, install {}, or set {} to \
                  the directory of `{}`",
                 self.name,
-                self.debian,
+                self.package(),
                 self.variable,
                 self.programs[0]
             ),
@@ -116,6 +126,14 @@ impl Program {
     /// When they cannot be installed. The error says what to do.
     pub fn install_if_missing(&self) -> Result<PathBuf> {
         self.directory().or_else(|_| install(self).and_then(|()| self.directory()))
+    }
+
+    /// Names the package for people.
+    pub(crate) fn package(&self) -> String {
+        match self.debian {
+            "" => format!("the package `{}` of conda-forge", self.conda),
+            debian => format!("the package `{debian}`"),
+        }
     }
 
     /// Returns the real directory of the programs, if they are in `place` and can run. Resolves symlinks, because

@@ -1,5 +1,5 @@
-//! The backend for a journal on NATS, PostgreSQL or Redis. It owns the choice of the servers and the name of the
-//! node. Out come the journal on a tape, and the calls to the other nodes.
+//! The backend for a journal on NATS, PostgreSQL, Redis or MongoDB. It owns the choice of the servers and the name of
+//! the node. Out come the journal on a tape, and the calls to the other nodes.
 
 mod backend;
 #[cfg(feature = "config")]

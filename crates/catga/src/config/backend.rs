@@ -72,7 +72,7 @@ fn choose(config: &Config, node: &mut Overridable) -> Result<Vec<&'static str>, 
         return Err(invalid(
             "journal.in",
             "set",
-            "this program was built without the features `nats`, `redis` and `postgres` of `catga`",
+            "this program was built without the features `nats`, `redis`, `postgres` and `mongodb` of `catga`",
         ));
         #[cfg(feature = "servers")]
         {
@@ -113,6 +113,7 @@ fn check_alone(config: &Config, has_disk: bool) -> Result<(), StartFault> {
     for (server, store) in [
         (&settings.postgres.connection, "postgres"),
         (&settings.redis.connection, "redis"),
+        (&settings.mongo.connection, "mongodb"),
         (&settings.nats.url, "jetstream"),
     ] {
         let why = format!(

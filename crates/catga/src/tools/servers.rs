@@ -1,4 +1,4 @@
-//! The tools for journals on NATS, PostgreSQL and Redis.
+//! The tools for journals on NATS, PostgreSQL, Redis and MongoDB.
 
 use std::io::Write;
 use std::path::Path;

@@ -1,8 +1,8 @@
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use catga_host::BoxFuture;
+use catga_tape::adapter::FirstContact;
 use catga_tape::{StoreError, StoreFailure};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
@@ -29,15 +29,14 @@ pub(super) struct Connections {
     permits: Arc<Semaphore>,
     /// Never locked across an await.
     idle: Mutex<Vec<Session>>,
-    /// True once a connection has succeeded. A later refusal may then be part of a failover.
-    has_connected: AtomicBool,
+    contact: FirstContact,
 }
 
 impl Connections {
     pub(super) fn new(server: Arc<Server>, names: Names, connections_max: usize) -> Arc<Self> {
         let permits = Arc::new(Semaphore::new(connections_max));
-        let (idle, has_connected) = Default::default();
-        Arc::new(Self { server, names, permits, idle, has_connected })
+        let (idle, contact) = Default::default();
+        Arc::new(Self { server, names, permits, idle, contact })
     }
 
     /// Runs `call` with a connection of its own, on the threads of the server.
@@ -104,11 +103,7 @@ impl Connections {
         let mut config = self.server.location.config.clone();
         config.target_session_attrs(TargetSessionAttrs::ReadWrite);
         let connected = self.server.open(config, None).await;
-        let had_connected = self.has_connected.fetch_or(connected.is_ok(), Ordering::Relaxed);
-        connected.map_err(|error| match not_connected(&error, &self.server.location) {
-            StoreError::Unusable(why) if had_connected => StoreError::Unavailable(why),
-            error => error,
-        })
+        self.contact.note(connected.map_err(|error| not_connected(&error, &self.server.location)))
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Session>> {

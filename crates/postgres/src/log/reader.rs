@@ -1,18 +1,12 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use catga_tape::{Records, StoreError};
-use futures_util::stream;
-use tokio::sync::watch;
+use catga_tape::StoreError;
+use catga_tape::adapter::{Announcements, RecordReader};
 use tokio_postgres::types::Type;
 
 use super::connections::Connections;
-
-/// How often a reader at the end polls for records that were not announced. `NOTIFY` would take a global lock in each
-/// commit, and does not work through a pooler.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const PAGE_RECORDS_MAX: usize = 512;
 
@@ -20,13 +14,13 @@ const PAGE_RECORDS_MAX: usize = 512;
 const PAGE_BYTES: usize = 4 << 20;
 
 /// Reads a tape page by page. It reads the next page only when the last one was taken.
+///
+/// At the end it polls: `NOTIFY` would take a global lock in each commit, and does not work through a pooler.
 pub(super) struct TapeReader {
     connections: Arc<Connections>,
     table: String,
     select: Arc<str>,
-    announcements: watch::Receiver<u64>,
-    /// Keeps the channel open after the tape is dropped.
-    _announced: watch::Sender<u64>,
+    announcements: Announcements,
     /// The last place that was yielded.
     after: u64,
     page: VecDeque<(u64, Bytes)>,
@@ -41,7 +35,7 @@ impl TapeReader {
     pub(super) fn new(
         connections: Arc<Connections>,
         table: &str,
-        announced: watch::Sender<u64>,
+        announcements: Announcements,
         after: u64,
     ) -> Self {
         // One row without a place if there are no records.
@@ -58,8 +52,7 @@ impl TapeReader {
             connections,
             table: table.to_owned(),
             select: select.into(),
-            announcements: announced.subscribe(),
-            _announced: announced,
+            announcements,
             after,
             page: VecDeque::new(),
             is_at_end: false,
@@ -67,47 +60,14 @@ impl TapeReader {
         }
     }
 
-    pub(super) fn records(self) -> Records {
-        Box::pin(stream::unfold(Some(self), async |reader| {
-            let mut reader = reader?;
-            let next = reader.next().await;
-            let reader = next.is_ok().then_some(reader);
-            Some((next, reader))
-        }))
-    }
-
-    async fn next(&mut self) -> Result<(u64, Bytes), StoreError> {
-        loop {
-            match self.page.pop_front() {
-                Some((place, bytes)) if place == self.after + 1 => {
-                    self.after = place;
-                    return Ok((place, bytes));
-                }
-                Some((place, _)) => {
-                    let (table, location) = (&self.table, &self.connections.server.location);
-                    return Err(StoreError::Missing(format!(
-                        "the table {table} at {location} has no place {}: the next one is {place}",
-                        self.after + 1
-                    )));
-                }
-                None if self.is_at_end => self.wait().await,
-                None => {}
-            }
-            self.read_page().await?;
-        }
-    }
-
     /// Waits for the announcement of a new record, or for the next poll.
     async fn wait(&mut self) {
-        let Self { announcements, after, connections, .. } = self;
-        let announced = async {
-            while announcements.changed().await.is_ok() && *announcements.borrow() <= *after {}
-        };
-        connections.server.thread.timeout(POLL_INTERVAL, announced).await;
+        let announced = self.announcements.next_after(self.after);
+        self.connections.server.thread.timeout(Announcements::POLL_INTERVAL, announced).await;
     }
 
     async fn read_page(&mut self) -> Result<(), StoreError> {
-        self.announcements.mark_unchanged();
+        self.announcements.clear();
         let (select, after) = (self.select.clone(), i64::try_from(self.after).unwrap_or(i64::MAX));
         let read = self.connections.run(move |client| {
             Box::pin(async move {
@@ -132,5 +92,28 @@ impl TapeReader {
         self.is_at_end = page.len() < PAGE_RECORDS_MAX && bytes < PAGE_BYTES;
         self.page = page;
         Ok(())
+    }
+}
+
+impl RecordReader for TapeReader {
+    async fn next(&mut self) -> Result<(u64, Bytes), StoreError> {
+        loop {
+            match self.page.pop_front() {
+                Some((place, bytes)) if place == self.after + 1 => {
+                    self.after = place;
+                    return Ok((place, bytes));
+                }
+                Some((place, _)) => {
+                    let (table, location) = (&self.table, &self.connections.server.location);
+                    return Err(StoreError::Missing(format!(
+                        "the table {table} at {location} has no place {}: the next one is {place}",
+                        self.after + 1
+                    )));
+                }
+                None if self.is_at_end => self.wait().await,
+                None => {}
+            }
+            self.read_page().await?;
+        }
     }
 }

@@ -3,6 +3,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_host::BoxFuture;
+use catga_tape::adapter::check_format;
 use catga_tape::{Pointer, Store, StoreError, Tape};
 use tokio_postgres::types::Type;
 
@@ -49,12 +50,7 @@ impl PostgresStore {
         let foreign = || not_a_journal(&server.location, names);
         let row = rows.first().ok_or_else(foreign)?;
         let format: i32 = row.try_get("format").map_err(|_| foreign())?;
-        if format > FORMAT {
-            return Err(StoreError::Unusable(format!(
-                "{self} was written by a newer Catga (format {format}, this build reads {FORMAT}): nothing was \
-                 changed"
-            )));
-        }
+        check_format(self, format, FORMAT)?;
         let revision: i64 = row.try_get("revision").map_err(|_| foreign())?;
         let value: Vec<u8> = row.try_get("value").map_err(|_| foreign())?;
         Ok(Some(Pointer { revision: revision as u64, value: value.into() }))

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_host::BoxFuture;
 use catga_journal::{Guarantees, Survives};
+use catga_tape::adapter::{Announcements, RecordReader, check_record_sizes};
 use catga_tape::{Ends, Records, StoreError, Tape, TapeProperties, WriteError};
-use tokio::sync::watch;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
@@ -29,8 +29,7 @@ pub(super) struct PostgresTape {
     connections: Arc<Connections>,
     table: String,
     insert: Arc<str>,
-    /// The highest announced place.
-    announced: watch::Sender<u64>,
+    announced: Announcements,
     survives: Survives,
 }
 
@@ -43,22 +42,15 @@ impl PostgresTape {
              select $1 + number - 1, bytes from unnest($2) with ordinality as records (bytes, number)
              where (select coalesce(max(place), 0) from {table}) = $1 - 1 and {DURABLE}"
         );
-        let announced = watch::Sender::new(0);
+        let announced = Announcements::default();
         Self { connections, table, insert: insert.into(), announced, survives }
     }
 }
 
-fn announce(announced: &watch::Sender<u64>, place: u64) {
-    announced.send_modify(|highest| *highest = place.max(*highest));
-}
-
 impl Tape for PostgresTape {
     fn write(&self, first: u64, records: Vec<Bytes>) -> BoxFuture<'static, Result<(), WriteError>> {
-        if let Some(bytes) = records.iter().map(Bytes::len).find(|len| *len > RECORD_BYTES_MAX) {
-            let why = format!("a record has {bytes} bytes, the limit is {RECORD_BYTES_MAX}");
-            return Box::pin(std::future::ready(Err(WriteError::Rejected(StoreError::Unusable(
-                why,
-            )))));
+        if let Err(error) = check_record_sizes(&records, RECORD_BYTES_MAX) {
+            return Box::pin(std::future::ready(Err(error)));
         }
         let (insert, count) = (self.insert.clone(), records.len() as u64);
         let inserted = self.connections.run(move |client| {
@@ -80,7 +72,7 @@ impl Tape for PostgresTape {
             if inserted.await? == count {
                 return Ok(());
             }
-            announce(&announced, first);
+            announced.announce(first);
             Err(WriteError::Taken)
         })
     }
@@ -91,7 +83,7 @@ impl Tape for PostgresTape {
     }
 
     fn announce(&self, place: u64) {
-        announce(&self.announced, place);
+        self.announced.announce(place);
     }
 
     fn ends(&self) -> BoxFuture<'_, Result<Ends, StoreError>> {

@@ -8,10 +8,10 @@ mod settings;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use catga_postgres::Postgres;
 use catga_servers::Postgres as Server;
 use catga_tape::Store;
+use catga_tape::conformance::record;
 
 /// Starts a server that takes passwords as they are: SCRAM is slow in a debug build, and these tests connect often.
 fn server(settings: &[&str]) -> Server {
@@ -24,8 +24,4 @@ fn server(settings: &[&str]) -> Server {
 /// The store of the application `orders`, as another node opens it.
 fn store(url: &str) -> Arc<dyn Store> {
     Postgres::new(url).store("orders").expect("a valid URL")
-}
-
-fn record(place: u64) -> Bytes {
-    format!("record {place}").into()
 }

@@ -2,6 +2,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use catga_host::BoxFuture;
+use catga_tape::adapter::FirstContact;
 use catga_tape::{StoreError, StoreFailure};
 use redis::{Cmd, FromRedisValue, cmd};
 use tokio::sync::Mutex;
@@ -19,16 +20,15 @@ pub(super) struct Connections {
     pub(super) names: Names,
     /// Locked while it connects, so that concurrent calls open one connection.
     shared: Mutex<Option<Arc<Session>>>,
-    /// True once a connection has succeeded. A later refusal may then be part of a failover.
-    has_connected: AtomicBool,
+    contact: FirstContact,
     /// A tape was opened. From then on each new connection checks that the server evicts no keys.
     pub(super) holds_journal: AtomicBool,
 }
 
 impl Connections {
     pub(super) fn new(server: Server, names: Names) -> Arc<Self> {
-        let (shared, has_connected, holds_journal) = Default::default();
-        Arc::new(Self { server, names, shared, has_connected, holds_journal })
+        let (shared, contact, holds_journal) = Default::default();
+        Arc::new(Self { server, names, shared, contact, holds_journal })
     }
 
     /// Sends `command` on the shared connection.
@@ -71,12 +71,7 @@ impl Connections {
 
     /// Opens a connection, and checks that it leads to a primary. It must be polled on the thread of the server.
     pub(super) async fn connect(&self) -> Result<Session, StoreError> {
-        let connected = self.connect_to_primary().await;
-        let had_connected = self.has_connected.fetch_or(connected.is_ok(), Ordering::Relaxed);
-        connected.map_err(|error| match error {
-            StoreError::Unusable(why) if had_connected => StoreError::Unavailable(why),
-            error => error,
-        })
+        self.contact.note(self.connect_to_primary().await)
     }
 
     async fn connect_to_primary(&self) -> Result<Session, StoreError> {

@@ -1,4 +1,5 @@
 use catga_tape::StoreError;
+use catga_tape::adapter::check_app_name;
 
 const APP_MAX: usize = 64;
 
@@ -13,13 +14,7 @@ impl Names {
     /// # Errors
     /// When `app` is not a valid name.
     pub(super) fn new(app: &str) -> Result<Self, StoreError> {
-        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
-        if app.is_empty() || app.len() > APP_MAX || !app.bytes().all(is_allowed) {
-            return Err(StoreError::Unusable(format!(
-                "the application {app:?} cannot name keys of Redis: set Catga__App to 1 to {APP_MAX} letters, \
-                 digits, `_` and `-`"
-            )));
-        }
+        check_app_name(app, APP_MAX, "keys of Redis")?;
         Ok(Self { prefix: format!("catga:{{{app}}}:") })
     }
 

@@ -2,9 +2,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_tape::{ReadPace, Records, StoreError, StoreFailure};
+use catga_tape::adapter::RecordReader;
+use catga_tape::{ReadPace, StoreError, StoreFailure};
 use futures_util::future::join;
-use futures_util::stream;
 use redis::cmd;
 use tokio::time::timeout;
 
@@ -48,36 +48,6 @@ impl TapeReader {
         Self { connections, key, session: None, after, page, pace, has_caught_up: false }
     }
 
-    pub(super) fn records(self) -> Records {
-        Box::pin(stream::unfold(Some(self), async |reader| {
-            let mut reader = reader?;
-            let next = reader.next().await;
-            let reader = next.is_ok().then_some(reader);
-            Some((next, reader))
-        }))
-    }
-
-    async fn next(&mut self) -> Result<(u64, Bytes), StoreError> {
-        let (id, fields) = loop {
-            match self.page.pop_front() {
-                Some(entry) => break entry,
-                None => self.read_page().await?,
-            }
-        };
-        let Connections { server, names, .. } = &*self.connections;
-        self.after += 1;
-        if id != format!("{}-0", self.after) {
-            let (key, location, place) = (&self.key, &server.location, self.after);
-            return Err(StoreError::Missing(format!(
-                "the stream {key} at {location} has no place {place}: the next entry is {id}"
-            )));
-        }
-        match <[_; 2]>::try_from(fields) {
-            Ok([name, bytes]) if name == b"bytes" => Ok((self.after, bytes.into())),
-            _ => Err(not_a_journal(&server.location, names)),
-        }
-    }
-
     async fn read_page(&mut self) -> Result<(), StoreError> {
         let (connections, key, session) =
             (self.connections.clone(), self.key.clone(), self.session.take());
@@ -111,5 +81,28 @@ impl TapeReader {
         self.has_caught_up = (1..PAGE_RECORDS_MAX).contains(&page.len());
         (self.session, self.page) = (Some(session), page.into());
         Ok(())
+    }
+}
+
+impl RecordReader for TapeReader {
+    async fn next(&mut self) -> Result<(u64, Bytes), StoreError> {
+        let (id, fields) = loop {
+            match self.page.pop_front() {
+                Some(entry) => break entry,
+                None => self.read_page().await?,
+            }
+        };
+        let Connections { server, names, .. } = &*self.connections;
+        self.after += 1;
+        if id != format!("{}-0", self.after) {
+            let (key, location, place) = (&self.key, &server.location, self.after);
+            return Err(StoreError::Missing(format!(
+                "the stream {key} at {location} has no place {place}: the next entry is {id}"
+            )));
+        }
+        match <[_; 2]>::try_from(fields) {
+            Ok([name, bytes]) if name == b"bytes" => Ok((self.after, bytes.into())),
+            _ => Err(not_a_journal(&server.location, names)),
+        }
     }
 }

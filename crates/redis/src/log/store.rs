@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use catga_host::BoxFuture;
+use catga_tape::adapter::check_format;
 use catga_tape::{Pointer, Store, StoreError, Tape};
 use redis::cmd;
 
@@ -59,12 +60,7 @@ impl RedisStore {
         let foreign = || not_a_journal(&server.location, names);
         let number = |name: &[u8]| str::from_utf8(fields.get(name)?).ok()?.parse::<u64>().ok();
         let format = number(b"format").ok_or_else(foreign)?;
-        if format > FORMAT {
-            return Err(StoreError::Unusable(format!(
-                "{self} were written by a newer Catga (format {format}, this build reads {FORMAT}): nothing was \
-                 changed"
-            )));
-        }
+        check_format(self, format, FORMAT)?;
         let revision = number(b"revision").ok_or_else(foreign)?;
         let value = fields.remove(&b"value"[..]).ok_or_else(foreign)?;
         Ok(Some(Pointer { revision, value: value.into() }))

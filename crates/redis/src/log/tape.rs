@@ -4,6 +4,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_host::BoxFuture;
 use catga_journal::{Guarantees, Survives};
+use catga_tape::adapter::{RecordReader, check_record_sizes};
 use catga_tape::{Ends, ReadPace, Records, Space, StoreError, Tape, TapeProperties, WriteError};
 use redis::cmd;
 
@@ -70,11 +71,8 @@ impl RedisTape {
 
 impl Tape for RedisTape {
     fn write(&self, first: u64, records: Vec<Bytes>) -> BoxFuture<'static, Result<(), WriteError>> {
-        if let Some(bytes) = records.iter().map(Bytes::len).find(|len| *len > RECORD_BYTES_MAX) {
-            let why = format!("a record has {bytes} bytes, the limit is {RECORD_BYTES_MAX}");
-            return Box::pin(std::future::ready(Err(WriteError::Rejected(StoreError::Unusable(
-                why,
-            )))));
+        if let Err(error) = check_record_sizes(&records, RECORD_BYTES_MAX) {
+            return Box::pin(std::future::ready(Err(error)));
         }
         let mut write = script(WRITE, &self.key);
         write.arg(first);

@@ -1,5 +1,5 @@
 use catga_host::TokioHost;
-use catga_tape::conformance::crash_suite;
+use catga_tape::conformance::{crash_suite, stall_suite};
 use catga_tape::{StoreError, WriteError};
 use futures_util::StreamExt;
 
@@ -22,17 +22,11 @@ async fn acknowledged_records_survive_crashes_in_the_middle_of_writes() {
 async fn a_write_to_a_suspended_server_has_an_unknown_outcome() {
     let mut server = server(&[]);
     let tape = store(&server.url()).create(1).await.expect("created");
-    let mut records = tape.read(0);
-    tape.write(1, vec![record(1)]).await.expect("written");
-    assert_eq!(records.next().await, Some(Ok((1, record(1)))));
-    server.pause().expect("suspended");
-    let (written, read) = tokio::join!(tape.write(2, vec![record(2)]), records.next());
-    assert!(matches!(written, Err(WriteError::Unknown(_))), "{written:?}");
-    assert!(matches!(read, Some(Err(StoreError::Unavailable(_)))), "{read:?}");
-    server.unpause().expect("continued");
-    let repeated = tape.write(2, vec![record(2)]).await;
-    assert!(matches!(repeated, Ok(()) | Err(WriteError::Taken)), "{repeated:?}");
-    assert_eq!(tape.ends().await.map(|ends| ends.last), Ok(2));
+    let set_running = |runs| match runs {
+        true => server.unpause().expect("continued"),
+        false => server.pause().expect("suspended"),
+    };
+    stall_suite(&*tape, set_running).await;
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Crashes of a server that syncs.
+//! Crashes of a server that syncs, and a server that stalls.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,10 +6,11 @@ use std::time::Duration;
 use catga_core::Offset;
 use catga_host::{Host, timeout};
 use catga_journal::Watermark;
-use futures_util::TryStreamExt;
+use futures_util::future::join;
+use futures_util::{StreamExt, TryStreamExt};
 use tokio::sync::oneshot;
 
-use super::subject::{ends, expect, record};
+use super::subject::{ends, expect, record, write};
 use crate::{StoreError, Tape, WriteError};
 
 const RECORDS_PER_WRITE: u64 = 3;
@@ -50,6 +51,26 @@ pub async fn crash_suite(host: &dyn Host, tape: Arc<dyn Tape>, mut set_running: 
         );
     }
     expect(&mut tape.read(0), 1, last).await;
+}
+
+/// Suspends the server of the empty `tape`. Checks that a write and a reader end, and that the write counts at most once.
+///
+/// `set_running` suspends the server for false, and resumes it for true.
+///
+/// # Panics
+/// When a check fails.
+pub async fn stall_suite(tape: &dyn Tape, mut set_running: impl FnMut(bool)) {
+    let mut records = tape.read(0);
+    write(tape, 1, 1).await;
+    expect(&mut records, 1, 1).await;
+    set_running(false);
+    let (written, read) = join(tape.write(2, vec![record(2)]), records.next()).await;
+    assert!(matches!(written, Err(WriteError::Unknown(_))), "tape 3: {written:?}");
+    assert!(matches!(read, Some(Err(StoreError::Unavailable(_)))), "tape 6: {read:?}");
+    set_running(true);
+    let repeated = tape.write(2, vec![record(2)]).await;
+    assert!(matches!(repeated, Ok(()) | Err(WriteError::Taken)), "tape 2: {repeated:?}");
+    assert_eq!(ends(tape).await, (1, 2), "tape 3: the record is stored once");
 }
 
 async fn write_until_error(tape: Arc<dyn Tape>, acknowledged: Arc<Watermark>) -> WriteError {

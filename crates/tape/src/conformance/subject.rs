@@ -6,7 +6,7 @@ use bytes::Bytes;
 use catga_host::{BoxFuture, Host, timeout};
 use futures_util::StreamExt;
 
-use crate::{Address, Courier, Records, Store, Tape, WriteError};
+use crate::{Address, Courier, Records, Store, StoreError, Tape, WriteError};
 
 /// Limits each check, so that a call that never ends fails with the name of its rule.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(120);
@@ -100,8 +100,20 @@ impl fmt::Debug for Subject {
 }
 
 /// The default test record for `place`.
-pub(super) fn record(place: u64) -> Bytes {
+pub fn record(place: u64) -> Bytes {
     format!("record {place}").into()
+}
+
+/// Returns the text of a refusal.
+///
+/// # Panics
+/// Unless `result` is [`StoreError::Unusable`] with the `expected` words, and without `secret`, the password of tests.
+#[track_caller]
+pub fn assert_unusable<T: fmt::Debug>(result: Result<T, StoreError>, expected: &str) -> String {
+    match result {
+        Err(StoreError::Unusable(why)) if why.contains(expected) && !why.contains("secret") => why,
+        result => panic!("expected `{expected}`: {result:?}"),
+    }
 }
 
 /// Waits until a new tape answers writes. A server of a cluster may not know its leader yet.

@@ -1,5 +1,6 @@
-//! Nodes whose journal is on NATS, PostgreSQL or Redis.
+//! Nodes whose journal is on NATS, PostgreSQL, Redis or MongoDB.
 
 mod link_tls;
+mod mongodb;
 mod real_servers;
 mod starts;

@@ -1,5 +1,5 @@
 use catga_config::Config;
-#[cfg(any(feature = "redis", feature = "postgres"))]
+#[cfg(any(feature = "redis", feature = "postgres", feature = "mongodb"))]
 use catga_config::JournalKind;
 use catga_core::NodeName;
 use catga_host::VariableError;
@@ -95,6 +95,10 @@ fn apply(mut nats: Nats, config: &Config) -> Result<Nats, VariableError> {
         (JournalStore::Postgres(postgres), None | Some(JournalKind::Postgres)) => {
             let given = crate::Postgres::from_settings(&settings.postgres, config.variables())?;
             given.unwrap_or_else(|| postgres.clone()).into()
+        }
+        #[cfg(feature = "mongodb")]
+        (JournalStore::Mongo(mongo), None | Some(JournalKind::Mongo)) => {
+            settings.mongo.connection.get()?.map_or_else(|| mongo.clone(), crate::Mongo::new).into()
         }
         (JournalStore::JetStream, None) => JournalStore::JetStream,
         _ => Nats::from_settings(settings, config.variables())?.journal,

@@ -123,6 +123,8 @@ impl Servers {
                     JournalStore::Redis(redis) => redis.store(app),
                     #[cfg(feature = "postgres")]
                     JournalStore::Postgres(postgres) => postgres.store(app),
+                    #[cfg(feature = "mongodb")]
+                    JournalStore::Mongo(mongo) => mongo.store(app),
                 };
                 let journal = store(&nats.journal)?;
                 // No node can have used a store whose address is invalid.

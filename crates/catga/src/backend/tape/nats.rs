@@ -5,6 +5,8 @@ use catga_config::{JournalKind, SETTINGS, Settings};
 use catga_host::{Environment, VariableError};
 use catga_nats::NatsOptions;
 
+#[cfg(feature = "mongodb")]
+use crate::Mongo;
 #[cfg(feature = "postgres")]
 use crate::Postgres;
 #[cfg(feature = "redis")]
@@ -42,6 +44,9 @@ pub enum JournalStore {
     /// In a table of PostgreSQL.
     #[cfg(feature = "postgres")]
     Postgres(Postgres),
+    /// In a collection of MongoDB.
+    #[cfg(feature = "mongodb")]
+    Mongo(Mongo),
 }
 
 impl Nats {
@@ -64,7 +69,8 @@ impl Nats {
     }
 
     /// Reads the variables of the section `nats`, such as `Nats__Url` (`nats://localhost:4222`). `Journal__In` chooses
-    /// the store: `jetstream` (the default), `redis` at `Redis__Connection`, or `postgres` at `Postgres__Connection`.
+    /// the store: `jetstream` (the default), `redis` at `Redis__Connection`, `postgres` at `Postgres__Connection`, or
+    /// `mongodb` at `Mongo__Connection`.
     ///
     /// # Errors
     /// When a variable is invalid, or chooses a store whose feature this build lacks.
@@ -96,6 +102,8 @@ impl Nats {
         nats.unused.extend(settings.redis.connection.get()?.map(|it| Redis::new(it).into()));
         #[cfg(feature = "postgres")]
         nats.unused.extend(Postgres::from_settings(&settings.postgres, variables)?.map(Into::into));
+        #[cfg(feature = "mongodb")]
+        nats.unused.extend(settings.mongo.connection.get()?.map(|it| Mongo::new(it).into()));
         match settings.journal.r#in.get()? {
             None | Some(JournalKind::JetStream) => Ok(nats),
             #[cfg(feature = "redis")]
@@ -116,10 +124,19 @@ impl Nats {
                 .journal
                 .r#in
                 .error("this program was built without the feature `postgres` of `catga`")),
+            #[cfg(feature = "mongodb")]
+            Some(JournalKind::Mongo) => {
+                Ok(nats.journal(Mongo::new(settings.mongo.connection.or_built_in()?)))
+            }
+            #[cfg(not(feature = "mongodb"))]
+            Some(JournalKind::Mongo) => Err(settings
+                .journal
+                .r#in
+                .error("this program was built without the feature `mongodb` of `catga`")),
         }
     }
 
-    /// Stores the journal in `store`, such as a `Redis` or a `Postgres`. The NATS servers then need no JetStream.
+    /// Stores the journal in `store`: a `Redis`, a `Postgres` or a `Mongo`. The NATS servers then need no JetStream.
     #[must_use]
     pub fn journal(mut self, store: impl Into<JournalStore>) -> Self {
         let former = std::mem::replace(&mut self.journal, store.into());
@@ -229,5 +246,12 @@ impl From<Redis> for JournalStore {
 impl From<Postgres> for JournalStore {
     fn from(postgres: Postgres) -> Self {
         Self::Postgres(postgres)
+    }
+}
+
+#[cfg(feature = "mongodb")]
+impl From<Mongo> for JournalStore {
+    fn from(mongo: Mongo) -> Self {
+        Self::Mongo(mongo)
     }
 }

@@ -111,7 +111,9 @@ fn nats_on_another_machine_needs_credentials() {
 #[test]
 fn a_wrong_choice_of_the_store_names_its_variable() {
     let error = from_variables(&[("Journal__In", "kafka")]).expect_err("no store");
-    assert!(error.contains("Journal__In is `kafka`: it must be jetstream, redis or postgres"));
+    assert!(
+        error.contains("Journal__In is `kafka`: it must be jetstream, redis, postgres or mongodb")
+    );
     let error = from_variables(&[("Journal__In", "postgres")]).expect_err("no connection");
     assert!(error.contains("Postgres__Connection: it must be set"), "{error}");
 }

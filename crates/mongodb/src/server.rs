@@ -1,0 +1,72 @@
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_host::IoThread;
+use catga_tape::StoreError;
+use mongodb::error::ErrorKind;
+use mongodb::options::ClientOptions;
+use mongodb::{Client, Database};
+use tokio::sync::OnceCell;
+
+use crate::location::Location;
+use crate::topology::{Topology, reason};
+
+/// How long a command waits for a primary, a connection and its answer together.
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The longest wait for a primary. It ends first, since only then the command is known not to have been sent.
+const SELECTION_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A replica set, and the thread on which the driver runs. The callers' threads have no I/O.
+pub(crate) struct Server {
+    pub(crate) location: Arc<Location>,
+    pub(crate) topology: Arc<Topology>,
+    database: OnceCell<Database>,
+    pub(crate) thread: IoThread,
+}
+
+impl Server {
+    /// Starts the thread.
+    ///
+    /// # Errors
+    /// When the machine has no thread left.
+    pub(crate) fn new(location: Arc<Location>) -> Result<Self, StoreError> {
+        let thread = IoThread::start("mongodb", 1).map_err(|error| {
+            StoreError::Unavailable(format!("cannot start a thread for MongoDB: {error}"))
+        })?;
+        Ok(Self { location, topology: Arc::default(), database: OnceCell::new(), thread })
+    }
+
+    /// Returns the database. The first call starts the driver. It must be polled on the thread of the server.
+    ///
+    /// # Errors
+    /// When the name of `mongodb+srv://` is not found, or a certificate cannot be used.
+    pub(crate) async fn database(&self) -> Result<&Database, StoreError> {
+        let started = self.database.get_or_try_init(|| Box::pin(self.start())).await;
+        started.map_err(|error| {
+            let (location, why) = (&self.location, reason(&error));
+            match *error.kind {
+                ErrorKind::DnsResolve { .. } => StoreError::Unavailable(format!(
+                    "cannot find MongoDB at {location} ({why}): check the name in Mongo__Connection"
+                )),
+                ErrorKind::Io(_) | ErrorKind::InvalidTlsConfig { .. } => StoreError::Unusable(format!(
+                    "TLS to MongoDB at {location}: {why}: check the files `tlsCAFile` and `tlsCertificateKeyFile` in \
+                     Mongo__Connection"
+                )),
+                _ => StoreError::Unusable(format!("the URL of MongoDB is invalid: {why}")),
+            }
+        })
+    }
+
+    async fn start(&self) -> mongodb::error::Result<Database> {
+        let mut options = ClientOptions::parse(self.location.url.clone()).await?;
+        // The log decides what to repeat: an error of a second attempt would hide that the first one may have counted.
+        (options.retry_writes, options.retry_reads) = (Some(false), Some(false));
+        let selection = options.server_selection_timeout.unwrap_or(SELECTION_TIMEOUT);
+        options.server_selection_timeout = Some(selection.min(SELECTION_TIMEOUT));
+        options.connect_timeout.get_or_insert(ANSWER_TIMEOUT);
+        options.app_name.get_or_insert_with(|| "catga".to_owned());
+        options.sdam_event_handler = Some(self.topology.handler());
+        Ok(Client::with_options(options)?.database(self.location.database()))
+    }
+}

@@ -1,0 +1,67 @@
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use mongodb::ServerType;
+use mongodb::error::{Error, ErrorKind};
+use mongodb::event::EventHandler;
+use mongodb::event::sdam::{SdamEvent, TopologyDescription};
+use parking_lot::Mutex;
+
+/// What the driver knows about the members of the replica set.
+#[derive(Default)]
+pub(crate) struct Topology {
+    /// How often the driver has lost its primary.
+    losses: AtomicU64,
+    latest: Mutex<Option<TopologyDescription>>,
+}
+
+impl Topology {
+    /// Returns the handler by which the driver updates this.
+    pub(crate) fn handler(self: &Arc<Self>) -> EventHandler<SdamEvent> {
+        let this = self.clone();
+        EventHandler::callback(move |event| {
+            let SdamEvent::TopologyDescriptionChanged(change) = event else { return };
+            let before = primary(&change.previous_description);
+            if before.is_some() && before != primary(&change.new_description) {
+                this.losses.fetch_add(1, Ordering::Relaxed);
+            }
+            *this.latest.lock() = Some(change.new_description);
+        })
+    }
+
+    /// A number that changes whenever the primary fails, restarts or steps down.
+    pub(crate) fn epoch(&self) -> u64 {
+        self.losses.load(Ordering::Relaxed)
+    }
+
+    /// Says for each member why it takes no writes. The driver has dropped those of other replica sets.
+    pub(crate) fn members(&self) -> Vec<String> {
+        let latest = self.latest.lock();
+        let servers = latest.iter().flat_map(TopologyDescription::servers);
+        let mut members = Vec::from_iter(servers.map(|(address, server)| {
+            let state = match (server.error(), server.server_type()) {
+                (Some(error), _) => &reason(error),
+                (_, ServerType::RsGhost) => "its replica set is not initiated: run `rs.initiate()`",
+                (_, ServerType::Unknown) => "no answer",
+                _ => "not the primary",
+            };
+            format!("{address}: {state}")
+        }));
+        members.sort();
+        members
+    }
+}
+
+fn primary(topology: &TopologyDescription) -> Option<String> {
+    let mut servers = topology.servers().into_iter();
+    let primary = servers.find(|(_, server)| server.server_type() == ServerType::RsPrimary);
+    primary.map(|(address, _)| address.to_string())
+}
+
+/// The text of `error`, without the driver's labels and the bytes of the answer.
+pub(crate) fn reason(error: &Error) -> String {
+    match &*error.kind {
+        ErrorKind::Io(error) => error.to_string(),
+        kind => kind.to_string(),
+    }
+}
