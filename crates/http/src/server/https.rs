@@ -99,6 +99,10 @@ impl Https {
 
     /// `texts` are the contents of the certificate, key and client CA files, in this order.
     fn configure(&self, texts: &[String]) -> Result<TlsConfig, String> {
+        #[allow(
+            deprecated,
+            reason = "ring lacks post-quantum algorithms, but needs only a C compiler"
+        )]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let chain = pem::certificates_in(texts[0].as_bytes(), self.certificate.display())?;
         let key = pem::private_key_in(texts[1].as_bytes(), self.key.display())?;

@@ -55,6 +55,10 @@ impl Ca {
     ) -> TlsStream<TcpStream> {
         let mut roots = RootCertStore::empty();
         roots.add(der(&self.0.pem())).expect("it is valid");
+        #[allow(
+            deprecated,
+            reason = "ring lacks post-quantum algorithms, but needs only a C compiler"
+        )]
         let config =
             ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
         let config =

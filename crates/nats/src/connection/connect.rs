@@ -113,13 +113,18 @@ fn with_tls(
     mut client: ConnectOptions,
     options: &NatsOptions,
 ) -> Result<ConnectOptions, StoreError> {
-    if !options.requires_tls() {
-        return Ok(client);
-    }
-    // The client uses the provider of the process. rustls panics if it has none and is built with several.
+    // The client uses the provider of the process, also if only the server asks for TLS. rustls panics if the process
+    // has none and is built with several.
     if CryptoProvider::get_default().is_none() {
         // It fails if another thread was faster.
+        #[allow(
+            deprecated,
+            reason = "ring lacks post-quantum algorithms, but needs only a C compiler"
+        )]
         let _ = ring::default_provider().install_default();
+    }
+    if !options.requires_tls() {
+        return Ok(client);
     }
     let invalid = |variables| move |why| StoreError::Unusable(format!("{why}: check {variables}"));
     let identity = options.tls_identity.as_ref().map(|(certificate, key)| (&**certificate, &**key));

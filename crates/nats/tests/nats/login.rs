@@ -117,6 +117,14 @@ async fn a_credentials_file_logs_in_to_an_account() {
     assert!(unusable(options.connect().await).starts_with("NATS refuses the credentials in"));
 }
 
+/// The workspace builds rustls with two providers, so the client panics unless one is installed.
+#[tokio::test]
+async fn a_server_may_demand_tls_that_the_options_do_not_name() {
+    let server = Nats::start(&tls_settings(&Certificates::generate(), false)).expect("NATS");
+    let error = NatsOptions::new(server.url()).connect().await.expect_err("an unknown CA");
+    assert!(error.to_string().contains("invalid peer certificate"), "{error}");
+}
+
 #[tokio::test]
 async fn tls_verifies_both_ends() {
     let (certificates, others) = (Certificates::generate(), Certificates::generate());

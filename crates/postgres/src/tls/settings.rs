@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use catga_host::{pem, tls_client};
 use rustls::client::WebPkiServerVerifier;
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::ring;
 use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
 
@@ -90,7 +90,11 @@ impl TlsSettings {
     /// # Errors
     /// The file that cannot be used, and why.
     pub(crate) fn load(&self) -> Result<ClientConfig, String> {
-        let provider = Arc::new(default_provider());
+        #[allow(
+            deprecated,
+            reason = "ring lacks post-quantum algorithms, but needs only a C compiler"
+        )]
+        let provider = Arc::new(ring::default_provider());
         let mode = self.mode();
         // As in libpq, a CA that is given is used for `require` too.
         let authorities = match (&self.roots, mode) {

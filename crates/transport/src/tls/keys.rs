@@ -92,6 +92,7 @@ impl TlsKeys {
 
 /// ring's defaults, with the cipher first that is fastest on processors with AES instructions.
 fn provider() -> CryptoProvider {
+    #[allow(deprecated, reason = "ring lacks post-quantum algorithms, but needs only a C compiler")]
     let mut provider = ring::default_provider();
     let first = CipherSuite::TLS13_AES_128_GCM_SHA256;
     provider.cipher_suites.sort_by_key(|suite| suite.suite() != first);

@@ -98,6 +98,7 @@ async fn keys_come_by_https_only_from_a_trusted_issuer() {
     let certified = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("valid");
     let (own, other) = (certified(), certified());
     let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
+    #[allow(deprecated, reason = "ring lacks post-quantum algorithms, but needs only a C compiler")]
     let config =
         ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
             .with_safe_default_protocol_versions()

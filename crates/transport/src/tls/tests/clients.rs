@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catga_host::{Connection, Host, timeout};
 use rustls::ClientConfig;
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::version::TLS13;
@@ -21,7 +21,8 @@ use crate::{connector, inbound_connection};
 
 /// A client that verifies the server and sends the certificate `issued`, if any.
 fn client(ca: &Authority, issued: Option<&Issued>, alpn: &[&[u8]]) -> TlsConnector {
-    let provider = Arc::new(default_provider());
+    #[allow(deprecated, reason = "ring lacks post-quantum algorithms, but needs only a C compiler")]
+    let provider = Arc::new(ring::default_provider());
     let algorithms = provider.signature_verification_algorithms;
     let mut roots = rustls::RootCertStore::empty();
     let ca = CertificateDer::from_pem_slice(ca.pem().as_bytes()).expect("a CA");

@@ -35,6 +35,9 @@ async fn streams_and_consumers_conform_with_tls_and_a_password() {
     );
     let server = Nats::start(&settings).expect("a server");
     let (certificate, key) = (files.path("client.pem"), files.path("client.key"));
+    // The workspace builds rustls with two providers, so the test's own client needs a default one.
+    #[allow(deprecated, reason = "ring lacks post-quantum algorithms, but needs only a C compiler")]
+    let _ = async_nats::rustls::crypto::ring::default_provider().install_default();
     let admin = async_nats::ConnectOptions::with_user_and_password("shop".into(), "secret".into());
     let admin = admin
         .add_root_certificates(ca.clone().into())

@@ -10,6 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
@@ -138,9 +139,15 @@ fn acceptor(files: &Certificates) -> TlsAcceptor {
     let [ca, certificate, key] = files.of_server();
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(ca).expect("a CA")).expect("valid");
-    let verifier = WebPkiClientVerifier::builder(roots.into()).build().expect("a verifier");
+    // The workspace builds rustls with two providers, so it has no default one.
+    #[allow(deprecated, reason = "ring lacks post-quantum algorithms, but needs only a C compiler")]
+    let provider = Arc::new(ring::default_provider());
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
+    let verifier = verifier.build().expect("a verifier");
     let chain = vec![CertificateDer::from_pem_file(certificate).expect("a certificate")];
-    let config = ServerConfig::builder().with_client_cert_verifier(verifier);
+    let config =
+        ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let config = config.expect("versions").with_client_cert_verifier(verifier);
     let config = config.with_single_cert(chain, PrivateKeyDer::from_pem_file(key).expect("a key"));
     TlsAcceptor::from(Arc::new(config.expect("valid")))
 }

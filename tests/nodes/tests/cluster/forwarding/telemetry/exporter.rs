@@ -5,7 +5,7 @@ use catga::telemetry::Telemetry;
 use catga::{Catga, Node};
 use catga_tests::wait_until;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::crypto::ring::default_provider;
+use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tracing::instrument::WithSubscriber;
 
@@ -34,7 +34,8 @@ async fn spans_go_by_https_with_their_headers_only_to_a_trusted_collector() {
     let certify = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a key");
     let (own, other) = (certify(), certify());
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-    let tls = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    #[allow(deprecated, reason = "ring lacks post-quantum algorithms, but needs only a C compiler")]
+    let tls = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .and_then(|it| {
             it.with_no_client_auth().with_single_cert(vec![own.cert.der().clone()], key)
