@@ -1,5 +1,5 @@
-//! The order service on three nodes with its journal in JetStream, PostgreSQL and Redis, compared with plain writes to
-//! the same server; the time until another node leads; and balanced execution in a Raft cluster.
+//! The order service on three nodes with its journal in JetStream, PostgreSQL, Redis and MongoDB, compared with plain
+//! writes to the same server; the time until another node leads; and balanced execution in a Raft cluster.
 
 #[cfg(feature = "backends")]
 mod balancing;

@@ -59,7 +59,7 @@ enum Bench {
     Tables(Options),
     /// Steps and timers of sagas, compared with plain commands and Restate
     Saga(Options),
-    /// Three nodes over NATS, PostgreSQL and Redis, compared with plain writes; balanced handlers
+    /// Three nodes over NATS, PostgreSQL, Redis and MongoDB, compared with plain writes; balanced handlers
     Backends(Options),
     /// Ten times the commands that a node can complete
     Overload(Options),

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The campaigns of `--long`, as commands of this program.
-const CAMPAIGNS: [(&str, &str); 11] = [
+const CAMPAIGNS: [(&str, &str); 12] = [
     ("simulated node", "sim --nodes 1 --seeds 100"),
     ("simulated clusters", "sim --seeds 200"),
     ("simulated sagas", "sim --sagas --seeds 100"),
@@ -29,6 +29,7 @@ const CAMPAIGNS: [(&str, &str); 11] = [
     ("workload over NATS", "chaos --workload --over nats --minutes 3"),
     ("workload over PostgreSQL", "chaos --workload --over postgres --minutes 3"),
     ("workload over Redis", "chaos --workload --over redis --minutes 3"),
+    ("workload over MongoDB", "chaos --workload --over mongodb --minutes 3"),
     ("fuzzing", "fuzz --minutes 0.2"),
 ];
 
@@ -108,6 +109,12 @@ fn stages(tier: Tier, tests: Command, this: &Path) -> Result<[Stage; 4]> {
         checks.beside.push(Step::check("tansu", catga_servers::Tansu::install_if_missing));
         // Each compiles all libraries once more. Clippy has found missing documentation, and the doctests have run.
         tests.beside.extend([docs::step(), package::step(package::Depth::Check)]);
+        // Features that no crate of the workspace switches on.
+        let srv = "check --locked --package catga --features mongodb-srv";
+        let demo = "test --workspace --locked --features distributed-cluster/mongodb --test distributed_demo mongodb";
+        for (name, line) in [("mongodb+srv", srv), ("demo over MongoDB", demo)] {
+            campaigns.steps.push(Step::program(name, arguments(line)));
+        }
         // Each night tries other seeds.
         let seed = std::time::UNIX_EPOCH.elapsed()?.as_secs().to_string();
         for (name, line) in CAMPAIGNS {

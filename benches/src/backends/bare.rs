@@ -5,6 +5,9 @@ use std::sync::Arc;
 use anyhow::Result;
 use async_nats::jetstream;
 use async_nats::jetstream::stream::{Config, StorageType};
+use catga::mongodb::bson::spec::BinarySubtype;
+use catga::mongodb::bson::{Binary, Document, doc};
+use catga::mongodb::{self, Collection};
 use redis::AsyncConnectionConfig;
 use redis::aio::MultiplexedConnection;
 use tokio_postgres::{Client, NoTls, Statement};
@@ -16,7 +19,7 @@ use crate::orders::PAYLOAD_BYTES;
 
 static PAYLOAD: &[u8] = &[b'x'; PAYLOAD_BYTES];
 
-/// The name of the stream, the subject, the table and the key.
+/// The name of the stream, the subject, the table, the key and the collection.
 const NAME: &str = "bare";
 
 /// Clients of NATS and Redis share connections, as in a program.
@@ -28,6 +31,7 @@ pub(super) enum BareClient {
     Publish(Arc<jetstream::Context>),
     Insert(Arc<Client>, Statement),
     Add(MultiplexedConnection),
+    InsertOne(Collection<Document>),
 }
 
 impl BareClient {
@@ -47,6 +51,12 @@ impl BareClient {
                 (server.url(), 1)
             }
             StoreServers::Redis(server, _) => (server.url(), CLIENTS_PER_CONNECTION),
+            // The concern of the journal, and one pool with a connection for each client.
+            StoreServers::Mongo(set, _) => {
+                let options = "w=majority&journal=true&retryWrites=false";
+                let pool = format!("minPoolSize={clients}&maxPoolSize={clients}");
+                (format!("{}&{options}&{pool}", set.url()), clients)
+            }
         };
         let mut writers = Vec::new();
         while writers.len() < clients {
@@ -72,6 +82,10 @@ impl BareClient {
                 let client = redis::Client::open(url)?;
                 Self::Add(client.get_multiplexed_async_connection_with_config(&config).await?)
             }
+            StoreServers::Mongo(..) => {
+                let client = Box::pin(mongodb::Client::with_uri_str(url)).await?;
+                Self::InsertOne(client.database(NAME).collection(NAME))
+            }
         })
     }
 }
@@ -84,6 +98,10 @@ impl Writer for BareClient {
             Self::Add(connection) => {
                 let mut add = redis::cmd("XADD");
                 add.arg(NAME).arg("*").arg("bytes").arg(PAYLOAD).exec_async(connection).await?;
+            }
+            Self::InsertOne(collection) => {
+                let bytes = Binary { subtype: BinarySubtype::Generic, bytes: PAYLOAD.to_vec() };
+                collection.insert_one(doc! { "bytes": bytes }).await?;
             }
         }
         Ok(())

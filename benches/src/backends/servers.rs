@@ -1,5 +1,5 @@
 use anyhow::Result;
-use catga_servers::{Nats, NatsCluster, Postgres, Redis};
+use catga_servers::{MongoSet, Nats, NatsCluster, Postgres, Redis};
 
 use crate::process_cluster::Backend;
 
@@ -9,6 +9,7 @@ pub(super) enum Store {
     JetStream,
     Postgres,
     Redis,
+    Mongo,
 }
 
 /// The running servers of a store. They end when this is dropped.
@@ -17,16 +18,18 @@ pub(super) enum StoreServers {
     Postgres(Postgres),
     /// NATS connects the nodes.
     Redis(Redis, Box<Nats>),
+    Mongo(MongoSet, Box<Nats>),
 }
 
 impl Store {
-    pub(super) const ALL: [Self; 3] = [Self::JetStream, Self::Postgres, Self::Redis];
+    pub(super) const ALL: [Self; 4] = [Self::JetStream, Self::Postgres, Self::Redis, Self::Mongo];
 
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::JetStream => "jetstream",
             Self::Postgres => "postgres",
             Self::Redis => "redis",
+            Self::Mongo => "mongodb",
         }
     }
 
@@ -36,6 +39,7 @@ impl Store {
             Self::JetStream => "R3, no fsync",
             Self::Postgres => "fsync=on",
             Self::Redis => "appendfsync always",
+            Self::Mongo => "3 members, majority, j",
         }
     }
 
@@ -47,6 +51,7 @@ impl Store {
                 StoreServers::Postgres(Postgres::start(&["fsync=on", "max_connections=600"])?)
             }
             Self::Redis => StoreServers::Redis(Redis::start(&[])?, Box::new(Nats::start("")?)),
+            Self::Mongo => StoreServers::Mongo(MongoSet::start(3)?, Box::new(Nats::start("")?)),
         })
     }
 }
@@ -60,6 +65,9 @@ impl StoreServers {
             Self::Postgres(server) => Backend { postgres: Some(server.url()), ..none },
             Self::Redis(server, nats) => {
                 Backend { nats: Some(nats.url()), redis: Some(server.url()), ..none }
+            }
+            Self::Mongo(set, nats) => {
+                Backend { nats: Some(nats.url()), mongodb: Some(set.url()), ..none }
             }
         }
     }

@@ -21,6 +21,8 @@ fn goals(store: Store) -> [f64; 3] {
     match store {
         Store::JetStream => [0.7, 2.0, 3.0],
         Store::Postgres | Store::Redis => [0.8, 4.0, 8.0],
+        // A write takes a second round trip, for the floor.
+        Store::Mongo => [0.5, 1.0, 1.0],
     }
 }
 

@@ -183,6 +183,7 @@ pub enum Command {
         which: Which,
         /// Restore the journal to the servers that the nodes' variables name, such as Nats__Url or
         /// Postgres__Connection, and Catga__App. This ends the current journal on those servers and stops its nodes.
+        /// With `nats`, Journal__In chooses the store, such as redis or mongodb.
         #[arg(long, value_parser = ["nats", "postgres"], ignore_case = true)]
         to: Option<String>,
         /// The format of the result.

@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use self::load::Load;
 use crate::node::Over;
 use crate::processes::start_nodes;
-use crate::servers::{POSTGRES, PrivateServers, REDIS};
+use crate::servers::{MONGO, POSTGRES, PrivateServers, REDIS};
 
 /// The longest wait for an answer, an election or the last invoice.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -50,7 +50,8 @@ async fn run_in(dir: &Path, over: Over, clients: u16, plan: Plan) -> Result<()> 
     writeln!(stdout(), "{clients} clients place orders at two API nodes and a worker.\n")?;
     let mut servers = PrivateServers::start(over, dir, |_| false)?;
     // Override the environment, so that the nodes use only the private servers.
-    let mut variables = [REDIS, POSTGRES, "Journal__In"].map(|name| (name, String::new())).to_vec();
+    let mut variables =
+        [REDIS, POSTGRES, MONGO, "Journal__In"].map(|name| (name, String::new())).to_vec();
     variables.extend(servers.variables());
     variables.push(("Catga__App", APPLICATION.to_owned()));
     if !Environment::of_process().is_set("RUST_LOG") {
@@ -111,6 +112,16 @@ async fn kill_servers(
             load.next_order(nodes).await? - since,
         )?;
         leader.restart()?;
+    }
+    if let Some(mongo) = &mut servers.mongo {
+        let primary = mongo.elect()?;
+        let (primary, since) = (&mut mongo.servers[primary], Instant::now());
+        primary.kill()?;
+        report(
+            &format!("the primary ({})", primary.name()),
+            load.next_order(nodes).await? - since,
+        )?;
+        primary.restart()?;
     }
     sleep(Duration::from_millis(500)).await;
     let (mut all, since) = (servers.all(), Instant::now());

@@ -1,5 +1,5 @@
-//! An example: two API nodes and a worker over NATS, Redis or PostgreSQL. The handlers are in [`service`], and
-//! [`node`] chooses the servers.
+//! An example: two API nodes and a worker over NATS, Redis, PostgreSQL or MongoDB. The handlers are in [`service`],
+//! and [`node`] chooses the servers.
 
 mod demo;
 mod messages;
@@ -23,8 +23,8 @@ use crate::node::{Over, Role};
 
 /// Runs two API nodes and a worker, each in a process of its own.
 ///
-/// They use the servers of Nats__Url, Redis__Connection or Postgres__Connection. If such a variable is not set, a
-/// private server is started.
+/// They use the servers of Nats__Url, Redis__Connection, Postgres__Connection or Mongo__Connection. If such a variable
+/// is not set, a private server is started.
 #[derive(Parser)]
 #[command(
     after_help = "`distributed-cluster help` lists the commands for operators, such as `status`."
@@ -82,6 +82,7 @@ async fn run(options: Options) -> Result<()> {
         catga_fleet::end_with_parent()?;
     }
     let Options { over, clients, .. } = options;
+    ensure!(cfg!(feature = "mongodb") || over != Over::Mongodb, node::WITHOUT_MONGODB);
     if let Some(role) = options.role {
         Box::pin(node::serve(role, over)).await.map_err(|error| anyhow!("{error}"))
     } else if options.demo {

@@ -1,9 +1,11 @@
-//! Starts one node. No other node code depends on the choice of NATS, Redis or PostgreSQL.
+//! Starts one node. No other node code depends on the choice of NATS, Redis, PostgreSQL or MongoDB.
 
 use catga::prelude::*;
 use catga::{Nats, Postgres, Redis, VariableError};
 
 use crate::service::{Billing, EventLog, Orders, routes};
+
+pub(crate) const WITHOUT_MONGODB: &str = "--over mongodb needs a build with `--features mongodb`";
 
 #[derive(Clone, Copy, clap::ValueEnum)]
 pub(crate) enum Role {
@@ -22,6 +24,9 @@ pub(crate) enum Over {
     /// The journal is in PostgreSQL, and the nodes communicate over their HTTP ports
     #[value(alias = "postgresql")]
     Postgres,
+    /// The journal is in MongoDB, and the nodes communicate over NATS. It needs the feature `mongodb`
+    #[value(alias = "mongo")]
+    Mongodb,
 }
 
 impl Over {
@@ -37,6 +42,9 @@ impl Over {
                 ["postgres", "postgresql"],
                 "it contradicts --over postgres: unset it, or change --over",
             ),
+            Self::Mongodb => {
+                (["mongodb", "mongo"], "it contradicts --over mongodb: unset it, or change --over")
+            }
         };
         match config.variables().text("Journal__In")? {
             Some(value) if !stores.contains(&&*value.to_ascii_lowercase()) => {
@@ -64,6 +72,10 @@ pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
         Over::Nats => builder.nats(nats()?),
         Over::Redis => builder.nats(nats()?.journal(Redis::from_variables(variables)?)),
         Over::Postgres => builder.postgres(Postgres::from_variables(variables)?),
+        #[cfg(feature = "mongodb")]
+        Over::Mongodb => builder.nats(nats()?.journal(catga::Mongo::from_variables(variables)?)),
+        #[cfg(not(feature = "mongodb"))]
+        Over::Mongodb => return Err(catga::Fault::invalid(WITHOUT_MONGODB).into()),
     };
     // Checkpoints are stored in DATA_DIR. Without it, a node reads the whole journal at each start.
     let node = builder.config(&config).start().await?;

@@ -54,5 +54,6 @@ pub(crate) fn name_of(over: Over) -> &'static str {
         Over::Nats => "nats",
         Over::Redis => "redis",
         Over::Postgres => "postgres",
+        Over::Mongodb => "mongodb",
     }
 }

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::node::Over;
 use crate::processes::{check_ports, name_of, start_nodes};
-use crate::servers::{NATS, POSTGRES, PrivateServer, PrivateServers, REDIS};
+use crate::servers::{MONGO, NATS, POSTGRES, PrivateServer, PrivateServers, REDIS};
 
 /// How long a killed process stays down, so that the user can watch the other processes continue.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
@@ -27,6 +27,7 @@ pub(crate) async fn run(over: Over, dir: &Path, port: u16) -> Result<()> {
         Over::Nats if !is_set(NATS) => (dir.join("private"), None),
         Over::Redis if !is_set(REDIS) => temporary()?,
         Over::Postgres if !is_set(POSTGRES) => temporary()?,
+        Over::Mongodb if !is_set(MONGO) => temporary()?,
         _ => (dir.join(name_of(over)), None),
     };
     let mut signals = StopSignals::listen()?;
@@ -54,7 +55,7 @@ pub(crate) async fn run(over: Over, dir: &Path, port: u16) -> Result<()> {
     }
 }
 
-/// Creates a temporary directory, since the nodes' data must not outlive a private Redis or PostgreSQL.
+/// Creates a temporary directory, since the nodes' data must not outlive a private database.
 fn temporary() -> Result<(PathBuf, Option<tempfile::TempDir>)> {
     let dir = tempfile::Builder::new().prefix("distributed-cluster-").tempdir()?;
     writeln!(stdout(), "The database is a temporary one: its orders are removed at the end.")?;

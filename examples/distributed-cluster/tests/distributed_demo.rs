@@ -39,6 +39,19 @@ fn no_order_is_lost_or_doubled_over_redis() {
     demo("redis", &["the leading node", "all servers"]);
 }
 
+#[cfg(feature = "mongodb")]
+#[test]
+fn no_order_is_lost_or_doubled_over_mongodb() {
+    demo("mongodb", &["the leading node", "the primary", "all servers"]);
+}
+
+#[cfg(not(feature = "mongodb"))]
+#[test]
+fn a_build_without_mongodb_names_its_feature() {
+    let error = error_of(&["--over", "mongodb", "--demo"], "");
+    assert!(error.contains("--features mongodb"), "{error}");
+}
+
 async fn send(node: &Server, call: Call) -> (u16, Value) {
     let answer: Answer = Client::new(vec![node.address()]).send(&call).await.expect("an answer");
     (answer.status.as_u16(), answer.json().expect("JSON"))

@@ -43,6 +43,8 @@ pub enum Backend {
     Postgres,
     /// In Redis; the nodes are connected by NATS
     Redis,
+    /// In a replica set of three MongoDB servers; the nodes are connected by NATS
+    Mongodb,
 }
 
 impl fmt::Display for Backend {

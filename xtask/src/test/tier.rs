@@ -19,6 +19,7 @@ const STANDARD: &[&str] = &[
     "compile_fail",
     "distributed_demo",
     "killed_process",
+    "mongodb",
     "nats",
     "postgres",
     "processes",
@@ -58,6 +59,7 @@ const MODULES: &[(&str, Tier)] = &[
     ("cluster_passes_all_checks_under_faults", Tier::Long),
     ("seeds::runs_of_a_", Tier::Long),
     ("seeds::seeds_that_once_failed", Tier::Long),
+    ("survives_repeated_crashes_in_the_middle_of_writes", Tier::Long),
     // The tests of corrupt disks begin with the same kill, and a rolling upgrade is a rolling restart.
     ("whose_leader_is_killed_under_load_loses_nothing", Tier::Long),
     ("a_rolling_restart_fails_no_request", Tier::Long),

@@ -4,6 +4,7 @@
 //! reads and prints.
 
 mod crate_roots;
+mod default_build;
 mod dependencies;
 mod files;
 mod finding;
@@ -27,7 +28,9 @@ use crate::workspace::{Member, Workspace};
 pub(crate) fn run() -> Result<()> {
     let workspace = Workspace::load()?;
     let files = files::read(&workspace.root)?;
-    let report = Report::of(&workspace.members, &files, |path| workspace.root.join(path).exists());
+    let mut report =
+        Report::of(&workspace.members, &files, |path| workspace.root.join(path).exists());
+    report.findings.extend(default_build::check(&default_build::read()?));
 
     for finding in &report.findings {
         println!("{finding}");

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{Cluster, DataDir, Environment, Limits, Nats, Postgres, Redis, Servers};
+use catga::{Cluster, DataDir, Environment, Limits, Mongo, Nats, Postgres, Redis, Servers};
 
 use super::shop::{Shop, routes};
 use super::soak::heap::Heap;
@@ -45,6 +45,7 @@ pub async fn serve_node(backend: Backend, trial: Trial, segment_bytes: u64) -> c
         Backend::Raft => (builder, None),
         Backend::Nats => (builder, Some(Servers::from(nats()?))),
         Backend::Redis => (builder, Some(nats()?.journal(Redis::from_env()?).into())),
+        Backend::Mongodb => (builder, Some(nats()?.journal(Mongo::from_env()?).into())),
         Backend::Postgres => {
             (builder.tables(Postgres::from_env()?), Some(Postgres::from_env()?.into()))
         }

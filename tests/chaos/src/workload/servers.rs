@@ -4,7 +4,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use catga_servers::{Nats, NatsCluster, PostgresPair, Redis};
+use catga_servers::{Mongo, MongoSet, Nats, NatsCluster, PostgresPair, Redis};
 
 use super::{Backend, PATIENCE};
 
@@ -19,6 +19,7 @@ pub(super) enum Servers {
     Nats(NatsCluster),
     Postgres(Box<PostgresPair>),
     Redis(Redis, Box<Nats>),
+    Mongo(MongoSet, Box<Nats>),
 }
 
 impl Servers {
@@ -30,6 +31,10 @@ impl Servers {
             Backend::Redis => {
                 let redis = Redis::start(&["repl-diskless-sync-delay 0"])?;
                 Self::Redis(redis, Nats::start("")?.into())
+            }
+            Backend::Mongodb => {
+                let set = MongoSet::start_with(3, Duration::from_secs(2), &[])?;
+                Self::Mongo(set, Nats::start("")?.into())
             }
         })
     }
@@ -46,6 +51,9 @@ impl Servers {
             Self::Redis(redis, nats) => {
                 vec![("Redis__Connection", redis.url()), ("Nats__Url", nats.url())]
             }
+            Self::Mongo(set, nats) => {
+                vec![("Mongo__Connection", set.url()), ("Nats__Url", nats.url())]
+            }
         }
     }
 
@@ -58,6 +66,7 @@ impl Servers {
                 pair.primary.pid().into_iter().chain(pair.standby.pid()).collect()
             }
             Self::Redis(redis, _) => redis.pid().into_iter().collect(),
+            Self::Mongo(set, _) => set.servers.iter_mut().filter_map(Mongo::pid).collect(),
         }
     }
 
@@ -81,6 +90,11 @@ impl Servers {
             Self::Redis(redis, _) => {
                 let replica = redis.kill_when_replicated()?;
                 Box::new(move || redis.replace_with(replica))
+            }
+            Self::Mongo(set, _) => {
+                let primary = set.elect()?;
+                set.servers[primary].kill()?;
+                Box::new(move || set.servers[primary].restart())
             }
         })
     }
@@ -109,6 +123,14 @@ impl Servers {
                 nats.kill()?;
                 Box::new(move || {
                     redis.restart()?;
+                    nats.restart()
+                })
+            }
+            Self::Mongo(set, nats) => {
+                set.kill()?;
+                nats.kill()?;
+                Box::new(move || {
+                    set.restart()?;
                     nats.restart()
                 })
             }
