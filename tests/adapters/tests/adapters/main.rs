@@ -3,5 +3,6 @@
 mod backends;
 mod bridges;
 mod configuration;
+mod mongo_read_model;
 mod python_calls;
 mod shared_tables;

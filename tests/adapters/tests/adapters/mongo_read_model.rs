@@ -1,0 +1,56 @@
+//! Runs the manual's recipe for read models in MongoDB.
+
+use std::time::Duration;
+
+use catga::{EventMeta, Offset, Position, StreamName};
+use catga_servers::MongoSet;
+
+include!("mongo_read_model/recipe.rs");
+
+#[test]
+fn the_manual_shows_this_recipe() {
+    let page = include_str!("../../../../docs/guide/read-models-in-mongodb.md");
+    let recipe = format!("```rust\n{}```\n", include_str!("mongo_read_model/recipe.rs"));
+    assert!(page.contains(&recipe), "copy recipe.rs into the page");
+}
+
+async fn wait_until_stored(documents: &Collection<Document>, version: i64) -> Document {
+    loop {
+        match documents.find_one(doc! { "version": version }).await.expect("read") {
+            Some(document) => return document,
+            None => tokio::time::sleep(Duration::from_millis(20)).await,
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_event_counts_once_and_one_of_a_restored_journal_is_an_error() {
+    let set = MongoSet::start(1).expect("a replica set");
+    let documents = open_sales(&set.url()).await.expect("a client");
+    let node = start(documents.clone()).await.expect("it starts");
+    let sold = |cents| Sold { sku: "tea".to_owned(), cents };
+    for cents in [250, 100] {
+        node.publish(sold(cents)).await.expect("recorded");
+    }
+    let stored = tokio::time::timeout(Duration::from_secs(60), wait_until_stored(&documents, 2));
+    let stored = stored.await.expect("both events are stored");
+    node.shutdown().await;
+    assert_eq!(stored.get_i64("cents").ok(), Some(350));
+    assert_eq!(stored.get_str("_id").ok(), Some("article/tea"));
+
+    let text = |field| stored.get_str(field).expect("a text");
+    let journal = u64::from_str_radix(text("journal"), 16).expect("an incarnation");
+    let sales = Sales { documents: documents.clone() };
+    let deliver = async |incarnation, version| {
+        let position = Position { incarnation, partition: 0, offset: Offset(version) };
+        let stream = StreamName::from_stored(text("_id"));
+        let meta = EventMeta::new(position, stream, version, Timestamp::from_millis(0));
+        sales.sold(&sold(1), &Delivery::new("sales-1", Some(meta), 2)).await
+    };
+    for version in [1, 2] {
+        deliver(journal, version).await.expect("a repetition succeeds");
+        let error = deliver(journal ^ 1, version + 1).await.expect_err("another incarnation");
+        assert!(error.to_string().contains("before a restore"), "{error}");
+    }
+    assert_eq!(documents.find_one(doc! {}).await.expect("read").as_ref(), Some(&stored));
+}

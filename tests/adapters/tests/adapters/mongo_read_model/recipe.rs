@@ -1,0 +1,61 @@
+use catga::mongodb::bson::{Document, doc};
+use catga::mongodb::error::{ErrorKind, WriteFailure};
+use catga::mongodb::options::{CollectionOptions, ReadConcern, WriteConcern};
+use catga::mongodb::{Client, Collection};
+use catga::prelude::*;
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "shop.sold", stream = Article, key = sku)]
+struct Sold { sku: String, cents: u32 }
+
+#[derive(Default, Clone)]
+struct Article;
+
+#[aggregate(name = "article")]
+impl Article {
+    fn sold(&mut self, _event: &Sold) {}
+}
+
+struct Sales { documents: Collection<Document> }
+
+#[service]
+impl Sales {
+    #[subscriber(name = "sales-1", each = "cluster", from = "start")]
+    async fn sold(&self, event: &Sold, delivery: &Delivery) -> Result<(), Error> {
+        let update = doc! { "$inc": { "cents": i64::from(event.cents) } };
+        apply_once(&self.documents, delivery, update).await
+    }
+}
+
+/// Applies `update` to the document of the event's stream, unless that has the event already.
+async fn apply_once(documents: &Collection<Document>, delivery: &Delivery, mut update: Document) -> Result<(), Error> {
+    let meta = delivery.meta.as_ref().ok_or("the event is not recorded")?;
+    let (version, journal) = (i64::try_from(meta.version)?, format!("{:x}", meta.position.incarnation));
+    let stream_at = |version| doc! { "_id": meta.stream.as_str(), "journal": &journal, "version": version };
+    update.insert("$max", doc! { "version": version });
+
+    // If no document matches, MongoDB inserts one. That fails with a duplicate key if the stream has one.
+    let Err(error) = documents.update_one(stream_at(doc! { "$lt": version }), update).upsert(true).await else {
+        return Ok(());
+    };
+    if !matches!(&*error.kind, ErrorKind::Write(WriteFailure::WriteError(error)) if error.code == 11000) {
+        return Err(error.into());
+    }
+    // A failover may still undo the write that caused the duplicate. So a majority must have it.
+    match documents.find_one(stream_at(doc! { "$gte": version })).await? {
+        Some(_) => Ok(()),
+        None => Err(format!("the document {} is not confirmed yet, or is from before a restore", meta.stream).into()),
+    }
+}
+
+async fn open_sales(url: &str) -> Result<Collection<Document>, Error> {
+    let options = CollectionOptions::builder().write_concern(WriteConcern::majority());
+    let options = options.read_concern(ReadConcern::majority()).build();
+    Ok(Client::with_uri_str(url).await?.database("shop").collection_with_options("sales_1", options))
+}
+
+async fn start(documents: Collection<Document>) -> catga::Result<Node> {
+    Ok(Catga::builder().service(|_| Sales { documents }).start().await?)
+}
