@@ -16,13 +16,13 @@ use crate::keys::{self, KeysCommand};
 use crate::letters::{self, LettersCommand};
 use crate::members::{self, MembersCommand};
 use crate::node_name::node_name;
-use crate::operator::Target;
+use crate::operator::{Paging, Target};
 use crate::people::{self, PeopleCommand};
 use crate::sagas::{self, SagasCommand};
 use crate::schedules::{self, SchedulesCommand};
 use crate::sends::{self, SendsCommand};
 use crate::subscribers::{self, SubscribersCommand};
-use crate::{Done, Output, Program, backups, certificates, inspect, status};
+use crate::{Done, Output, Program, backups, certificates, inspect, leases, status};
 
 /// The commands of an operator.
 #[derive(Debug, Subcommand)]
@@ -98,6 +98,15 @@ pub enum Command {
         /// What to do.
         #[command(subcommand)]
         command: SchedulesCommand,
+    },
+    /// List the leases, each with the node that holds it and its fencing token. A singleton has the lease of its name.
+    Leases {
+        /// The node to ask.
+        #[command(flatten)]
+        target: Target,
+        /// The page.
+        #[command(flatten)]
+        paging: Paging,
     },
     /// Show what an imported application has lost, resume its import, or hand a module over to it.
     Imports {
@@ -307,6 +316,7 @@ impl Command {
             Self::Sagas { target, .. }
             | Self::Sends { target, .. }
             | Self::Schedules { target, .. }
+            | Self::Leases { target, .. }
             | Self::Subscribers { target, .. }
             | Self::Imports { target, .. }
             | Self::Exports { target, .. }
@@ -340,6 +350,7 @@ impl Command {
             Self::Sagas { target, command } => sagas::run(program, command, &target).await,
             Self::Sends { target, command } => sends::run(command, &target).await,
             Self::Schedules { target, command } => schedules::run(command, &target).await,
+            Self::Leases { target, paging } => leases::list(&paging, &target).await,
             Self::Imports { target, command } => {
                 applications::imports(program, command, &target).await
             }

@@ -35,6 +35,7 @@ mod failure;
 mod inspect;
 mod join_token;
 mod keys;
+mod leases;
 mod letters;
 #[cfg(doctest)]
 mod manual;

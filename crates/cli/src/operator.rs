@@ -1,4 +1,4 @@
-//! The requests that the commands for sagas, sends and schedules share.
+//! The requests that the commands for sagas, sends, schedules and leases share.
 
 use std::error::Error;
 use std::fmt::Display;

@@ -1,6 +1,6 @@
 //! The routes about the node itself. The probes and the status are on each server. The routes for operators (members,
-//! backups, dead letters, personal data, the history, subscribers, sagas, sends, schedules and imports) exist only with an
-//! admin token or an operator grant.
+//! backups, dead letters, personal data, the history, subscribers, sagas, sends, schedules, leases and imports) exist
+//! only with an admin token or an operator grant.
 
 mod applications;
 mod backup;
@@ -8,6 +8,7 @@ pub(crate) mod cluster_status;
 mod dead_letters;
 pub(crate) mod health;
 mod history;
+mod leases;
 mod people;
 mod request;
 mod resume;
@@ -103,7 +104,7 @@ pub(crate) fn unreserved_operations(
 fn unreserved_routes() -> Vec<(BuiltIn, MethodRouter<AdminState>)> {
     let routes = history::routes().into_iter().chain(sagas::routes()).chain(subscribers::routes());
     let routes = routes.chain(sends::routes()).chain(schedules::routes());
-    routes.chain(applications::routes()).chain([resume::route()]).collect()
+    routes.chain(applications::routes()).chain([leases::route(), resume::route()]).collect()
 }
 
 /// The OpenAPI description and the handler of each route.

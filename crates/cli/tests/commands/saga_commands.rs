@@ -1,4 +1,4 @@
-//! The commands for sagas, sends, schedules and subscribers.
+//! The commands for sagas, sends, schedules, leases and subscribers.
 
 pub(crate) mod shop;
 mod subscribers;
@@ -100,6 +100,29 @@ async fn sends_are_shown_retried_and_discarded() -> Result<(), Box<dyn Error>> {
     node.prints("sends retry bill/2", "due now");
     node.lists("sends list", 0).await;
     assert_eq!(shop.payments.load(Relaxed), 1);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leases_are_listed_in_pages_and_their_names_stay_text() -> Result<(), Box<dyn Error>> {
+    let node = Served::start(Shop::default().builder().name("west")).await;
+    node.prints("leases", "no leases");
+    let name = "a\u{1b}[2J\n\u{9b}\u{202e}b";
+    let first = node.0.lease(name).acquire().await?;
+    let second = node.0.lease("b&c/%2F").acquire().await?;
+    node.prints("leases", r"a\u001b[2J\u000a\u009b\u202eb");
+    node.prints("leases", &second.token().to_string());
+    node.prints("leases --limit 1", "--from 'b&c/%2F'");
+    let listed = &node.json("leases --limit 1")["items"][0];
+    assert!(listed["since"].is_string(), "{listed}");
+    let since = &listed["since"];
+    assert_eq!(
+        *listed,
+        json!({"name": name, "node": "west", "token": first.token(), "since": since})
+    );
+    assert_eq!(node.json("leases --from b&c/%2F")["items"][0]["token"], second.token());
+    first.release().await;
+    node.lists("leases", 1).await;
     Ok(())
 }
 

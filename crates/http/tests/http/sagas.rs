@@ -230,6 +230,9 @@ async fn routes_for_operators_require_the_token_and_valid_parameters() {
         ("DELETE /cluster/sends/s", "404"),
         ("GET /cluster/schedules", "200"),
         ("DELETE /cluster/schedules/s", "404"),
+        ("GET /cluster/leases?from=a&limit=1", "200"),
+        ("GET /cluster/leases?limit=0", "400"),
+        ("GET /cluster/leases?name=a", "400"),
         ("POST /cluster/resume", "204"),
     ] {
         for (token, status) in [("wrong", "401"), (TOKEN, status)] {
@@ -251,5 +254,5 @@ async fn the_routes_and_operation_names_of_the_program_take_precedence() {
     }
     let document = request(&serving, "GET /openapi.json", "").await;
     let count = |name| document.matches(&format!(r#""operationId":"{name}""#)).count();
-    assert_eq!(["ListSagas", "ShowSend", "ListSends"].map(count), [1, 0, 1]);
+    assert_eq!(["ListSagas", "ShowSend", "ListSends", "ListLeases"].map(count), [1, 0, 1, 1]);
 }
