@@ -4,10 +4,13 @@
 //! Writers order over HTTP at a steady rate and retry each order under its key until it is
 //! acknowledged. The time is measured from the signal to the first acknowledgement of an order that
 //! was sent after it.
+//!
+//! It also measures how long the [`lease`] of a killed node takes to pass on.
 
 mod client;
 mod goals;
 pub(crate) mod incident;
+pub(crate) mod lease;
 mod ledger;
 pub(crate) mod phase;
 mod writers;
@@ -17,17 +20,20 @@ use anyhow::Result;
 use self::incident::Incident;
 use self::phase::{SETTLED, WRITERS, run_phase};
 use crate::harness::{Options, Report, busy, progress};
-use crate::process_cluster::{ProcessCluster, Timing};
+use crate::process_cluster::{Backend, ProcessCluster, Timing};
 
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    options.ensure_whole()?;
     let before = busy()?;
     let plan = [
         (Incident::Kill, options.pick(20, 100)),
         (Incident::Stop, options.pick(5, 20)),
         (Incident::Drain, options.pick(5, 20)),
     ];
+    let is_wanted = |(incident, _): &(Incident, usize)| {
+        options.wants("catga") && options.wants_case(incident.case(), Some(WRITERS))
+    };
+    let plan = Vec::from_iter(plan.into_iter().filter(is_wanted));
     let progress_bar = progress(plan.iter().map(|(_, times)| *times as u64).sum());
     let mut phases = Vec::new();
     for (incident, times) in plan {
@@ -52,10 +58,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             .to_owned(),
         "lost, doubled: all orders read back on all three nodes after the last incident of a case."
             .to_owned(),
+        format!("{} These nodes have the default timeouts.", lease::NOTE),
     ];
     notes.extend(phases.iter().map(|phase| format!("{}: {}", phase.row.case, phase.failures)));
     notes.push(before);
     let goals = phases.iter().flat_map(goals::of).collect();
     let rows = phases.into_iter().map(|phase| phase.row).collect();
-    Report { bench: "failover", payload_bytes: None, rows, goals, notes }.publish()
+    let mut report = Report { bench: "failover", payload_bytes: None, rows, goals, notes };
+    lease::measure(options, "raft", || Ok(((), Backend::default())), &mut report)?;
+    report.publish()
 }

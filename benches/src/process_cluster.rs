@@ -4,6 +4,7 @@
 mod backend;
 mod control;
 mod in_process;
+mod lease;
 mod node;
 mod process;
 
@@ -45,6 +46,8 @@ pub(crate) struct ProcessCluster {
     sagas: bool,
     /// The nodes run with telemetry, and export traces to this address.
     collector: Option<SocketAddr>,
+    /// The lease time, if it is not the default.
+    lease_ms: Option<u64>,
     backend: Backend,
     ports: [u16; NODES],
     nodes: Vec<NodeProcess>,
@@ -88,6 +91,12 @@ impl ProcessCluster {
         Self::start_in(directory()?, Timing::Usual, None, false, backend)
     }
 
+    /// Like [`Self::start`], on any backend and with this lease time.
+    pub(crate) fn start_with_lease_time(backend: Backend, lease_time: Duration) -> Result<Self> {
+        let cluster = Self::new(directory()?, Timing::Usual, None, false, backend);
+        Self { lease_ms: Some(lease_time.as_millis().try_into()?), ..cluster }.spawn_all()
+    }
+
     fn start_in(
         dir: TempDir,
         timing: Timing,
@@ -106,7 +115,7 @@ impl ProcessCluster {
         backend: Backend,
     ) -> Self {
         let (ports, nodes) = (free_ports(), Vec::new());
-        Self { timing, tls, sagas, collector: None, backend, ports, nodes, dir }
+        Self { timing, tls, sagas, collector: None, lease_ms: None, backend, ports, nodes, dir }
     }
 
     fn spawn_all(mut self) -> Result<Self> {
@@ -178,6 +187,7 @@ impl ProcessCluster {
             tls: self.tls.clone(),
             sagas: self.sagas,
             collector: self.collector,
+            lease_ms: self.lease_ms,
             backend: self.backend.clone(),
         })
     }

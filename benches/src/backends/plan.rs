@@ -2,6 +2,7 @@ use anyhow::Result;
 
 use super::servers::Store;
 use super::{balancing, takeover, writes};
+use crate::failover::lease;
 use crate::harness::{Options, Report, busy, fsync};
 use crate::orders::PAYLOAD_BYTES;
 use crate::orders::slow::{MULTIPLICATIONS, WAIT};
@@ -17,6 +18,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     for store in Store::ALL {
         takeover::measure(options, store, &mut report)?;
+        let start = || {
+            let servers = store.start()?;
+            let backend = servers.backend();
+            Ok((servers, backend))
+        };
+        lease::measure(options, store.name(), start, &mut report)?;
     }
     balancing::measure(options, &mut report)?;
     let synced = fsync::measure(tempfile::tempdir()?.path())?;
@@ -27,6 +34,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         "kill, stop: from SIGKILL or SIGSTOP of the leading node to the first acknowledgement of an order sent after \
          it, over HTTP. lost, doubled: all orders read back on all three nodes."
             .to_owned(),
+        lease::NOTE.to_owned(),
         format!(
             "handler: a Raft cluster with a third of the clients in each node; the handler does \
              {MULTIPLICATIONS} multiplications or waits for {WAIT:?}. Latencies are those of the slowest node."

@@ -11,6 +11,10 @@ pub(crate) enum ControlRequest {
     Leader,
     /// Runs clients in this process and returns their results.
     Load(Load),
+    /// Acquires a lease and keeps it. Returns its token just after a renewal.
+    HoldLease,
+    /// Acquires that lease and drops it. Returns its token.
+    TakeLease,
     /// Checks the acknowledged orders and returns an [`Audit`].
     Audit {
         /// Number of acknowledged orders by customer.

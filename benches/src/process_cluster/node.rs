@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use catga::http::post;
-use catga::{Catga, Cluster, Environment, InCluster, Node, OnDisk, ReadLevel};
+use catga::{Catga, Cluster, Environment, InCluster, Limits, Node, OnDisk, ReadLevel};
 use catga_cli::certificates;
 use serde::Serialize;
 use tokio::runtime::Builder;
 use tracing_subscriber::prelude::*;
 
 use super::control::{Audit, ControlRequest};
-use super::{Backend, in_process, name};
+use super::{Backend, in_process, lease, name};
 use crate::orders::{self, CountOrders, GetOrder, OrderId, SlowOrders};
 use crate::saga::service::{PATH, RunSteps, Sagas};
 
@@ -43,6 +43,9 @@ pub(crate) struct NodeArgs {
     /// Switch telemetry on, and export traces to this address
     #[arg(long)]
     pub(super) collector: Option<SocketAddr>,
+    /// The lease time in milliseconds, in place of the default
+    #[arg(long)]
+    pub(super) lease_ms: Option<u64>,
     #[command(flatten)]
     pub(super) backend: Backend,
 }
@@ -79,7 +82,10 @@ pub(crate) fn run(args: &NodeArgs) -> Result<()> {
     let cores = std::thread::available_parallelism()?.get();
     let workers = (cores / args.ports.len()).max(1);
     let runtime = Builder::new_multi_thread().worker_threads(workers).enable_all().build()?;
-    let (mut builder, mut routes) = (orders::with_service(Catga::builder()), orders::routes());
+    let mut limits = Limits::default();
+    limits.lease_time = args.lease_ms.map_or(limits.lease_time, Duration::from_millis);
+    let (lease_time, builder) = (limits.lease_time, Catga::builder().limits(limits));
+    let (mut builder, mut routes) = (orders::with_service(builder), orders::routes());
     if args.sagas {
         builder = builder.service(|_| Sagas::default());
         routes = routes.route(PATH, post::<RunSteps>());
@@ -118,6 +124,7 @@ pub(crate) fn run(args: &NodeArgs) -> Result<()> {
         };
         process::exit(code);
     });
+    let mut held = None;
     for line in std::io::stdin().lock().lines() {
         match serde_json::from_str(&line?)? {
             ControlRequest::Leader => {
@@ -125,6 +132,12 @@ pub(crate) fn run(args: &NodeArgs) -> Result<()> {
             }
             ControlRequest::Load(load) => {
                 respond(&runtime.block_on(in_process::run(&node, load))?)?
+            }
+            ControlRequest::HoldLease => {
+                respond(&held.insert(runtime.block_on(lease::hold(&node, lease_time))?).token())?;
+            }
+            ControlRequest::TakeLease => {
+                respond(&runtime.block_on(lease::acquire(&node, lease_time))?.token())?;
             }
             ControlRequest::Audit { acknowledged, orders } => {
                 respond(&runtime.block_on(audit(&node, acknowledged, orders))?)?;

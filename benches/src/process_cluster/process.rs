@@ -41,6 +41,7 @@ impl NodeProcess {
             tls: None,
             sagas: true,
             collector: None,
+            lease_ms: None,
             backend: Backend::default(),
         };
         let mut node = Self::spawn(&args)?;
@@ -67,6 +68,9 @@ impl NodeProcess {
         command.args(args.sagas.then_some("--sagas"));
         if let Some(address) = args.collector {
             command.args(["--collector", &address.to_string()]);
+        }
+        if let Some(ms) = args.lease_ms {
+            command.args(["--lease-ms", &ms.to_string()]);
         }
         if args.short {
             command.arg("--short");
