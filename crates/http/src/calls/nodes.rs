@@ -105,6 +105,8 @@ impl Nodes {
     fn new_client(&self) -> Client<Connector, Full<Bytes>> {
         Client::builder(self.connector.clone())
             .pool_idle_timeout(IDLE_TIMEOUT)
+            // Without it, only a connection that is about to be used expires.
+            .pool_timer(hyper_util::rt::TokioTimer::new())
             .pool_max_idle_per_host(IDLE_MAX)
             .build(self.connector.clone())
     }

@@ -13,6 +13,7 @@ mod import;
 mod import_dispatch;
 mod import_handle;
 mod import_watch;
+mod running_jobs;
 mod server;
 
 use std::any::TypeId;

@@ -67,3 +67,17 @@ fn a_failed_or_expired_send_is_a_dead_letter() {
         shop.assert_charges(PAYMENTS, &[]).await;
     });
 }
+
+#[test]
+fn a_job_that_is_running_at_each_crash_of_its_callee_is_not_run_again() {
+    run(1, async |host| {
+        let mut shop = Shop::start(&host, function!(|saga| saga.send(Ring(100)).await)).await;
+        shop.assert_running_for(SECOND).await;
+        for _ in 0..8 {
+            shop.kill_and_restart(PAYMENTS).await;
+            shop.pass(MINUTE).await;
+        }
+        assert_eq!(shop.till.rings.load(std::sync::atomic::Ordering::Relaxed), 5);
+        shop.assert_finds(ORDERS, "the process has ended during each").await;
+    });
+}

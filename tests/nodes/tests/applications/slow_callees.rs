@@ -3,8 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use catga_host::Host;
+use catga::applications::transport::{
+    CallError, CallHandler, CallRequest, CallResponse, CallTransport, Serving,
+};
+use catga_host::{BoxFuture, Host};
 use catga_testkit::VirtualHost;
+use futures_util::future::join_all;
+use parking_lot::Mutex;
 
 use crate::fixture::*;
 
@@ -20,7 +25,19 @@ struct Book;
 #[command(name = "slow.order")]
 struct OrderBooking;
 
-contract! { SlowApi: Report, Book }
+/// Takes no `Tx`, and fails after these seconds.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "slow.print")]
+struct Print(u32);
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "slow.order-prints")]
+struct OrderPrints {
+    count: u32,
+    seconds: u32,
+}
+
+contract! { SlowApi: Report, Book, Print }
 
 struct Slow(Arc<AtomicU32>);
 
@@ -30,6 +47,12 @@ impl Slow {
         let runs = self.0.fetch_add(1, Ordering::Relaxed);
         tokio::time::sleep(3 * SECOND).await;
         Ok(runs)
+    }
+
+    async fn print(&self, Print(seconds): Print) -> Answer<()> {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        tokio::time::sleep(seconds * SECOND).await;
+        Err(Fault::internal("out of paper").into())
     }
 
     async fn book(&self, _: Book, _tx: &mut Tx) -> Answer<()> {
@@ -42,19 +65,24 @@ struct Desk;
 
 #[service]
 impl Desk {
+    async fn order_prints(&self, cmd: OrderPrints, tx: &mut Tx) -> Answer<()> {
+        (0..cmd.count).for_each(|_| _ = tx.send(Print(cmd.seconds)));
+        Ok(())
+    }
+
     async fn order(&self, _: OrderBooking, tx: &mut Tx) -> Answer<()> {
         tx.send(Book);
         Ok(())
     }
 }
 
-/// The caller, the callee and the runs of its query.
+/// The caller, the callee and the runs of its query and its prints.
 async fn start(host: &Arc<VirtualHost>) -> (Node, Node, Arc<AtomicU32>) {
     let (calls, runs) = (MemoryCalls::new(), Arc::<AtomicU32>::default());
     let slow = Slow(runs.clone());
     let export = Export::new().contract::<SlowApi>().caller("desk").over(calls.of("slow"));
     let mut limits = catga::Limits::default();
-    limits.deadline = 50 * SECOND;
+    (limits.deadline, limits.sends_running) = (50 * SECOND, 4);
     let callee =
         Catga::builder().host(host.clone()).limits(limits).service(|_| slow).export(export);
     let import = Import::new("slow", calls.of("desk")).contract::<SlowApi>();
@@ -84,5 +112,106 @@ fn a_send_that_always_exceeds_the_deadline_of_the_callee_says_so() {
         host.sleep(2 * MINUTE).await;
         let sends = format!("{:?}", caller.sends().list("", 1).await.expect("listed").items);
         assert!(sends.contains("limits.deadline"), "{sends}");
+    });
+}
+
+#[test]
+fn a_send_whose_handler_fails_late_or_hangs_becomes_a_dead_letter() {
+    for (seconds, why) in [(70, "internal"), (1000, "limits.attempt_timeout")] {
+        run(1, async |host| {
+            let (caller, _callee, _) = start(&host).await;
+            caller.send(OrderPrints { count: 1, seconds }).await.expect("recorded");
+            host.sleep(120 * MINUTE).await;
+            let letters = caller.sends().dead_letters("", 1).await.expect("listed").items;
+            assert!(format!("{letters:?}").contains(why), "{:?}", caller.sends().list("", 1).await);
+        });
+    }
+}
+
+#[test]
+fn the_callee_bounds_the_slow_handlers_of_sends_and_reports_them() {
+    run(1, async |host| {
+        let (caller, callee, runs) = start(&host).await;
+        caller.send(OrderPrints { count: 20, seconds: 200 }).await.expect("recorded");
+        host.sleep(3 * MINUTE).await;
+        assert_eq!(runs.load(Ordering::Relaxed), 4);
+        assert!(callee.health().degraded.concat().contains("slow.print"));
+    });
+}
+
+/// A connection that takes 100 ms for each charge, also if its caller has given up. It refuses repeated rings.
+#[derive(Debug)]
+struct Narrow {
+    inner: Arc<dyn CallTransport>,
+    busy_until: Mutex<Duration>,
+}
+
+impl std::fmt::Display for Narrow {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("a narrow connection")
+    }
+}
+
+impl CallTransport for Narrow {
+    fn check(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn call(
+        &self,
+        host: &Arc<dyn Host>,
+        callee: &str,
+        request: CallRequest,
+    ) -> BoxFuture<'static, Result<CallResponse, CallError>> {
+        if request.name == "pay.ring" && request.headers.get("Catga-Repeated").is_some() {
+            let refusal = r#"{"code": "overloaded", "outcome": "not-executed"}"#;
+            let response =
+                CallResponse { status: 503, headers: Default::default(), body: refusal.into() };
+            return Box::pin(std::future::ready(Ok(response)));
+        }
+        let mut busy_until = self.busy_until.lock();
+        let takes = if request.name == "pay.charge" { SECOND / 10 } else { Duration::ZERO };
+        *busy_until = host.now().max(*busy_until) + takes;
+        let (inner, host, callee, at) =
+            (self.inner.clone(), host.clone(), callee.to_owned(), *busy_until);
+        Box::pin(async move {
+            host.sleep(at.saturating_sub(host.now())).await;
+            inner.call(&host, &callee, request).await
+        })
+    }
+
+    fn serve(&self, handler: Arc<dyn CallHandler>) -> BoxFuture<'static, Result<Serving, String>> {
+        self.inner.serve(handler)
+    }
+}
+
+async fn narrow_client(shop: &Shop) -> Node {
+    let narrow =
+        Narrow { inner: Arc::new(shop.calls.of("backoffice")), busy_until: Mutex::default() };
+    let import = Import::new("payments", narrow).contract::<PaymentsApi>();
+    Box::pin(Catga::builder().host(shop.host.clone()).import(import).start())
+        .await
+        .expect("it starts")
+}
+
+#[test]
+fn repetitions_do_not_clog_a_slow_connection_after_a_burst() {
+    run(1, async |host| {
+        let shop = Shop::without_saga(&host).await;
+        let client = narrow_client(&shop).await;
+        let charge = async |number: u32| {
+            host.sleep(SECOND / 6 * number.saturating_sub(40)).await;
+            client.send(Charge { cents: 1 }).await
+        };
+        assert!(join_all((0..240).map(charge)).await.iter().all(Result::is_ok));
+    });
+}
+
+#[test]
+fn the_refusal_of_a_repetition_does_not_end_a_call_that_runs() {
+    run(1, async |host| {
+        let shop = Shop::without_saga(&host).await;
+        let client = narrow_client(&shop).await;
+        assert_eq!(client.send(Ring(5)).deadline(Duration::MAX).await, Ok(1));
     });
 }

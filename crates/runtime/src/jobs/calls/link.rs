@@ -30,7 +30,7 @@ const IN_FLIGHT_MAX: usize = 1024;
 /// How long the first attempt may be silent before another one begins beside it. It doubles for each further one.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The pause of a query that must wait for the [budget](Hedging) of further attempts.
+/// The pause of a call that must wait for the [budget](Hedging) of further attempts.
 const HEDGE_PAUSE: Duration = Duration::from_millis(250);
 
 /// The pauses after attempts that have failed.
@@ -274,28 +274,30 @@ impl Link {
         let (host, mut running) = (&node.host, FuturesUnordered::new());
         let (mut next_at, until) = (Some(host.now()), host.now().saturating_add(within));
         let (mut patience, mut may_repeat) = (PATIENCE, repeat != Repeat::Never);
-        // The callee runs each attempt of a query. It runs a command once.
-        let (is_budgeted, mut hedges) = (repeat == Repeat::Query, 0);
+        let (hedging, is_command) = (&self.hedging, repeat == Repeat::Command);
+        let budget = if is_command { &hedging.commands } else { &hedging.queries };
+        let (mut hedges, mut number) = (0, 0);
         let answer = loop {
             let now = host.now();
             if now >= until || (next_at.is_none() && running.is_empty()) {
                 break None;
             }
             let is_due = next_at.is_some_and(|at| at <= now);
-            let is_hedge = is_due && is_budgeted && !running.is_empty();
-            if is_hedge && !self.hedging.take() {
+            let is_free = || is_command && hedging.is_free(number, request.body.len());
+            let is_hedge = is_due && !running.is_empty() && !is_free();
+            if is_hedge && !budget.take() {
                 next_at = Some(now + HEDGE_PAUSE);
             } else if is_due {
-                hedges += u32::from(is_hedge);
-                if repeat == Repeat::Command && (attempts.is_in_doubt || !running.is_empty()) {
+                (hedges, number) = (hedges + u32::from(is_hedge), hedging.next_number());
+                if is_command && (attempts.is_in_doubt || !running.is_empty()) {
                     request.headers.set(header::REPEATED, true);
                 }
-                let left = until - now;
+                let left = (until - now).min(request::DEADLINE_MAX * 2);
                 request
                     .headers
                     .set(header::DEADLINE, (left - RETURN_TIME_MAX.min(left / 10)).as_millis());
                 let response = self.transport.call(host, &self.application, request.clone());
-                running.push(response.map(move |response| (response, hedges)));
+                running.push(response.map(move |response| (response, hedges, number)));
                 patience = if running.len() > 1 { patience * 2 } else { patience };
                 next_at = may_repeat.then(|| now + patience);
             }
@@ -306,16 +308,29 @@ impl Link {
                 }
             };
             let wake_at = next_at.map_or(until, |at| at.min(until));
-            let Ok((ended, useful)) = node.deadlines.by(wake_at, ended).await else { continue };
+            let Ok((ended, useful, of_attempt)) = node.deadlines.by(wake_at, ended).await else {
+                continue;
+            };
             let read = |it| CallAnswer::read(&request.name, it).map_err(CallError::Unknown);
             let answer = ended.and_then(read);
             if answer.is_ok() {
-                self.hedging.answered(useful);
+                budget.answered(useful);
+                hedging.note_response(of_attempt);
             }
             attempts.has_response |= answer.is_ok();
             let error = match answer {
                 Ok(CallAnswer { said: Said::NotRepeated, .. }) => {
                     (may_repeat, next_at) = (false, None);
+                    let why = "its handler has begun, and has not returned";
+                    attempts.last_error = Some(Fault::new(FaultCode::InDoubt, why));
+                    continue;
+                }
+                // Another attempt may have been admitted.
+                Ok(CallAnswer { said: Said::Fault(fault), recorded_at: None, .. })
+                    if fault.code() == FaultCode::Overloaded && !running.is_empty() =>
+                {
+                    attempts.is_in_doubt |= fault.outcome() == Outcome::Unknown;
+                    attempts.last_error = Some(fault);
                     continue;
                 }
                 Ok(CallAnswer {

@@ -9,8 +9,9 @@ use catga_core::{Fault, FaultCode, Outcome};
 use catga_journal::Survives;
 use catga_telemetry::FaultTexts;
 
-use super::callee_job::{CalleeJob, RunningJobs};
+use super::callee_job::CalleeJob;
 use super::exported::{ExportedMessage, for_caller};
+use super::running_jobs::RunningJobs;
 use super::{APPLICATION_PREFIX, Export};
 use crate::base::context::check_incarnation;
 use crate::command::catalog::Handler;

@@ -1,6 +1,5 @@
 //! Runs or withdraws the job of another application. The first effect with its key decides which.
 
-use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -10,10 +9,11 @@ use catga_engine::{Lookup, RecordedAnswer};
 use catga_host::timeout;
 use catga_journal::Survives;
 use catga_journal::failpoints::Failpoint;
-use parking_lot::Mutex;
 
 use super::exported::{ExportedMessage, for_caller};
+use super::running_jobs::RunningJobs;
 use crate::base::race::unless;
+use crate::base::supervisor::Interrupted;
 use crate::command::admission::job_keys::{JobMark, OWNER, SENT, job_key};
 use crate::command::catalog::Handler;
 use crate::command::sends::GotEvents;
@@ -28,18 +28,6 @@ const AGE_MAX: Duration = Duration::from_hours(7 * 24);
 
 /// How far the caller's clock may be ahead.
 const AHEAD_MAX: Duration = Duration::from_hours(1);
-
-/// The keys of the jobs whose handlers take no `Tx`, while they run on this node.
-#[derive(Default)]
-pub(super) struct RunningJobs(Mutex<BTreeSet<String>>);
-
-struct Running<'a>(&'a RunningJobs, String);
-
-impl Drop for Running<'_> {
-    fn drop(&mut self) {
-        self.0.0.lock().remove(&self.1);
-    }
-}
 
 pub(super) struct CalleeJob<'a> {
     node: &'a NodeInner,
@@ -95,10 +83,9 @@ impl<'a> CalleeJob<'a> {
         let (is_plain, is_durable) =
             (matches!(handler, Some(Handler::Plain(_))), matches!(handler, Some(Handler::Durable)));
         let key = self.headers.context.key.as_deref().unwrap_or_default();
-        let is_taken = is_plain && !running.0.lock().insert(key.to_owned());
-        let _running = (is_plain && !is_taken).then(|| Running(running, key.to_owned()));
+        let mut entered = is_plain.then(|| running.enter(key)).flatten();
         // The caller waits for its former attempt.
-        if is_taken || self.may_run_elsewhere().await? {
+        if (is_plain && entered.is_none()) || self.may_run_elsewhere().await? {
             return Ok(CallAnswer::unrecorded(Said::NotRepeated));
         }
         if self.headers.is_withdrawal {
@@ -108,6 +95,17 @@ impl<'a> CalleeJob<'a> {
             return self.record(JobMark::Withdrawn, RecordedAnswer::None).await;
         }
         let payload = self.message.payload(&self.node.context, self.headers, body)?;
+        let (node, name) = (&*self.node.context, self.message.message.name);
+        if (is_plain || is_durable) && node.supervisor.is_held() {
+            let message = "the callee holds its jobs (`CATGA_HOLD_JOBS`)";
+            return Err(Fault::new(FaultCode::DependencyUnavailable, message));
+        }
+        if let Some(entered) = &mut entered {
+            if let Some(failure) = entered.take_failure() {
+                return Ok(failure);
+            }
+            entered.admit(node, (!self.headers.waits_for_saga).then_some(name))?;
+        }
         if is_plain && !self.is_external {
             let begun = format!("{} {}", self.node.context.host.wall_ms(), self.node.context.name);
             self.claim(JobMark::HandlerBegun, RecordedAnswer::Reply(begun.into())).await?;
@@ -118,12 +116,22 @@ impl<'a> CalleeJob<'a> {
                 return Ok(CallAnswer::unrecorded(Said::NotRepeated));
             }
         }
-        match self.run(&payload, (is_plain, is_durable)).await {
-            answer if is_durable && answer.recorded_at.is_some() => {
-                Ok(CallAnswer { is_external: self.is_external, ..answer })
+        let answer = {
+            let run = pin!(self.run(&payload, (is_plain, is_durable)));
+            match is_plain || is_durable {
+                true => running.supervise(node, (name, key), run).await?,
+                false => run.await,
             }
-            answer => self.conclude(answer).await,
+        };
+        if is_durable && answer.recorded_at.is_some() {
+            return Ok(CallAnswer { is_external: self.is_external, ..answer });
         }
+        let is_late = self.time_left().is_zero();
+        let answer = self.conclude(answer).await?;
+        if let Some(entered) = entered.filter(|_| is_late && answer.recorded_at.is_none()) {
+            entered.keep_failure(answer.clone());
+        }
+        Ok(answer)
     }
 
     /// True if another node has begun the handler, and its time is not over.
@@ -185,7 +193,11 @@ impl<'a> CalleeJob<'a> {
             || Fault::new(FaultCode::DeadlineInDoubt, "the handler has not returned").into();
         if is_plain {
             let limit = node.context.limits.attempt_timeout;
-            return timeout(&*node.context.host, limit, run).await.unwrap_or_else(|_| running());
+            let timed_out = |_| {
+                let why = Interrupted::TimedOut(limit).to_string();
+                Fault::internal(why).with_outcome(Outcome::Unknown).into()
+            };
+            return timeout(&*node.context.host, limit, run).await.unwrap_or_else(timed_out);
         }
         if self.waits_for_saga() {
             return run.await;

@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, oneshot};
 
 use super::Export;
 use super::audience::Audience;
-use super::callee_job::RunningJobs;
+use super::running_jobs::RunningJobs;
 use crate::base::lifecycle::shutting_down;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
