@@ -1,7 +1,8 @@
 //! The order service: its [`messages`], the [`order`] that events fold to, the [`book`] that queries read,
-//! the handlers of the [`service`], and its [`routes`] on the web.
+//! the handlers of the [`service`], and its [`routes`] on the web. A singleton can also take orders from a [`feed`].
 
 pub mod book;
+pub mod feed;
 pub mod messages;
 pub mod order;
 pub mod routes;

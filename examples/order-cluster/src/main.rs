@@ -2,15 +2,16 @@
 
 mod welcome;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use catga::{Builder, Cluster, Limits};
 use catga_crash_test::{Demo, demo};
 use catga_fleet::Launcher;
-use order_cluster::CLUSTER;
 use order_cluster::routes::{routes, routes_of_callers};
 use order_cluster::service::{Orders, OwnOrders, readers};
+use order_cluster::{CLUSTER, feed};
 
 /// The order service.
 ///
@@ -36,6 +37,10 @@ struct Options {
         value_parser = clap::value_parser!(u32).range(100..=80_000)
     )]
     orders: u32,
+    /// Place an order for each line that is appended to this file, with the JSON of POST /orders. One node at a
+    /// time follows the file, so all nodes must be able to read it.
+    #[arg(long, value_name = "FILE", conflicts_with = "demo")]
+    feed: Option<PathBuf>,
 }
 
 fn main() -> ExitCode {
@@ -46,10 +51,14 @@ fn main() -> ExitCode {
             demo(Demo { is_standalone: nodes == 1, dir, kills, orders }).await
         });
     }
+    let launcher = match options.feed {
+        None => launcher.services(services).routes(routes).routes_of_callers(routes_of_callers),
+        Some(file) => launcher
+            .services(move |builder| feed::follow(services(builder), file.clone()))
+            .routes(|| feed::with_route(routes()))
+            .routes_of_callers(|| feed::with_route(routes_of_callers())),
+    };
     launcher
-        .services(services)
-        .routes(routes)
-        .routes_of_callers(routes_of_callers)
         .cluster(fast_elections)
         .reading(readers())
         .refusing("http.tokens.tenant_claim", "its customers have no tenants")

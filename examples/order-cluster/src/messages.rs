@@ -22,7 +22,7 @@ pub struct CreateOrder {
     pub customer_id: String,
 }
 
-fn check_order(order: &CreateOrder, faults: &mut FieldFaults) {
+pub(crate) fn check_order(order: &CreateOrder, faults: &mut FieldFaults) {
     faults.require(!order.product_id.trim().is_empty(), "productId", "must not be empty");
     faults.require(order.quantity >= 1, "quantity", "must be at least 1");
     faults.require(!order.customer_id.trim().is_empty(), "customerId", "must not be empty");

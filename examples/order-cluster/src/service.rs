@@ -4,6 +4,7 @@ use catga::prelude::*;
 use catga::tools::EventReaders;
 
 use crate::book::OrderBook;
+use crate::feed::Feed;
 use crate::messages::{
     CancelOrder, CancelOwnOrder, CreateOrder, CustomerOrders, GetCustomerOrders, GetOrder,
     GetOrderPage, GetOwnOrder, OrderError,
@@ -15,7 +16,11 @@ pub const CLUSTER: &str = "order-cluster";
 
 /// Names everything that reads recorded events, for `order-cluster events check`.
 pub fn readers() -> EventReaders {
-    EventReaders::new().aggregate::<Order>().projection::<OrderBook>().service::<Orders>()
+    EventReaders::new()
+        .aggregate::<Order>()
+        .aggregate::<Feed>()
+        .projection::<OrderBook>()
+        .service::<Orders>()
 }
 
 /// Places, cancels and reads orders.

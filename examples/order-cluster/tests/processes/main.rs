@@ -16,6 +16,7 @@ mod http;
 mod members;
 mod operator;
 mod paused;
+mod poller;
 mod program;
 mod rolling;
 mod single_node;

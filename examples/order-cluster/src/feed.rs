@@ -1,0 +1,138 @@
+//! A poller as a singleton: one node follows a file that all nodes can read, and places an order for each line.
+//!
+//! The poller may move to another node at any `await`. So its progress is in the journal, in the same effect as the
+//! order, and that effect counts only under the token of its lease.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use catga::http::{Routes, post};
+use catga::prelude::*;
+use catga::{Builder, Lease, SingletonResult};
+use utoipa::ToSchema;
+
+use crate::messages::{CreateOrder, check_order};
+use crate::order::OrderCreated;
+
+/// The name of the singleton and of its lease, and the key of the stream with its progress.
+const NAME: &str = "orders";
+
+/// The pause at the end of the file.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Places the order in a line of the file, unless that line has been taken. Replies with the start of the next line.
+#[derive(Command, Debug, Serialize, Deserialize, ToSchema)]
+#[command(name = "feed.take-line", reply = u64, check = check_line)]
+pub struct TakeLine {
+    /// Where the line begins, in bytes.
+    pub start: u64,
+    /// Its length, in bytes.
+    pub bytes: u32,
+    /// Its content.
+    pub order: CreateOrder,
+    /// The node that has read it.
+    pub node: String,
+    /// The token of that node's lease.
+    pub token: u64,
+}
+
+fn check_line(line: &TakeLine, faults: &mut FieldFaults) {
+    check_order(&line.order, faults);
+}
+
+/// A line has become an order.
+#[derive(Event, Debug, Serialize, Deserialize)]
+#[event(name = "feed.line-taken", stream = Feed, key = feed)]
+pub struct LineTaken {
+    /// Which feed.
+    pub feed: String,
+    /// Where the next line begins.
+    pub end: u64,
+    /// The node that has read it.
+    pub node: String,
+    /// The token of that node's lease.
+    pub token: u64,
+}
+
+/// How far the file has been read.
+#[derive(Clone, Debug, Default)]
+pub struct Feed {
+    end: u64,
+}
+
+#[aggregate(name = "feed")]
+impl Feed {
+    fn taken(&mut self, event: &LineTaken) {
+        self.end = event.end;
+    }
+}
+
+struct Lines;
+
+#[service]
+impl Lines {
+    async fn take(&self, cmd: TakeLine, tx: &mut Tx) -> Answer<u64> {
+        let TakeLine { start, bytes, order, node, token } = cmd;
+        tx.require_lease(NAME, token).await?;
+        let feed = tx.open::<Feed>(NAME).await?;
+        let next = feed.state().map_or(0, |feed| feed.end);
+        if start != next {
+            return Ok(next);
+        }
+        let end = start + u64::from(bytes);
+        feed.emit(LineTaken { feed: NAME.to_owned(), end, node, token })?;
+        let CreateOrder { product_id, quantity, customer_id } = order;
+        tx.create(OrderCreated { order_id: tx.new_id(), product_id, quantity, customer_id })?;
+        Ok(end)
+    }
+}
+
+/// Adds the poller of the file at `path`, and the handler of its command.
+pub fn follow(builder: Builder, path: PathBuf) -> Builder {
+    builder.service(|_| Lines).singleton(NAME, move |node, lease| poll(node, lease, path.clone()))
+}
+
+/// Adds the poller's command as a route for operators, who can try it with the token of a former holder.
+pub fn with_route(routes: Routes) -> Routes {
+    routes.route("/feed/lines", post::<TakeLine>().for_operators())
+}
+
+/// Begins at the first line. The reply to that says where the former holder has stopped.
+async fn poll(node: Node, lease: Lease, path: PathBuf) -> SingletonResult {
+    let mut start = 0;
+    loop {
+        let failed = |why: String| format!("cannot take byte {start} of {}: {why}", path.display());
+        let file = path.clone();
+        let line = tokio::task::spawn_blocking(move || line_at(&file, start)).await?;
+        let Some(line) = line.map_err(|error| failed(error.to_string()))? else {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            continue;
+        };
+        let take = TakeLine {
+            start,
+            bytes: line.len().try_into()?,
+            order: serde_json::from_str(&line).map_err(|error| failed(error.to_string()))?,
+            node: node.name().to_string(),
+            token: lease.token(),
+        };
+        start = node.send(take).await.map_err(|error| failed(error.to_string()))?;
+    }
+}
+
+/// The line at `start`, with any blank lines before it. None until its writer has completed it.
+fn line_at(path: &Path, start: u64) -> io::Result<Option<String>> {
+    let mut file = File::open(path)?;
+    if file.metadata()?.len() < start {
+        return Err(io::Error::other("the file has become shorter, and it may only grow"));
+    }
+    file.seek(SeekFrom::Start(start))?;
+    let (mut reader, mut line) = (BufReader::new(file), Vec::new());
+    while reader.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
+        if !line.trim_ascii().is_empty() {
+            return String::from_utf8(line).map(Some).map_err(io::Error::other);
+        }
+    }
+    Ok(None)
+}
