@@ -27,7 +27,7 @@ struct DetectedFailpoint {
 
 /// The failpoints of all scenarios.
 pub(crate) fn all() -> impl Iterator<Item = Failpoint> {
-    Failpoint::ALL.into_iter().chain(Failpoint::OF_CALLS)
+    Failpoint::ALL.into_iter().chain(Failpoint::OF_CALLS).chain(Failpoint::OF_LEASES)
 }
 
 /// Returns the number of nodes and simulated milliseconds for `bug`. A single node exposes storage bugs sooner.
@@ -142,6 +142,14 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
         Failpoint::IncompleteViewUnreported => "a view that lacks forgotten events is no finding",
         Failpoint::PausedSagaUnreported => "a paused saga is no finding",
         Failpoint::ErrorTextInClear => "an error that quotes personal data is stored in the clear",
+        Failpoint::ExpiryWithoutCondition => "leases expire although their holder has renewed them",
+        Failpoint::RenewalWithoutCondition => {
+            "a holder renews and releases leases that have expired"
+        }
+        Failpoint::LeaseCountsFromResponse => "a holder counts its time from the response",
+        Failpoint::TokenIgnoresClock => {
+            "tokens ignore the wall clock, so they fall after a restore"
+        }
         _ => return None,
     })
 }

@@ -4,6 +4,7 @@
 //! A run counts evaluations ([`Evaluations`]), because an invariant that was never evaluated proves
 //! nothing.
 
+mod appends;
 mod completion;
 mod conflicts;
 mod cost;
@@ -14,6 +15,7 @@ mod exactly_once;
 mod history_reads;
 mod isolation;
 mod leaders;
+mod leases;
 mod liveness;
 mod members;
 mod model;
@@ -29,6 +31,7 @@ mod views;
 
 pub use self::evaluations::Evaluations;
 
+pub(crate) use self::appends::{AnsweredAppend, check_appends};
 pub(crate) use self::completion::{Excuses, open_work, unexplained_finding};
 pub(crate) use self::conflicts::{
     BusyStreamReplies, check_busy_stream, check_guard, check_next_version, check_one_cancellation,
@@ -43,6 +46,7 @@ pub(crate) use self::exactly_once::{
 pub(crate) use self::history_reads::{Pages, check_former_state, check_pages, former_states};
 pub(crate) use self::isolation::{TriggerOutcome, check_isolated, is_definite};
 pub(crate) use self::leaders::Leaders;
+pub(crate) use self::leases::{HOLDER_PREFIX, Holdings};
 pub(crate) use self::liveness::{SERVE_WAIT, check_started, eventually};
 pub(crate) use self::members::{check_removal_noticed, check_removed_read, members_agree};
 pub(crate) use self::model::{check_model, check_refusals, check_repeated, missing_effect};
@@ -98,11 +102,13 @@ pub enum Invariant {
     Deliveries,
     /// I21: only what is due is forgotten, and erased data is unreadable.
     Retention,
+    /// I22: a lease has one holder, and its tokens rise.
+    Leases,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::Durability,
         Self::ExactlyOnce,
         Self::TotalOrder,
@@ -120,6 +126,7 @@ impl Invariant {
         Self::Views,
         Self::Deliveries,
         Self::Retention,
+        Self::Leases,
     ];
 
     /// Number and name, as in tables and reports.
@@ -142,6 +149,7 @@ impl Invariant {
             Self::Views => "I19 views",
             Self::Deliveries => "I20 deliveries",
             Self::Retention => "I21 retention",
+            Self::Leases => "I22 leases",
         }
     }
 

@@ -8,7 +8,7 @@ use catga_journal::{Delivered as Entry, LogIndex};
 use parking_lot::Mutex;
 
 use crate::invariants::{
-    AppliedEntries, DeduplicationModel, Evaluations, Leaders, RollingHashes, Snapshots,
+    AppliedEntries, DeduplicationModel, Evaluations, Holdings, Leaders, RollingHashes, Snapshots,
     check_labels_recorded_once,
 };
 use crate::oracle::Oracle;
@@ -22,6 +22,7 @@ pub(crate) struct Monitor {
     limits: Limits,
     seen: Mutex<MonitorState>,
     history: OnceLock<Arc<Mutex<History>>>,
+    holdings: OnceLock<Arc<Holdings>>,
 }
 
 #[derive(Debug, Default)]
@@ -39,12 +40,17 @@ impl Monitor {
     /// Violations are reported to `oracle`.
     pub(crate) fn new(oracle: &Arc<Oracle>, limits: Limits) -> Arc<Self> {
         let (oracle, seen, history) = (Arc::clone(oracle), Mutex::default(), OnceLock::new());
-        Arc::new(Self { oracle, limits, seen, history })
+        Arc::new(Self { oracle, limits, seen, history, holdings: OnceLock::new() })
     }
 
     /// Adds each effect that counts to `history`.
     pub(crate) fn keep_history(&self, history: Arc<Mutex<History>>) {
         self.history.get_or_init(|| history);
+    }
+
+    /// Shows each applied entry to `holdings`.
+    pub(crate) fn follow_leases(&self, holdings: Arc<Holdings>) {
+        self.holdings.get_or_init(|| holdings).follow(self.limits);
     }
 
     /// Forgets the log, since a restored journal begins a new one.
@@ -104,6 +110,7 @@ impl Observer for Monitor {
         let seen = &mut *self.seen.lock();
         let (name, evaluated) = (node.as_str(), &mut seen.evaluated);
         self.check(seen.delivered.applied(name, entry.index, &entry.entry, evaluated));
+        self.holdings.get().inspect(|holdings| holdings.applied(entry));
         if is_own {
             self.check(seen.leaders.committed(name, entry.index.term, evaluated));
         }

@@ -9,6 +9,8 @@ pub(crate) mod coverage;
 pub(crate) mod database;
 pub(crate) mod features;
 pub(crate) mod history;
+pub(crate) mod leases;
+pub(crate) mod meters;
 pub(crate) mod names;
 pub(crate) mod operator;
 pub(crate) mod program;

@@ -155,8 +155,7 @@ impl<'a> Nemesis<'a> {
             }
             Kind::Pause if self.runs(victim) => {
                 cluster.pauses += 1;
-                machine.host.pause();
-                self.schedule(now, 1..900, Step::Resume(victim));
+                self.suspend(victim, now, 1..900);
             }
             Kind::Isolation => {
                 cluster.isolations += 1;
@@ -267,6 +266,12 @@ impl<'a> Nemesis<'a> {
             _ => {}
         }
         Ok(coverage)
+    }
+
+    /// Pauses a process for one of the times `ms`.
+    pub(super) fn suspend(&mut self, number: usize, now: Duration, ms: std::ops::Range<u64>) {
+        self.machines[number].host.pause();
+        self.schedule(now, ms, Step::Resume(number));
     }
 
     /// Disturbs name servers for a while and changes addresses of machines without power.

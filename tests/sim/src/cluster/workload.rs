@@ -2,6 +2,7 @@
 //! of all nodes, and a restore. After each of the last three, the invariants are checked.
 
 mod backups;
+mod contention;
 mod deployment;
 mod disturbance;
 mod file_faults;
@@ -64,6 +65,9 @@ impl ClusterSimulation {
         self.network.set_name_service(self.tuning.names);
         let world = World::new(features, &self.host, &self.oracle);
         self.monitor.keep_history(Arc::clone(&world.history));
+        if world.has(Feature::Leases) {
+            self.monitor.follow_leases(Arc::clone(&world.holdings));
+        }
         let deployment = Arc::new(Deployment::new(log, world, 4096 << rng.u32(0..=3)));
         for machine in &*self.machines {
             machine.deploy(&deployment);
@@ -169,8 +173,8 @@ impl<'a> WorkloadRun<'a> {
         self.simulation.monitor.replay()?;
         self.simulation.monitor.check_cost()?;
         if self.world().has(Feature::Backups) {
-            let at_ms = backups::restore_one(self, &answers.backups, rng).await?;
-            self.start_and_inspect(answers, Phase::Restored { at_ms }, rng.fork()).await?;
+            let (at_ms, kept) = backups::restore_one(self, &answers.backups, rng).await?;
+            self.start_and_inspect(answers, Phase::Restored { at_ms, kept }, rng.fork()).await?;
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ use catga::prelude::*;
 use catga::status::Finding;
 
 use crate::workload::features::{Feature, Features};
+use crate::workload::leases::JAM;
 use crate::workload::releases::TABLE;
 use crate::workload::shop::messages::Refund;
 
@@ -68,6 +69,11 @@ pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<Strin
         "rehearsal-failed" => has(Feature::Releases),
         // A removed and an added step look like a renamed one.
         "step-in-doubt" => has(Feature::Releases),
+        // The failures of a singleton are a finding for ten minutes.
+        "work-failing" => {
+            finding.parameters.get("kind").is_some_and(|it| it == "singleton")
+                && [JAM, "it has lost its lease"].iter().any(|it| finding.message.ends_with(it))
+        }
         _ => false,
     };
     let finding = node.health().findings.into_iter().find(|it| !is_explained(it))?;

@@ -169,7 +169,11 @@ fn token_of(what: &Happened) -> Option<u64> {
         Happened::Changed(changed) => Some(changed.token),
         Happened::Toggled(toggled) => Some(toggled.token),
         Happened::Paid { token, .. } => Some(*token),
-        Happened::Earned(_) | Happened::Tallied(_) | Happened::Recorded(_) => None,
+        Happened::Earned(_)
+        | Happened::Tallied(_)
+        | Happened::Recorded(_)
+        | Happened::Printed
+        | Happened::Read(_) => None,
     }
 }
 

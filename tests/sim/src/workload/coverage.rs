@@ -63,6 +63,17 @@ cases! {
     PagedEvent: "events read in pages", Some(History);
     LiveEvent: "events read live", Some(History);
     FormerState: "former states", Some(History);
+    GrantedLease: "granted leases", Some(Leases);
+    RestoredLease: "leases after a restore", Some(Leases);
+    FencedPage: "effects under a lease", Some(Leases);
+    LostLease: "lost leases", Some(Leases);
+    RefusedLease: "leases tried in vain", Some(Leases);
+    DroppedWait: "dropped waits for leases", Some(Leases);
+    PausedHolder: "paused holders", Some(Leases);
+    StalePage: "refused tokens", Some(Leases);
+    StartedSingleton: "starts of singletons", Some(Singletons);
+    DirectAppend: "direct appends", Some(Appends);
+    WrongVersion: "wrong expected versions", Some(Appends);
     FileFault: "faults of files", None;
     OutlivedFileFault: "outlived faults of files", None;
     LostTail: "lost tails", None;

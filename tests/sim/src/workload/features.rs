@@ -24,10 +24,15 @@ pub(crate) enum Feature {
     Releases,
     /// Reads of the history in pages and live, and of former states.
     History,
+    /// Tasks that contend for leases, and commands that require one.
+    Leases,
+    Singletons,
+    /// Events that the clients append without a handler.
+    Appends,
 }
 
 impl Feature {
-    pub(crate) const ALL: [Self; 16] = [
+    pub(crate) const ALL: [Self; 19] = [
         Self::Accounts,
         Self::Guards,
         Self::Subscribers,
@@ -44,6 +49,9 @@ impl Feature {
         Self::Bridges,
         Self::Releases,
         Self::History,
+        Self::Leases,
+        Self::Singletons,
+        Self::Appends,
     ];
 }
 
@@ -63,8 +71,11 @@ impl Features {
             .into_iter()
             .filter(|it| *it == Feature::Accounts || rng.u8(0..3) > 0)
             .collect();
-        let needs =
-            [(Feature::Compaction, Feature::Forgetting), (Feature::Forgetting, Feature::Ending)];
+        let needs = [
+            (Feature::Compaction, Feature::Forgetting),
+            (Feature::Forgetting, Feature::Ending),
+            (Feature::Singletons, Feature::Leases),
+        ];
         for (feature, needed) in needs {
             drawn.0 |= u32::from(drawn.has(feature)) << needed as u32;
         }

@@ -8,6 +8,8 @@ use catga_core::NewEvent;
 use serde::de::DeserializeOwned;
 
 use super::accounts::{Changed, Earned, Tallied};
+use super::leases::Printed;
+use super::meters::Reading;
 use super::names::Toggled;
 use super::releases::{first, second};
 use super::shop::messages::Recorded;
@@ -27,6 +29,8 @@ pub(crate) enum Happened {
         is_upcast: bool,
     },
     Recorded(Recorded),
+    Printed,
+    Read(Reading),
 }
 
 /// An event at its place.
@@ -103,6 +107,8 @@ fn decode(event: &NewEvent) -> Option<Happened> {
         (Tallied::NAME, _) => Happened::Tallied(payload(event)),
         (Toggled::NAME, _) => Happened::Toggled(payload(event)),
         (Recorded::NAME, _) => Happened::Recorded(payload(event)),
+        (Printed::NAME, _) => Happened::Printed,
+        (Reading::NAME, _) => Happened::Read(payload(event)),
         (first::Paid::NAME, first::Paid::VERSION) => {
             let first::Paid { wallet, token, amount } = payload(event);
             Happened::Paid { wallet, token, cents: amount * 100, is_upcast: true }

@@ -56,10 +56,19 @@ async fn act(node: &Node, finding: &Finding, world: &World) -> Result<(), Fault>
                 }
             }
         }
-        "restored-jobs-held" => node.resume_restored().await?,
+        "restored-jobs-held" => resume(node, world).await?,
+        // A backup may have no jobs, and then only the waiters for leases tell of it.
+        "work-failing" if finding.message.ends_with("until `resume`") => {
+            resume(node, world).await?
+        }
         _ => {}
     }
     Ok(())
+}
+
+async fn resume(node: &Node, world: &World) -> Result<(), Fault> {
+    world.holdings.note_resume();
+    node.resume_restored().await
 }
 
 /// Retries the dead letters of a subscriber or a table, and returns their number.

@@ -9,6 +9,7 @@ use catga::{Builder, Limits, RootKeys};
 use super::accounts::{Accounts, Cache, ChangeAccount, Changed};
 use super::database::Database;
 use super::features::Feature;
+use super::leases::{Printer, add_singletons};
 use super::names::{Names, Register};
 use super::releases::{Release, first, second};
 use super::shop::service::Shop;
@@ -58,6 +59,13 @@ pub(crate) fn add_to(
             Release::Second => builder.service(|_| second::Subscribers(world)),
         };
     }
+    if world.has(Feature::Leases) {
+        let printer = Printer(Arc::clone(world));
+        builder = builder.service(|_| printer);
+    }
+    if world.has(Feature::Singletons) {
+        builder = add_singletons(builder, world);
+    }
     if world.has(Feature::Erasure) {
         builder = builder.personal_data(RootKeys::parse(&"5e".repeat(32)).expect("it is a key"));
     }
@@ -72,11 +80,12 @@ pub(crate) fn add_to(
 }
 
 /// Shortens the periods of the features that are on, so that they act within a run.
-pub(crate) fn shorten(limits: &mut Limits, world: &World) {
+pub(crate) fn shorten(limits: &mut Limits, world: &World, machine: usize) {
     let period = |feature| match world.has(feature) {
         true => Duration::from_millis(300),
         false => Duration::from_hours(24),
     };
+    limits.lease_time = world.lease_time(machine);
     limits.forget_interval = period(Feature::Forgetting);
     limits.compaction_interval = period(Feature::Compaction);
     if world.has(Feature::Forgetting) {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use catga::Offset;
 use catga::bridges::MemoryBroker;
@@ -15,6 +16,7 @@ use super::coverage::Case;
 use super::features::{Feature, Features};
 use super::history::History;
 use super::shop::bank::Bank;
+use crate::invariants::Holdings;
 use crate::oracle::Oracle;
 
 /// Each personal value contains this text, so no disk may.
@@ -27,6 +29,9 @@ pub(crate) struct World {
     pub(crate) history: Arc<Mutex<History>>,
     pub(crate) bank: Arc<Bank>,
     pub(crate) broker: MemoryBroker,
+    pub(crate) holdings: Arc<Holdings>,
+    /// The shortest `limits.lease_time` of the run.
+    lease_time: Duration,
     /// The tokens of the changes that were mailed, in their order.
     pub(crate) mails: Mutex<Vec<u64>>,
     /// The same for the subscriber of each node, by the number of its machine.
@@ -50,6 +55,8 @@ impl World {
             history: Arc::default(),
             bank: Bank::new(host, oracle),
             broker: MemoryBroker::new(),
+            holdings: Holdings::new(oracle),
+            lease_time: Duration::from_millis(300 << (host.random() % 3)),
             mails: Mutex::default(),
             caches: Mutex::default(),
             receipts: Mutex::default(),
@@ -61,6 +68,11 @@ impl World {
 
     pub(crate) fn has(&self, feature: Feature) -> bool {
         self.features.has(feature)
+    }
+
+    /// The `limits.lease_time` on a machine. Each has another one.
+    pub(crate) fn lease_time(&self, machine: usize) -> Duration {
+        self.lease_time + self.lease_time * machine as u32 / 4
     }
 
     pub(crate) fn count(&self, case: Case, count: usize) {

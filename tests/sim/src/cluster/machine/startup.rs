@@ -104,7 +104,7 @@ impl Machine {
         self.host.trace().note(format_args!("{} starts {release:?}", self.name()));
         // A replay that diverges within one build pauses its saga.
         self.host.set_build_id(1 + release as u64);
-        program::shorten(&mut limits, world);
+        program::shorten(&mut limits, world, self.number);
         let builder =
             program::add_to(builder.limits(limits), world, self.number, release, database);
         if deployment.log == Log::Balanced { builder.balanced() } else { builder }

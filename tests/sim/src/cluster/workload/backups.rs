@@ -12,9 +12,11 @@ use fastrand::Rng;
 
 use super::WorkloadRun;
 use super::deployment::RESTORED;
+use super::disturbance::SKEW_MAX_MS;
 use crate::client::Endpoint;
 use crate::cluster::endpoint::MachineEndpoint;
 use crate::workload::coverage::Case;
+use crate::workload::features::Feature;
 use crate::{Invariant, Log, Violation};
 
 /// The directory of the backups on the disk of each machine.
@@ -42,12 +44,13 @@ pub(super) async fn make(run: WorkloadRun<'_>, node: &MachineEndpoint<'_>) -> Op
     Some(MadeBackup { machine, disk, backup })
 }
 
-/// Replaces the journal by one of the `made` backups, and starts no node. Returns the simulated time of the restore.
+/// Replaces the journal by one of the `made` backups, and starts no node. Returns the simulated time of the restore,
+/// and the last offset of the backup.
 pub(super) async fn restore_one(
     run: WorkloadRun<'_>,
     made: &[MadeBackup],
     rng: &mut Rng,
-) -> Result<u64, Violation> {
+) -> Result<(u64, Offset), Violation> {
     let (simulation, deployment, world) = (run.simulation, run.deployment, run.world());
     let machines = simulation.machines_in_use();
     let kept = made.iter().filter(|made| made.disk == machines[made.machine].replacements());
@@ -67,6 +70,10 @@ pub(super) async fn restore_one(
     drop(node);
     let backup = &chosen.or(last.as_ref()).expect("a backup was made").backup;
     run.power_off().await;
+    if world.has(Feature::Leases) {
+        // Tokens rise across a restore only if no clock is behind the time of the last grant.
+        simulation.host.sleep(Duration::from_millis(2 * SKEW_MAX_MS)).await;
+    }
     let (host, name): (Arc<dyn Host>, _) = (machine.host.clone(), machine.name());
     let which = Which::Number(backup.number);
     let restored = match deployment.log {
@@ -83,10 +90,11 @@ pub(super) async fn restore_one(
     restored.map_err(|why| failed(format!("cannot restore {backup:?}: {why}")))?;
     deployment.is_restored.store(true, Ordering::Relaxed);
     simulation.monitor.begin_again();
+    world.holdings.note_restore();
     world.history.lock().rewind(backup.position.offset);
     // Steps run again, and may have other results.
     world.bank.payments().clear();
     world.caches.lock().clear();
     world.count(Case::RestoredBackup, 1);
-    Ok(world.bank.now_ms())
+    Ok((world.bank.now_ms(), backup.position.offset))
 }

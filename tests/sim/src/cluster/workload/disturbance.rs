@@ -11,9 +11,9 @@ use catga_tape::Ends;
 use catga_tape::simulated::Faults;
 use fastrand::Rng;
 
-use super::WorkloadRun;
 use super::deployment::Rollout;
 use super::file_faults::FileFaults;
+use super::{WorkloadRun, contention};
 use crate::cluster::builds::Builds;
 use crate::cluster::machine::Machine;
 use crate::cluster::nemesis::{Kinds, Nemesis};
@@ -98,6 +98,9 @@ impl<'a> Disturbance<'a> {
             coverage.cluster.clock_steps += self.step_clocks();
             simulation.oracle.known.lock().coverage += coverage;
             self.disturb_files(nemesis).await;
+            if deployment.world.has(Feature::Leases) && self.rng.u8(0..6) == 0 {
+                contention::pause_holder(self.run, nemesis, &mut self.rng).await;
+            }
             match self.rng.u8(0..10) {
                 0 => deployment.world.broker.stop(),
                 1..=5 => deployment.world.broker.resume(),

@@ -7,19 +7,20 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use catga::Offset;
 use catga::prelude::*;
 use catga_host::{Host, timeout};
 
-use super::WorkloadRun;
 use super::disturbance::SKEW_MAX_MS;
 use super::load::Answers;
+use super::{WorkloadRun, contention};
 use crate::client::Endpoint;
 use crate::cluster::machine::Machine;
 use crate::invariants::{
-    Excuses, Forgettable, SERVE_WAIT, check_delivery_order, check_history_of, check_model,
-    check_no_secret, check_order, check_people, check_refusals, check_repeated, check_steps,
-    check_tickets, check_timers, check_views, missing_delivery, missing_effect, missing_receipt,
-    open_work, unexplained_finding,
+    Excuses, Forgettable, SERVE_WAIT, check_appends, check_delivery_order, check_history_of,
+    check_model, check_no_secret, check_order, check_people, check_refusals, check_repeated,
+    check_steps, check_tickets, check_timers, check_views, missing_delivery, missing_effect,
+    missing_receipt, open_work, unexplained_finding,
 };
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
@@ -44,8 +45,9 @@ pub(super) enum Phase {
     Healed,
     /// All nodes have started again after a power cut.
     Restarted,
-    /// A backup was restored at this simulated time. The external systems still know what happened after it.
-    Restored { at_ms: u64 },
+    /// A backup was restored at this simulated time, with the effects up to `kept`. The external systems still know
+    /// what happened after it.
+    Restored { at_ms: u64, kept: Offset },
 }
 
 pub(super) struct Inspection<'a> {
@@ -63,7 +65,13 @@ impl Inspection<'_> {
     async fn check_all(&self) -> Result<(), Violation> {
         let (simulation, world) = (self.run.simulation, self.run.world());
         let second = (simulation.host.wall_ms() - SKEW_MAX_MS) / 1000;
+        if world.has(Feature::Leases) {
+            contention::start_everywhere(self.run);
+        }
         self.until_ok(|| self.pending_work(second)).await?;
+        if world.has(Feature::Leases) {
+            self.until_ok(|| contention::pending_leases(self.run)).await?;
+        }
         self.check_history()?;
         self.run.wait_for_answers(Box::pin(self.repeat_requests())).await?;
         if self.phase != Phase::Healed && world.has(Feature::Forgetting) {
@@ -113,7 +121,12 @@ impl Inspection<'_> {
     }
 
     fn restored_ms(&self) -> Option<u64> {
-        if let Phase::Restored { at_ms } = self.phase { Some(at_ms) } else { None }
+        if let Phase::Restored { at_ms, .. } = self.phase { Some(at_ms) } else { None }
+    }
+
+    /// The journal has the effects of the load up to this offset.
+    fn kept(&self) -> Offset {
+        if let Phase::Restored { kept, .. } = self.phase { kept } else { Offset(u64::MAX) }
     }
 
     /// Fails with a description of work that is due. The schedule must have reached `second`.
@@ -210,6 +223,7 @@ impl Inspection<'_> {
         let (readers, history) = (self.readers(), world.history.lock());
         let (facts, mut coverage) = (history.facts(), crate::Coverage::default());
         check_model(&history, &self.answers.requests, &mut coverage)?;
+        check_appends(&history, &self.answers.appends, self.kept(), &mut coverage)?;
         for Reader { name, tokens, may_repeat, is_ordered, .. } in &readers {
             check_delivery_order(
                 &history,
@@ -259,6 +273,13 @@ impl Inspection<'_> {
         {
             check_repeated(request, first, &request.send(nodes, world).await)?;
             world.count(Case::RepeatedKey, 1);
+        }
+        let appends = self.answers.appends.iter().filter(|it| it.is_within(self.kept()));
+        for first in appends.step_by(REPEATED) {
+            let again = first.append.send(nodes).await;
+            if again != first.answer {
+                return Err(Invariant::ExactlyOnce.broken(format!("{first:?} then got {again:?}")));
+            }
         }
         for (order, first) in self.answers.orders.iter().filter(|_| self.phase == Phase::Healed) {
             let again = ShopClient(nodes).answer(order).await;
@@ -313,7 +334,7 @@ fn began_empty(run: WorkloadRun<'_>, machine: &Machine, phase: Phase) -> bool {
 }
 
 /// Runs `question` on the node of `machine`, and describes a failure.
-async fn ask<T, F>(
+pub(super) async fn ask<T, F>(
     run: WorkloadRun<'_>,
     machine: &Machine,
     question: impl FnOnce(Node) -> F + Send,

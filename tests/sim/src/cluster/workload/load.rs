@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use catga_host::Host;
 use fastrand::Rng;
-use futures_util::future::{join, join_all, join4};
+use futures_util::future::{join, join_all, join5};
 
-use super::WorkloadRun;
 use super::backups::{self, MadeBackup};
+use super::{WorkloadRun, contention};
+use crate::invariants::AnsweredAppend;
 use crate::workload::features::{Feature, Features};
+use crate::workload::leases::Contender;
+use crate::workload::meters::{Append, version_of};
 use crate::workload::requests::{Request, Response};
 use crate::workload::shop::client::{AnsweredOrder, ShopClient};
 
@@ -21,11 +24,15 @@ const BURST_INTERVAL_MS: u64 = 120;
 /// The requests of a burst begin within this time.
 const BURST_MS: u64 = 15;
 
+/// The average time between two tasks that want a lease, and between two pairs of direct appends.
+const CONTEST_INTERVAL_MS: u64 = 200;
+
 const BACKUPS: usize = 3;
 
 pub(super) struct Answers {
     pub(super) requests: Vec<(Request, Response)>,
     pub(super) orders: Vec<AnsweredOrder>,
+    pub(super) appends: Vec<AnsweredAppend>,
     pub(super) backups: Vec<MadeBackup>,
 }
 
@@ -72,9 +79,31 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
             backups::make(run, &nodes.any()?).await
         })
     });
-    let (requests, orders, _, backups) =
-        join4(join_all(requests), orders, alarms, join_all(backups)).await;
-    Answers { requests, orders, backups: backups.into_iter().flatten().collect() }
+    let backups = join_all(backups);
+    let contenders = count(Feature::Leases, ms / CONTEST_INTERVAL_MS).map(|_| {
+        let (at, contender) =
+            (ticks.mul_f64(rng.f64()), Contender::draw(world.lease_time(0), &mut rng));
+        Box::pin(async move {
+            host.sleep(at).await;
+            nodes.any().inspect(|node| contention::start(run, node.machine, contender));
+        })
+    });
+    let unanswered = join(alarms, join_all(contenders));
+    let appends = count(Feature::Appends, ms / CONTEST_INTERVAL_MS).flat_map(|pair| {
+        let at = ticks.mul_f64(rng.f64());
+        [2 * pair, 2 * pair + 1].map(|token| Box::pin(append(run, token, at, rng.fork())))
+    });
+    let (requests, orders, _, appends, backups) =
+        join5(join_all(requests), orders, unanswered, join_all(appends), backups).await;
+    Answers { requests, orders, appends, backups: backups.into_iter().flatten().collect() }
+}
+
+async fn append(run: WorkloadRun<'_>, token: u64, at: Duration, mut rng: Rng) -> AnsweredAppend {
+    let world = run.world();
+    world.host.sleep(at).await;
+    let append = Append::draw(token, &world.history.lock(), &mut rng);
+    let answer = append.send(run.nodes()).await;
+    AnsweredAppend { append, answer, version_then: version_of(&world.history.lock(), append.meter) }
 }
 
 /// Returns the requests to accounts, wallets and names, each with its time in milliseconds.
