@@ -64,4 +64,8 @@ searches! {
     detects_incomplete_view_unreported: IncompleteViewUnreported violates Views;
     detects_paused_saga_unreported: PausedSagaUnreported violates Completion;
     detects_error_text_in_clear: ErrorTextInClear violates Retention;
+    detects_expiry_without_condition: ExpiryWithoutCondition violates Leases;
+    detects_renewal_without_condition: RenewalWithoutCondition violates Leases;
+    detects_lease_counts_from_response: LeaseCountsFromResponse violates Leases;
+    detects_token_ignores_clock: TokenIgnoresClock violates Leases;
 }
