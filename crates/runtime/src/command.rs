@@ -20,6 +20,7 @@ pub(crate) mod direct_append;
 pub(crate) mod durable;
 pub(crate) mod faults;
 pub(crate) mod forward;
+pub(crate) mod handled;
 pub(crate) mod ids;
 pub(crate) mod leases;
 pub(crate) mod payload_order;

@@ -44,6 +44,7 @@ use crate::command::Commands;
 use crate::command::admission::call_context::check_tenant;
 use crate::command::admission::{AdmittedCommand, CommandLookup};
 use crate::command::forward::is_retried_at_leader;
+use crate::command::handled::HandledMark;
 use crate::command::releases::peer_fields;
 use crate::command::releases::renamed_fields::check_answer;
 use crate::command::views::Views;
@@ -58,6 +59,7 @@ pub(crate) struct DurableDispatch<S, E, H> {
     pub(crate) commands: Arc<Commands>,
     pub(crate) views: Views,
     pub(crate) versions: CommandVersions,
+    pub(crate) handled: HandledMark,
     pub(crate) metrics: HandlerMetrics,
 }
 

@@ -3,6 +3,7 @@
 use catga_core::{Fault, Position};
 
 use super::Node;
+use crate::jobs::calls::origin;
 use crate::read::subscription::{DeadLetterRequest, SubscriberAdmin};
 use crate::read::tables::TableRequests;
 use crate::{DeadLetter, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
@@ -105,11 +106,19 @@ impl Node {
     /// A cluster-wide subscriber that returns under this name gets no event from before its removal.
     ///
     /// # Errors
-    /// `NotFound` without such a cursor. `WrongState` if a member has the subscriber, or does not say whether it has.
+    /// `NotFound` without such a cursor. `WrongState` if a member has the subscriber, or does not say whether it has,
+    /// and while a module waits for its [hand-over](crate::ImportHandle::hand_over).
     ///
     /// # Cancel safety
     /// After dropping the future, the subscriber may or may not be removed.
     pub async fn remove_subscriber(&self, name: &str) -> Result<(), Fault> {
+        if let Some(application) = origin::awaiting_hand_over(&self.0.agenda).await? {
+            let message = format!(
+                "`{name}` may belong to the module that moves to `{application}`, whose work would be lost; run \
+                 `imports hand-over` first"
+            );
+            return Err(Fault::new(catga_core::FaultCode::WrongState, message));
+        }
         self.subscriber_admin().remove_subscriber(name).await
     }
 

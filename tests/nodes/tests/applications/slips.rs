@@ -290,3 +290,22 @@ fn the_backup_of_an_interrupted_hand_over_is_void_once_the_module_has_run_again(
         assert!(why.contains("was not restored from the backup"), "{why}");
     });
 }
+
+#[test]
+fn an_application_that_starts_before_the_hand_over_is_not_called_until_it_is_accepted() {
+    run(1, async |host| {
+        let (this, first) = Move::begin(&host, FLOW).await;
+        first.shutdown().await;
+        let orders = this.start(orders(FLOW, import(&this.calls, "orders")), "/data").await;
+        let payments = with_payments(Catga::builder()).export(export(&this.calls));
+        let empty = this.start(payments, "/empty").await;
+        host.advance(5 * MINUTE).await;
+        assert!(why_refused(&orders).await.contains("has run in this journal"));
+        assert!(orders.health().degraded.concat().contains("imports hand-over"));
+        assert_eq!(charges(&empty).await, [0; 0]);
+        let removed = orders.remove_subscriber("of-payments").await.expect_err("refused");
+        assert!(removed.message().contains("imports hand-over"), "{removed}");
+        orders.import("payments").resume().await.expect("accepted");
+        orders.send(Charge { cents: 3 }).await.expect("it runs");
+    });
+}

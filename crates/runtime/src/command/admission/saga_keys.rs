@@ -19,6 +19,7 @@ use crate::Finding;
 use crate::base::context::{NodeContext, last_event};
 use crate::base::incidents;
 use crate::command::commit::Writes;
+use crate::command::handled;
 use crate::command::sends::ids::{saga_parts, saga_stream};
 
 /// The commands that are known to lack the record, each with a watch of it.
@@ -76,6 +77,7 @@ pub(crate) async fn admit_saga(
     let (record, mut writes) = (record_of(owner_and_command(key).1), Writes::default());
     if journal.record(&record).await?.is_none() {
         writes.put(record, Bytes::new());
+        writes.put(handled::key(owner_and_command(key).1), Bytes::new());
     }
     Ok(writes)
 }

@@ -308,6 +308,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         if let (Some(key), None) = (&call.key, call.joined) {
             commands.admission.saga_keys.guard(key, &mut effect);
         }
+        self.handled.add_to(&commands.node, M::NAME, &mut effect);
         let attempt = effect.attempt;
         let pending = commands.committer.propose(call, effect)?;
         let decision = reader.pass_on(attempt, changed, staged.states);

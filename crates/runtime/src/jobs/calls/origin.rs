@@ -7,7 +7,9 @@ use catga_journal::{Journal, Survives};
 
 use super::description::Description;
 use super::{HandOverRecord, ImportRecord, Link};
+use crate::command::catalog::Handler;
 use crate::command::commit::Writes;
+use crate::command::handled;
 use crate::command::stored::{encode, read};
 use crate::jobs::agenda::Agenda;
 use crate::read::subscription::Lineage;
@@ -99,7 +101,15 @@ pub(super) async fn check(
     let common = common.map_err(|why| refused(format!("`{application}` {why}")))?;
     if common == Offset::ZERO {
         // Before any job, so that a hand-over stays possible.
-        return link.check_first_copy(journal).await.map(|()| common);
+        link.check_first_copy(journal).await?;
+        let is_kin = callee.restored_from.iter().any(|it| is_known(it.incarnation));
+        return match handled_here(agenda, link).await?.first().filter(|_| !is_kin) {
+            None => Ok(common),
+            Some(command) => Err(refused(format!(
+                "`{command}` has run in this journal, and `{application}` lacks that data; stop it, and move the \
+                 module with `imports hand-over`. Only if it is to begin without that data, run `imports resume`"
+            ))),
+        };
     }
     // A type that is imported later would lack the events in between.
     let is_exported =
@@ -110,6 +120,47 @@ pub(super) async fn check(
         ))),
         None => Ok(common),
     }
+}
+
+/// The commands of the import that have had an effect in this journal.
+async fn handled_here(agenda: &Agenda, link: &Link) -> Result<Vec<&'static str>, Fault> {
+    let mut found = Vec::new();
+    for (name, handler) in agenda.catalog.handlers() {
+        if matches!(handler, Handler::Imported(it) if it.application == link.application)
+            && agenda.commands.node.journal.record(&handled::key(name)).await?.is_some()
+        {
+            found.push(name);
+        }
+    }
+    Ok(found)
+}
+
+/// Lets the first call go to a callee that lacks the effects of its commands in this journal.
+pub(crate) async fn abandon_handled(agenda: &Agenda, link: &Link) -> Result<(), Fault> {
+    let mut writes = Writes::default();
+    handled_here(agenda, link).await?.into_iter().for_each(|it| writes.delete(handled::key(it)));
+    if writes.records.is_empty() {
+        return Ok(());
+    }
+    // An operator decides that only about a callee that runs.
+    link.describe(agenda).await?;
+    agenda.commands.request_writes(writes).await
+}
+
+/// The application of an import whose module has run in this journal, and is not handed over yet.
+pub(crate) async fn awaiting_hand_over(agenda: &Agenda) -> Result<Option<&str>, Fault> {
+    for link in &agenda.links.0 {
+        let record =
+            read::<ImportRecord>(&*agenda.commands.node.journal, &ImportRecord::key(link)).await?;
+        let record = record.map(|(_, it)| it).unwrap_or_default();
+        if record.incarnation.is_none()
+            && record.awaited_hand_over().is_none()
+            && !handled_here(agenda, link).await?.is_empty()
+        {
+            return Ok(Some(&link.application));
+        }
+    }
+    Ok(None)
 }
 
 /// Fails if the callee's `journal` does not go on from the incarnation that its caller knows. It may be the wrong

@@ -10,7 +10,7 @@ use crate::base::incidents;
 use crate::base::late::Late;
 use crate::command::commit::Writes;
 use crate::jobs::agenda::Agenda;
-use crate::jobs::calls::{ImportRecord, Repeat, decryption, request};
+use crate::jobs::calls::{ImportRecord, Repeat, decryption, origin, request};
 use crate::jobs::saga::{LostStep, lost_steps};
 use crate::node::NodeInner;
 use crate::upkeep::copies::resumption::Resumption;
@@ -73,10 +73,13 @@ impl ImportHandle {
     /// Lets sends, steps and the copy go on with the journal that the application has now. It repairs nothing, and
     /// returns what is [`lost`](Self::lost). A copy also goes on without the events that the application has forgotten.
     ///
+    /// It also accepts an application that replaces a module without its data.
+    ///
     /// # Errors
     /// When the application does not answer.
     pub async fn resume(&self) -> Result<Lost, Fault> {
         let (import, agenda) = self.find()?;
+        origin::abandon_handled(&agenda, &import.link).await?;
         let lost = resume(&import, &agenda).await?;
         import.link.changed.notify_one();
         Ok(lost)

@@ -61,6 +61,7 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
                     commands: commands.clone(),
                     views: views.clone(),
                     versions: CommandVersions::of::<M>(),
+                    handled: Default::default(),
                     metrics: metrics.handler(M::NAME),
                 };
                 if commands.node.peers.is_some() {
