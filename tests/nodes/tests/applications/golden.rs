@@ -1,5 +1,6 @@
 //! Opens `tests/golden/calls`: two data directories, with a step and a send that have run and have no answer yet.
-//! `tests/golden/hand-over` has a monolith after its hand-over, and the backup of that.
+//! `tests/golden/hand-over` has a monolith after its hand-over, and the backup of that. In
+//! `tests/golden/copy-start`, the importer is from before its first read, and its source has answered that read.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,12 +22,17 @@ const FLOW: Function = |saga| {
     })
 };
 
-async fn start(dir: &Path, calls: &MemoryCalls) -> [Node; 2] {
-    let data = |name| DataDir::new(dir.join(name)).segment_bytes(4096);
+async fn start_payments(dir: &Path, calls: &MemoryCalls) -> Node {
+    let data = DataDir::new(dir.join("payments")).segment_bytes(4096);
     let payments = Catga::builder().service(|_| Payments(Arc::default())).export(export(calls));
-    let payments = payments.data_dir(data("payments")).start().await.expect("it starts");
+    payments.data_dir(data).start().await.expect("it starts")
+}
+
+async fn start(dir: &Path, calls: &MemoryCalls) -> [Node; 2] {
+    let data = DataDir::new(dir.join("orders")).segment_bytes(4096);
+    let payments = start_payments(dir, calls).await;
     let orders = orders(FLOW, import(calls, "orders").events::<(Charged,)>());
-    [orders.data_dir(data("orders")).start().await.expect("it starts"), payments]
+    [orders.data_dir(data).start().await.expect("it starts"), payments]
 }
 
 async fn wait_for(node: &Node, cents: &[i64]) {
@@ -98,5 +104,39 @@ async fn a_stored_hand_over_is_completed() {
     assert!(payments.send(Transfer(3)).key("t").deadline(MINUTE).await.is_ok());
     wait_for(&orders, &[7, 4]).await;
     assert_eq!(charges(&payments).await, [7, 4]);
+    tokio::join!(orders.shutdown(), payments.shutdown());
+}
+
+async fn start_copying_from_now(dir: &Path, calls: &MemoryCalls) -> Node {
+    let orders = orders(FLOW, import(calls, "orders").events::<(Charged,)>().from_now());
+    orders.data_dir(DataDir::new(dir).segment_bytes(4096)).start().await.expect("it starts")
+}
+
+async fn write_copy_start(dir: &Path) {
+    let (calls, later) = (MemoryCalls::new(), tempfile::tempdir().expect("a directory"));
+    let orders = start_copying_from_now(&dir.join("orders"), &calls).await;
+    // It records its import meanwhile.
+    tokio::time::sleep(SECOND).await;
+    orders.shutdown().await;
+    copy_dir(&dir.join("orders"), later.path());
+    let payments = start_payments(dir, &calls).await;
+    payments.publish(Charged { account: 1, cents: 1 }).await.expect("recorded");
+    let orders = start_copying_from_now(later.path(), &calls).await;
+    orders.send(Transact::SendCharge(2)).await.expect("recorded");
+    wait_for(&orders, &[2]).await;
+    tokio::join!(orders.shutdown(), payments.shutdown());
+}
+
+/// `GOLDEN_COPY_START=DIR` writes such a directory.
+#[tokio::test]
+async fn a_copy_from_now_begins_where_its_source_has_stored() {
+    if let Some(dir) = std::env::var_os("GOLDEN_COPY_START") {
+        write_copy_start(dir.as_ref()).await;
+    }
+    let (dir, calls) = (tempfile::tempdir().expect("a directory"), MemoryCalls::new());
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/copy-start"), dir.path());
+    let payments = start_payments(dir.path(), &calls).await;
+    let orders = start_copying_from_now(&dir.path().join("orders"), &calls).await;
+    wait_for(&orders, &[2]).await;
     tokio::join!(orders.shutdown(), payments.shutdown());
 }

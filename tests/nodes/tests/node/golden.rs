@@ -6,6 +6,7 @@
 
 mod dead_letters;
 mod jobs;
+mod leases;
 mod postponed;
 mod receipts;
 mod retention;
@@ -77,10 +78,12 @@ fn golden() -> Vec<PathBuf> {
         "bridges-origins",
         "calls",
         "chains",
+        "copy-start",
         "hand-over",
         "held-time",
         "keyed-sagas",
         "later-erasures",
+        "leases",
         "receipts",
         "handed-over-keys",
         "handed-over-node-keys",
