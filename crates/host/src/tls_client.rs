@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use rustls::crypto::ring::default_provider;
 use rustls::{ClientConfig, RootCertStore};
 
 use crate::pem::{read_certificates, read_private_key};
@@ -33,7 +32,9 @@ pub fn config(
     roots: RootCertStore,
     identity: Option<(&Path, &Path)>,
 ) -> Result<ClientConfig, String> {
-    let config = ClientConfig::builder_with_provider(default_provider().into())
+    #[allow(deprecated, reason = "ring lacks post-quantum algorithms, but needs only a C compiler")]
+    let provider = rustls::crypto::ring::default_provider();
+    let config = ClientConfig::builder_with_provider(provider.into())
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?
         .with_root_certificates(roots);

@@ -267,6 +267,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let mut effect =
             commands.committer.effect(call, context, recorded, staged.events, staged.conditions);
         effect.records = records;
+        self.handled.add_to(&commands.node, M::NAME, &mut effect);
         effect.digest = with_order(effect.digest, order);
         if !staged.boundaries.is_empty() {
             boundary_writes(commands, &staged.boundaries)?.join(&mut effect);
@@ -308,7 +309,6 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         if let (Some(key), None) = (&call.key, call.joined) {
             commands.admission.saga_keys.guard(key, &mut effect);
         }
-        self.handled.add_to(&commands.node, M::NAME, &mut effect);
         let attempt = effect.attempt;
         let pending = commands.committer.propose(call, effect)?;
         let decision = reader.pass_on(attempt, changed, staged.states);

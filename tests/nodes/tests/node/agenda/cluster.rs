@@ -76,7 +76,7 @@ fn a_leader_whose_clock_is_years_ahead_fires_no_dates() {
         cluster.host(leader).step_wall(80_000 * HOUR);
         host.sleep(7 * SECOND).await;
         let warnings = nodes[leader].health().degraded.concat();
-        assert!(warnings.contains("the wall clock of the leader differs"), "{warnings}");
+        assert!(warnings.contains("the wall clock of this node differs"), "{warnings}");
         cluster.host(leader).step_wall_back(80_000 * HOUR);
         host.sleep(2 * SECOND).await;
         assert_eq!(notes(&nodes[leader]).await, ["soon"]);
