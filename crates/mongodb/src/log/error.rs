@@ -86,7 +86,9 @@ pub(super) fn refused(code: i32, message: &str, location: &Location) -> StoreFai
         )),
         OUT_OF_DISK_SPACE => StoreError::Full(format!("MongoDB at {location} is full: {message}")),
         _ => {
-            return StoreFailure::Unknown(format!("MongoDB at {location}: {message} (code {code})"));
+            return StoreFailure::Unknown(format!(
+                "MongoDB at {location}: {message} (code {code})"
+            ));
         }
     })
 }

@@ -14,6 +14,8 @@ const WIRE_VERSION_MIN: i32 = 13;
 pub(super) struct Settings {
     /// None if the user may not read it.
     config: Option<Document>,
+    /// The members that may become the primary. Each votes and has data.
+    electable: usize,
 }
 
 impl Settings {
@@ -35,18 +37,19 @@ impl Settings {
                 connections.server.location
             )));
         }
-        Ok(Self { config })
+        let hello = connections.run(doc! { "isMaster": 1 }).await?;
+        Ok(Self { config, electable: hello.get_array("hosts").map_or(0, Vec::len) })
     }
 
-    /// Returns what a record survives, and logs a warning if that is unknown.
+    /// Returns what a record survives, and logs a warning if the settings are unknown.
     pub(super) fn survives(&self, server: &Location) -> Survives {
         let Some(config) = &self.config else {
             tracing::warn!(
                 %server,
-                "cannot tell what acknowledged commands survive, because MongoDB does not answer `replSetGetConfig`: \
+                "cannot check `writeConcernMajorityJournalDefault`, because MongoDB does not answer `replSetGetConfig`: \
                  grant the user the role `clusterMonitor`"
             );
-            return Survives::Nothing;
+            return if self.electable >= 3 { Survives::Failover } else { Survives::PowerLoss };
         };
         let members = config.get_array("members").into_iter().flatten();
         let confirms_writes = |member: &&Document| {
@@ -145,7 +148,7 @@ mod tests {
             (doc! { "votes": 0, "arbiterOnly": false }, Survives::PowerLoss),
         ] {
             let config = Some(doc! { "members": [{ "votes": 1 }, { "votes": 1 }, third] });
-            assert_eq!(Settings { config }.survives(&location()), survives);
+            assert_eq!(Settings { config, electable: 0 }.survives(&location()), survives);
         }
     }
 }
