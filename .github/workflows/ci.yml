@@ -24,7 +24,7 @@ jobs:
       fail-fast: false
       matrix:
         steps:
-          - format,tidy,clippy,budget
+          - format,tidy,clippy,budget --long
           - packages,documentation,doctests --long
           - servers,tests
     steps:
@@ -35,6 +35,8 @@ jobs:
       - uses: taiki-e/install-action@v2
         with:
           tool: cargo-nextest
+      # Installs the servers that Debian lacks.
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run --only ${{ matrix.steps }}
 
   # Without nextest, so that the fallback to `cargo test` is tested too.
@@ -45,6 +47,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/toolchain
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run --long
 
   dependencies:

@@ -39,7 +39,7 @@ pub(crate) struct Args {
     /// Only the format, the lints, and the tests without servers, processes or searches of seeds
     #[arg(long, conflicts_with = "long")]
     quick: bool,
-    /// Also rustdoc, the packages, more repetitions, a second Kafka broker, the searches for injected bugs, and campaigns with fresh seeds
+    /// Also the budget, rustdoc, the packages, more repetitions, a second Kafka broker, the searches for injected bugs, and campaigns with fresh seeds
     #[arg(long)]
     long: bool,
     /// Only these steps, one after the other, such as `clippy,tests`
@@ -87,7 +87,7 @@ struct Stage {
     has_priority: bool,
 }
 
-/// Returns the steps, the fastest first. `this` is the path of this program.
+/// Returns the steps. `this` is the path of this program.
 fn stages(tier: Tier, tests: Command, this: &Path) -> Result<[Stage; 4]> {
     let stage = |steps| Stage { steps, beside: Vec::new(), has_priority: false };
     let texts = stage(vec![
@@ -95,17 +95,22 @@ fn stages(tier: Tier, tests: Command, this: &Path) -> Result<[Stage; 4]> {
         Step::check("tidy", tidy::run),
     ]);
     let clippy = arguments("clippy --workspace --all-targets --locked -- -D warnings");
-    let mut checks = stage(vec![Step::program("clippy", clippy)]);
+    let (clippy, mut checks) = (Step::program("clippy", clippy), stage(Vec::new()));
     let mut tests = Stage { has_priority: true, ..stage(vec![Step::program("tests", tests)]) };
     let mut campaigns = stage(Vec::new());
-    if tier >= Tier::Standard {
+    if tier == Tier::Quick {
+        checks.steps.push(clippy);
+    } else {
         let build = arguments("test --workspace --locked --tests --no-run --quiet");
         checks.steps.push(Step::program("build", build));
         checks.beside.push(Step::check("servers", catga_servers::install_missing));
-        checks.beside.push(Step::check("budget", || budget::run(&budget::Args::default())));
         tests.beside.push(Step::program("doctests", arguments("test --doc --workspace --locked")));
+        // It uses the time in which tests wait. It comes second, since the tests need its lock to begin.
+        tests.beside.push(clippy);
     }
     if tier == Tier::Long {
+        // It needs an optimized build.
+        checks.beside.push(Step::check("budget", || budget::run(&budget::Args::default())));
         checks.beside.push(Step::check("tansu", catga_servers::Tansu::install_if_missing));
         // Each compiles all libraries once more. Clippy has found missing documentation, and the doctests have run.
         tests.beside.extend([docs::step(), package::step(package::Depth::Check)]);

@@ -65,8 +65,16 @@ const MODULES: &[(&str, Tier)] = &[
     ("a_rolling_restart_fails_no_request", Tier::Long),
     // The workload runs on the same logs, under the same faults.
     ("neither_loses_nor_duplicates_acknowledged_orders", Tier::Long),
-    // Like the searches, it tests a checker with an injected bug.
+    // Like the searches, they test the tools of the campaigns, which run in this tier too.
     ("planted_leaks_fail_the_soak", Tier::Long),
+    ("soak_measures_each_resource_of_each_node", Tier::Long),
+    ("false_acknowledgement_fails_the_run", Tier::Long),
+    ("workload_names_the_faults_that_it_leaves_out", Tier::Long),
+    // Simulated nodes and the chaos run have the same faults.
+    ("a_cluster_whose_nodes_are_killed_at_once_loses_nothing", Tier::Long),
+    ("corrupt_history_of_a_follower_is_repaired_and_never_served", Tier::Long),
+    ("a_node_that_was_down_while_the_log_was_trimmed_catches_up", Tier::Long),
+    ("a_resumed_leader_is_deposed_and_returns_no_stale_answers", Tier::Long),
     // More nodes, and more changes of the same kind.
     ("five_nodes_elect_a_leader_that_needs_a_slow_vote", Tier::Long),
     ("three_changes_in_a_row_fail_no_request", Tier::Long),
