@@ -68,7 +68,7 @@ impl MeasuredNode<'_> {
             "apply" | "checkpointer" | "deadlines" | "startup-listener" | "journal-batcher"
             | "journal-watch" | "link deadlines" | "log-flush" | "history-repair"
             | "membership" | "raft" | "session" | "engine-upgrade" | "releases" | "agenda" => 1,
-            "compaction" | "compactor" | "summarizer" | "retention" => 1,
+            "compaction" | "compactor" | "summarizer" | "sweeper" | "retention" => 1,
             "health" | "foreign-cursors" | "index-repair" | "followers" | "leases" => 1,
             "history-scrub" | "segment-scrub" => 1,
             // One cluster subscriber, and the per-node subscribers.
