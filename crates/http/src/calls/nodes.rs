@@ -43,7 +43,7 @@ pub(super) struct Nodes {
 struct CalleeNode {
     url: NodeUrl,
     avoided_until: Mutex<Duration>,
-    /// None before the first request, and after a silent one: its other connections may be dead too.
+    /// None before the first request, and after a silent or broken one: its other connections may be dead too.
     client: Mutex<Option<Client<Connector, Full<Bytes>>>>,
 }
 
@@ -80,6 +80,9 @@ impl Nodes {
             let sent = self.send(node, &request).await;
             attempt.has_failed =
                 Some(!sent.as_ref().is_ok_and(|it| !matches!(it.status, 502 | 503)));
+            if matches!(sent, Err(CallError::Unknown(_))) {
+                node.client.lock().take();
+            }
             match sent {
                 Err(CallError::NotSent(why)) => reasons.push(why),
                 sent => return sent,

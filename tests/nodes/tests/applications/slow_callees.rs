@@ -139,7 +139,8 @@ fn the_callee_bounds_the_slow_handlers_of_sends_and_reports_them() {
     });
 }
 
-/// A connection that takes 100 ms for each charge, also if its caller has given up. It refuses repeated rings.
+/// A connection that takes 100 ms for each charge, also if its caller has given up. It refuses repeated rings, and
+/// a gateway answers for transfers.
 #[derive(Debug)]
 struct Narrow {
     inner: Arc<dyn CallTransport>,
@@ -168,6 +169,14 @@ impl CallTransport for Narrow {
             let response =
                 CallResponse { status: 503, headers: Default::default(), body: refusal.into() };
             return Box::pin(std::future::ready(Ok(response)));
+        }
+        if request.name == "pay.transfer" {
+            let headers = [("Content-Type", "Application/JSON")].into_iter().collect();
+            return Box::pin(std::future::ready(Ok(CallResponse {
+                status: 200,
+                headers,
+                body: "7".into(),
+            })));
         }
         let mut busy_until = self.busy_until.lock();
         let takes = if request.name == "pay.charge" { SECOND / 10 } else { Duration::ZERO };
@@ -213,5 +222,14 @@ fn the_refusal_of_a_repetition_does_not_end_a_call_that_runs() {
         let shop = Shop::without_saga(&host).await;
         let client = narrow_client(&shop).await;
         assert_eq!(client.send(Ring(5)).deadline(Duration::MAX).await, Ok(1));
+    });
+}
+
+#[test]
+fn the_json_of_a_gateway_is_no_reply() {
+    run(1, async |host| {
+        let shop = Shop::without_saga(&host).await;
+        let answer = narrow_client(&shop).await.send(Transfer(0)).await;
+        assert!(fault(answer).message().contains("not that of an export"));
     });
 }

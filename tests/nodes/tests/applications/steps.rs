@@ -93,6 +93,21 @@ fn a_cancel_withdraws_a_step_that_has_not_run() {
 }
 
 #[test]
+fn a_cancel_withdraws_a_step_during_its_pause_and_is_no_timeout() {
+    let of_saga = function!(|saga| saga.send(Transfer(3700)).await);
+    let of_failing = function!(|saga| saga.send(Ring(2)).within(DAY).await.or(Ok(0)));
+    for (function, time) in [(of_saga, 60 * MINUTE), (of_failing, 40 * SECOND)] {
+        run(1, async |host| {
+            let shop = Shop::start(&host, function).await;
+            shop.assert_running_for(SECOND).await;
+            shop.pass(time).await;
+            shop.saga().cancel("no").await.expect("requested");
+            assert_eq!(fault(shop.flow(8 * SECOND).await).code(), FaultCode::SagaCancelled);
+        });
+    }
+}
+
+#[test]
 fn a_detached_step_holds_nothing_up_and_is_compensated_later() {
     let function = function!(|saga| {
         saga.send(Transact::SendCharge(1)).compensate(Transact::SendCharge(-1)).await?;

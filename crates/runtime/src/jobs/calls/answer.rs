@@ -12,8 +12,8 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::decryption;
 use super::request::OWN_FORMAT;
+use super::{decryption, description};
 use crate::command::sends::GotEvents;
 
 const REJECTION: &str = "urn:catga:refusal:";
@@ -177,7 +177,8 @@ impl CallAnswer {
             media if name == decryption::NAME && body.is_empty() => {
                 media != Some(OWN_FORMAT) && headers.get(header::STATUS).is_none()
             }
-            media => media.is_some_and(|it| it.starts_with("text/")),
+            Some(media) => !is_of_reply(name, media),
+            None => false,
         };
         let said = match status {
             200 if !is_page => Said::Reply(body),
@@ -253,4 +254,12 @@ impl Problem {
             .with_fields(fields.collect());
         Some(Said::Fault(wait.into_iter().fold(fault, Fault::with_retry_after)))
     }
+}
+
+/// True if a node answers the message `name` with this content type. Earlier builds sent none, which a proxy may label
+/// as bytes.
+fn is_of_reply(name: &str, media: &str) -> bool {
+    let own = if name == description::NAME { "application/json" } else { OWN_FORMAT };
+    let media = media.split(';').next().unwrap_or_default().trim();
+    [own, "application/octet-stream"].iter().any(|it| media.eq_ignore_ascii_case(it))
 }

@@ -321,7 +321,8 @@ impl Link {
             let error = match answer {
                 Ok(CallAnswer { said: Said::NotRepeated, .. }) => {
                     (may_repeat, next_at) = (false, None);
-                    let why = "its handler has begun, and has not returned";
+                    let why =
+                        "an earlier attempt may have reached its handler, and has no answer yet";
                     attempts.last_error = Some(Fault::new(FaultCode::InDoubt, why));
                     continue;
                 }
@@ -348,6 +349,8 @@ impl Link {
                 Err(error) => Fault::new(FaultCode::InDoubt, error.to_string()),
             };
             attempts.is_in_doubt |= error.outcome() == Outcome::Unknown;
+            // The attempt for which the callee has refused a repetition has not arrived.
+            may_repeat |= is_command && !attempts.is_in_doubt && running.is_empty();
             let pause = BACKOFF.delay(attempts.failures, host.random());
             next_at = may_repeat.then(|| host.now() + pause);
             (attempts.failures, attempts.last_error) = (attempts.failures + 1, Some(error));

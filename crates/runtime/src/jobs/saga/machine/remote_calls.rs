@@ -3,7 +3,7 @@
 //! A step is bound to its callee in the effect of its plan, and is unsettled until the callee has recorded an answer.
 //! Once the function no longer waits for it, each attempt is a withdrawal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -38,6 +38,8 @@ struct Purpose {
 pub(super) struct RemoteCalls {
     running: BTreeMap<u32, (Purpose, BoxFuture<'static, Attempted>)>,
     ended: BTreeMap<u32, (Purpose, Attempted)>,
+    /// The steps whose withdrawal this machine has tried. Until then, a recorded pause may be that of the call.
+    withdrawn: BTreeSet<u32>,
 }
 
 impl RemoteCalls {
@@ -123,16 +125,19 @@ impl Machine {
         let is_due = move |step: &u32| {
             let is_awaited =
                 || self.function.as_ref().is_some_and(|function| function.awaits(*step));
+            let has_paused = || {
+                self.saga.failures.get(*step).is_none_or(|it| self.now.has_reached(it.next_attempt))
+            };
+            let is_due = |purpose: Purpose| match purpose {
+                Purpose { is_compensation: true, .. } => has_paused(),
+                Purpose { is_withdrawal: true, .. } => {
+                    !calls.withdrawn.contains(step) || has_paused()
+                }
+                _ => has_paused() && is_awaited(),
+            };
             !calls.running.contains_key(step)
                 && !calls.ended.contains_key(step)
-                && self
-                    .saga
-                    .failures
-                    .get(*step)
-                    .is_none_or(|it| self.now.has_reached(it.next_attempt))
-                && self
-                    .purpose(*step)
-                    .is_some_and(|it| it.is_compensation || it.is_withdrawal || is_awaited())
+                && self.purpose(*step).is_some_and(is_due)
         };
         steps.filter(is_due).take(PARALLEL_MAX.saturating_sub(calls.running.len()))
     }
@@ -153,6 +158,9 @@ impl Machine {
                     continue;
                 }
                 self.dequeue(step);
+            }
+            if purpose.is_withdrawal {
+                self.remote_calls.withdrawn.insert(step);
             }
             let attempt = self.attempt_at(step, purpose);
             self.remote_calls.running.extend(attempt.map(|attempt| (step, (purpose, attempt))));
@@ -256,7 +264,9 @@ impl Machine {
         let is_open = self.saga.history.step(step).is_open() && self.function.is_some();
         // A cancel that has withdrawn the step gives the function no result.
         let times_out = self.cancel.is_none() || self.is_late(step);
-        let result = result.or_else(|| {
+        // The callee says so if a handler without a `Tx` had begun.
+        let is_timeout = |it: &StepResult| matches!(it, StepResult::Fault(fault) if fault.code() == FaultCode::StepTimedOut);
+        let result = result.filter(|it| times_out || !is_timeout(it)).or_else(|| {
             let mut message = format!(
                 "`{}` had no result in time, and `{}` never runs it",
                 job.command, job.application
