@@ -114,11 +114,10 @@ impl DirectAppend {
             commands.gate.admit_published(event).await?;
         }
         let expected = match (self.place, self.expected) {
-            (Some(StreamPlace::First), Some(1..)) => {
-                return Err(Fault::stream_exists(stream, &first.name));
+            (Some(StreamPlace::First), Some(1..)) | (Some(StreamPlace::Later), Some(0)) => {
+                return Err(self.refusal(commands, stream).await);
             }
             (Some(StreamPlace::First), _) => Some(0),
-            (Some(StreamPlace::Later), Some(0)) => return Err(Fault::stream_absent(stream)),
             (Some(StreamPlace::Later), None) => {
                 let read = node.deadlines.by(call.until, has_begun(&*node.journal, stream));
                 if !read.await.map_err(|_| too_late())?? {
@@ -136,7 +135,7 @@ impl DirectAppend {
         let writes = Writes { events: self.events.clone(), records: Vec::new(), conditions };
         match commands.committer.append_writes(call, writes, context).await {
             Err(fault) if fault.code() == FaultCode::Contention => {
-                Err(self.conflict(commands, stream).await.with_outcome(fault.outcome()))
+                Err(self.refusal(commands, stream).await.with_outcome(fault.outcome()))
             }
             Err(fault) if fault.code() == FaultCode::InvalidMessage && !node.runs_here() => {
                 let message =
@@ -147,8 +146,8 @@ impl DirectAppend {
         }
     }
 
-    /// Says which condition has failed.
-    async fn conflict(&self, commands: &Commands, stream: &StreamName) -> Fault {
+    /// Says why the stream does not take the events.
+    async fn refusal(&self, commands: &Commands, stream: &StreamName) -> Fault {
         let node = &commands.node;
         let version = async {
             node.confirmed_head(node.limits.deadline).await?;
@@ -157,7 +156,13 @@ impl DirectAppend {
         };
         match (version.await, self.expected) {
             (Err(fault), _) => fault,
+            (Ok(0), Some(0)) => Fault::stream_absent(stream),
             (Ok(_), None) => Fault::stream_exists(stream, &self.events[0].name),
+            (Ok(version), Some(expected))
+                if version == expected && self.place == Some(StreamPlace::First) =>
+            {
+                Fault::stream_exists(stream, &self.events[0].name)
+            }
             (Ok(version), Some(expected)) => Fault::new(
                 FaultCode::WrongVersion,
                 format!(

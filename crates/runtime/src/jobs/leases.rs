@@ -9,6 +9,7 @@ mod lease;
 mod status;
 mod table;
 mod tokens;
+mod turns;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +30,9 @@ use crate::jobs::agenda::Agenda;
 
 /// How long a stopping node waits for the effect that releases its leases.
 const RELEASE_WAIT: Duration = Duration::from_secs(2);
+
+/// How long it waits for the program to drop its leases. Those with a longer margin expire.
+const STOP_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The leases of one node.
 #[derive(Clone)]
@@ -75,7 +79,8 @@ impl Leases {
     pub(crate) async fn close(&self) {
         let grants = self.table.close();
         let released = join_all(grants.iter().map(|grant| grant.released()));
-        let _ = timeout(&*self.table.host, self.table.margin() + RELEASE_WAIT, released).await;
+        let wait = self.table.margin().min(STOP_WAIT_MAX) + RELEASE_WAIT;
+        let _ = timeout(&*self.table.host, wait, released).await;
     }
 
     pub(crate) fn held(&self) -> FillLevel {

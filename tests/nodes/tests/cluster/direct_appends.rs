@@ -128,6 +128,8 @@ fn events_that_would_make_their_stream_unreadable_are_refused() {
         let refused = [
             (node.append(installed(1)), FaultCode::StreamExists),
             (node.append(installed(1)).expect(1), FaultCode::StreamExists),
+            (node.append(installed(2)).expect(5), FaultCode::WrongVersion),
+            (node.append(read(1)).expect(0), FaultCode::WrongVersion),
             (node.append(read(1)).and(installed(1)), FaultCode::StreamExists),
             (node.append(installed(2)).and(read(1)), FaultCode::InvalidMessage),
             (node.append(Vec::<Read>::new()), FaultCode::InvalidMessage),

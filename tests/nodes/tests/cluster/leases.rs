@@ -231,6 +231,25 @@ fn busy_nodes_all_get_leases_with_other_names() {
 }
 
 #[test]
+fn each_node_gets_turns_at_a_lease_that_all_keep_asking_for() {
+    run(1, async |host| {
+        let nodes = TestCluster::on_raft(&host, 1, 3).start_all(printer).await;
+        let until = host.now() + SECOND * 15;
+        let work = async |node: &Node| {
+            let mut turns = 0;
+            while host.now() < until {
+                let _lease = acquire(node).await;
+                host.sleep(SECOND / 10).await;
+                turns += 1;
+            }
+            turns
+        };
+        let turns = join_all(nodes.iter().map(work)).await;
+        assert!(turns.iter().all(|turns| *turns >= 8), "{turns:?}");
+    });
+}
+
+#[test]
 fn a_stopping_node_releases_a_lease_that_its_program_keeps() {
     run(1, async |host| {
         let nodes = TestCluster::on_raft(&host, 1, 3).start_all(printer).await;

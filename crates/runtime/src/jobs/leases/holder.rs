@@ -17,6 +17,7 @@ use prost::Message;
 use super::lease::Grant;
 use super::table::{Survey, Table};
 use super::tokens;
+use super::turns::Turns;
 use crate::base::context::NodeContext;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
@@ -64,6 +65,7 @@ struct Holder<'a> {
     /// The conflicts since the last effect that has counted.
     conflicts: usize,
     is_resumed: bool,
+    turns: Turns,
 }
 
 /// What a step has done.
@@ -91,6 +93,7 @@ pub(super) async fn run(agenda: &Agenda, table: &Arc<Table>) {
         needs_new_id: false,
         conflicts: 0,
         is_resumed: false,
+        turns: Turns::default(),
     };
     loop {
         match Box::pin(holder.step()).await {
@@ -139,15 +142,17 @@ impl Holder<'_> {
             self.check_resumed().await?;
         }
         let host = &*self.node.host;
+        let names = wanted.iter().chain(&ended).chain(kept.iter().map(|grant| &grant.name));
+        self.turns.keep(names, host.now());
         let is_valid = kept.iter().any(|grant| grant.time_left(host).is_some());
         let renewal = is_valid.then(|| self.renewed_at.saturating_add(self.table.lease_time / 3));
         let is_due = renewal.is_some_and(|at| at <= host.now());
         let ended = if is_current { ended } else { Vec::new() };
         let mut writes = Writes::default();
-        let mut free = Vec::new();
+        let (mut free, mut next_try) = (Vec::new(), None);
         if is_current {
             self.release(&ended, &mut writes).await?;
-            free = self.free_names(wanted).await?;
+            (free, next_try) = self.free_names(wanted).await?;
         }
         let is_needed = is_due || !ended.is_empty() || !writes.records.is_empty();
         if self.conflicts > 0 {
@@ -157,7 +162,7 @@ impl Holder<'_> {
         }
         if free.is_empty() && !is_needed {
             let ends = kept.iter().map(|grant| grant.ends_at(self.table.margin()));
-            return Ok(Step::Idle(ends.chain(renewal).min()));
+            return Ok(Step::Idle(ends.chain(renewal).chain(next_try).min()));
         }
         let record = match free.is_empty() {
             true => LeaseRecord::default(),
@@ -170,7 +175,10 @@ impl Holder<'_> {
         if is_current {
             self.in_doubt.clear();
         }
-        ended.iter().for_each(|name| self.table.forget_grant(name));
+        for name in &ended {
+            self.turns.released(name, host.now());
+            self.table.forget_grant(name);
+        }
         let valid_until =
             self.renewed_at.saturating_add(self.table.lease_time - self.table.margin());
         kept.iter().for_each(|grant| grant.extend(host, valid_until));
@@ -179,6 +187,7 @@ impl Holder<'_> {
             return Err(self.too_slow());
         }
         for name in free {
+            self.turns.granted(&name, host.now());
             self.table.hand_out(Grant::new(name, record.token(offset), valid_until));
         }
         Ok(Step::Proposed)
@@ -227,16 +236,26 @@ impl Holder<'_> {
         Ok(())
     }
 
-    async fn free_names(&self, wanted: Vec<Arc<str>>) -> Result<Vec<Arc<str>>, Fault> {
-        let mut free = Vec::new();
+    /// The names to ask for now, and when it is the turn of the next free one.
+    async fn free_names(
+        &mut self,
+        wanted: Vec<Arc<str>>,
+    ) -> Result<(Vec<Arc<str>>, Option<Duration>), Fault> {
+        let (host, mut free, mut later) = (&*self.node.host, Vec::new(), Vec::new());
         for name in wanted {
             match self.holder_of(&name).await? {
-                None => free.push(name),
+                None => match self.turns.next_try(&name, host) {
+                    at if at > host.now() => later.push(at),
+                    _ => free.push(name),
+                },
                 Some(holder) if holder == self.id => {}
-                Some(_) => self.table.refuse(&name),
+                Some(_) => {
+                    self.turns.held_by_other(&name);
+                    self.table.refuse(&name);
+                }
             }
         }
-        Ok(free)
+        Ok((free, later.into_iter().min()))
     }
 
     /// Adds a record for each of `names`, and returns it.

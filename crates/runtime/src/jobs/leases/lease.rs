@@ -46,7 +46,8 @@ impl Lease {
         &self.0.grant.name
     }
 
-    /// The fencing token. It is greater than that of each earlier holder of this lease, also after a restore.
+    /// The fencing token. It is greater than that of each earlier holder of this lease. After a restore, that needs
+    /// clocks that have passed the time of the last grant.
     pub fn token(&self) -> u64 {
         self.0.grant.token
     }
@@ -58,6 +59,9 @@ impl Lease {
 
     /// Ready once the lease is lost: no renewal has succeeded for nine tenths of `limits.lease_time`, the node
     /// stops, or a clone has released it. The program has the last tenth to stop its work. A lost lease stays lost.
+    ///
+    /// # Panics
+    /// Outside of a runtime of tokio. A plain thread asks [`is_held`](Self::is_held).
     ///
     /// # Cancel safety
     /// Cancel safe.
@@ -74,13 +78,15 @@ impl Lease {
     /// # Cancel safety
     /// After the first poll, the lease is released in the background.
     pub async fn release(self) {
-        self.give_up();
+        self.0.give_up();
         let Handle { grant, table } = &*self.0;
         let _ = timeout(&*table.host, table.deadline, grant.released()).await;
     }
 
-    pub(crate) fn give_up(&self) {
-        self.0.give_up();
+    /// Makes it lost. It passes on once its last clone is dropped, or the time to stop is over.
+    pub(crate) fn revoke(&self) {
+        self.0.grant.revoke(&*self.0.table.host);
+        self.0.table.changed.notify_one();
     }
 }
 

@@ -17,6 +17,8 @@ use crate::{Finding, Lease, Node, StartFault};
 /// A failure within this time after another continues its streak. A streak is a finding for as long.
 const STREAK_GAP: Duration = Duration::from_mins(10);
 
+const LOST: &str = "it has lost its lease";
+
 /// The result of a [singleton](crate::Builder::singleton). `?` converts any error into it.
 pub type SingletonResult = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
@@ -35,8 +37,8 @@ struct Streak {
     last_error: String,
 }
 
-/// Ends the lease of a run, even if the program has kept a clone.
-struct GiveUpOnDrop(Lease);
+/// Ends the lease of a run, even if the program has kept a clone. A thread with a clone still has its time to stop.
+struct RevokeOnDrop(Lease);
 
 impl Singleton {
     pub(crate) fn check(all: &[Self], faults: &mut Vec<StartFault>) {
@@ -73,8 +75,11 @@ impl Singleton {
                     error,
                     "a singleton has ended; starting it again"
                 );
+                let is_lost = error == LOST;
                 let before = streak.lock().extend(error, context.host.now());
-                context.host.sleep(BACKOFF.delay(before, context.host.random())).await;
+                // The task is not to blame for an outage of the journal.
+                let failures = if is_lost { 0 } else { before };
+                context.host.sleep(BACKOFF.delay(failures, context.host.random())).await;
             }
         };
         node.host()
@@ -84,11 +89,11 @@ impl Singleton {
     /// Waits for the lease and runs the task. Returns why it has ended; none if the node stops.
     async fn run_once(&self, leases: &Leases, node: &Weak<NodeInner>) -> Option<String> {
         let lease = match leases.acquire(&self.name, true).await {
-            Ok(lease) => GiveUpOnDrop(lease?),
+            Ok(lease) => RevokeOnDrop(lease?),
             Err(fault) if fault.code() == FaultCode::ShuttingDown => return None,
             Err(fault) => return Some(fault.to_string()),
         };
-        let (node, GiveUpOnDrop(held)) = (Node(node.upgrade()?), &lease);
+        let (node, RevokeOnDrop(held)) = (Node(node.upgrade()?), &lease);
         tracing::info!(
             singleton = self.name,
             token = held.token(),
@@ -96,14 +101,17 @@ impl Singleton {
         );
         let context = node.0.context.clone();
         let watch = context.error_texts.watch();
-        let run = CatchPanic::new(async { (self.run)(node, held.clone()).await });
-        Some(match unless(held.lost(), run).await {
-            None => "it has lost its lease".to_owned(),
-            Some(Ok(Ok(()))) => {
+        // It also catches a panic while the task is dropped.
+        let run = CatchPanic::new(async {
+            unless(held.lost(), async { (self.run)(node, held.clone()).await }).await
+        });
+        Some(match run.await {
+            Ok(None) => LOST.to_owned(),
+            Ok(Some(Ok(()))) => {
                 "it has returned; a singleton must run until it is dropped".to_owned()
             }
-            Some(Ok(Err(error))) => context.error_texts.clean(watch, error),
-            Some(Err(panic)) => context.error_texts.clean(watch, format!("it panicked: {panic}")),
+            Ok(Some(Err(error))) => context.error_texts.clean(watch, error),
+            Err(panic) => context.error_texts.clean(watch, format!("it panicked: {panic}")),
         })
     }
 }
@@ -125,8 +133,8 @@ impl Streak {
     }
 }
 
-impl Drop for GiveUpOnDrop {
+impl Drop for RevokeOnDrop {
     fn drop(&mut self) {
-        self.0.give_up();
+        self.0.revoke();
     }
 }

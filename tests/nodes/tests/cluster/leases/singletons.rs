@@ -59,6 +59,31 @@ fn a_singleton_runs_on_one_node_through_a_partition_and_a_shutdown() {
 }
 
 #[test]
+fn work_that_a_singleton_has_spawned_has_time_to_stop() {
+    run(1, async |host| {
+        let cluster = TestCluster::on_raft(&host, 1, 3);
+        let is_working = Arc::new(Mutex::new(false));
+        let working = is_working.clone();
+        let task = move |_, lease: Lease| {
+            let working = working.clone();
+            let work = tokio::spawn(async move {
+                *working.lock() = true;
+                lease.lost().await;
+                tokio::time::sleep(LEASE_TIME / 20).await;
+                *working.lock() = false;
+            });
+            async { Ok(work.await?) }
+        };
+        let program =
+            |it| if it == 0 { printer(it).singleton("printer", task.clone()) } else { printer(it) };
+        let nodes = cluster.start_all(program).await;
+        cluster.wait_until("it works", || *is_working.lock()).await;
+        let next = async { (acquire(&nodes[1]).await, *is_working.lock()).1 };
+        assert!(!tokio::join!(next, nodes[0].shutdown()).0);
+    });
+}
+
+#[test]
 fn a_singleton_that_keeps_ending_is_started_again_and_reported() {
     run(1, async |host| {
         let kept = Arc::new(Mutex::new(Vec::new()));
@@ -87,6 +112,34 @@ fn a_singleton_that_keeps_ending_is_started_again_and_reported() {
         );
         host.sleep(Duration::from_mins(10)).await;
         assert_eq!(node.health().degraded, [""; 0]);
+        node.shutdown().await;
+    });
+}
+
+#[test]
+fn a_singleton_that_panics_when_it_is_dropped_is_started_again() {
+    struct Panics;
+    impl Drop for Panics {
+        fn drop(&mut self) {
+            panic!("on purpose");
+        }
+    }
+    run(1, async |host| {
+        let runs = Arc::new(Mutex::new(0));
+        let counted = runs.clone();
+        let builder = printer(0).host(host.clone()).singleton("poller", move |_, lease| {
+            *counted.lock() += 1;
+            let guard = (*counted.lock() == 1).then(|| Panics);
+            async move {
+                if guard.is_some() {
+                    tokio::spawn(lease.release());
+                }
+                std::future::pending().await
+            }
+        });
+        let node = builder.start().await.expect("it starts");
+        host.sleep(LEASE_TIME).await;
+        assert_eq!(*runs.lock(), 2);
         node.shutdown().await;
     });
 }
