@@ -62,7 +62,8 @@ impl Server {
         let mut options = ClientOptions::parse(self.location.url.clone()).await?;
         // The log decides what to repeat: an error of a second attempt would hide that the first one may have counted.
         (options.retry_writes, options.retry_reads) = (Some(false), Some(false));
-        let selection = options.server_selection_timeout.unwrap_or(SELECTION_TIMEOUT);
+        let selection = options.server_selection_timeout.filter(|it| !it.is_zero());
+        let selection = selection.unwrap_or(SELECTION_TIMEOUT);
         options.server_selection_timeout = Some(selection.min(SELECTION_TIMEOUT));
         options.connect_timeout.get_or_insert(ANSWER_TIMEOUT);
         options.app_name.get_or_insert_with(|| "catga".to_owned());

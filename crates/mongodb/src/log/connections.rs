@@ -4,6 +4,7 @@ use catga_tape::adapter::FirstContact;
 use catga_tape::{StoreError, StoreFailure};
 use mongodb::bson::{Bson, Document, Timestamp, doc};
 use parking_lot::Mutex;
+use tokio::time::timeout;
 
 use super::error::{
     DUPLICATE_KEY, code_and_message, failed, not_a_journal, not_connected, refused,
@@ -43,22 +44,22 @@ impl Connections {
         command: Document,
     ) -> Result<Document, StoreFailure> {
         let this = self.clone();
-        // A task of its own, since the driver's futures must not be dropped.
-        let task = self.server.thread.spawn(async move {
+        let command = async move {
             let database = this.server.database().await.map_err(StoreFailure::Rejected)?;
             let other = other.map(|name| database.client().database(name));
             let answer = other.as_ref().unwrap_or(database).run_command(command).await;
             let unsent = answer.as_ref().err().and_then(|error| not_connected(error, &this.server));
             this.contact.note(unsent.map_or(Ok(()), Err)).map_err(StoreFailure::Rejected)?;
             answer.map_err(|error| failed(&error, &this.server.location))
-        });
+        };
+        // The driver advises against dropping its futures, so only the timeout does. The driver has none for a silent
+        // connection, which would keep its place in the pool; it closes one that is dropped during a command.
+        let task = self.server.thread.spawn(async { timeout(ANSWER_TIMEOUT, command).await });
         let location = &self.server.location;
-        match self.server.thread.timeout(ANSWER_TIMEOUT, task).await {
-            Some(Ok(answer)) => answer,
-            Some(Err(error)) => {
-                Err(StoreFailure::Unknown(format!("MongoDB at {location}: {error}")))
-            }
-            None => Err(StoreFailure::Unknown(format!(
+        match task.await {
+            Ok(Ok(answer)) => answer,
+            Err(error) => Err(StoreFailure::Unknown(format!("MongoDB at {location}: {error}"))),
+            Ok(Err(_)) => Err(StoreFailure::Unknown(format!(
                 "MongoDB at {location}: no answer within {ANSWER_TIMEOUT:?}"
             ))),
         }

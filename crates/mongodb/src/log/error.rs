@@ -10,7 +10,10 @@ use crate::topology::reason;
 
 /// The codes of errors (<https://www.mongodb.com/docs/manual/reference/error-codes/>).
 const UNAUTHORIZED: i32 = 13;
+const COMMAND_NOT_FOUND: i32 = 59;
 const VALIDATION_FAILED: i32 = 121;
+/// The smaller tiers of Atlas refuse commands with it.
+const ATLAS_ERROR: i32 = 8000;
 pub(super) const DUPLICATE_KEY: i32 = 11_000;
 const OUT_OF_DISK_SPACE: i32 = 14_031;
 
@@ -81,6 +84,9 @@ pub(super) fn refused(code: i32, message: &str, location: &Location) -> StoreFai
                 "MongoDB at {location} requires a login: add the user and the password to Mongo__Connection"
             ),
         }),
+        COMMAND_NOT_FOUND | ATLAS_ERROR => {
+            StoreError::Unusable(format!("MongoDB at {location} refuses a command: {message}"))
+        }
         VALIDATION_FAILED => StoreError::Unusable(format!(
             "a validator of MongoDB at {location} refuses the journal's documents: remove it with `collMod`"
         )),

@@ -16,7 +16,7 @@ fn the_manual_shows_this_recipe() {
 
 async fn wait_until_stored(documents: &Collection<Document>, version: i64) -> Document {
     loop {
-        match documents.find_one(doc! { "version": version }).await.expect("read") {
+        match documents.find_one(doc! { "versions.sales-1": version }).await.expect("read") {
             Some(document) => return document,
             None => tokio::time::sleep(Duration::from_millis(20)).await,
         }
@@ -53,4 +53,20 @@ async fn an_event_counts_once_and_one_of_a_restored_journal_is_an_error() {
         assert!(error.to_string().contains("before a restore"), "{error}");
     }
     assert_eq!(documents.find_one(doc! {}).await.expect("read").as_ref(), Some(&stored));
+
+    let position = Position { incarnation: journal, partition: 0, offset: Offset(1) };
+    let meta = EventMeta::new(
+        position,
+        StreamName::from_stored(text("_id")),
+        1,
+        Timestamp::from_millis(0),
+    );
+    let overtaken = Delivery::new("refunds", Some(meta), 1);
+    for _ in 0..2 {
+        apply_once(&documents, &overtaken, doc! { "$inc": { "cents": -30_i64 } })
+            .await
+            .expect("applied");
+    }
+    let refunded = documents.find_one(doc! {}).await.expect("read").expect("a document");
+    assert_eq!(refunded.get_i64("cents").ok(), Some(320));
 }

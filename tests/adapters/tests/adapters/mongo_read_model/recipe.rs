@@ -33,11 +33,14 @@ impl Sales {
 async fn apply_once(documents: &Collection<Document>, delivery: &Delivery, mut update: Document) -> Result<(), Error> {
     let meta = delivery.meta.as_ref().ok_or("the event is not recorded")?;
     let (version, journal) = (i64::try_from(meta.version)?, format!("{:x}", meta.position.incarnation));
-    let stream_at = |version| doc! { "_id": meta.stream.as_str(), "journal": &journal, "version": version };
-    update.insert("$max", doc! { "version": version });
+    // Subscribers overtake each other, so each has its own version.
+    let field = format!("versions.{}", delivery.subscriber);
+    let stream_at = |version| doc! { "_id": meta.stream.as_str(), "journal": &journal, &field: version };
+    update.insert("$max", doc! { &field: version });
 
     // If no document matches, MongoDB inserts one. That fails with a duplicate key if the stream has one.
-    let Err(error) = documents.update_one(stream_at(doc! { "$lt": version }), update).upsert(true).await else {
+    let lacks_event = stream_at(doc! { "$not": { "$gte": version } });
+    let Err(error) = documents.update_one(lacks_event, update).upsert(true).await else {
         return Ok(());
     };
     if !matches!(&*error.kind, ErrorKind::Write(WriteFailure::WriteError(error)) if error.code == 11000) {
@@ -46,7 +49,7 @@ async fn apply_once(documents: &Collection<Document>, delivery: &Delivery, mut u
     // A failover may still undo the write that caused the duplicate. So a majority must have it.
     match documents.find_one(stream_at(doc! { "$gte": version })).await? {
         Some(_) => Ok(()),
-        None => Err(format!("the document {} is not confirmed yet, or is from before a restore", meta.stream).into()),
+        None => Err(format!("{} is not confirmed yet, or is from before a restore: {error}", meta.stream).into()),
     }
 }
 
