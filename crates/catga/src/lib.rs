@@ -192,8 +192,9 @@ pub use catga_macros::{
     Command, DomainError, Event, Id, Past, Query, aggregate, contract, projection, service, table,
 };
 pub use catga_runtime::{
-    Appended, Appending, Asking, Builder, CallOptions, Client, Lease, LeaseRequest, SingletonResult, Limits, Missed, Module, Node, Outside, OutsideError,
-    Schedule, Sending, StartError, StartFault, Wiring,
+    Appended, Appending, Asking, Builder, CallOptions, Client, Lease, LeaseRequest, Limits, Missed,
+    Module, Node, Outside, OutsideError, Schedule, Sending, SingletonResult, StartError,
+    StartFault, Wiring,
 };
 
 // Documented in their modules. These paths are supported too.

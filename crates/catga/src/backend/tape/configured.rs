@@ -103,5 +103,7 @@ fn apply(mut nats: Nats, config: &Config) -> Result<Nats, VariableError> {
         (JournalStore::JetStream, None) => JournalStore::JetStream,
         _ => Nats::from_settings(settings, config.variables())?.journal,
     };
+    // No node can have used a store whose connection is invalid.
+    nats.unused.extend(Nats::configured_stores(settings, config.variables()).unwrap_or_default());
     Ok(nats.journal(store))
 }

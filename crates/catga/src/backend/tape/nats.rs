@@ -87,23 +87,13 @@ impl Nats {
     }
 
     /// `variables` has the options of libpq.
-    #[cfg_attr(
-        not(feature = "postgres"),
-        allow(unused_variables, reason = "only PostgreSQL reads them")
-    )]
     pub(super) fn from_settings(
         settings: &Arc<Settings>,
         variables: &Environment,
     ) -> Result<Self, VariableError> {
         let options = NatsOptions::new(settings.nats.url.built_in()).apply(&settings.nats)?;
-        #[allow(unused_mut, reason = "the other stores are features")]
         let mut nats = Self::with(options, Arc::clone(settings));
-        #[cfg(feature = "redis")]
-        nats.unused.extend(settings.redis.connection.get()?.map(|it| Redis::new(it).into()));
-        #[cfg(feature = "postgres")]
-        nats.unused.extend(Postgres::from_settings(&settings.postgres, variables)?.map(Into::into));
-        #[cfg(feature = "mongodb")]
-        nats.unused.extend(settings.mongo.connection.get()?.map(|it| Mongo::new(it).into()));
+        nats.unused = Self::configured_stores(settings, variables)?;
         match settings.journal.r#in.get()? {
             None | Some(JournalKind::JetStream) => Ok(nats),
             #[cfg(feature = "redis")]
@@ -134,6 +124,26 @@ impl Nats {
                 .r#in
                 .error("this program was built without the feature `mongodb` of `catga`")),
         }
+    }
+
+    /// The stores for which `settings` have a connection.
+    #[cfg_attr(
+        not(feature = "postgres"),
+        allow(unused_variables, reason = "only PostgreSQL reads them")
+    )]
+    pub(super) fn configured_stores(
+        settings: &Settings,
+        variables: &Environment,
+    ) -> Result<Vec<JournalStore>, VariableError> {
+        let stores: [Result<Option<JournalStore>, VariableError>; _] = [
+            #[cfg(feature = "redis")]
+            settings.redis.connection.get().map(|it| it.map(|it| Redis::new(it).into())),
+            #[cfg(feature = "postgres")]
+            Postgres::from_settings(&settings.postgres, variables).map(|it| it.map(Into::into)),
+            #[cfg(feature = "mongodb")]
+            settings.mongo.connection.get().map(|it| it.map(|it| Mongo::new(it).into())),
+        ];
+        stores.into_iter().filter_map(Result::transpose).collect()
     }
 
     /// Stores the journal in `store`: a `Redis`, a `Postgres` or a `Mongo`. The NATS servers then need no JetStream.

@@ -62,6 +62,11 @@ async fn the_program_runs_over_nats_with_its_journal_in_jetstream_or_in_redis() 
         );
     }
 
+    let config = Config::loader().text("").variables([("Redis__Connection", redis.url())]);
+    let builder = Catga::builder().nats(Nats::new(nats.url()).app("second"));
+    let started = builder.config(&config.load().expect("valid")).start().await;
+    assert!(started.expect_err("Redis has the journal").to_string().contains("has a journal in"));
+
     for (node_id, ending) in [("api-7", "api-7"), ("", "-5003")] {
         let variables = [("Nats__Url", &*nats.url()), ("NODE_ID", node_id), ("PORT", "5003")];
         let builder = Catga::builder().nats(from_variables(&variables).expect("valid variables"));
