@@ -36,7 +36,7 @@ pub enum ImportsCommand {
         /// The name of the import.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         application: String,
-        /// Also move the sends whose names begin with this. It may be repeated.
+        /// Also move the sends whose names begin with this. It may be repeated; `none` moves none.
         #[arg(long, value_name = "PREFIX", value_parser = NonEmptyStringValueParser::new())]
         with_sends: Vec<String>,
     },

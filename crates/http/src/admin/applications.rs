@@ -49,7 +49,7 @@ const RESUME: BuiltIn = BuiltIn {
 const WITH_SENDS: QueryParam = QueryParam {
     name: "withSends",
     kind: Type::String,
-    description: "The sends whose names begin with this move too. It may be repeated",
+    description: "The sends whose names begin with this move too. It may be repeated; `none` moves none",
 };
 
 const HAND_OVER: BuiltIn = BuiltIn {
@@ -105,7 +105,11 @@ async fn hand_over(
     let make = |backups: Backups| async move {
         // The restore may run in another working directory.
         let dir = std::path::absolute(backups.dir()).unwrap_or_else(|_| backups.dir().into());
-        let prefixes: Vec<_> = prefixes.iter().map(String::as_str).collect();
+        if prefixes.is_empty() {
+            import.check_named_sends().await?;
+        }
+        let prefixes: Vec<_> =
+            prefixes.iter().map(String::as_str).filter(|it| *it != "none").collect();
         let moved = import.hand_over(backups, &prefixes).await?;
         Ok(json!({
             "backup": BackupMade::from(moved.backup),

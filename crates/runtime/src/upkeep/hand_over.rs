@@ -108,6 +108,20 @@ pub(crate) async fn hand_over(
     })
 }
 
+/// Fails if a hand-over without prefixes would leave named sends to the module here.
+pub(crate) async fn check_named_sends(agenda: &Agenda, link: &Link) -> Result<(), BackupError> {
+    let (_, record) = ImportRecord::of(link, &agenda.commands).await?;
+    let left = Jobs::read(agenda).await?.named_sends_to(agenda, &link.application);
+    if left.is_empty() || record.hand_over.is_some() || record.incarnation.is_some() {
+        return Ok(());
+    }
+    Err(refused(format!(
+        "the named sends {left:?} would stay here, and `{}` could neither replace nor remove them; move its own with \
+         `--with-sends PREFIX`, or keep all with `--with-sends none`",
+        link.application
+    )))
+}
+
 /// Ends the jobs that an interrupted hand-over has left.
 async fn end_marked(agenda: &Agenda, application: &str) -> Result<(), Fault> {
     let jobs = Jobs::read(agenda).await?;

@@ -14,7 +14,7 @@ use crate::jobs::calls::{ImportRecord, Repeat, decryption, origin, request};
 use crate::jobs::saga::{LostStep, lost_steps};
 use crate::node::NodeInner;
 use crate::upkeep::copies::resumption::Resumption;
-use crate::upkeep::hand_over::hand_over;
+use crate::upkeep::hand_over::{check_named_sends, hand_over};
 use crate::{BackupError, Backups, Finding, HandedOver};
 
 /// One import of a node, from [`Node::import`](crate::Node::import) or [`Wiring::import`](crate::Wiring::import). Its
@@ -105,6 +105,13 @@ impl ImportHandle {
         }
         Box::pin(hand_over((&agenda, &import.link), (&node.backups, into.into()), send_prefixes))
             .await
+    }
+
+    /// Fails if a [hand-over](Self::hand_over) without prefixes would leave named sends to the module here.
+    #[doc(hidden)]
+    pub async fn check_named_sends(&self) -> Result<(), BackupError> {
+        let (import, agenda) = self.find()?;
+        Box::pin(check_named_sends(&agenda, &import.link)).await
     }
 
     fn find(&self) -> Result<(Arc<CheckedImport>, Arc<Agenda>), Fault> {
