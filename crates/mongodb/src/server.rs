@@ -6,7 +6,8 @@ use catga_tape::StoreError;
 use mongodb::error::ErrorKind;
 use mongodb::options::ClientOptions;
 use mongodb::{Client, Database};
-use tokio::sync::OnceCell;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 use crate::location::Location;
 use crate::topology::{Topology, reason};
@@ -17,11 +18,15 @@ pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest wait for a primary. It ends first, since only then the command is known not to have been sent.
 const SELECTION_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How long a client that finds no primary is kept at least.
+const CLIENT_AGE_MIN: Duration = Duration::from_secs(10);
+
 /// A replica set, and the thread on which the driver runs. The callers' threads have no I/O.
 pub(crate) struct Server {
     pub(crate) location: Arc<Location>,
     pub(crate) topology: Arc<Topology>,
-    database: OnceCell<Database>,
+    /// With the time at which its client was made.
+    database: Mutex<Option<(Database, Instant)>>,
     pub(crate) thread: IoThread,
 }
 
@@ -34,15 +39,20 @@ impl Server {
         let thread = IoThread::start("mongodb", 1).map_err(|error| {
             StoreError::Unavailable(format!("cannot start a thread for MongoDB: {error}"))
         })?;
-        Ok(Self { location, topology: Arc::default(), database: OnceCell::new(), thread })
+        Ok(Self { location, topology: Arc::default(), database: Mutex::default(), thread })
     }
 
     /// Returns the database. The first call starts the driver. It must be polled on the thread of the server.
     ///
     /// # Errors
     /// When the name of `mongodb+srv://` is not found, or a certificate cannot be used.
-    pub(crate) async fn database(&self) -> Result<&Database, StoreError> {
-        let started = self.database.get_or_try_init(|| Box::pin(self.start())).await;
+    pub(crate) async fn database(&self) -> Result<Database, StoreError> {
+        let mut database = self.database.lock().await;
+        if let Some((database, _)) = &*database {
+            return Ok(database.clone());
+        }
+        let started = Box::pin(self.start()).await;
+        *database = started.as_ref().ok().map(|it| (it.clone(), Instant::now()));
         started.map_err(|error| {
             let (location, why) = (&self.location, reason(&error));
             match *error.kind {
@@ -56,6 +66,12 @@ impl Server {
                 _ => StoreError::Unusable(format!("the URL of MongoDB is invalid: {why}")),
             }
         })
+    }
+
+    /// Replaces a client that finds no primary. The driver never asks a server again that has once run without its
+    /// replica set, and never accepts the primary of a set that was initiated anew.
+    pub(crate) async fn renew_client(&self) {
+        self.database.lock().await.take_if(|(_, since)| since.elapsed() >= CLIENT_AGE_MIN);
     }
 
     async fn start(&self) -> mongodb::error::Result<Database> {

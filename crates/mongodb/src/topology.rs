@@ -12,15 +12,21 @@ use parking_lot::Mutex;
 pub(crate) struct Topology {
     /// How often the driver has lost its primary.
     losses: AtomicU64,
+    /// The number of the latest client.
+    clients: AtomicU64,
     latest: Mutex<Option<TopologyDescription>>,
 }
 
 impl Topology {
-    /// Returns the handler by which the driver updates this.
+    /// Returns the handler by which a new client updates this. Former clients are ignored from now on.
     pub(crate) fn handler(self: &Arc<Self>) -> EventHandler<SdamEvent> {
-        let this = self.clone();
+        let (this, client) = (self.clone(), self.clients.fetch_add(1, Ordering::Relaxed) + 1);
+        self.losses.fetch_add(u64::from(client > 1), Ordering::Relaxed);
         EventHandler::callback(move |event| {
             let SdamEvent::TopologyDescriptionChanged(change) = event else { return };
+            if this.clients.load(Ordering::Relaxed) != client {
+                return;
+            }
             let before = primary(&change.previous_description);
             if before.is_some() && before != primary(&change.new_description) {
                 this.losses.fetch_add(1, Ordering::Relaxed);

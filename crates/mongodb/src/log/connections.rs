@@ -47,8 +47,11 @@ impl Connections {
         let command = async move {
             let database = this.server.database().await.map_err(StoreFailure::Rejected)?;
             let other = other.map(|name| database.client().database(name));
-            let answer = other.as_ref().unwrap_or(database).run_command(command).await;
+            let answer = other.as_ref().unwrap_or(&database).run_command(command).await;
             let unsent = answer.as_ref().err().and_then(|error| not_connected(error, &this.server));
+            if unsent.is_some() {
+                this.server.renew_client().await;
+            }
             this.contact.note(unsent.map_or(Ok(()), Err)).map_err(StoreFailure::Rejected)?;
             answer.map_err(|error| failed(&error, &this.server.location))
         };

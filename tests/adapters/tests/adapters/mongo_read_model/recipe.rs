@@ -22,7 +22,8 @@ struct Sales { documents: Collection<Document> }
 
 #[service]
 impl Sales {
-    #[subscriber(name = "sales-1", each = "cluster", from = "start")]
+    // `apply_once` needs the events of a stream in their order, so none may pass a dead letter.
+    #[subscriber(name = "sales-1", each = "cluster", from = "start", on_failure = "park")]
     async fn sold(&self, event: &Sold, delivery: &Delivery) -> Result<(), Error> {
         let update = doc! { "$inc": { "cents": i64::from(event.cents) } };
         apply_once(&self.documents, delivery, update).await
@@ -34,7 +35,7 @@ async fn apply_once(documents: &Collection<Document>, delivery: &Delivery, mut u
     let meta = delivery.meta.as_ref().ok_or("the event is not recorded")?;
     let (version, journal) = (i64::try_from(meta.version)?, format!("{:x}", meta.position.incarnation));
     // Subscribers overtake each other, so each has its own version.
-    let field = format!("versions.{}", delivery.subscriber);
+    let field = format!("versions.{}", delivery.subscriber.replace('.', "%2E"));
     let stream_at = |version| doc! { "_id": meta.stream.as_str(), "journal": &journal, &field: version };
     update.insert("$max", doc! { &field: version });
 
