@@ -210,8 +210,9 @@ impl Log for TapeLog {
     }
 
     fn degraded(&self) -> Option<String> {
+        let split = self.shared.members.lock().strangers.warning(self.shared.host.now());
         let rejection = self.shared.view().rejection_warning();
-        if let Some(warning) = rejection.or_else(|| cuts::warning(&self.shared)) {
+        if let Some(warning) = split.or(rejection).or_else(|| cuts::warning(&self.shared)) {
             return Some(warning);
         }
         let applied = self.shared.applied_bytes.load(Ordering::Relaxed);

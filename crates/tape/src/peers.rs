@@ -5,6 +5,7 @@ pub(crate) mod heartbeats;
 pub(crate) mod members;
 pub(crate) mod server;
 pub(crate) mod split;
+pub(crate) mod strangers;
 mod transfer;
 pub(crate) mod wire;
 

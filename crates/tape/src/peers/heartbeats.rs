@@ -109,7 +109,13 @@ pub(crate) fn answer(shared: &TapeShared, from: &Address, status: PeerStatus) ->
 
 fn heard(shared: &TapeShared, from: &Address, status: PeerStatus) {
     if status.incarnation.is_none() || status.incarnation != shared.incarnation() {
-        return shared.members.lock().unanswered(from, false);
+        let mut members = shared.members.lock();
+        if status.incarnation.and(shared.incarnation()).is_some()
+            && status.phase() == PeerPhase::Running
+        {
+            members.strangers.heard(&from.name, shared.host.now());
+        }
+        return members.unanswered(from, false);
     }
     let (now, has_stopped) = (shared.host.now(), status.phase() >= PeerPhase::Stopped);
     let mut view = shared.view();

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use catga_core::NodeName;
 use catga_journal::{MemberState, MemberStatus};
 
+use super::strangers::Strangers;
 use super::wire::{PeerPhase, PeerStatus};
 use crate::Address;
 
@@ -43,6 +44,7 @@ pub(crate) struct Members {
     processes: BTreeMap<Address, Process>,
     /// This node's announcement, and its number.
     pub(crate) announcement: (Bytes, u64),
+    pub(crate) strangers: Strangers,
 }
 
 #[derive(Debug, Default)]
@@ -75,7 +77,11 @@ impl Process {
 
 impl Members {
     pub(crate) fn new(announcement: Bytes) -> Self {
-        Self { processes: BTreeMap::new(), announcement: (announcement, 1) }
+        Self {
+            processes: BTreeMap::new(),
+            announcement: (announcement, 1),
+            strangers: Strangers::default(),
+        }
     }
 
     pub(crate) fn len(&self) -> usize {
