@@ -126,8 +126,12 @@ impl Streak {
 
     fn finding(&self, name: &str, now: Duration) -> Option<Finding> {
         let Self { failures, last_at, last_error } = self;
-        (*failures > 1 && now < *last_at + STREAK_GAP).then(|| {
-            let message = format!("singleton `{name}` has ended {failures} times: {last_error}");
+        // A task that fails moves to another node, so this one may see only one of many failures.
+        let is_reported = *failures > u32::from(last_error == LOST);
+        (is_reported && now < *last_at + STREAK_GAP).then(|| {
+            let message = format!(
+                "singleton `{name}` has ended {failures} time(s) on this node: {last_error}"
+            );
             Finding::new("work-failing", message).with("kind", "singleton").with("name", name)
         })
     }

@@ -108,7 +108,7 @@ fn a_singleton_that_keeps_ending_is_started_again_and_reported() {
         );
         assert_eq!(
             node.health().degraded,
-            ["singleton `poller` has ended 3 times: the feed is down"]
+            ["singleton `poller` has ended 3 time(s) on this node: the feed is down"]
         );
         host.sleep(Duration::from_mins(10)).await;
         assert_eq!(node.health().degraded, [""; 0]);
