@@ -50,6 +50,7 @@ async fn an_operator_hands_a_module_over() -> Result<(), Box<dyn Error>> {
     shop.prints("backup", "backup 1 ");
     shop.fails("imports hand-over bnak", "does not import `bnak`");
     shop.fails("imports hand-over bank", "--with-sends none");
+    shop.fails("imports hand-over bank --with-sends interests", "matches a send");
     let text = shop.run("imports hand-over bank --with-sends fee&tax --with-sends interest")?;
     assert!(text.contains("backup 2\nmoved sagas: 0\nmoved sends: 2\n"), "{text}");
     assert!(text.contains(":\n  rent-1\n\n"), "{text}");

@@ -105,11 +105,11 @@ async fn hand_over(
     let make = |backups: Backups| async move {
         // The restore may run in another working directory.
         let dir = std::path::absolute(backups.dir()).unwrap_or_else(|_| backups.dir().into());
-        if prefixes.is_empty() {
-            import.check_named_sends().await?;
+        let mut prefixes: Vec<_> = prefixes.iter().map(String::as_str).collect();
+        match prefixes[..] {
+            ["none"] => prefixes.clear(),
+            _ => import.check_named_sends(&prefixes).await?,
         }
-        let prefixes: Vec<_> =
-            prefixes.iter().map(String::as_str).filter(|it| *it != "none").collect();
         let moved = import.hand_over(backups, &prefixes).await?;
         Ok(json!({
             "backup": BackupMade::from(moved.backup),

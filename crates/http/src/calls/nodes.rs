@@ -30,7 +30,10 @@ const IDLE_MAX: usize = 256;
 const AVOIDED_FOR: Duration = Duration::from_secs(10);
 
 /// A request that is dropped after this time without a response counts as a failure of its node.
-const SILENCE_MAX: Duration = Duration::from_secs(1);
+const SILENCE_MAX: Duration = Duration::from_millis(250);
+
+/// How long a pool is kept despite failures, so that an overloaded node does not get a connection for each request.
+const POOL_AGE_MIN: Duration = Duration::from_secs(1);
 
 pub(super) struct Nodes {
     host: Arc<dyn Host>,
@@ -43,8 +46,14 @@ pub(super) struct Nodes {
 struct CalleeNode {
     url: NodeUrl,
     avoided_until: Mutex<Duration>,
-    /// None before the first request, and after a silent or broken one: its other connections may be dead too.
-    client: Mutex<Option<Client<Connector, Full<Bytes>>>>,
+    /// None before the first request, and after one that has failed: its other connections may be dead too, or a load
+    /// balancer may have led them all to a node that is cut off.
+    pool: Mutex<Option<Pool>>,
+}
+
+struct Pool {
+    client: Client<Connector, Full<Bytes>>,
+    since: Duration,
 }
 
 /// A request to one node. At its end, the node is avoided if it has failed or was silent.
@@ -66,7 +75,7 @@ impl Nodes {
         let all = urls.into_iter().map(|url| CalleeNode {
             url,
             avoided_until: Mutex::default(),
-            client: Mutex::default(),
+            pool: Mutex::default(),
         });
         let (host, all) = (host.clone(), all.collect());
         Self { host, connector, authorization, all, turn: AtomicUsize::new(0) }
@@ -80,9 +89,6 @@ impl Nodes {
             let sent = self.send(node, &request).await;
             attempt.has_failed =
                 Some(!sent.as_ref().is_ok_and(|it| !matches!(it.status, 502 | 503)));
-            if matches!(sent, Err(CallError::Unknown(_))) {
-                node.client.lock().take();
-            }
             match sent {
                 Err(CallError::NotSent(why)) => reasons.push(why),
                 sent => return sent,
@@ -105,13 +111,14 @@ impl Nodes {
         usable
     }
 
-    fn new_client(&self) -> Client<Connector, Full<Bytes>> {
-        Client::builder(self.connector.clone())
+    fn new_pool(&self) -> Pool {
+        let client = Client::builder(self.connector.clone())
             .pool_idle_timeout(IDLE_TIMEOUT)
             // Without it, only a connection that is about to be used expires.
             .pool_timer(hyper_util::rt::TokioTimer::new())
             .pool_max_idle_per_host(IDLE_MAX)
-            .build(self.connector.clone())
+            .build(self.connector.clone());
+        Pool { client, since: self.host.now() }
     }
 
     async fn send(&self, node: &CalleeNode, call: &CallRequest) -> Result<CallResponse, CallError> {
@@ -123,7 +130,8 @@ impl Nodes {
         request.headers_mut().extend(self.authorization.clone().map(|it| (AUTHORIZATION, it)));
         let unknown = |why: String| CallError::Unknown(format!("no response from {url}: {why}"));
         // The client repeats a request only if an idle connection has closed before its first byte.
-        let response = node.client.lock().get_or_insert_with(|| self.new_client()).request(request);
+        let response =
+            node.pool.lock().get_or_insert_with(|| self.new_pool()).client.request(request);
         let response = response.await.map_err(|error| match error.is_connect() {
             true => CallError::NotSent(format!("cannot connect to {url}: {}", cause(&error))),
             false => unknown(cause(&error)),
@@ -145,7 +153,7 @@ impl Drop for Attempt<'_> {
         let now = self.host.now();
         if self.has_failed.unwrap_or(now >= self.began + SILENCE_MAX) {
             *self.node.avoided_until.lock() = now + AVOIDED_FOR;
-            self.node.client.lock().take_if(|_| self.has_failed.is_none());
+            self.node.pool.lock().take_if(|pool| now >= pool.since + POOL_AGE_MIN);
         }
     }
 }

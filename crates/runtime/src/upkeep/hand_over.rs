@@ -108,24 +108,45 @@ pub(crate) async fn hand_over(
     })
 }
 
-/// Fails if a hand-over without prefixes would leave named sends to the module here.
-pub(crate) async fn check_named_sends(agenda: &Agenda, link: &Link) -> Result<(), BackupError> {
+/// Fails if named sends to the module would stay here, and the operator has named no prefix or a mistyped one.
+pub(crate) async fn check_named_sends(
+    agenda: &Agenda,
+    link: &Link,
+    prefixes: &[&str],
+) -> Result<(), BackupError> {
     let (_, record) = ImportRecord::of(link, &agenda.commands).await?;
-    let left = Jobs::read(agenda).await?.named_sends_to(agenda, &link.application);
-    if left.is_empty() || record.hand_over.is_some() || record.incarnation.is_some() {
+    let jobs = Jobs::read(agenda).await?;
+    let left = jobs.named_sends_to(agenda, &link.application);
+    let are_known = !prefixes.is_empty() && prefixes.iter().all(|it| jobs.has_name_with(it));
+    if are_known || left.is_empty() || record.hand_over.is_some() || record.incarnation.is_some() {
         return Ok(());
     }
     Err(refused(format!(
         "the named sends {left:?} would stay here, and `{}` could neither replace nor remove them; move its own with \
-         `--with-sends PREFIX`, or keep all with `--with-sends none`",
+         `--with-sends PREFIX`, where each prefix matches a send, or keep all with `--with-sends none`",
         link.application
     )))
+}
+
+/// Ends the jobs of a hand-over that this journal has not seen to its end, once the new application has answered.
+pub(crate) async fn finish_answered(agenda: &Agenda, link: &Link) -> Result<(), Fault> {
+    for other in &agenda.links.0 {
+        // The jobs of another module may be marked for its hand-over.
+        if ImportRecord::has_never_answered(&*agenda.commands.node.journal, &other.application)
+            .await?
+        {
+            return Ok(());
+        }
+    }
+    end_marked(agenda, &link.application).await
 }
 
 /// Ends the jobs that an interrupted hand-over has left.
 async fn end_marked(agenda: &Agenda, application: &str) -> Result<(), Fault> {
     let jobs = Jobs::read(agenda).await?;
-    jobs.end(agenda, |job| job.incarnation == HANDED_OVER, application).await.map(drop)
+    jobs.end(agenda, |job| job.incarnation == HANDED_OVER, application).await?;
+    rehearse_again(agenda).await;
+    Ok(())
 }
 
 fn backup_name(number: u64) -> String {

@@ -44,7 +44,7 @@ pub(crate) struct Charge {
 #[command(name = "pay.ring", reply = i64, error = Declined)]
 pub(crate) struct Ring(pub(crate) u64);
 
-/// A saga that charges 7 cents, and answers after these seconds. After two it fails.
+/// A saga that charges 7 cents, and answers after these seconds. After two it fails, and after four it pauses.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "pay.transfer", reply = i64, error = Declined)]
 pub(crate) struct Transfer(pub(crate) u64);
@@ -128,6 +128,7 @@ impl Payments {
     async fn transfer(&self, Transfer(seconds): Transfer, saga: &Saga) -> Reply {
         let balance = saga.send(Charge { cents: 7 }).compensate(Charge { cents: -7 }).await?;
         saga.sleep(Duration::from_secs(seconds)).await;
+        assert_ne!(seconds, 4, "it pauses");
         if seconds == 2 { Err(Fault::internal("it fails").into()) } else { Ok(balance) }
     }
 

@@ -309,3 +309,30 @@ fn an_application_that_starts_before_the_hand_over_is_not_called_until_it_is_acc
         orders.send(Charge { cents: 3 }).await.expect("it runs");
     });
 }
+
+#[test]
+fn a_monolith_that_is_restored_from_the_hand_over_ends_the_moved_jobs() {
+    run(1, async |host| {
+        let (this, first) = Move::begin(&host, FLOW).await;
+        first.import("payments").hand_over("/backups", &[]).await.expect("handed over");
+        first.shutdown().await;
+        let payments = this.payments().await;
+        payments.resume_restored().await.expect("resumed");
+        let machine: std::sync::Arc<dyn catga_host::Host> = this.machines.host(0).clone();
+        let latest = catga::tools::Which::Latest;
+        catga::tools::restore_on(&machine, "/backups", latest, "/again", "node1")
+            .await
+            .expect("restored");
+        let import = import(&this.calls, "orders").events::<(Charged,)>();
+        let orders = this.start(orders(FLOW, import), "/again").await;
+        orders.resume_restored().await.expect("resumed");
+        host.advance(5 * MINUTE).await;
+        let findings = orders.health().findings;
+        assert!(
+            findings
+                .iter()
+                .all(|it| !["restored-jobs-held", "rehearsal-failed"].contains(&it.code)),
+            "{findings:?}"
+        );
+    });
+}

@@ -380,3 +380,12 @@ fn kills_are_not_held_against_a_saga_that_waits_for_its_callee() {
         assert_eq!(shop.flow(MINUTE).await, Ok(7));
     });
 }
+
+#[test]
+fn a_paused_saga_of_the_callee_is_a_finding_at_its_caller() {
+    run(1, async |host| {
+        let shop = Shop::start(&host, function!(|saga| saga.send(Transfer(4)).await)).await;
+        shop.assert_running_for(3 * MINUTE).await;
+        shop.assert_finds(ORDERS, "of the callee is paused").await;
+    });
+}

@@ -16,6 +16,7 @@ use super::{payments, routes};
 use crate::store::Served;
 
 const OK: &str = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}";
+const UNAVAILABLE: &str = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n";
 
 async fn call(calls: &HttpCalls) -> Result<CallResponse, CallError> {
     let host: Arc<dyn Host> = Arc::new(TokioHost::current());
@@ -23,7 +24,7 @@ async fn call(calls: &HttpCalls) -> Result<CallResponse, CallError> {
     calls.call(&host, "payments", request).await
 }
 
-/// Writes `response` for each request, and closes the connection unless that is [`OK`]. Returns its URL, and the number
+/// Writes `response` for each request, and closes the connection unless that is [`OK`] or [`UNAVAILABLE`]. Returns its URL, and the number
 /// of its connections.
 async fn server(response: &'static str) -> (String, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
@@ -38,7 +39,7 @@ async fn server(response: &'static str) -> (String, Arc<AtomicUsize>) {
                 while let Ok(Some(line)) = lines.next_line().await {
                     if line.is_empty()
                         && (lines.get_mut().write_all(response.as_bytes()).await.is_err()
-                            || response != OK)
+                            || ![OK, UNAVAILABLE].contains(&response))
                     {
                         break;
                     }
@@ -81,6 +82,19 @@ async fn calls_use_each_node_that_is_up_and_keep_its_connection() {
         assert_eq!(call(&calls).await.expect("a response").body, "{}");
     }
     assert_eq!([first.1, second.1].map(|connections| connections.load(Relaxed)), [1, 1]);
+}
+
+#[tokio::test]
+async fn a_connection_that_only_gets_503_is_replaced() {
+    let (url, connections) = server(UNAVAILABLE).await;
+    let calls = HttpCalls::new(url);
+    let wait_until_replaced = async {
+        while connections.load(Relaxed) < 2 {
+            assert_eq!(call(&calls).await.expect("a response").status, 503);
+        }
+    };
+    let replaced = tokio::time::timeout(std::time::Duration::from_secs(30), wait_until_replaced);
+    replaced.await.expect("a load balancer could choose another node");
 }
 
 #[tokio::test]

@@ -107,11 +107,12 @@ impl ImportHandle {
             .await
     }
 
-    /// Fails if a [hand-over](Self::hand_over) without prefixes would leave named sends to the module here.
+    /// Fails if a [hand-over](Self::hand_over) would leave named sends to the module here, and `prefixes` is empty or
+    /// has one that matches no send.
     #[doc(hidden)]
-    pub async fn check_named_sends(&self) -> Result<(), BackupError> {
+    pub async fn check_named_sends(&self, prefixes: &[&str]) -> Result<(), BackupError> {
         let (import, agenda) = self.find()?;
-        Box::pin(check_named_sends(&agenda, &import.link)).await
+        Box::pin(check_named_sends(&agenda, &import.link, prefixes)).await
     }
 
     fn find(&self) -> Result<(Arc<CheckedImport>, Arc<Agenda>), Fault> {

@@ -15,6 +15,7 @@ use crate::base::supervisor::WorkKind;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::ImportRecord;
 use crate::upkeep::hand_over::event_use::EventWatch;
+use crate::upkeep::hand_over::finish_answered;
 
 /// The longest time between two comparisons, and the same while they have findings.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -29,8 +30,9 @@ pub(super) async fn run(import: Arc<CheckedImport>, agenda: Arc<Agenda>) {
     let work = node.supervisor.work(WorkKind::Task, &format!("import of {}", link.application));
     let events = EventWatch::default();
     let rounds = async {
+        let mut awaits_first_answer = false;
         loop {
-            let wait = match compare(&import, &events, &agenda).await {
+            let wait = match compare(&import, &events, &agenda, &mut awaits_first_answer).await {
                 Ok(findings) => {
                     work.advanced();
                     let wait = if findings.is_empty() { INTERVAL } else { INTERVAL_WITH_FINDINGS };
@@ -50,12 +52,18 @@ async fn compare(
     import: &CheckedImport,
     events: &EventWatch,
     agenda: &Agenda,
+    awaits_first_answer: &mut bool,
 ) -> Result<Vec<Finding>, Fault> {
     let (node, link) = (&agenda.commands.node, &import.link);
     let application = &link.application;
     let finding =
         |code, message: String| Finding::new(code, message).with("application", application);
+    *awaits_first_answer |= ImportRecord::has_never_answered(&*node.journal, application).await?;
     let (_, record) = ImportRecord::bound(link, agenda).await?;
+    if *awaits_first_answer && record.hand_over.as_ref().is_some_and(|it| it.backup == Some(0)) {
+        Box::pin(finish_answered(agenda, link)).await?;
+    }
+    *awaits_first_answer = false;
     let description = link.describe(agenda).await?;
     let mismatches = import.messages.iter().filter_map(|own| {
         let message = format!(

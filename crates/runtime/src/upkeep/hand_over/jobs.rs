@@ -111,6 +111,10 @@ impl Jobs {
         Ok((sagas, all - sagas))
     }
 
+    pub(super) fn has_name_with(&self, prefix: &str) -> bool {
+        self.0.iter().any(|job| job.has_name_in(&[prefix]))
+    }
+
     pub(super) fn named_sends_to(&self, agenda: &Agenda, application: &str) -> Vec<String> {
         let is_called = |job: &Job| {
             let handler = agenda.catalog.get(&job.command).map(|it| &it.handler);

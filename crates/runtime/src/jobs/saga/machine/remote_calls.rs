@@ -21,6 +21,7 @@ use crate::command::catalog::Handler;
 use crate::command::sends::GotEvents;
 use crate::command::stored::StoredCommand;
 use crate::jobs::calls::{JobAnswer, JobCall, RemoteJob, pause_before_timeout};
+use crate::jobs::saga::SagaState;
 use crate::jobs::saga::event::SagaChange;
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::remote_step::Settlement;
@@ -241,7 +242,12 @@ impl Machine {
             Ok(JobAnswer::Withdrawn(got)) => (None, settlement(false).with(got)),
             Ok(JobAnswer::Running { state, wait }) => {
                 self.postpone_call(step, purpose, &state.to_string(), wait);
-                streaks::note_result(self, step, &StepResult::Fault(state));
+                // Such a saga waits for the operator of the callee, so this side reports it too.
+                let is_in = |it: SagaState| state.message().ends_with(it.as_str());
+                match is_in(SagaState::Stuck) || is_in(SagaState::Paused) {
+                    true => streaks::note_failure(self, step, Some(wait)),
+                    false => streaks::note_result(self, step, &StepResult::Fault(state)),
+                }
                 return Ok(());
             }
             Ok(JobAnswer::Expired) => {
@@ -268,7 +274,7 @@ impl Machine {
         let is_timeout = |it: &StepResult| matches!(it, StepResult::Fault(fault) if fault.code() == FaultCode::StepTimedOut);
         let result = result.filter(|it| times_out || !is_timeout(it)).or_else(|| {
             let mut message = format!(
-                "`{}` had no result in time, and `{}` never runs it",
+                "`{}` had no result in time, and was withdrawn: `{}` never runs it, or has cancelled its saga",
                 job.command, job.application
             );
             if let Some(failures) = self.saga.failures.get(step) {
