@@ -75,7 +75,7 @@ pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
         #[cfg(feature = "mongodb")]
         Over::Mongodb => builder.nats(nats()?.journal(catga::Mongo::from_variables(variables)?)),
         #[cfg(not(feature = "mongodb"))]
-        Over::Mongodb => return Err(catga::Fault::invalid(WITHOUT_MONGODB).into()),
+        Over::Mongodb => return Err(Fault::invalid(WITHOUT_MONGODB).into()),
     };
     // Checkpoints are stored in DATA_DIR. Without it, a node reads the whole journal at each start.
     let node = builder.config(&config).start().await?;
