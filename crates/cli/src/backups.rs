@@ -129,7 +129,7 @@ pub(crate) async fn restore(
             backup.at,
             restored.position,
             notes(restored.erased_people.len(), &restored.other_journal_backups, into),
-            to.map(|kind| format!("Journal__In={} ", quoted(kind))).unwrap_or_default(),
+            to.map(|kind| format!("Journal__In={} ", quoted(&store_of(kind)))).unwrap_or_default(),
             quoted(name),
             quoted(&into.display().to_string()),
             program.start_command(),
@@ -165,6 +165,13 @@ fn notes(erased: usize, other: &[u64], into: &Path) -> String {
         }
     }
     lines.concat()
+}
+
+/// The store that a restore to `kind` has used. With `nats`, a variable may have chosen another one than JetStream.
+fn store_of(kind: &str) -> String {
+    let is_nats = kind.trim().eq_ignore_ascii_case("nats");
+    let chosen = crate::config::variables().text("Journal__In").ok().flatten().filter(|_| is_nats);
+    chosen.as_deref().unwrap_or(kind).trim().to_owned()
 }
 
 /// Lets the jobs of a restored backup run.

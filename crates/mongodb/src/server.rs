@@ -68,10 +68,16 @@ impl Server {
         })
     }
 
-    /// Replaces a client that finds no primary. The driver never asks a server again that has once run without its
-    /// replica set, and never accepts the primary of a set that was initiated anew.
+    /// Replaces a client that will never find a primary. The driver never asks a server again that has once run without
+    /// its replica set, and never accepts the primary of a set that was initiated anew. Any other client stays, since it
+    /// knows members that the URL lacks.
     pub(crate) async fn renew_client(&self) {
-        self.database.lock().await.take_if(|(_, since)| since.elapsed() >= CLIENT_AGE_MIN);
+        let members = self.topology.members();
+        if members.is_empty()
+            || members.iter().any(|member| member.contains("stale due to electionId"))
+        {
+            self.database.lock().await.take_if(|(_, since)| since.elapsed() >= CLIENT_AGE_MIN);
+        }
     }
 
     async fn start(&self) -> mongodb::error::Result<Database> {

@@ -10,6 +10,7 @@ use super::error::{
     DUPLICATE_KEY, code_and_message, failed, not_a_journal, not_connected, refused,
 };
 use super::names::Names;
+use super::reader::PageSize;
 use crate::server::{ANSWER_TIMEOUT, Server};
 
 /// The limit of a command on the server, in milliseconds. It frees the connection of a command that has timed out.
@@ -19,6 +20,7 @@ const SERVER_TIMEOUT_MILLIS: i32 = 4000;
 pub(super) struct Connections {
     pub(super) server: Server,
     pub(super) names: Names,
+    pub(super) page_size: PageSize,
     /// The latest time of the replica set that a read or a write has seen on a majority.
     seen: Mutex<Option<Timestamp>>,
     contact: FirstContact,
@@ -26,7 +28,8 @@ pub(super) struct Connections {
 
 impl Connections {
     pub(super) fn new(server: Server, names: Names) -> Arc<Self> {
-        Arc::new(Self { server, names, seen: Mutex::default(), contact: FirstContact::default() })
+        let (page_size, seen, contact) = Default::default();
+        Arc::new(Self { server, names, page_size, seen, contact })
     }
 
     /// Runs `command` in the database of the journal.

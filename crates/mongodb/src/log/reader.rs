@@ -1,4 +1,6 @@
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use catga_tape::StoreError;
@@ -10,6 +12,29 @@ const PAGE_BATCHES_MAX: usize = 256;
 
 /// The server ends a page before the batch that would exceed 16 MiB. A smaller page than this has reached the end.
 const FULL_PAGE_BYTES: usize = 8 << 20;
+
+/// A page that arrives within this time may be twice as large.
+const QUICK: Duration = Duration::from_secs(1);
+
+/// How often the number of batches in a page is halved. On a slow link, a full page would never arrive in time.
+#[derive(Default)]
+pub(super) struct PageSize(AtomicU32);
+
+impl PageSize {
+    fn batches(&self) -> usize {
+        PAGE_BATCHES_MAX >> self.0.load(Ordering::Relaxed)
+    }
+
+    fn note(&self, has_arrived: bool, took: Duration) {
+        let halved = self.0.load(Ordering::Relaxed);
+        let halved = match (has_arrived, took < QUICK) {
+            (true, true) => halved.saturating_sub(1),
+            (false, false) => (halved + 2).min(PAGE_BATCHES_MAX.ilog2()),
+            _ => halved,
+        };
+        self.0.store(halved, Ordering::Relaxed);
+    }
+}
 
 /// Reads a tape page by page. It reads the next page only when the last one was taken.
 ///
@@ -56,7 +81,11 @@ impl TapeReader {
             Some(previous) => previous.last + 1,
             None => collection.last_up_to(wanted).await?.map_or(1, |batch| batch.first),
         };
-        let batches = collection.batches(next, PAGE_BATCHES_MAX).await?;
+        let page_size = &collection.connections.page_size;
+        let (most, began) = (page_size.batches(), Instant::now());
+        let batches = collection.batches(next, most).await;
+        page_size.note(batches.is_ok(), began.elapsed());
+        let batches = batches?;
         let floor = collection.floor(self.previous).await?;
         let server = &collection.connections.server;
         let epoch = server.topology.epoch();
@@ -73,7 +102,7 @@ impl TapeReader {
             )));
         }
         let bytes: usize = batches.iter().flat_map(|(_, records)| records).map(Bytes::len).sum();
-        self.is_at_end = batches.len() < PAGE_BATCHES_MAX && bytes < FULL_PAGE_BYTES;
+        self.is_at_end = batches.len() < most && bytes < FULL_PAGE_BYTES;
         for (span, records) in batches {
             if span.first != next {
                 // The records before it are yielded first. The next page then begins here.
@@ -107,5 +136,21 @@ impl RecordReader for TapeReader {
             }
             self.read_page().await?;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_shrink_after_timeouts_and_grow_again() {
+        let size = PageSize::default();
+        let after = |has_arrived, seconds| {
+            size.note(has_arrived, Duration::from_secs(seconds));
+            size.batches()
+        };
+        assert_eq!([5; 5].map(|seconds| after(false, seconds)), [64, 16, 4, 1, 1]);
+        assert_eq!([after(true, 3), after(false, 0), after(true, 0)], [1, 1, 2]);
     }
 }
