@@ -31,7 +31,7 @@ use std::{fmt, task};
 use catga_config::Settings;
 use catga_core::{
     Answer, Command, Contract, Envelope, Event, Failure, Fault, Message, NodeName, Position, Query,
-    ReadLevel, Registry, Request, Slot, StreamEvent,
+    ReadLevel, Registry, Request, Slot,
 };
 use catga_host::{Connection, Host, Listener, StopSignals, Task, timeout};
 use futures_util::future::{Either, select};
@@ -59,7 +59,7 @@ use crate::read::projector::Projections;
 use crate::read::subscription::Subscriptions;
 use crate::read::tables::Tables;
 use crate::upkeep::backup::BackupMaker;
-use crate::{Appending, Asking, Client, ClusterView, Limits, OpenListener, Sending};
+use crate::{Asking, Client, ClusterView, Limits, OpenListener, Sending};
 
 /// A running node, to which commands, queries and events are sent.
 ///
@@ -151,25 +151,6 @@ impl Node {
                 catga_core::count_side_effects(-1);
             }
         })
-    }
-
-    /// Appends `events` to their stream without a handler, all of them or none. They must belong to one stream.
-    ///
-    /// No layer runs, and no aggregate is loaded. A retry with the same [key](crate::CallOptions::key) gets the first
-    /// result.
-    ///
-    /// ```
-    /// # use catga_runtime::{CallOptions, Node};
-    /// # async fn example<E: catga_core::StreamEvent>(node: Node, paid: E) -> Result<(), catga_core::Fault> {
-    /// let appended = node.append([paid]).expect(3).key("payment-17").await?;
-    /// assert_eq!(appended.version, 4);
-    /// # Ok(()) }
-    /// ```
-    pub fn append<E: StreamEvent>(
-        &self,
-        events: impl IntoIterator<Item = E>,
-    ) -> Appending<'_, E::Stream> {
-        Appending::new(&self.0).and(events)
     }
 
     /// Returns a client of the contract `C`, which may be a service.

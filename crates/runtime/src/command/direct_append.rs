@@ -62,6 +62,10 @@ impl DirectAppend {
         let exact = payload_hash(&payload);
         let hashes = PayloadHashes { exact, digest: exact.max(1) };
         let mut call = commands.admission.admit_call(NAME, &payload, hashes, context).await?;
+        if self.cannot_count() {
+            // It is refused without the leader, unless it is a retry that this node has not applied yet.
+            node.confirmed_head(node.limits.deadline).await?;
+        }
         let inspect = || PayloadShape { has_unordered_data: false, orders: [0; 2] };
         let offset = match commands.admission.look_up(&call, &inspect).await? {
             CommandLookup::Recorded(offset, _) => offset,
@@ -84,6 +88,14 @@ impl DirectAppend {
             check_tenant(node, NAME, context, node.outcome(offset).await?.tenant.as_deref())?;
         }
         Ok((offset, version))
+    }
+
+    /// True if the first event cannot follow the expected version.
+    fn cannot_count(&self) -> bool {
+        matches!(
+            (self.place, self.expected),
+            (Some(StreamPlace::First), Some(1..)) | (Some(StreamPlace::Later), Some(0))
+        )
     }
 
     /// What a retry must repeat. It lacks the expected version, which the caller may have read again.
@@ -114,9 +126,7 @@ impl DirectAppend {
             commands.gate.admit_published(event).await?;
         }
         let expected = match (self.place, self.expected) {
-            (Some(StreamPlace::First), Some(1..)) | (Some(StreamPlace::Later), Some(0)) => {
-                return Err(self.refusal(commands, stream).await);
-            }
+            _ if self.cannot_count() => return Err(self.refusal(commands, stream).await),
             (Some(StreamPlace::First), _) => Some(0),
             (Some(StreamPlace::Later), None) => {
                 let read = node.deadlines.by(call.until, has_begun(&*node.journal, stream));

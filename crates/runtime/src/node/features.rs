@@ -4,7 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Command, Decryption, Fault, NewEvent, Offset, StreamKey, StreamName, ViewSet,
+    Aggregate, Command, Decryption, Fault, NewEvent, Offset, StreamEvent, StreamKey, StreamName,
+    ViewSet,
 };
 
 use super::Node;
@@ -17,8 +18,8 @@ use crate::jobs::schedule::Schedules;
 use crate::upkeep::hand_over::adopt;
 use crate::upkeep::people::{find_person, rotate_keys};
 use crate::{
-    Backup, BackupError, Backups, Events, Exports, ImportHandle, LeaseRequest, LeaseStatus,
-    Listing, People, SagaHandle, Sagas, ScheduleStatus, Sends, StateHistory,
+    Appending, Backup, BackupError, Backups, Events, Exports, ImportHandle, LeaseRequest,
+    LeaseStatus, Listing, People, SagaHandle, Sagas, ScheduleStatus, Sends, StateHistory,
 };
 
 impl Node {
@@ -44,6 +45,25 @@ impl Node {
     /// ```
     pub fn events(&self) -> Events {
         Events::all(self.0.clone())
+    }
+
+    /// Appends `events` to their stream without a handler, all of them or none. They must belong to one stream.
+    ///
+    /// No layer runs, and no aggregate is loaded. A retry with the same [key](crate::CallOptions::key) gets the first
+    /// result.
+    ///
+    /// ```
+    /// # use catga_runtime::{CallOptions, Node};
+    /// # async fn example<E: catga_core::StreamEvent>(node: Node, paid: E) -> Result<(), catga_core::Fault> {
+    /// let appended = node.append([paid]).expect(3).key("payment-17").await?;
+    /// assert_eq!(appended.version, 4);
+    /// # Ok(()) }
+    /// ```
+    pub fn append<E: StreamEvent>(
+        &self,
+        events: impl IntoIterator<Item = E>,
+    ) -> Appending<'_, E::Stream> {
+        Appending::new(&self.0).and(events)
     }
 
     /// The states that the aggregate `key` has had.

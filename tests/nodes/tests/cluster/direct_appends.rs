@@ -71,6 +71,12 @@ fn each_node_appends_at_the_expected_version_and_once_for_a_key() {
             let nodes = cluster.start_all(meters).await;
             let first = nodes[1].append([Installed { meter: 1 }]).and(read(1)).expect(0).await;
             assert_eq!(outcome(first), Ok(2));
+            let install = |node: usize, version| {
+                nodes[node].append([Installed { meter: 2 }]).expect(version).key("install")
+            };
+            let leading = leader(&nodes);
+            assert_eq!(outcome(install(leading, 0).await), Ok(1));
+            assert_eq!(outcome(install((leading + 1) % 3, 1).await), Ok(1));
             let racing = nodes.iter().map(|node| node.append(read(10)).expect(2).into_future());
             let mut raced = Vec::from_iter(join_all(racing).await.into_iter().map(outcome));
             raced.sort_by_key(Result::is_err);

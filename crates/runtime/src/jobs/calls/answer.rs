@@ -124,7 +124,7 @@ impl CallAnswer {
         if !self.got.is_empty() {
             headers.set(header::GOT, BASE64_STANDARD.encode(self.got.encode_to_vec()));
         }
-        let problem = match (self.said, rejected) {
+        let mut problem = match (self.said, rejected) {
             (Said::Reply(body), _) => {
                 // A proxy would otherwise guess one.
                 let media = if is_json { "application/json" } else { OWN_FORMAT };
@@ -159,6 +159,10 @@ impl CallAnswer {
                 Problem::new(FAULT, NOT_REPEATED, 409, detail.to_owned())
             }
         };
+        if self.is_external && problem.status == 503 {
+            // A proxy takes 503 for a request that has not run, and would run the handler again.
+            problem.status = 504;
+        }
         headers.set(header::CONTENT_TYPE, "application/problem+json");
         let body = serde_json::to_vec(&problem).expect("a problem can be written as JSON");
         CallResponse { status: problem.status, headers, body: body.into() }

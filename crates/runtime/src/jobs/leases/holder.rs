@@ -176,7 +176,7 @@ impl Holder<'_> {
             self.in_doubt.clear();
         }
         for name in &ended {
-            self.turns.released(name, host.now());
+            self.turns.released(name, host.now().saturating_sub(self.renewed_at), host.now());
             self.table.forget_grant(name);
         }
         let valid_until =

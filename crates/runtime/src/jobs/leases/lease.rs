@@ -75,6 +75,9 @@ impl Lease {
     /// Releases the lease for all its clones, and waits until that is recorded, for at most `limits.deadline`.
     /// Dropping the last clone releases it too, without waiting.
     ///
+    /// # Panics
+    /// Outside of a runtime of tokio. A plain thread drops its clone.
+    ///
     /// # Cancel safety
     /// After the first poll, the lease is released in the background.
     pub async fn release(self) {

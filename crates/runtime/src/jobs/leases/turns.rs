@@ -33,18 +33,19 @@ impl Turns {
     /// Forgets all names that are not `used`, once their pause is over.
     pub(super) fn keep<'a>(&mut self, used: impl Iterator<Item = &'a Arc<str>>, now: Duration) {
         used.for_each(|name| self.of(name).used_at = now);
-        self.0.retain(|_, turn| now < turn.used_at + PAUSE);
+        self.0.retain(|_, turn| now < turn.not_before.max(turn.used_at + PAUSE));
     }
 
     pub(super) fn granted(&mut self, name: &Arc<str>, now: Duration) {
         self.of(name).began.get_or_insert(now);
     }
 
-    pub(super) fn released(&mut self, name: &Arc<str>, now: Duration) {
+    /// The others need longer for their effects if the release `took` long.
+    pub(super) fn released(&mut self, name: &Arc<str>, took: Duration, now: Duration) {
         let turn = self.of(name);
         turn.used_at = now;
         if turn.began.take_if(|began| now >= *began + TURN).is_some() {
-            turn.not_before = now + PAUSE;
+            turn.not_before = now + PAUSE.max(took * 2).min(TURN);
         }
     }
 
