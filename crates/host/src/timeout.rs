@@ -52,7 +52,10 @@ impl<F: Future> Future for Timeout<'_, F> {
             *this.timer = Timer::Running(host.sleep(*duration));
         }
         match this.timer {
-            Timer::Running(sleep) => sleep.as_mut().poll(cx).map(|()| Err(Elapsed)),
+            // The future may have used up the task's budget. Then tokio's timers are pending, even if they are due.
+            Timer::Running(sleep) => Pin::new(&mut tokio::task::coop::unconstrained(sleep))
+                .poll(cx)
+                .map(|()| Err(Elapsed)),
             Timer::NotStarted { .. } => unreachable!("the timer was started above"),
         }
     }
@@ -61,5 +64,23 @@ impl<F: Future> Future for Timeout<'_, F> {
 impl<F> fmt::Debug for Timeout<'_, F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Timeout").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::TokioHost;
+
+    #[tokio::test]
+    async fn a_future_that_uses_up_its_budget_times_out() {
+        let host = TokioHost::current();
+        let end = host.now() + Duration::from_secs(10);
+        let busy = async {
+            while host.now() < end {
+                tokio::task::coop::consume_budget().await;
+            }
+        };
+        assert_eq!(timeout(&host, Duration::from_millis(10), busy).await, Err(Elapsed));
     }
 }
