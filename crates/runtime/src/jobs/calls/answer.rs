@@ -239,6 +239,8 @@ impl Problem {
             // The codes of an HTTP server, or of a newer release.
             code => FaultCode::parse(code).unwrap_or(match self.status {
                 401 => FaultCode::Denied,
+                // The body has stalled, so another attempt may succeed.
+                408 => FaultCode::InDoubt,
                 429 | 503 => FaultCode::DependencyUnavailable,
                 _ => FaultCode::Internal,
             }),
