@@ -32,7 +32,8 @@ impl LeaseRequest {
         Ok(lease.expect("a patient waiter is never refused"))
     }
 
-    /// Acquires the lease, or returns none if it is held.
+    /// Acquires the lease, or returns none if it is held. If its holder is overdue, it waits for up to the lease time
+    /// until that has expired.
     ///
     /// # Errors
     /// As [`acquire`](Self::acquire), and when the journal cannot grant the lease now.

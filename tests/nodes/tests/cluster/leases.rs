@@ -273,6 +273,17 @@ fn a_single_node_need_not_wait_for_its_former_process() {
 }
 
 #[test]
+fn a_short_job_outwaits_a_holder_that_has_died_before_its_start() {
+    run(1, async |host| {
+        let cluster = TestCluster::on_server(&host, 1, 1);
+        let _former = acquire(&cluster.start(0, printer(0)).await).await;
+        cluster.kill(0).await;
+        host.sleep(LEASE_TIME * 2).await;
+        assert!(is_free(&cluster.start(0, printer(0)).await).await);
+    });
+}
+
+#[test]
 fn a_restored_journal_grants_higher_tokens_and_only_after_resume() {
     run(1, async |host| {
         let cluster = TestCluster::on_raft(&host, 1, 1);

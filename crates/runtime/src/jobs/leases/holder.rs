@@ -41,6 +41,9 @@ pub(super) struct HolderRecord {
     pub(super) lease_time_ms: u64,
     #[prost(fixed64, tag = "3")]
     pub(super) incarnation: u64,
+    /// The wall time of this write. No lease ends by it.
+    #[prost(uint64, tag = "4")]
+    renewed_ms: u64,
 }
 
 impl HolderRecord {
@@ -54,6 +57,8 @@ struct Holder<'a> {
     node: &'a NodeContext,
     table: &'a Arc<Table>,
     id: u64,
+    /// What this node had applied when it first asked for a lease.
+    began_at: Offset,
     /// The offset of the holder record; none without one.
     recorded: Option<Offset>,
     /// When the last effect that has counted was sent.
@@ -87,6 +92,7 @@ pub(super) async fn run(agenda: &Agenda, table: &Arc<Table>) {
         node,
         table,
         id: node.host.random(),
+        began_at: node.journal.applied().get(),
         recorded: None,
         renewed_at: Duration::ZERO,
         in_doubt: BTreeSet::new(),
@@ -249,13 +255,26 @@ impl Holder<'_> {
                     _ => free.push(name),
                 },
                 Some(holder) if holder == self.id => {}
-                Some(_) => {
+                Some(holder) => {
                     self.turns.held_by_other(&name);
-                    self.table.refuse(&name);
+                    match self.seems_dead(holder).await? {
+                        true => later.push(host.now() + self.table.lease_time / 3),
+                        false => self.table.refuse(&name),
+                    }
                 }
             }
         }
         Ok((free, later.into_iter().min()))
+    }
+
+    /// True if the wall clocks say that `holder` is overdue. Then `try_acquire` waits for its expiry: processes that each
+    /// run for less than the lease time would never see it. A holder that renews is alive, whatever its clock says.
+    async fn seems_dead(&self, holder: u64) -> Result<bool, Fault> {
+        let record = read::<HolderRecord>(&*self.node.journal, &HolderRecord::key(holder)).await?;
+        Ok(record.is_some_and(|(offset, it)| {
+            offset <= self.began_at
+                && self.node.host.wall_ms().saturating_sub(it.renewed_ms) > it.lease_time_ms
+        }))
     }
 
     /// Adds a record for each of `names`, and returns it.
@@ -289,6 +308,7 @@ impl Holder<'_> {
             id: self.id,
             lease_time_ms: u64::try_from(lease_time_ms).unwrap_or(u64::MAX),
             incarnation: node.journal.incarnation(),
+            renewed_ms: node.host.wall_ms(),
         };
         match stays {
             true => writes.put(key, encode(&record)),
