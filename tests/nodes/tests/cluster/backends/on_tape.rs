@@ -259,15 +259,15 @@ fn a_restore_ends_the_running_journal_and_new_nodes_get_the_state_of_the_backup(
 
 #[test]
 fn nodes_that_have_begun_two_journals_report_each_other() {
-    catga_testkit::run(1, async |host| {
+    run(1, async |host| {
         let [right, wrong] = [1, 2].map(|seed| TestCluster::on_server(&host, seed, 2));
         let start = async |number: usize, of_store: &TestCluster| {
-            let machine: std::sync::Arc<dyn catga_host::Host> = right.host(number).clone();
+            let machine: Arc<dyn Host> = right.host(number).clone();
             let name = || catga::NodeName::new(catga_tests::name(number));
             let (store, _) = of_store.server().connect(&machine, name());
             let (_, courier) = right.server().connect(&machine, name());
             let builder = right.assign(number, Catga::builder());
-            Box::pin(builder.servers(catga::Servers::connected(store, courier)).start()).await
+            Box::pin(builder.servers(Servers::connected(store, courier)).start()).await
         };
         let first = start(0, &right).await.expect("it starts");
         right.server().isolate_from_peers(&first.name());
