@@ -69,10 +69,11 @@ pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<Strin
         "rehearsal-failed" => has(Feature::Releases),
         // A removed and an added step look like a renamed one.
         "step-in-doubt" => has(Feature::Releases),
-        // The failures of a singleton are a finding for ten minutes.
+        // The failures of a singleton are a finding for ten minutes. An erasure hides their text.
         "work-failing" => {
+            let causes = [JAM, "it has lost its lease", "a person was erased afterwards]"];
             finding.parameters.get("kind").is_some_and(|it| it == "singleton")
-                && [JAM, "it has lost its lease"].iter().any(|it| finding.message.ends_with(it))
+                && causes.iter().any(|it| finding.message.ends_with(it))
         }
         _ => false,
     };
