@@ -1,0 +1,39 @@
+import { Problem } from './problem';
+
+export type Job = () => Promise<unknown>;
+
+const AT_ONCE = 8;
+const MOST_FAILURES = 10;
+
+export interface Progress {
+  total: number;
+  done: number;
+  problems: Problem[];
+}
+
+/**
+ * Runs each change at most once, several at a time. It starts no more after too many failures, after an
+ * unknown outcome, or once `isCancelled`.
+ */
+export async function runJobs(
+  jobs: Job[],
+  progress: Progress,
+  isCancelled: () => boolean,
+): Promise<void> {
+  const waiting = jobs.values();
+  const mustStop = ({ problems }: Progress) =>
+    isCancelled() || problems.length >= MOST_FAILURES || problems.some((it) => it.unknown);
+  const work = async () => {
+    for (const job of waiting) {
+      if (mustStop(progress)) return;
+      try {
+        await job();
+        progress.done++;
+      } catch (error) {
+        progress.problems.push(Problem.from(error));
+      }
+    }
+  };
+  progress.total = jobs.length;
+  await Promise.all(Array.from({ length: AT_ONCE }, work));
+}

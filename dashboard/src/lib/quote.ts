@@ -1,0 +1,19 @@
+import { HIDDEN } from './escape';
+
+/** Quotes one word for bash and zsh. Invisible characters become escapes, so the line shows what it does. */
+export function quote(word: string): string {
+  if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
+  if (word.search(HIDDEN) < 0) return `'${word.replaceAll("'", "'\\''")}'`;
+  const bytes = (character: string) =>
+    Array.from(
+      new TextEncoder().encode(character),
+      (byte) => `\\x${byte.toString(16).padStart(2, '0')}`,
+    );
+  return `$'${word.replace(/['\\]/g, '\\$&').replace(HIDDEN, (it) => bytes(it).join(''))}'`;
+}
+
+/** Joins a command. `operands` are data, so `--` protects those that look like an option. */
+export function commandLine(args: string[], operands: string[] = []): string {
+  const guard = operands.some((operand) => operand.startsWith('-')) ? ['--'] : [];
+  return [...args, ...guard, ...operands].map(quote).join(' ');
+}

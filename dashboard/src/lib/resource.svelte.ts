@@ -1,0 +1,87 @@
+import { untrack } from 'svelte';
+import { Problem } from './problem';
+
+type Ask<T> = () => Promise<T> | undefined;
+
+let freezes = 0;
+
+/** Keeps all data on the screen as it is, until the returned function is called. */
+export function freeze(): () => void {
+  freezes++;
+  return () => void freezes--;
+}
+
+/** The latest answer to a question. A failure keeps the former answer, and `at` tells its age. */
+export class Resource<T> {
+  data = $state.raw<T>();
+  problem = $state.raw<Problem>();
+  /** When `data` arrived. */
+  at = $state<number>();
+  loading = $state(false);
+
+  readonly #ask: Ask<T>;
+  readonly #every: number | undefined;
+  /** Counts the questions, so that a late answer to a former one is dropped. */
+  #turn = 0;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #isFollowed = false;
+
+  constructor(ask: Ask<T>, every?: number) {
+    this.#ask = ask;
+    this.#every = every;
+  }
+
+  /** Asks as long as the calling component exists, and anew when the state that the question reads changes. */
+  follow(): this {
+    $effect(() => {
+      [this.data, this.problem, this.at] = [undefined, undefined, undefined];
+      this.#isFollowed = true;
+      void this.#run();
+      const wake = () => {
+        if (this.#every && !document.hidden && !this.loading) void this.refresh();
+      };
+      document.addEventListener('visibilitychange', wake);
+      return () => {
+        this.#isFollowed = false;
+        this.#turn++;
+        clearTimeout(this.#timer);
+        document.removeEventListener('visibilitychange', wake);
+      };
+    });
+    return this;
+  }
+
+  /** Asks again now, and keeps the former answer meanwhile. */
+  refresh = async (): Promise<void> => {
+    if (this.#isFollowed) await untrack(() => this.#run());
+  };
+
+  async #run(): Promise<void> {
+    const turn = ++this.#turn;
+    clearTimeout(this.#timer);
+    try {
+      const answer = this.#ask();
+      this.loading = answer !== undefined;
+      if (!answer) return;
+      const data = await answer;
+      if (turn !== this.#turn) return;
+      if (!freezes || this.at === undefined)
+        [this.data, this.problem, this.at] = [data, undefined, Date.now()];
+    } catch (error) {
+      if (turn !== this.#turn) return;
+      this.problem = Problem.from(error);
+    }
+    this.loading = false;
+    if (this.#every) this.#timer = setTimeout(() => document.hidden || this.refresh(), this.#every);
+  }
+}
+
+/** Asks every 2 s, or `every` ms, while the page is visible. */
+export function poll<T>(ask: Ask<T>, every = 2000): Resource<T> {
+  return new Resource(ask, every).follow();
+}
+
+/** Asks once. This is for scans, which cost a node too much to repeat. */
+export function load<T>(ask: Ask<T>): Resource<T> {
+  return new Resource(ask).follow();
+}

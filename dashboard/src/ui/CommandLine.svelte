@@ -1,0 +1,38 @@
+<!-- @component A command of the program, quoted for the shell. -->
+<script lang="ts">
+  import { commandLine, session } from '../lib';
+  import Copy from './Copy.svelte';
+
+  interface Props {
+    /** The subcommand and its options. Write an option with data as `--name=value`. */
+    args: string[];
+    /** Positional data, such as keys. */
+    operands?: string[];
+    /** False if `args` begins with another program. */
+    program?: boolean;
+  }
+
+  let { args, operands, program = true }: Props = $props();
+  const line = $derived(commandLine(program ? [session.program, ...args] : args, operands));
+</script>
+
+<div class="well row"><code>{line}</code><Copy text={line} /></div>
+
+<style>
+  div {
+    padding: 2px 2px 2px 12px;
+    color: var(--text);
+    text-align: left;
+  }
+  code {
+    flex: 1;
+    min-width: 0;
+    padding: 4px 0;
+    white-space: pre-wrap;
+    overflow-wrap: anywhere;
+  }
+  code::before {
+    content: '$ ' / '';
+    color: var(--dim);
+  }
+</style>

@@ -1,0 +1,24 @@
+/** The components that the views share. */
+export { default as Action } from './Action.svelte';
+export { default as Badge } from './Badge.svelte';
+export { default as Button } from './Button.svelte';
+export { default as Card } from './Card.svelte';
+export { default as Chart } from './Chart.svelte';
+export { default as Choice } from './Choice.svelte';
+export { default as CommandLine } from './CommandLine.svelte';
+export { default as Copy } from './Copy.svelte';
+export { default as Dialog } from './Dialog.svelte';
+export { default as Dot } from './Dot.svelte';
+export { default as Empty } from './Empty.svelte';
+export { default as Icon } from './Icon.svelte';
+export { default as Json } from './Json.svelte';
+export { default as Loaded } from './Loaded.svelte';
+export { default as Notice } from './Notice.svelte';
+export { default as Page } from './Page.svelte';
+export { default as Problem } from './Problem.svelte';
+export { default as Sparkline } from './Sparkline.svelte';
+export { default as T } from './T.svelte';
+export { default as Table } from './Table.svelte';
+export { default as Text } from './Text.svelte';
+export { default as Tile } from './Tile.svelte';
+export type { IconName } from './icons';
