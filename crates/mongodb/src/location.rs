@@ -10,6 +10,8 @@ const DEFAULT_DATABASE: &str = "catga";
 /// The databases of the server itself. `local` is not replicated.
 const SYSTEM_DATABASES: [&str; 3] = ["admin", "config", "local"];
 
+const DATABASE_BYTES_MAX: usize = 63;
+
 const FORM: &str = "write it as mongodb://user:password@host:port/database, with `@:/?%` in the password percent-encoded";
 
 /// Where the replica set is, and how to log in. Neither `Display` nor `Debug` shows the password.
@@ -63,6 +65,13 @@ impl Location {
         if let Some((_, option, value)) = refused.into_iter().find(|(is_set, ..)| *is_set) {
             return Err(format!(
                 "its option `{option}` could lose or miss records of the journal: remove it, or set `{option}={value}`"
+            ));
+        }
+        if database.len() > DATABASE_BYTES_MAX
+            || database.contains(['.', '$', '"', ' ', '/', '\\', '\0'])
+        {
+            return Err(format!(
+                "the name of its database must have at most {DATABASE_BYTES_MAX} bytes, and no blank or any of `.$\"/\\`"
             ));
         }
         if SYSTEM_DATABASES.contains(&&*database.to_ascii_lowercase()) {
@@ -137,6 +146,7 @@ mod tests {
             ("mongodb://db/?readConcernLevel=local", "set `readConcernLevel=majority`"),
             ("mongodb://db/?readPreference=nearest", "set `readPreference=primary`"),
             ("mongodb://db/?loadBalanced=true", "set `loadBalanced=false`"),
+            ("mongodb://db/shop.eu", "the name of its database"),
             ("mongodb://db/local", "`local` belongs to the server"),
             ("mongodb://app:secret@db/admin", "by `authSource`"),
         ] {

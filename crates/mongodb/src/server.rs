@@ -68,16 +68,10 @@ impl Server {
         })
     }
 
-    /// Replaces a client that will never find a primary. The driver never asks a server again that has once run without
-    /// its replica set, and never accepts the primary of a set that was initiated anew. Any other client stays, since it
-    /// knows members that the URL lacks.
+    /// Replaces a client that finds no primary, since it may never find one. The driver never asks a server again that
+    /// has once run without its replica set, and never accepts the primary of a set that was initiated anew.
     pub(crate) async fn renew_client(&self) {
-        let members = self.topology.members();
-        if members.is_empty()
-            || members.iter().any(|member| member.contains("stale due to electionId"))
-        {
-            self.database.lock().await.take_if(|(_, since)| since.elapsed() >= CLIENT_AGE_MIN);
-        }
+        self.database.lock().await.take_if(|(_, since)| since.elapsed() >= CLIENT_AGE_MIN);
     }
 
     async fn start(&self) -> mongodb::error::Result<Database> {
@@ -89,6 +83,15 @@ impl Server {
         options.server_selection_timeout = Some(selection.min(SELECTION_TIMEOUT));
         options.connect_timeout.get_or_insert(ANSWER_TIMEOUT);
         options.app_name.get_or_insert_with(|| "catga".to_owned());
+        // The URL may name only members that are gone.
+        if let Some(set) = self.topology.last_set()
+            && options.direct_connection != Some(true)
+        {
+            let mut others = set.members;
+            others.retain(|member| !options.hosts.contains(member));
+            options.hosts.extend(others);
+            options.repl_set_name.get_or_insert(set.name);
+        }
         options.sdam_event_handler = Some(self.topology.handler());
         Ok(Client::with_options(options)?.database(self.location.database()))
     }

@@ -5,6 +5,7 @@ use mongodb::ServerType;
 use mongodb::error::{Error, ErrorKind};
 use mongodb::event::EventHandler;
 use mongodb::event::sdam::{SdamEvent, TopologyDescription};
+use mongodb::options::ServerAddress;
 use parking_lot::Mutex;
 
 /// What the driver knows about the members of the replica set.
@@ -15,6 +16,14 @@ pub(crate) struct Topology {
     /// The number of the latest client.
     clients: AtomicU64,
     latest: Mutex<Option<TopologyDescription>>,
+    last_set: Mutex<Option<ReplicaSet>>,
+}
+
+/// A replica set, as its primary has described it.
+#[derive(Clone)]
+pub(crate) struct ReplicaSet {
+    pub(crate) name: String,
+    pub(crate) members: Vec<ServerAddress>,
 }
 
 impl Topology {
@@ -31,8 +40,18 @@ impl Topology {
             if before.is_some() && before != primary(&change.new_description) {
                 this.losses.fetch_add(1, Ordering::Relaxed);
             }
-            *this.latest.lock() = Some(change.new_description);
+            let latest = change.new_description;
+            if let (Some(_), Some(name)) = (primary(&latest), latest.set_name()) {
+                let members = latest.servers().into_keys().cloned().collect();
+                *this.last_set.lock() = Some(ReplicaSet { name: name.clone(), members });
+            }
+            *this.latest.lock() = Some(latest);
         })
+    }
+
+    /// The replica set when it last had a primary.
+    pub(crate) fn last_set(&self) -> Option<ReplicaSet> {
+        self.last_set.lock().clone()
     }
 
     /// A number that changes whenever the primary fails, restarts or steps down.

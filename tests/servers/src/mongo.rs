@@ -80,6 +80,17 @@ impl Mongo {
         self.wait_until_listening()
     }
 
+    /// As [`restart`](Self::restart), but this time without its replica set, as for maintenance.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub fn restart_standalone(&mut self) -> Result<()> {
+        let arguments = std::mem::take(&mut self.arguments);
+        let started = self.restart();
+        self.arguments = arguments;
+        started
+    }
+
     fn spawn(&mut self) -> Result<()> {
         self.kill()?;
         let mut server = Command::new(&self.program);

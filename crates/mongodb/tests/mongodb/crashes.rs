@@ -88,3 +88,44 @@ async fn deleted_documents_are_reported(set: &MongoSet) {
     assert!(matches!(written, Err(WriteError::Unknown(_))), "{written:?}");
     assert!(matches!(at_end.next().await, Some(Err(StoreError::Missing(_)))));
 }
+
+#[tokio::test]
+async fn a_node_finds_the_survivor_of_a_forced_reconfiguration_that_its_url_lacks() {
+    let mut set = set(2);
+    let gone = set.elect().expect("a primary");
+    let tape = store(&set.servers[gone].url()).create(1).await.expect("created");
+    tape.write(1, vec![record(1)]).await.expect("written");
+    set.kill().expect("killed");
+    let survivor = &mut set.servers[1 - gone];
+    let (address, direct) =
+        (survivor.address(), format!("{}/?directConnection=true", survivor.url()));
+    survivor.restart_standalone().expect("started");
+    let is_forgotten = |error: StoreError| {
+        let error = error.to_string();
+        error.contains("cannot reach a primary") && !error.contains(&address)
+    };
+    let mut tries = 0;
+    while !tape.ends().await.is_err_and(is_forgotten) {
+        tries += 1;
+        assert!(tries < 20, "the driver has not dropped the standalone server");
+    }
+
+    survivor.restart().expect("started");
+    let members = [doc! { "_id": i32::from(gone == 0), "host": &address }];
+    let name = set.url().split_once("replicaSet=").expect("a name").1.to_owned();
+    let config = doc! { "_id": name, "version": 9, "members": members.to_vec() };
+    let admin = mongodb::Client::with_uri_str(direct).await.expect("a client").database("admin");
+    // The member refuses it until it has loaded its former configuration.
+    while let Err(error) =
+        admin.run_command(doc! { "replSetReconfig": &config, "force": true }).await
+    {
+        tries += 1;
+        assert!(tries < 10_000, "{error}");
+    }
+    for _ in 0..20 {
+        if tape.ends().await.is_ok_and(|ends| ends.last == 1) {
+            return tape.write(2, vec![record(2)]).await.expect("written");
+        }
+    }
+    panic!("the node has not found the survivor: {:?}", tape.ends().await);
+}
