@@ -36,7 +36,7 @@ pub(crate) use self::payload_hashes::{InspectPayload, PayloadHashes, PayloadShap
 use self::saga_keys::SagaKeys;
 use crate::base::context::NodeContext;
 use crate::command::admission::backlog::BacklogEntry;
-use crate::command::admission::call_context::idempotency_key;
+use crate::command::admission::call_context::{idempotency_key, report_empty_key};
 use crate::command::admission::overload::{identity, is_call_rejectable};
 use crate::command::forward::ForwardedCommand;
 use crate::command::ids::MessageIds;
@@ -110,6 +110,9 @@ impl Admission {
             Box::pin(admit_key_retention(&self.node, name, time, deadline)).await?;
         }
         let key = idempotency_key(name, context);
+        if key.as_ref().is_some_and(|it| it.key.is_empty()) {
+            report_empty_key(&self.node, name);
+        }
         if let Err(full) = self.ids.check_session() {
             // The retry of a recorded command still gets its answer.
             let id = context.message_id.unwrap_or_default();

@@ -10,9 +10,10 @@ use super::admission::call_context::check_tenant;
 use super::admission::{AdmittedCommand, CommandLookup, PayloadHashes, PayloadShape};
 use super::commit::Writes;
 use super::faults::{in_doubt, too_late};
+use super::leases::held_with;
 use super::streams::boundaries::has_begun;
 use super::streams::not_ended;
-use crate::base::context::{Feature, last_event};
+use crate::base::context::{Feature, NodeContext, last_event};
 
 /// The scope of the keys, in the place of a command's name.
 const NAME: &str = "catga.append";
@@ -24,6 +25,8 @@ pub(crate) struct DirectAppend {
     /// Where the first event may stand in its stream.
     place: Option<StreamPlace>,
     pub(crate) expected: Option<u64>,
+    /// The names of the required leases, with their tokens.
+    pub(crate) leases: Vec<(String, u64)>,
 }
 
 impl DirectAppend {
@@ -58,6 +61,9 @@ impl DirectAppend {
         context: &Context,
     ) -> Result<(Offset, u64), Fault> {
         let first = self.events.first().ok_or_else(|| Fault::invalid("`append` has no events"))?;
+        if context.key.as_deref().is_some_and(|key| key.trim().is_empty()) {
+            return Err(Fault::invalid("the key of `append` is blank; give each append its own"));
+        }
         let (stream, node, payload) = (first.stream.clone(), &commands.node, self.payload());
         let exact = payload_hash(&payload);
         let hashes = PayloadHashes { exact, digest: exact.max(1) };
@@ -66,10 +72,14 @@ impl DirectAppend {
             // It is refused without the leader, unless it is a retry that this node has not applied yet.
             node.confirmed_head(node.limits.deadline).await?;
         }
+        // Before the lookup: a node that knows of the loss of a lease has applied all that was appended under it.
+        let held = self.held_leases(node).await;
         let inspect = || PayloadShape { has_unordered_data: false, orders: [0; 2] };
         let offset = match commands.admission.look_up(&call, &inspect).await? {
             CommandLookup::Recorded(offset, _) => offset,
-            CommandLookup::Run(_in_flight) => self.commit(commands, &mut call, context).await?,
+            CommandLookup::Run(_in_flight) => {
+                self.commit(commands, &mut call, context, held?).await?
+            }
         };
         let recorded = async {
             if node.deadlines.by(call.until, node.journal.applied().reach(offset)).await != Ok(true)
@@ -90,6 +100,15 @@ impl DirectAppend {
         Ok((offset, version))
     }
 
+    /// The conditions that the required leases have their tokens.
+    async fn held_leases(&self, node: &NodeContext) -> Result<Vec<Condition>, Fault> {
+        let mut conditions = Vec::new();
+        for (name, token) in &self.leases {
+            conditions.push(held_with(node, name, *token).await?);
+        }
+        Ok(conditions)
+    }
+
     /// True if the first event cannot follow the expected version.
     fn cannot_count(&self) -> bool {
         matches!(
@@ -98,7 +117,7 @@ impl DirectAppend {
         )
     }
 
-    /// What a retry must repeat. It lacks the expected version, which the caller may have read again.
+    /// What a retry must repeat. It lacks the expected version and the tokens, which the caller may have read again.
     fn payload(&self) -> Vec<u8> {
         let mut payload = Vec::new();
         for event in &self.events {
@@ -117,6 +136,7 @@ impl DirectAppend {
         commands: &Commands,
         call: &mut AdmittedCommand<'_>,
         context: &Context,
+        mut conditions: Vec<Condition>,
     ) -> Result<Offset, Fault> {
         let (node, first) = (&commands.node, &self.events[0]);
         let stream = &first.stream;
@@ -137,7 +157,7 @@ impl DirectAppend {
             }
             (_, expected) => expected,
         };
-        let mut conditions = vec![not_ended(stream)];
+        conditions.push(not_ended(stream));
         conditions.extend(expected.map(|version| match (version, stream.clone()) {
             (0, stream) => Condition::StreamAbsent { stream },
             (version, stream) => Condition::StreamAt { stream, version },
@@ -161,6 +181,7 @@ impl DirectAppend {
         let node = &commands.node;
         let version = async {
             node.confirmed_head(node.limits.deadline).await?;
+            self.held_leases(node).await?;
             commands.streams.check_not_ended(stream).await?;
             Ok(last_event(&*node.journal, stream).await?.map_or(0, |event| event.meta.version))
         };

@@ -150,3 +150,33 @@ fn events_that_would_make_their_stream_unreadable_are_refused() {
         assert_eq!(node.send(Remove(1)).await, Ok(1));
     });
 }
+
+#[test]
+fn an_append_counts_only_under_its_lease_and_its_retry_also_later() {
+    run(1, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let nodes = cluster.start_all(meters).await;
+        nodes[0].append([Installed { meter: 1 }]).await.expect("installed");
+        let lease = nodes[1].lease("reader").acquire().await.expect("free");
+        let token = lease.token();
+        let append = |key| nodes[2].append(read(1)).require_lease("reader", token).key(key);
+        assert_eq!(outcome(append("march").await), Ok(2));
+        lease.release().await;
+        let _next = nodes[0].lease("reader").acquire().await.expect("released");
+        assert_eq!(outcome(append("april").await), Err(FaultCode::LeaseLost));
+        assert_eq!(outcome(append("march").await), Ok(2));
+    });
+}
+
+#[test]
+fn an_empty_key_is_refused_for_an_append_and_reported_for_a_command() {
+    run(1, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let node = &cluster.start_all(meters).await[0];
+        let install = |key| node.append([Installed { meter: 1 }]).key(key);
+        assert_eq!(outcome(install("").await), Err(FaultCode::InvalidMessage));
+        assert_eq!(outcome(install("a").await), Ok(1));
+        assert_eq!(node.send(Remove(1)).key("").await, Ok(0));
+        assert!(node.health().findings.iter().any(|finding| finding.code == "key-empty"));
+    });
+}

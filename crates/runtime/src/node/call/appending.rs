@@ -60,6 +60,14 @@ impl<'a, S> Appending<'a, S> {
         }
         self
     }
+
+    /// Records the events only while the lease `name` has `token`. Otherwise the fault is `lease-lost`.
+    pub fn require_lease(mut self, name: &str, token: u64) -> Self {
+        if let Ok(append) = &mut self.append {
+            append.leases.push((name.to_owned(), token));
+        }
+        self
+    }
 }
 
 impl<S> CallOptions for Appending<'_, S> {
