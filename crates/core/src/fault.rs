@@ -338,6 +338,9 @@ impl Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.0.code.as_str(), self.0.message)?;
+        if self.0.outcome == Outcome::Unknown && self.0.code.outcome() == Outcome::NotExecuted {
+            f.write_str(" (it may have been executed)")?;
+        }
         // Background work reads this from the text, which is all that it knows of a subscriber's error.
         self.0
             .retry_after
