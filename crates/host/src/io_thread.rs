@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
+use tokio::task::coop::unconstrained;
 use tokio::time::{Sleep, sleep};
 
 /// The threads on which the sockets and timers of a client library run, so that its callers may use any executor.
@@ -46,8 +47,8 @@ impl IoThread {
         tokio::select! {
             biased;
             output = future => Some(output),
-            // In a block, so that a future that is ready needs no timer.
-            () = async { self.sleep(within).await } => None,
+            // In a block, so that a future that is ready needs no timer. That future may use up the task's budget.
+            () = unconstrained(async { self.sleep(within).await }) => None,
         }
     }
 
