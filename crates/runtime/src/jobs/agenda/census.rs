@@ -31,7 +31,8 @@ type Problem = (&'static str, &'static str);
 
 pub(super) const HELD: Problem = (
     "restored-jobs-held",
-    "sends, schedules and sagas of a restored backup that are held until `resume`",
+    "sends, schedules and sagas of an interrupted hand-over, which must be repeated, or of a restored backup that are \
+     held until `resume`",
 );
 
 #[derive(Default)]
