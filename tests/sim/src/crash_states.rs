@@ -66,15 +66,15 @@ impl CrashRecording {
         self.zeroed_segments
     }
 
-    /// Starts a node on the states that a power cut could leave: `randoms` random ones after each
-    /// operation, and two fixed ones. Returns the number of states.
+    /// Starts a node on the states that a power cut could leave: two random ones after each operation, and two fixed
+    /// ones. It takes one state of `every`, and returns how many it has taken.
     ///
     /// # Errors
     /// The first violation, with the operation after which it occurs.
-    pub fn check(&self, seed: u64, randoms: usize) -> Result<(usize, Coverage), Violation> {
-        let mut states = CrashStates::new(self.recording.clone(), seed).random(randoms);
+    pub fn check(&self, seed: u64, every: usize) -> Result<(usize, Coverage), Violation> {
+        let mut states = CrashStates::new(self.recording.clone(), seed).random(2);
         let mut checked = 0;
-        for state in states.by_ref() {
+        for state in states.by_ref().step_by(every) {
             let disk = state.disk.clone();
             let found = catga_testkit::run(seed, async |_| {
                 let host = VirtualHost::with_disk(seed, disk);

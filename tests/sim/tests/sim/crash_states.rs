@@ -8,7 +8,7 @@ fn acknowledged_orders_survive_a_power_cut_after_any_disk_operation() {
     let (mut checked, mut zeroed) = (0, 0);
     for seed in 1..=by_tier(1, 4) {
         let recorded = record(seed, 60);
-        let (states, coverage) = match recorded.check(seed, 2) {
+        let (states, coverage) = match recorded.check(seed, by_tier(3, 1)) {
             Ok(done) => done,
             Err(violation) => panic!("seed {seed}: {violation}"),
         };
@@ -18,6 +18,6 @@ fn acknowledged_orders_survive_a_power_cut_after_any_disk_operation() {
         zeroed += recorded.zeroed_segments();
     }
     println!("{checked} states were checked");
-    assert!(checked > by_tier(400, 2_000), "{checked}");
+    assert!(checked > by_tier(130, 2_000), "{checked}");
     assert!(zeroed > 0, "no run has filled a log segment with zeros");
 }
