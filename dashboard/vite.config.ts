@@ -35,6 +35,7 @@ export default defineConfig({
     cssCodeSplit: false,
     chunkSizeWarningLimit: 1000,
     rolldownOptions: {
+      checks: { pluginTimings: false },
       // One script with a fixed name: two builds behind a load balancer cannot mix its parts.
       output: {
         codeSplitting: false,

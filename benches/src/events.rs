@@ -4,6 +4,7 @@
 mod accounts;
 pub(crate) mod appends;
 mod carts;
+mod causes;
 mod compaction;
 mod deposits;
 pub(crate) mod ended;
@@ -51,6 +52,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         snapshot::measure,
         read_back::measure,
         history::measure,
+        causes::measure,
         keys::measure,
         people::measure,
         compaction::measure,

@@ -35,11 +35,14 @@ const cluster = values.url
 try {
   if (!values.url) await setTimeout(Number(values.wait) * 1000);
   for (const [name, shot] of shots) {
-    const [, fragment = '', variant = ''] = /^(.*?)((?:@(?:\d+|dark|viewer|reader|nobody))*)$/.exec(shot) ?? [];
+    const [, fragment = '', variant = ''] =
+      /^(.*?)((?:@(?:\d+|dark|viewer|reader|nobody))*)$/.exec(shot) ?? [];
     const options: Options = {
       width: Number(/\d+/.exec(variant)?.[0] ?? 1440),
       dark: variant.includes('dark'),
-      role: variant.includes('nobody') ? null : (['viewer', 'reader'] as const).find((it) => variant.includes(it)),
+      role: variant.includes('nobody')
+        ? null
+        : (['viewer', 'reader'] as const).find((it) => variant.includes(it)),
     };
     const path = join(values.out, `${name}.png`);
     const complaints = new Set<string>();
@@ -47,7 +50,8 @@ try {
       const tab = await Tab.open(browser, cluster, fragment, { ...options, pseudo });
       await tab.settle().catch(() => complaints.add('the view has no heading'));
       if (!pseudo) await tab.page.screenshot({ path });
-      for (const complaint of await tab.complaints()) complaints.add(complaint.replace(/[⟦⟧]/g, ''));
+      for (const complaint of await tab.complaints())
+        complaints.add(complaint.replace(/[⟦⟧]/g, ''));
       await tab.page.context().close();
     }
     console.log([`${path}: ${fragment}`, ...complaints].join('\n  '));

@@ -24,9 +24,17 @@ const POLICY =
 
 export function launch(): Promise<Browser> {
   const names = ['chromium', 'chromium-browser', 'google-chrome'];
-  const dirs = [process.env.CHROMIUM_BIN ?? '', ...(process.env.PATH ?? '').split(delimiter)].filter(Boolean);
-  const executablePath = dirs.flatMap((dir) => names.map((name) => join(dir, name))).find(existsSync);
-  if (!executablePath) throw new Error('Chromium is not in the path; install it, or set CHROMIUM_BIN to its directory');
+  const dirs = [
+    process.env.CHROMIUM_BIN ?? '',
+    ...(process.env.PATH ?? '').split(delimiter),
+  ].filter(Boolean);
+  const executablePath = dirs
+    .flatMap((dir) => names.map((name) => join(dir, name)))
+    .find(existsSync);
+  if (!executablePath)
+    throw new Error(
+      'Chromium is not in the path; install it, or set CHROMIUM_BIN to its directory',
+    );
   return chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic'] });
 }
 
@@ -41,7 +49,12 @@ export class Tab {
     readonly options: Options,
   ) {}
 
-  static async open(browser: Browser, cluster: Cluster, fragment: string, options: Options): Promise<Tab> {
+  static async open(
+    browser: Browser,
+    cluster: Cluster,
+    fragment: string,
+    options: Options,
+  ): Promise<Tab> {
     const { role = 'operator', base = cluster.nodes[0] ?? '', width = 1440 } = options;
     const context = await browser.newContext({
       viewport: { width, height: 900 },
@@ -59,7 +72,9 @@ export class Tab {
         return route.fulfill({ path, headers: { 'Content-Security-Policy': POLICY } });
       });
     }
-    const pass = role ? `${fragment.includes('?') ? '&' : '?'}pass=${(await cluster.pass(role)).pass}` : '';
+    const pass = role
+      ? `${fragment.includes('?') ? '&' : '?'}pass=${(await cluster.pass(role)).pass}`
+      : '';
     await tab.page.goto(`${base}/cluster/dashboard/${fragment}${pass}`);
     return tab;
   }
@@ -68,19 +83,24 @@ export class Tab {
     const { page } = this;
     page.on('pageerror', (error) => this.#complaints.push(`exception: ${error.stack}`));
     page.on('console', (message) => {
-      const isExpected = this.options.failures && message.text().startsWith('Failed to load resource');
+      const isExpected =
+        this.options.failures && message.text().startsWith('Failed to load resource');
       if (message.type() === 'error' && !isExpected) {
         this.#complaints.push(`console: ${message.text()} ${message.location().url}`);
       }
     });
     page.on('request', (request) => {
       this.#pending++;
-      if (!origins.includes(new URL(request.url()).origin)) this.#complaints.push(`foreign request: ${request.url()}`);
+      if (!origins.includes(new URL(request.url()).origin))
+        this.#complaints.push(`foreign request: ${request.url()}`);
     });
     page.on('requestfailed', () => this.#pending--);
     page.on('requestfinished', async (request) => {
       if (this.options.pseudo && request.resourceType() === 'fetch') {
-        const text = await request.response().then((it) => it?.text()).catch(() => '');
+        const text = await request
+          .response()
+          .then((it) => it?.text())
+          .catch(() => '');
         this.#answers += text ?? '';
       }
       this.#pending--;
@@ -90,36 +110,53 @@ export class Tab {
   /** Waits until the view has its heading and its answers. */
   async settle(): Promise<void> {
     await this.page.locator('h1').first().waitFor({ state: 'attached' });
-    const frame = () => this.page.evaluate('document.fonts.ready.then(() => new Promise(requestAnimationFrame))');
+    const frame = () =>
+      this.page.evaluate('document.fonts.ready.then(() => new Promise(requestAnimationFrame))');
     for (let quiet = 0, end = Date.now() + 30_000; quiet < 3 && Date.now() < end; await frame()) {
       quiet = this.#pending > 0 ? 0 : quiet + 1;
     }
   }
 
   /** What has gone wrong since the last call, and what is wrong with the page now. */
-  async complaints(): Promise<string[]> {
-    const found = [...(await this.#violations()), ...(this.options.pseudo ? await this.#strayTexts() : [])];
+  async complaints(accessibility = true): Promise<string[]> {
+    if (this.page.isClosed()) return this.#complaints.splice(0);
+    const found = [
+      ...(accessibility ? await this.#violations() : []),
+      ...(this.options.pseudo ? await this.#strayTexts() : []),
+    ];
     return [...this.#complaints.splice(0), ...found];
   }
 
   async #violations(): Promise<string[]> {
     if (!(await this.page.evaluate('"axe" in window'))) await this.page.evaluate(axe.source);
-    const options = { resultTypes: ['violations'], preload: false, runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa'] };
-    const violations = await this.page.evaluate<axe.Result[]>(`axe.run(${JSON.stringify(options)}).then((it) => it.violations)`);
+    const options = {
+      resultTypes: ['violations'],
+      preload: false,
+      runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa'],
+    };
+    const violations = await this.page.evaluate<axe.Result[]>(
+      `axe.run(${JSON.stringify(options)}).then((it) => it.violations)`,
+    );
     return violations.flatMap(({ id, nodes }) =>
-      nodes.slice(0, 3).map((node) => `axe ${id}: ${node.html.slice(0, 200)} ${node.failureSummary}`),
+      nodes
+        .slice(0, 3)
+        .map((node) => `axe ${id}: ${node.html.slice(0, 200)} ${node.failureSummary}`),
     );
   }
 
   async #strayTexts(): Promise<string[]> {
     const text = await this.page.evaluate(() => {
       const body = document.body.cloneNode(true) as HTMLElement;
-      for (const data of body.querySelectorAll('code, pre, kbd, textarea, noscript, [translate=no]')) {
+      for (const data of body.querySelectorAll(
+        'code, pre, kbd, textarea, noscript, [translate=no]',
+      )) {
         data.replaceWith(data.textContent?.replace(/[^⟦⟧]/g, '') ?? '');
       }
       const labels = Array.from(body.querySelectorAll('*'), (element) => {
         element.before(' ');
-        return ['aria-label', 'title', 'placeholder', 'alt'].map((name) => element.getAttribute(name));
+        return ['aria-label', 'title', 'placeholder', 'alt'].map((name) =>
+          element.getAttribute(name),
+        );
       });
       return [body.textContent, ...labels.flat()].join(' ');
     });
@@ -131,6 +168,9 @@ export class Tab {
     const words = new Set(outside.join(' ').match(/\p{L}{3,}/gu));
     const strays = [...words].filter((word) => !this.#answers.includes(word));
     const unfilled = text.match(/\{\w+\}(?=[^⟦]*⟧)/g) ?? [];
-    return [...strays.map((word) => `stray text: ${word}`), ...unfilled.map((name) => `missing parameter: ${name}`)];
+    return [
+      ...strays.map((word) => `stray text: ${word}`),
+      ...unfilled.map((name) => `missing parameter: ${name}`),
+    ];
   }
 }

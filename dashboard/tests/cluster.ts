@@ -1,6 +1,7 @@
 /** The example `order-saga` with three nodes, or a node that already runs. */
 import { execFile, spawn } from 'node:child_process';
 import { randomBytes, randomInt } from 'node:crypto';
+import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -10,7 +11,8 @@ import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 
-const PROGRAM = process.env.ORDER_SAGA ?? resolve(import.meta.dirname, '../../target/debug/order-saga');
+const PROGRAM =
+  process.env.ORDER_SAGA ?? resolve(import.meta.dirname, '../../target/debug/order-saga');
 const PORTS = 5;
 
 /** How many sagas of `order.place` are stuck at the start. */
@@ -37,10 +39,14 @@ export class Cluster {
     const dir = mkdtempSync(join(tmpdir(), 'catga-dashboard-'));
     const orders = isEmpty ? [] : ['--traffic', '--paused', '--stuck', String(STUCK)];
     // It ends when its standard input closes, so it cannot outlive this process.
-    const child = spawn(PROGRAM, ['--port', String(port), '--dir', dir, '--with-parent', ...orders], {
-      env: { ...process.env, ADMIN_TOKEN: cluster.token },
-      stdio: ['pipe', 'pipe', 'inherit'],
-    });
+    const child = spawn(
+      PROGRAM,
+      ['--port', String(port), '--dir', dir, '--with-parent', ...orders],
+      {
+        env: { ...process.env, ADMIN_TOKEN: cluster.token },
+        stdio: ['pipe', 'pipe', 'inherit'],
+      },
+    );
     const ended = once(child, 'exit');
     cluster.stop = async () => {
       child.stdin.end();
@@ -54,16 +60,28 @@ export class Cluster {
         if (line.includes(isEmpty ? '/swagger-ui' : 'The first orders are placed.')) resolve();
       });
     });
-    await Promise.race([ready, ended.then(() => Promise.reject(new Error(`${PROGRAM} has ended; see ${dir}`)))]);
+    await Promise.race([
+      ready,
+      ended.then(() => Promise.reject(new Error(`${PROGRAM} has ended; see ${dir}`))),
+    ]);
     return cluster;
   }
 
   /** Asks the first node with the admin token, or any URL of the cluster, and returns the JSON. */
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- a test states what it expects
-  async ask<T = any>(method: string, path: string, body?: unknown, headers: Record<string, string> = {}): Promise<T> {
+  async ask<T = any>(
+    method: string,
+    path: string,
+    body?: unknown,
+    headers: Record<string, string> = {},
+  ): Promise<T> {
     const response = await fetch(new URL(path, this.nodes[0]), {
       method,
-      headers: { Authorization: `Bearer ${this.token}`, 'Content-Type': 'application/json', ...headers },
+      headers: {
+        Authorization: `Bearer ${this.token}`,
+        'Content-Type': 'application/json',
+        ...headers,
+      },
       body: body === undefined ? undefined : JSON.stringify(body),
     });
     const text = await response.text();
@@ -73,7 +91,11 @@ export class Cluster {
 
   /** Runs an operator command of the program against the first node, and returns its output. */
   async shop(args: string[]): Promise<string> {
-    const env = { ...process.env, ADMIN_TOKEN: this.token, PORT: new URL(this.nodes[0] ?? '').port };
+    const env = {
+      ...process.env,
+      ADMIN_TOKEN: this.token,
+      PORT: new URL(this.nodes[0] ?? '').port,
+    };
     return (await promisify(execFile)(PROGRAM, args, { env })).stdout;
   }
 
@@ -91,16 +113,22 @@ export async function until<T>(check: () => Promise<T> | T): Promise<NonNullable
   throw new Error(`this has not come true: ${check.toString()}`);
 }
 
-/** The first of some consecutive free ports, below those that the kernel and the Rust tests give out. */
-async function freePorts(): Promise<number> {
-  const isFree = (port: number) =>
+/**
+ * Reserves consecutive ports as the Rust tests do: the UDP port of the same number is the lock, until this
+ * process ends. Returns the first.
+ */
+function freePorts(): Promise<number> {
+  const reserve = (port: number) =>
     new Promise<boolean>((resolve) => {
-      const server = createServer().on('error', () => resolve(false));
-      server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
+      const [lock, server] = [createSocket('udp4').unref(), createServer()];
+      for (const socket of [lock, server]) socket.on('error', () => resolve(false));
+      lock.bind(port, '127.0.0.1', () =>
+        server.listen(port, '127.0.0.1', () => server.close(() => resolve(true))),
+      );
     });
   return until(async () => {
     const first = randomInt(7000, 9000);
-    const all = await Promise.all(Array.from({ length: PORTS }, (_, at) => isFree(first + at)));
+    const all = await Promise.all(Array.from({ length: PORTS }, (_, at) => reserve(first + at)));
     return all.every(Boolean) ? first : undefined;
   });
 }

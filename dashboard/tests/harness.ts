@@ -13,13 +13,16 @@ export interface Tools {
   /** Opens a fragment in a new browser profile, by default with the pass of an operator. */
   open: (fragment: string, options?: Options) => Promise<Page>;
   /** Waits for the view of `page`, and fails as the end of a flow does. */
-  check: (page: Page) => Promise<void>;
+  check: (page: Page, options?: { accessibility?: boolean }) => Promise<void>;
 }
 
 let started: [Promise<Browser>, Promise<Cluster>] | undefined;
 
 after(async () => {
-  await Promise.allSettled([started?.[0].then((it) => it.close()), started?.[1].then((it) => it.stop())]);
+  await Promise.allSettled([
+    started?.[0].then((it) => it.close()),
+    started?.[1].then((it) => it.stop()),
+  ]);
 });
 
 /** A test that also fails at a console error, a request to another host or a violation of accessibility. */
@@ -33,17 +36,23 @@ export function flow(name: string, run: (tools: Tools) => Promise<void>): void {
       tabs.set(tab.page, tab);
       return tab.page;
     };
-    const check = async (page: Page) => {
-      await tabs.get(page)?.settle();
-      assert.deepEqual(await tabs.get(page)?.complaints(), [], `at ${page.url()}`);
+    const check = async (page: Page, { accessibility = true } = {}) => {
+      if (!page.isClosed()) await tabs.get(page)?.settle();
+      assert.deepEqual(await tabs.get(page)?.complaints(accessibility), [], `at ${page.url()}`);
     };
     try {
       await run({ cluster, open, check });
-      for (const page of tabs.keys()) if (!page.isClosed()) await check(page);
+      for (const page of tabs.keys()) await check(page);
     } catch (error) {
       mkdirSync('.cache/failed', { recursive: true });
       const path = `.cache/failed/${name.replace(/\W+/g, '-')}.png`;
-      await [...tabs.keys()].pop()?.screenshot({ path }).then(() => console.error(`see ${path}`), () => {});
+      await [...tabs.keys()]
+        .pop()
+        ?.screenshot({ path })
+        .then(
+          () => console.error(`see ${path}`),
+          () => {},
+        );
       throw error;
     } finally {
       for (const page of tabs.keys()) await page.context().close();

@@ -194,6 +194,7 @@ impl Launcher {
     /// If it is called in a runtime of tokio.
     pub fn run(self) -> ExitCode {
         let Self { options, application } = self;
+        catga::http::offer_commands_as(application.name());
         block_on(Box::pin(async move {
             match options.task(&application)? {
                 Task::Operate(command) => Ok(command.run(&application.program()).await),

@@ -6,6 +6,7 @@
 //! A [`Server`] is one process, and [`Servers`] are the members of a cluster. Each process logs to a file
 //! beside its data, and exits when its parent does. [`supervise`] keeps them running in a terminal.
 
+mod dashboard;
 mod error;
 mod launcher;
 mod log;
@@ -16,6 +17,7 @@ mod servers;
 mod supervisor;
 mod terminal;
 
+pub use dashboard::dashboard_line;
 pub use catga_cli::Status;
 
 pub use self::error::ServerError;

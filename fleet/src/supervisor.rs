@@ -1,6 +1,6 @@
 //! Keeps the processes of a cluster running in a terminal.
 
-mod leader;
+pub(crate) mod leader;
 
 use std::error::Error;
 use std::net::TcpListener;
@@ -12,7 +12,7 @@ use catga::host::StopSignals;
 
 pub use self::leader::StatusAccess;
 use crate::terminal::print;
-use crate::{ServerError, Servers};
+use crate::{ServerError, Servers, dashboard_line};
 
 /// How often the processes are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -26,7 +26,7 @@ const FREE_PORTS: &str = "\nmove all nodes to free ports, for instance with --po
 
 /// Runs `servers`, whose data and logs are in `dir`, until a signal arrives or the majority is lost, and shuts them
 /// down. Restarts killed nodes. Once the nodes are ready, calls `welcome` with them and the index of their leader, and
-/// prints the result.
+/// prints the result and the [`dashboard_line`].
 ///
 /// ```no_run
 /// use catga_fleet::{ServerOptions, Servers, StatusAccess, supervise};
@@ -42,10 +42,24 @@ const FREE_PORTS: &str = "\nmove all nodes to free ports, for instance with --po
 /// # Cancel safety
 /// Dropping the future kills the processes.
 pub async fn supervise(
-    mut servers: Servers,
+    servers: Servers,
     dir: &Path,
     access: &StatusAccess,
     welcome: impl FnOnce(&Servers, Option<usize>) -> String,
+) -> Result<ExitCode, Box<dyn Error>> {
+    let welcome = |servers: &Servers, leader, dashboard: &str| match dashboard {
+        "" => welcome(servers, leader),
+        line => format!("{}\n{line}", welcome(servers, leader)),
+    };
+    supervise_with_dashboard(servers, dir, access, welcome).await
+}
+
+/// As [`supervise`], for a `welcome` that places the [`dashboard_line`] itself.
+pub(crate) async fn supervise_with_dashboard(
+    mut servers: Servers,
+    dir: &Path,
+    access: &StatusAccess,
+    welcome: impl FnOnce(&Servers, Option<usize>, &str) -> String,
 ) -> Result<ExitCode, Box<dyn Error>> {
     let mut stop = StopSignals::listen()?;
     // Checks the ports first: another cluster's nodes on these ports would be mistaken for ours.
@@ -109,7 +123,7 @@ pub async fn supervise(
 async fn keep_running(
     servers: &mut Servers,
     access: &StatusAccess,
-    welcome: impl FnOnce(&Servers, Option<usize>) -> String,
+    welcome: impl FnOnce(&Servers, Option<usize>, &str) -> String,
 ) -> Vec<ServerError> {
     let started = async {
         servers.spawn()?;
@@ -120,10 +134,15 @@ async fn keep_running(
         Ok(failed) => failed,
         Err(why) => return vec![why],
     };
-    match leader::find(servers, access).await {
-        Ok(leader) => print(&welcome(servers, leader)),
+    let leader = match leader::find(servers, access).await {
+        Ok(leader) => leader,
         Err(why) => return vec![why],
-    }
+    };
+    let dashboard = match servers.all().iter().find(|server| server.pid().is_some()) {
+        Some(server) => dashboard_line(server, access).await,
+        None => String::new(),
+    };
+    print(&welcome(servers, leader, &dashboard));
     for why in &failed {
         print(&format!("\n{why}; the other nodes continue.\n"));
     }

@@ -32,9 +32,9 @@ const OF_STARTS: &str = "start";
 const OF_SERVICES: &str = "services";
 
 /// Checked here, so that a wrong name fails before the build.
-const NAMES: [&str; 13] = [
+const NAMES: [&str; 14] = [
     "local", "journal", "edge", "events", "growth", "start", "cluster", "failover", "tables",
-    "saga", "backends", "overload", "services",
+    "saga", "backends", "overload", "services", "dashboard",
 ];
 
 /// Options of `cargo xtask bench`.

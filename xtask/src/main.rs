@@ -7,6 +7,7 @@
 mod bench;
 mod budget;
 mod chaos;
+mod dashboard;
 mod docs;
 mod fuzz;
 mod package;
@@ -42,6 +43,8 @@ enum Xtask {
     Fuzz(fuzz::Args),
     /// Package the crates, and compile the README's program with the packages and as a Git dependency
     Package,
+    /// Build the page in `dashboard` into the files that the nodes embed
+    Dashboard,
     /// Build the documentation
     Docs,
     /// Test the code with `unsafe` under Miri and AddressSanitizer (needs a nightly compiler)
@@ -58,6 +61,7 @@ fn main() -> ExitCode {
         Xtask::Chaos(args) => chaos::run(&args),
         Xtask::Fuzz(args) => fuzz::run(&args),
         Xtask::Package => package::run_steps(),
+        Xtask::Dashboard => dashboard::build(),
         Xtask::Docs => docs::run(),
         Xtask::Sanitize => sanitize::run(),
     };

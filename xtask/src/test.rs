@@ -11,7 +11,7 @@ use anyhow::Result;
 
 use self::tier::Tier;
 use crate::{
-    budget, docs, package, prerequisites,
+    budget, dashboard, docs, package, prerequisites,
     step::{Step, cargo, run_all, run_beside},
     tidy,
     workspace::Workspace,
@@ -104,9 +104,12 @@ fn stages(tier: Tier, tests: Command, this: &Path) -> Result<[Stage; 4]> {
         let build = arguments("test --workspace --locked --tests --no-run --quiet");
         checks.steps.push(Step::program("build", build));
         checks.beside.push(Step::check("servers", catga_servers::install_missing));
+        checks.beside.push(Step::check("browser", dashboard::install_tools));
         tests.beside.push(Step::program("doctests", arguments("test --doc --workspace --locked")));
         // It uses the time in which tests wait. It comes second, since the tests need its lock to begin.
         tests.beside.push(clippy);
+        let order_saga = this.with_file_name(format!("order-saga{}", env::consts::EXE_SUFFIX));
+        tests.beside.push(Step::check("dashboard", move || dashboard::test(&order_saga)));
     }
     if tier == Tier::Long {
         // It needs an optimized build.

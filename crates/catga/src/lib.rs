@@ -76,13 +76,14 @@
 //!
 //! # Features
 //!
-//! The first four are on by default. Without any, a node runs in memory.
+//! The first five are on by default. Without any, a node runs in memory.
 //!
 //! | feature | adds | turns on |
 //! |---|---|---|
 //! | `cluster` | a journal on disk, `.data_dir(…)` and `.cluster(…)`; the module `tools` | |
 //! | `config` | the module `config` | `cluster` |
 //! | `http` | the module `http`, and `serve` | |
+//! | `dashboard` | the page at `/cluster/dashboard/` | `http` |
 //! | `logging` | the modules `logging` and `telemetry` | |
 //! | `https` | HTTPS, and callers with client certificates | `http` |
 //! | `tokens` | callers with JSON Web Tokens | `http` |

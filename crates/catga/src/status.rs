@@ -1,6 +1,10 @@
 //! What a [`Node`](crate::Node) reports about itself, its cluster and its work.
 
 pub use catga_runtime::{
+    Callee, DecodedSagaEvent, FailedAttempts, FoundSaga, FoundSagas, PlannedStep, SagaCount,
+    SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair,
+};
+pub use catga_runtime::{
     CertificateStatus, ClusterStatus, CompensationState, Finding, Health, LeaseStatus, MemberState,
     MemberStatus, ModuleStatus, NodeState, OwnerlessSubscriber, ProjectionStatus, Rehearsal,
     SagaState, SagaStatus, SagaSummary, ScheduleStatus, SendStatus, StepState, StepStatus,

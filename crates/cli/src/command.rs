@@ -11,13 +11,16 @@ use crate::config::{self, ConfigCommand};
 use crate::data_dir::{data_dir, data_dirs};
 use crate::enroll::{self, Enroll};
 use crate::events::{self, EventsCommand};
+use crate::history::{self, HistoryCommand};
 use crate::join_token::{self, TokenCommand};
 use crate::keys::{self, KeysCommand};
 use crate::letters::{self, LettersCommand};
 use crate::members::{self, MembersCommand};
 use crate::node_name::node_name;
 use crate::operator::{Paging, Target};
+use crate::passes::{self, Link, PassesCommand};
 use crate::people::{self, PeopleCommand};
+use crate::performance::{self, PerformanceCommand};
 use crate::sagas::{self, SagasCommand};
 use crate::schedules::{self, SchedulesCommand};
 use crate::sends::{self, SendsCommand};
@@ -48,6 +51,24 @@ pub enum Command {
         /// The format of the result.
         #[command(flatten)]
         output: Output,
+    },
+    /// Print a link that opens the dashboard. It contains a new pass, which works at every node.
+    Dashboard {
+        /// The node to ask.
+        #[command(flatten)]
+        target: Target,
+        /// The options of the link.
+        #[command(flatten)]
+        link: Link,
+    },
+    /// List or revoke the passes of the dashboard.
+    Passes {
+        /// The node to ask.
+        #[command(flatten)]
+        target: Target,
+        /// What to do; the default is to list the passes.
+        #[command(subcommand)]
+        command: Option<PassesCommand>,
     },
     /// Show, retry and discard the dead letters of a subscriber: the events that it could not process.
     Letters {
@@ -81,6 +102,15 @@ pub enum Command {
         #[command(subcommand)]
         command: SagasCommand,
     },
+    /// Show streams and their events, and what has caused an event.
+    History {
+        /// The node to ask.
+        #[command(flatten)]
+        target: Target,
+        /// What to do.
+        #[command(subcommand)]
+        command: HistoryCommand,
+    },
     /// Show, retry and discard the sends that have not run.
     Sends {
         /// The node to ask.
@@ -107,6 +137,15 @@ pub enum Command {
         /// The page.
         #[command(flatten)]
         paging: Paging,
+    },
+    /// Show advice, slow commands and hot streams, or record a profile.
+    Performance {
+        /// The node to ask.
+        #[command(flatten)]
+        target: Target,
+        /// The subcommand.
+        #[command(subcommand)]
+        command: PerformanceCommand,
     },
     /// Show what an imported application has lost, resume its import, or hand a module over to it.
     Imports {
@@ -225,7 +264,7 @@ pub enum Command {
         /// The directory of the node [default: DATA_DIR].
         dir: Option<PathBuf>,
     },
-    /// Check that this program can read all recorded events, or take samples of them for its tests.
+    /// Check that this program can read all recorded events, or take samples and streams for its tests.
     Events {
         /// What to do.
         #[command(subcommand)]
@@ -314,14 +353,19 @@ impl Command {
                 command: EventsCommand::Check { output, .. } | EventsCommand::Sample { output, .. },
             } => *output,
             Self::Sagas { target, .. }
+            | Self::History { target, .. }
             | Self::Sends { target, .. }
             | Self::Schedules { target, .. }
             | Self::Leases { target, .. }
+            | Self::Performance { target, .. }
+            | Self::Dashboard { target, .. }
+            | Self::Passes { target, .. }
             | Self::Subscribers { target, .. }
             | Self::Imports { target, .. }
             | Self::Exports { target, .. }
             | Self::Resume { target } => target.output,
             Self::Call(call) => call.output,
+            Self::Events { command: EventsCommand::Export(export) } => export.target.output,
             Self::Dump { .. }
             | Self::LostEntries { .. }
             | Self::Certificates { .. }
@@ -342,15 +386,21 @@ impl Command {
                 members::run(program, command, &at, &data_dirs()?, output).await
             }
             Self::Status { at, output } => status::show(&at, output).await,
+            Self::Dashboard { target, link } => passes::print_link(program, link, &target).await,
+            Self::Passes { target, command } => {
+                passes::run(command.unwrap_or(PassesCommand::List), &target).await
+            }
             Self::Letters { subscriber, at, output, command } => {
                 let command = command.unwrap_or(LettersCommand::Causes);
                 letters::run(&subscriber, command, &at, &data_dirs()?, output).await
             }
             Self::Subscribers { target, command } => subscribers::run(command, &target).await,
             Self::Sagas { target, command } => sagas::run(program, command, &target).await,
+            Self::History { target, command } => history::run(command, &target).await,
             Self::Sends { target, command } => sends::run(command, &target).await,
             Self::Schedules { target, command } => schedules::run(command, &target).await,
             Self::Leases { target, paging } => leases::list(&paging, &target).await,
+            Self::Performance { target, command } => performance::run(command, &target).await,
             Self::Imports { target, command } => {
                 applications::imports(program, command, &target).await
             }
@@ -378,7 +428,7 @@ impl Command {
             Self::Verify { dir, output } => inspect::verify(&data_dir(dir)?, output),
             Self::Dump { dir } => inspect::dump(&data_dir(dir)?),
             Self::LostEntries { dir } => inspect::lost_entries(&data_dir(dir)?),
-            Self::Events { command } => events::run(program, command),
+            Self::Events { command } => events::run(program, command).await,
             Self::Certificates { dir, keep_ca_key, names } => {
                 certificates::make_for_development(program, &dir, &names, keep_ca_key)
             }

@@ -9,6 +9,7 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 
 use crate::data_dir::data_dir;
+use crate::incident::ExportStreams;
 use crate::output::table;
 use crate::{Done, Output, OutputFormat, Program};
 
@@ -49,9 +50,11 @@ pub enum EventsCommand {
         #[command(flatten)]
         output: Output,
     },
+    /// Save streams of a running node as an incident file, on which a test can run a handler.
+    Export(Box<ExportStreams>),
 }
 
-pub(crate) fn run(program: &Program, command: EventsCommand) -> Done {
+pub(crate) async fn run(program: &Program, command: EventsCommand) -> Done {
     match command {
         EventsCommand::Check { dir, which, without_ended, output } => {
             let readers = program.readers.as_ref().ok_or_else(|| {
@@ -67,6 +70,7 @@ pub(crate) fn run(program: &Program, command: EventsCommand) -> Done {
         EventsCommand::Sample { dir, into, which, output } => {
             sample(&data_dir(dir)?, which, &into, output)
         }
+        EventsCommand::Export(export) => export.run().await,
     }
 }
 

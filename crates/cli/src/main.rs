@@ -2,9 +2,7 @@
 
 use std::process::ExitCode;
 
-use catga_cli::Program;
-
 #[tokio::main]
 async fn main() -> ExitCode {
-    Program::from_env().run().await
+    catga_cli::run_binary().await
 }

@@ -177,6 +177,12 @@ pub(crate) fn rejection(answer: &Response) -> CommandError {
     })
 }
 
+/// The URL of the node at `at`, without a slash at its end.
+pub(crate) fn base_url(at: &str) -> Result<String, String> {
+    split(at)
+        .map(|(is_https, host)| format!("{}://{host}", if is_https { "https" } else { "http" }))
+}
+
 /// Whether `at` is HTTPS, and its host with the port.
 fn split(at: &str) -> Result<(bool, &str), String> {
     // Values that are copied from a file with variables may have quotes.

@@ -63,6 +63,11 @@ impl Paging {
 }
 
 impl Target {
+    /// The address as the operator wrote it.
+    pub(crate) fn at(&self) -> &str {
+        &self.at
+    }
+
     pub(crate) async fn connect(&self) -> Result<Operator, Box<dyn Error>> {
         self.connect_with(TIMEOUT).await
     }

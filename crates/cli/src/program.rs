@@ -34,7 +34,7 @@ struct Arguments {
 }
 
 #[derive(Subcommand)]
-enum AnyCommand {
+pub(crate) enum AnyCommand {
     #[command(flatten)]
     Operator(Command),
     /// Check whether a node can run on this machine: its variables, the limit of open files, the file system
@@ -158,6 +158,7 @@ impl Program {
     /// # Cancel safety
     /// The same as for [`run`](Self::run).
     pub async fn run_operator_command(&self) {
+        catga_http::offer_commands_as(&self.name);
         let Some(first) = env::args_os().nth(1) else { return };
         let names_command = |command: &clap::Command| command.get_name() == first;
         if first == "help" || Arguments::command().get_subcommands().any(names_command) {
@@ -167,9 +168,16 @@ impl Program {
     }
 
     fn perform(&self) -> Pin<Box<dyn Future<Output = bool> + '_>> {
+        self.perform_parsed(parse_arguments::<Arguments>().command)
+    }
+
+    pub(crate) fn perform_parsed(
+        &self,
+        command: AnyCommand,
+    ) -> Pin<Box<dyn Future<Output = bool> + '_>> {
         // Boxed, so that it is compiled once in this crate and not in each program.
-        Box::pin(async {
-            let (output, done) = match parse_arguments::<Arguments>().command {
+        Box::pin(async move {
+            let (output, done) = match command {
                 AnyCommand::Operator(command) => (command.output(), command.perform(self).await),
                 AnyCommand::Doctor { output } => match self.load_config() {
                     Ok(()) => (output, doctor::examine(output).await),

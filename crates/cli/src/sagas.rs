@@ -1,5 +1,7 @@
 //! Shows, cancels and repairs sagas.
 
+mod tables;
+
 use std::fmt;
 use std::path::PathBuf;
 
@@ -8,38 +10,43 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use hyper::StatusCode;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use self::tables::{groups, list, status};
 use crate::client::Call;
 use crate::data_dir::data_dir;
 use crate::failure::CommandError;
 use crate::node::{expect, rejection};
 use crate::operator::{Operator, Page, Paging, Target, encoded};
-use crate::output::{lines_of, table_of};
-use crate::{Done, Program, rehearsal};
+use crate::{Done, Program, incident, rehearsal};
 
 /// The commands for sagas.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum SagasCommand {
-    /// List the sagas that have not ended.
+    /// List sagas, by default those that have not ended.
     List {
-        /// Only the sagas in this state: `running`, `waiting`, `paused`, `compensating` or `stuck`.
-        #[arg(long)]
-        state: Option<String>,
+        /// Which sagas.
+        #[command(flatten)]
+        filter: SagaSearch,
+        /// Only the sagas of this group, as `groups` shows it.
+        #[arg(long, value_name = "ID")]
+        cause: Option<String>,
         /// The page.
         #[command(flatten)]
         paging: Paging,
     },
+    /// Group the sagas that are blocked, or keep failing, by their cause.
+    Groups(SagaSearch),
     /// Show the state, the steps and the answer of a saga, even after it has ended.
     Status(SagaName),
     /// Stop a saga that has not answered, and compensate its steps.
     Cancel {
-        /// The saga.
+        /// The sagas.
         #[command(flatten)]
-        saga: SagaName,
+        sagas: Selection,
         /// The reason, which `sagas status` shows and the saga's caller does not see.
-        #[arg(long)]
+        #[arg(long, allow_hyphen_values = true)]
         reason: String,
     },
     /// Let a paused or stuck saga try again.
@@ -55,7 +62,7 @@ pub enum SagasCommand {
     Replace {
         /// The saga.
         #[command(flatten)]
-        saga: SagaName,
+        saga: SeenSaga,
         /// The name of that command.
         #[arg(long, value_name = "COMMAND")]
         with: String,
@@ -67,7 +74,7 @@ pub enum SagasCommand {
     Settle {
         /// The saga.
         #[command(flatten)]
-        saga: SagaName,
+        saga: SeenSaga,
         /// The number of the step, as `status` shows it.
         #[arg(long, value_name = "NUMBER")]
         step: usize,
@@ -77,6 +84,15 @@ pub enum SagasCommand {
         /// It has run, with this reply. Write `null` for a compensation, or a command without a reply.
         #[arg(long, value_name = "JSON", conflicts_with = "not_run", allow_hyphen_values = true)]
         reply: Option<String>,
+    },
+    /// Save the current run of a saga as an incident file, which a test can replay.
+    Export {
+        /// The saga.
+        #[command(flatten)]
+        saga: SagaName,
+        /// The new file, such as `tests/incidents/o-17.json`.
+        #[arg(long, value_name = "FILE")]
+        into: PathBuf,
     },
     /// Replay all open sagas and decode all sends with this program, without running a step. The exit code is 1 if
     /// it cannot continue some.
@@ -98,7 +114,7 @@ pub struct SagaName {
     /// The name of its command, such as `order.place`.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     command: String,
-    /// Its key, as `list` shows it.
+    /// Its key, as `list` shows it. Write `--` before a key that begins with `-`.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     key: String,
     /// The caller to whom the key belongs, if `list` shows one.
@@ -106,18 +122,50 @@ pub struct SagaName {
     principal: Option<String>,
 }
 
-/// One saga, or all paused sagas of a command.
+/// One saga that is to be changed.
+#[derive(Debug, Args, Deserialize)]
+pub struct SeenSaga {
+    #[command(flatten)]
+    #[serde(flatten)]
+    name: SagaName,
+    /// Do nothing unless the saga still has this version, which `status` shows.
+    #[arg(long = "version", value_name = "NUMBER")]
+    #[serde(rename = "version")]
+    seen: Option<u64>,
+}
+
+/// Which sagas are listed or grouped.
+#[derive(Debug, Args)]
+pub struct SagaSearch {
+    /// Only the sagas in this state: `running`, `waiting`, `paused`, `compensating`, `stuck` or `ended`.
+    #[arg(long)]
+    state: Option<String>,
+    /// Only the sagas of this command.
+    #[arg(long)]
+    command: Option<String>,
+    /// Only the sagas whose keys begin with this text.
+    #[arg(long, value_name = "PREFIX", allow_hyphen_values = true)]
+    key: Option<String>,
+}
+
+/// One saga, or several of a command.
 #[derive(Debug, Args)]
 pub struct Selection {
     /// The name of its command, such as `order.place`.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     command: String,
-    /// Its key, as `list` shows it.
-    #[arg(required_unless_present = "all_paused", value_parser = NonEmptyStringValueParser::new())]
+    /// Its key, as `list` shows it. Write `--` before a key that begins with `-`.
+    #[arg(required_unless_present_any = ["all_paused", "cause"], value_parser = NonEmptyStringValueParser::new())]
     key: Option<String>,
     /// All paused sagas of the command; with --principal, only that caller's sagas.
     #[arg(long, conflicts_with = "key")]
     all_paused: bool,
+    /// All sagas of this group, as `groups` shows it.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["key", "all_paused"], value_parser = NonEmptyStringValueParser::new())]
+    cause: Option<String>,
+    /// Do nothing unless the saga still has this version, which `status` shows.
+    #[arg(long = "version", value_name = "NUMBER", conflicts_with_all = ["all_paused", "cause"])]
+    seen: Option<u64>,
     /// The caller to whom the key belongs, if `list` shows one.
     #[arg(long)]
     principal: Option<String>,
@@ -125,22 +173,22 @@ pub struct Selection {
 
 pub(crate) async fn run(program: &Program, command: SagasCommand, target: &Target) -> Done {
     match command {
-        SagasCommand::List { state, paging } => {
-            let what = format!("{} sagas", state.as_deref().unwrap_or("open"));
-            let state = state.unwrap_or_default();
-            let path = format!("/cluster/sagas?state={}&{}", encoded(&state), paging.query());
-            target
-                .list(&path, &what, ["command", "key", "principal", "state", "began", "reason"])
-                .await
+        SagasCommand::List { filter, cause, paging } => {
+            let cause = parameter("cause", cause.as_deref());
+            let path = format!("/cluster/sagas?{}{}{cause}", paging.query(), filter.query());
+            let state = filter.state.as_deref().unwrap_or("open");
+            target.show(&path, |page| list(page, state)).await
+        }
+        SagasCommand::Groups(filter) => {
+            target.show(&format!("/cluster/sagas?group=cause{}", filter.query()), groups).await
         }
         SagasCommand::Status(saga) => target.show(&saga.path(""), status).await,
-        SagasCommand::Cancel { saga, reason } => {
-            let path = format!("{}&reason={}", saga.path("/cancel"), encoded(&reason));
-            target.change(Call::post(path, &()), &format!("recorded `cancel` for {saga}")).await
+        SagasCommand::Cancel { sagas, reason } => {
+            sagas.repair("cancel", Some(&reason), target).await
         }
-        SagasCommand::Retry(sagas) => sagas.repair("retry", target).await,
-        SagasCommand::Skip(sagas) => sagas.repair("skip", target).await,
-        SagasCommand::Accept(sagas) => sagas.repair("accept", target).await,
+        SagasCommand::Retry(sagas) => sagas.repair("retry", None, target).await,
+        SagasCommand::Skip(sagas) => sagas.repair("skip", None, target).await,
+        SagasCommand::Accept(sagas) => sagas.repair("accept", None, target).await,
         SagasCommand::Replace { saga, with, json } => {
             let path = format!("{}&with={}", saga.path("/replace"), encoded(&with));
             target
@@ -152,89 +200,87 @@ pub(crate) async fn run(program: &Program, command: SagasCommand, target: &Targe
             let call = Call::post_encoded(path, reply.unwrap_or_default());
             target.change(call, &format!("recorded `settle` for step {step} of {saga}")).await
         }
+        SagasCommand::Export { saga: SagaName { command, key, principal }, into } => {
+            incident::export_saga((&command, &key, principal.as_deref()), &into, target).await
+        }
         SagasCommand::Check { dir, which } => {
             rehearsal::check(program, data_dir(dir)?, which, target.output).await
         }
     }
 }
 
-fn status(saga: &Value) -> String {
-    let fields = [
-        "command",
-        "key",
-        "principal",
-        "state",
-        "reason",
-        "run",
-        "began",
-        "ended",
-        "input",
-        "answer",
-    ];
-    let columns = [
-        "step",
-        "name",
-        "kind",
-        "state",
-        "target",
-        "unsettled",
-        "due",
-        "compensation",
-        "compensationState",
-        "compensationInput",
-        "attempts",
-        "lastError",
-    ];
-    let mut steps = saga["steps"].as_array().cloned().unwrap_or_default();
-    for (index, step) in steps.iter_mut().filter_map(Value::as_object_mut).enumerate() {
-        step.insert("step".to_owned(), index.into());
+/// Nothing if there is no `value`, since a node of an earlier release rejects unknown parameters.
+fn parameter(name: &str, value: Option<&str>) -> String {
+    value.map(|value| format!("&{name}={}", encoded(value))).unwrap_or_default()
+}
+
+impl SagaSearch {
+    fn query(&self) -> String {
+        [("state", &self.state), ("command", &self.command), ("key", &self.key)]
+            .map(|(name, value)| parameter(name, value.as_deref()))
+            .concat()
     }
-    let steps = if steps.is_empty() { "no steps".to_owned() } else { table_of(&steps, columns) };
-    format!("{}\n{steps}", lines_of(saga, &fields))
 }
 
 impl SagaName {
     fn path(&self, end: &str) -> String {
-        let (command, key) = (encoded(&self.command), encoded(&self.key));
+        let command = encoded(&self.command);
         let principal = encoded(self.principal.as_deref().unwrap_or_default());
-        format!("/cluster/sagas/{command}/{key}{end}?principal={principal}")
-    }
-
-    fn call(&self, request: &str) -> Call {
-        Call::post(self.path(&format!("/{request}")), &())
+        match &*self.key {
+            // A proxy would rewrite these in a path.
+            key @ ("." | "..") => {
+                format!("/cluster/sagas/{command}/-{end}?principal={principal}&key={key}")
+            }
+            key => format!("/cluster/sagas/{command}/{}{end}?principal={principal}", encoded(key)),
+        }
     }
 }
 
-impl fmt::Display for SagaName {
+impl SeenSaga {
+    fn path(&self, end: &str) -> String {
+        self.name.path(end) + &parameter("version", self.seen.map(|it| it.to_string()).as_deref())
+    }
+
+    fn call(&self, request: &str, reason: Option<&str>) -> Call {
+        Call::post(self.path(&format!("/{request}")) + &parameter("reason", reason), &())
+    }
+}
+
+impl fmt::Display for SeenSaga {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "saga {} {}", self.command, self.key)
+        write!(f, "saga {} {}", self.name.command, self.name.key)
     }
 }
 
 impl Selection {
-    async fn repair(self, request: &str, target: &Target) -> Done {
-        if self.all_paused {
-            return self.repair_all(request, target).await;
+    async fn repair(self, request: &str, reason: Option<&str>, target: &Target) -> Done {
+        if self.key.is_none() {
+            return self.repair_all(request, reason, target).await;
         }
-        let Self { command, key, principal, .. } = self;
-        let saga = SagaName { command, key: key.unwrap_or_default(), principal };
-        target.change(saga.call(request), &format!("recorded `{request}` for {saga}")).await
+        let Self { command, key, principal, seen, .. } = self;
+        let saga =
+            SeenSaga { name: SagaName { command, key: key.unwrap_or_default(), principal }, seen };
+        target.change(saga.call(request, reason), &format!("recorded `{request}` for {saga}")).await
     }
 
-    /// Repairs all paused sagas. Skips a saga to which the request does not apply, and stops at other errors.
-    async fn repair_all(&self, request: &str, target: &Target) -> Done {
+    /// Repairs all selected sagas. Skips a saga to which the request does not apply, and stops at other errors.
+    async fn repair_all(&self, request: &str, reason: Option<&str>, target: &Target) -> Done {
         let mut node = target.connect().await?;
-        let sagas = self.paused(&mut node).await?;
+        let sagas = self.selected(&mut node).await?;
         if sagas.is_empty() {
             let command = &self.command;
-            return Err(format!("found no paused saga of `{command}`; see `sagas list`").into());
+            return Err(match self.all_paused {
+                true => format!("found no paused saga of `{command}`; see `sagas list`"),
+                false => format!("found no saga of `{command}` in this group; see `sagas groups`"),
+            }
+            .into());
         }
         let (mut recorded, mut rejected, count) = (0, Vec::new(), sagas.len());
         for saga in sagas {
             let stopped = |why: CommandError| {
                 why.within(&format!("stopped at {saga}, after {recorded} of {count}"))
             };
-            let answer = node.send(saga.call(request)).await.map_err(stopped)?;
+            let answer = node.send(saga.call(request, reason)).await.map_err(stopped)?;
             if answer.status == StatusCode::CONFLICT {
                 rejected.push(rejection(&answer).detail);
             } else {
@@ -248,14 +294,18 @@ impl Selection {
         Ok(rejected.is_empty())
     }
 
-    async fn paused(&self, node: &mut Operator) -> Result<Vec<SagaName>, CommandError> {
+    async fn selected(&self, node: &mut Operator) -> Result<Vec<SeenSaga>, CommandError> {
+        let filter = match &self.cause {
+            Some(cause) => format!("cause={}&command={}", encoded(cause), encoded(&self.command)),
+            None => "state=paused".to_owned(),
+        };
         let (mut sagas, mut next) = (Vec::new(), Some(String::new()));
         while let Some(from) = next {
-            let path = format!("/cluster/sagas?state=paused&from={}", encoded(&from));
-            let page: Page<SagaName> = node.get(&path).await?;
-            sagas.extend(page.items.into_iter().filter(|saga| {
-                saga.command == self.command.trim()
-                    && (self.principal.is_none() || saga.principal == self.principal)
+            let path = format!("/cluster/sagas?{filter}&from={}", encoded(&from));
+            let page: Page<SeenSaga> = node.get(&path).await?;
+            sagas.extend(page.items.into_iter().filter(|SeenSaga { name, .. }| {
+                name.command == self.command.trim()
+                    && (self.principal.is_none() || name.principal == self.principal)
             }));
             next = page.next;
         }

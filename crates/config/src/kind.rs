@@ -1,5 +1,6 @@
 //! The kinds of settings. Each has a parser, and rules for the loader.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -150,6 +151,45 @@ pub(crate) fn connection() -> Kind<String> {
         true => from.secret(name),
         false => Ok(None),
     })
+}
+
+pub(crate) fn switch() -> Kind<bool> {
+    Kind::new(ValueKind::Text, |from, name| {
+        let parse = |text: &str| match &*text.to_ascii_lowercase() {
+            "true" | "on" | "yes" | "1" => Some(true),
+            "false" | "off" | "no" | "0" => Some(false),
+            _ => None,
+        };
+        parsed(from, name, parse, "it must be true or false")
+    })
+}
+
+/// A URL with the place of a trace id.
+pub(crate) fn trace_url() -> Kind<String> {
+    Kind::new(ValueKind::Text, |from, name| {
+        let parse = |url: &str| (is_web_url(url) && url.contains("{trace}")).then(|| url.into());
+        let expected =
+            "it must be a URL with `{trace}`, such as https://jaeger.example/trace/{trace}";
+        parsed(from, name, parse, expected)
+    })
+}
+
+/// A list of `NAME=URL`.
+pub(crate) fn links() -> Kind<BTreeMap<String, String>> {
+    Kind::new(ValueKind::List, |from, name| {
+        let expected =
+            "each link must be NAME=URL, such as bank=https://bank.example/cluster/dashboard/";
+        let parse = |link: String| match link.split_once('=') {
+            Some((to, url)) if !to.is_empty() && is_web_url(url) => Ok((to.into(), url.into())),
+            _ => Err(VariableError { name, value: link, expected }),
+        };
+        from.list(name)?.into_iter().map(parse).collect::<Result<_, _>>().map(Some)
+    })
+}
+
+/// A page may link to such a URL, since it runs no script.
+fn is_web_url(url: &str) -> bool {
+    url.starts_with("https://") || url.starts_with("http://")
 }
 
 /// The server that stores a journal.

@@ -42,9 +42,9 @@ pub use limits::{LimitSettings, Limits};
 pub use origin::Origin;
 pub use setting::{AnySetting, Setting, with_origins};
 pub use settings::{
-    ApiKeySettings, BackupSettings, ClusterSettings, HttpSettings, JournalSettings, MongoSettings,
-    NatsSettings, NodeSettings, PostgresSettings, RateSettings, RedisSettings, SETTINGS, Settings,
-    StorageSettings, TokenSettings, TraceSettings,
+    ApiKeySettings, BackupSettings, ClusterSettings, DashboardSettings, HttpSettings,
+    JournalSettings, MongoSettings, NatsSettings, NodeSettings, PostgresSettings, RateSettings,
+    RedisSettings, SETTINGS, Settings, StorageSettings, TokenSettings, TraceSettings,
 };
 #[cfg(feature = "loader")]
 pub use {

@@ -3,6 +3,7 @@
 //! A line has the name, the type and the [kind](crate::kind) of a setting, and its sentence for the manual. Its path and
 //! its variable follow from its section. A name in brackets is an inner section.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -11,8 +12,8 @@ use std::time::Duration;
 
 use crate::LimitSettings;
 use crate::kind::{
-    JournalKind, bind, bytes, connection, count, journal, list, number, path, port, positive,
-    positive_time, secret, shared_secret, text, time, unchecked,
+    JournalKind, bind, bytes, connection, count, journal, links, list, number, path, port,
+    positive, positive_time, secret, shared_secret, switch, text, time, trace_url, unchecked,
 };
 use crate::typed_section::sections;
 
@@ -39,6 +40,7 @@ sections! {
         [postgres]: PostgresSettings;
         [mongo]: MongoSettings;
         [http]: HttpSettings;
+        [dashboard]: DashboardSettings;
         [traces]: TraceSettings;
         [backup]: BackupSettings;
         [limits]: LimitSettings;
@@ -105,6 +107,7 @@ sections! {
         // Load balancers close idle connections after 60 s (nginx, AWS), and must be the first to close.
         idle_timeout: Duration = time().variable("HTTP_IDLE_TIMEOUT").default("75s"), "How long a connection may be idle";
         grace: Duration = time().variable("DRAIN_WAIT").default("500ms"), "How long a draining server still serves";
+        dashboard: bool = switch().default("true"), "Whether a server with operator routes serves the dashboard";
         tls_cert: PathBuf = path().never_blank(), "The certificate for HTTPS";
         tls_key: PathBuf = path().never_blank(), "The key of that certificate";
         tls_client_ca: PathBuf = path().never_blank(), "The CAs of clients, for a program with `Certificates`";
@@ -132,6 +135,10 @@ sections! {
         per_second: u32 = positive(), "The requests in a second";
         per_minute: u32 = positive(), "The requests in a minute, in place of `per_second`";
         burst: u32 = positive(), "The requests that may arrive at once";
+    }
+    DashboardSettings {
+        trace_url: String = trace_url(), "Where the dashboard links to a trace, with `{trace}` for its id";
+        links: BTreeMap<String, String> = links(), "The dashboards of other applications, each as `NAME=URL`";
     }
     TraceSettings {
         endpoint: String = unchecked().variable("OTEL_EXPORTER_OTLP_ENDPOINT"), "The collector of traces";

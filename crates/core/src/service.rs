@@ -60,6 +60,11 @@ pub trait Registrar<S: Service> {
     {
     }
 
+    /// Adds the outline of the saga that was added last, for the designer. The default ignores it.
+    // It names no type, so that a wrong message causes no further compile error.
+    #[doc(hidden)]
+    fn outline(&mut self, _json: &'static str) {}
+
     /// Adds a subscriber that `make` creates from the service.
     fn subscriber<H: Subscriber>(&mut self, make: fn(Arc<S>) -> H);
 }

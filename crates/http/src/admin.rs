@@ -4,12 +4,21 @@
 
 mod applications;
 mod backup;
+mod catalog;
 pub(crate) mod cluster_status;
 mod dead_letters;
+mod designer;
+mod gate;
 pub(crate) mod health;
 mod history;
+mod incident;
 mod leases;
+mod monitoring;
+mod operator;
+pub(crate) mod page;
+mod passes;
 mod people;
+mod performance;
 mod request;
 mod resume;
 mod sagas;
@@ -17,6 +26,7 @@ mod schedules;
 mod sends;
 mod subscribers;
 mod token;
+pub(crate) mod who_am_i;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,14 +37,19 @@ use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, delete, post};
 use catga_core::FaultCode;
+use catga_monitor::{ClusterPerformance, Monitor, ServerFacts};
 use catga_runtime::{MembershipError, Node};
 
 pub(crate) use self::backup::BackupDirectory;
+pub(crate) use self::catalog::Catalog;
 use self::history::HistoryState;
 pub(crate) use self::history::parameters::Parameters;
 pub(crate) use self::history::{Aggregates, parameters};
 use self::request::AdminRequest;
 pub use self::token::{AdminToken, AdminTokenError};
+pub(crate) use self::who_am_i::program;
+use crate::auth::access::{Access, Audience, Guard};
+use crate::auth::passes::Passes;
 use crate::openapi::document::BuiltIn;
 use crate::response::problem::Problem;
 use crate::routes::RouteSettings;
@@ -49,10 +64,15 @@ struct AdminState {
     /// Set by the program, never by a request.
     backups: Option<BackupDirectory>,
     history: HistoryState,
+    monitor: Monitor,
+    performance: ClusterPerformance,
+    catalog: Arc<Catalog>,
+    scans: catga_monitor::Scans,
     body_wait: Duration,
+    passes: Arc<Passes>,
 }
 
-/// The operator routes, which the caller of [`routers`] must guard.
+/// The operator routes, each behind its [`gate`].
 pub(crate) struct AdminRouters {
     /// Routes at reserved paths, which the program must not use.
     pub(crate) reserved: Router,
@@ -62,20 +82,31 @@ pub(crate) struct AdminRouters {
 
 pub(crate) fn routers(
     observer: &Arc<Observer>,
+    access: &Arc<Access>,
     settings: &RouteSettings,
     aggregates: Aggregates,
+    version: String,
+    catalog: Catalog,
 ) -> AdminRouters {
+    let facts = ServerFacts { version, has_backup_directory: settings.backups.is_some() };
+    let monitor = settings.monitor.get_or_init(|| Monitor::start(&observer.node, facts));
     let state = AdminState {
         node: observer.node.clone(),
         observer: observer.clone(),
+        monitor: monitor.clone(),
+        performance: ClusterPerformance::start(monitor),
+        catalog: Arc::new(catalog),
         body_wait: settings.body_wait,
+        passes: Arc::clone(&access.passes),
         backups: settings.backups.clone(),
+        scans: catga_monitor::Scans::new(Arc::clone(observer.node.host())),
         history: HistoryState::new(aggregates, settings.drain.clone()),
     };
+    let guard = Arc::new(Guard::new(access, Audience::Operators));
     let router = |routes: Vec<(BuiltIn, MethodRouter<AdminState>)>| {
         let mut router = Router::new();
         for (operation, handler) in routes {
-            router = router.route(operation.path, handler);
+            router = router.route(operation.path, gate::guarded(handler, &operation, &guard));
         }
         router.with_state(state.clone())
     };
@@ -103,8 +134,11 @@ pub(crate) fn unreserved_operations(
 /// The routes that the program can shadow.
 fn unreserved_routes() -> Vec<(BuiltIn, MethodRouter<AdminState>)> {
     let routes = history::routes().into_iter().chain(sagas::routes()).chain(subscribers::routes());
-    let routes = routes.chain(sends::routes()).chain(schedules::routes());
-    routes.chain(applications::routes()).chain([leases::route(), resume::route()]).collect()
+    let routes = routes.chain(passes::routes()).chain([who_am_i::route()]);
+    let routes = routes.chain([incident::route()]);
+    let routes = routes.chain(performance::routes()).chain([catalog::route()]);
+    let routes = routes.chain(monitoring::routes()).chain(sends::routes()).chain(schedules::routes());
+    routes.chain(applications::routes()).chain([designer::route(), leases::route(), resume::route()]).collect()
 }
 
 /// The OpenAPI description and the handler of each route.
@@ -126,6 +160,7 @@ const REMOVE: BuiltIn = BuiltIn {
     name: "RemoveMember",
     summary: "Removes a member from the cluster, whether it is running or not",
     for_operators: true,
+    role: None,
     params: &[("name", "The name of the member")],
     query: &[],
     takes_body: false,

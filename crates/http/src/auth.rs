@@ -6,6 +6,7 @@ mod cookies;
 pub(crate) mod exposures;
 pub(crate) mod layer_probe;
 pub(crate) mod layer_recheck;
+pub(crate) mod passes;
 pub(crate) mod principal;
 pub(crate) mod rates;
 pub(crate) mod shared_keys;

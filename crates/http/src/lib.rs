@@ -44,6 +44,8 @@ mod response;
 mod routes;
 mod server;
 
+#[doc(hidden)]
+pub use admin::who_am_i::offer_commands_as;
 pub use admin::{AdminToken, AdminTokenError};
 pub use auth::access::Caller;
 #[cfg(feature = "https")]
@@ -54,6 +56,7 @@ pub use auth::callers::{
     ApiKeys, ApiKeysError, Authentication, AuthenticationError, Authenticator, Principal,
 };
 pub use auth::layer_recheck::Recheck;
+pub use auth::passes::Role;
 pub use auth::rates::Rate;
 pub use calls::HttpCalls;
 pub use response::location::path_segment;

@@ -15,7 +15,7 @@ mod policy_faults;
 pub(crate) mod route;
 pub(crate) mod route_path;
 mod settings;
-mod swagger;
+pub(crate) mod swagger;
 
 use std::convert::Infallible;
 use std::fmt;

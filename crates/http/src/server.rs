@@ -94,6 +94,7 @@ pub struct Server {
     tls: Option<crate::Https>,
     admin: Option<AdminToken>,
     operator_grant: Option<String>,
+    dashboard: Option<bool>,
     backups: Option<Backups>,
     drain_on: Option<BoxFuture<'static, ()>>,
 }
@@ -113,6 +114,7 @@ impl Server {
             tls: None,
             admin: None,
             operator_grant: None,
+            dashboard: None,
             backups: None,
             drain_on: None,
         }
@@ -207,6 +209,13 @@ impl Server {
     /// [admin token](Self::admin). They may read all events, and change the cluster.
     pub fn operators(mut self, grant: impl Into<String>) -> Self {
         self.operator_grant = Some(grant.into());
+        self
+    }
+
+    /// Sets whether a server with operator routes serves the page of the dashboard at `/cluster/dashboard/`: true.
+    /// The page needs the feature `dashboard` of `catga`, which is a default feature.
+    pub fn dashboard(mut self, is_served: bool) -> Self {
+        self.dashboard = Some(is_served);
         self
     }
 

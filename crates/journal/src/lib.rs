@@ -24,6 +24,7 @@ pub use memory_log::{LogLimits, MemoryLog};
 pub use port::annotation::Annotation;
 pub use port::answer_version::AnswerVersion;
 pub use port::compaction::Compaction;
+pub use port::effect_search::{EffectOutline, EffectSearch, RecordChange};
 pub use port::entry_times::EntryTimes;
 pub use port::event_scan::EventScan;
 pub use port::fill_level::FillLevel;

@@ -4,6 +4,7 @@ pub(crate) mod annotation;
 pub(crate) mod answer_version;
 pub(crate) mod compaction;
 pub(crate) mod default_reads;
+pub(crate) mod effect_search;
 pub(crate) mod entry_times;
 pub(crate) mod event_scan;
 pub(crate) mod fill_level;

@@ -17,6 +17,7 @@ mod compaction_plan;
 mod compactor;
 mod compactor_status;
 mod disk;
+mod effect_search;
 mod effect_waiters;
 mod faults;
 mod forgotten;

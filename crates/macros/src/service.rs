@@ -2,12 +2,13 @@
 
 mod handler;
 mod methods;
+mod outline;
 mod part;
 mod settings;
 mod signature;
 mod subscriber;
 
-use proc_macro2::{Ident, TokenStream};
+use proc_macro2::{Ident, Span, TokenStream};
 use quote::quote;
 use syn::{Generics, Path, Type};
 
@@ -29,6 +30,8 @@ struct Block {
     /// The name of that type, without path and parameters.
     name: Ident,
     generics: Generics,
+    /// The braces of the block, with all between them.
+    braces: Span,
 }
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
@@ -41,8 +44,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let Some(name) = block::self_name(&item, &mut errors) else {
         return quote!(#item #errors);
     };
-    let block =
-        Block { root, service: (*item.self_ty).clone(), name, generics: item.generics.clone() };
+    let (service, braces) = ((*item.self_ty).clone(), item.brace_token.span.join());
+    let block = Block { root, service, name, generics: item.generics.clone(), braces };
     let (handlers, subscribers) = methods(&block, &mut item, &mut errors);
 
     let handles = handlers.iter().map(|handler| handler.implementation(&block));
@@ -68,7 +71,7 @@ fn whole(
     handlers: &[Handler],
     subscribers: &[Subscriber],
 ) -> TokenStream {
-    let Block { root, service, name, generics } = block;
+    let Block { root, service, name, generics, .. } = block;
     let (impl_generics, _, where_clause) = generics.split_for_impl();
     let text = name.to_string();
     let parts: Vec<_> = parts.iter().map(|module| part::in_module(block, module)).collect();

@@ -2,6 +2,7 @@
 
 pub(crate) mod agenda;
 pub(crate) mod calls;
+pub(crate) mod incident;
 pub(crate) mod leases;
 pub(crate) mod outside;
 pub(crate) mod saga;

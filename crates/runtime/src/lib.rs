@@ -21,6 +21,10 @@ pub use base::status::{
     CertificateStatus, ClusterStatus, Finding, NodeState, ProjectionStatus, SubscriberState,
     SubscriberStatus,
 };
+#[doc(hidden)]
+pub use base::telemetry::{
+    Contended, Contention, HotStream, NodeProfile, NotedCommand, NotedCommands, PollTimes,
+};
 pub use catga_config::Limits;
 pub use catga_journal::{
     Backup, BackupError, Backups, MemberState, MemberStatus, MembershipChange, MembershipError,
@@ -28,15 +32,25 @@ pub use catga_journal::{
 };
 #[doc(hidden)]
 pub use command::admission::check_key_retention;
+#[doc(hidden)]
+pub use command::forward::question::Unanswered;
 pub use command::people::People;
 pub use jobs::agenda::listing::Listing;
+#[doc(hidden)]
+pub use jobs::incident::{Incident, IncidentRun};
 pub use jobs::leases::{Lease, LeaseStatus};
 pub use jobs::outside::{Breaker, Outside, OutsideError, Rate, Retry};
+#[doc(hidden)]
+pub use jobs::saga::OpenSaga;
 #[doc(hidden)]
 pub use jobs::saga::hook::{AttemptFuture, DueAttempt, Moment, SagaHook};
 pub use jobs::saga::{
     CompensationState, LostStep, Rehearsal, SagaAnswer, SagaHandle, SagaState, SagaStatus,
     SagaSummary, Sagas, StepState, StepStatus,
+};
+pub use jobs::saga::{
+    Callee, DecodedSagaEvent, FailedAttempts, FoundSaga, FoundSagas, PlannedStep, SagaCount,
+    SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair,
 };
 pub use jobs::schedule::{Missed, Schedule, ScheduleStatus};
 pub use jobs::sends::{SendStatus, Sends};
@@ -53,11 +67,22 @@ pub use node::call::{Appended, Appending, Asking, CallOptions, Client, Sending};
 pub use node::cluster_changes::ClusterChanges;
 pub use node::cluster_view::ClusterView;
 pub use node::health::Health;
+#[doc(hidden)]
+pub use node::inventory::{DeclaredEvent, DeclaredRequest, Inventory};
 pub use node::leases::LeaseRequest;
 pub use node::leases::singleton::SingletonResult;
 pub use node::modules::ModuleStatus;
+pub use node::outlines::SagaOutline;
+#[doc(hidden)]
+pub use node::questions::{Question, Questions, Responder};
+#[doc(hidden)]
+pub use node::performance::Performance;
+#[doc(hidden)]
+pub use node::pass_records::{PassRecord, PassRecords};
 #[doc(hidden)]
 pub use node::route_keys::RouteKeys;
+#[doc(hidden)]
+pub use node::trails::{Actor, Trail, Trails};
 pub use node::{Node, NodeHandle};
 pub use read::bridge::{EventSet, Inbox, MapError, Outbox};
 pub use read::events::{
@@ -65,5 +90,7 @@ pub use read::events::{
     StateHistory,
 };
 pub use read::subscription::{CursorStore, DeadLetter, OwnerlessSubscriber};
+#[doc(hidden)]
+pub use read::subscription::{Delivered, EventReader};
 pub use read::view_store::ViewStore;
 pub use upkeep::hand_over::HandedOver;

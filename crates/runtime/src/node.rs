@@ -10,14 +10,20 @@ pub(crate) mod cluster_view;
 mod features;
 mod handle;
 pub(crate) mod health;
+pub(crate) mod inventory;
 pub(crate) mod leases;
 pub(crate) mod metrics;
 pub(crate) mod modules;
+pub(crate) mod outlines;
+pub(crate) mod pass_records;
 pub(crate) mod peer_requests;
+pub(crate) mod questions;
+pub(crate) mod performance;
 pub(crate) mod remote_dispatch;
 pub(crate) mod route_keys;
 mod shutdown;
 mod subscribers;
+pub(crate) mod trails;
 
 use std::any::TypeId;
 use std::collections::HashMap;
@@ -82,7 +88,9 @@ pub(crate) struct NodeInner {
     pub(crate) projections: Projections,
     pub(crate) tables: Tables,
     pub(crate) dependencies: Dependencies,
+    pub(crate) inventory: inventory::Inventory,
     pub(crate) modules: Vec<ModuleParts>,
+    pub(crate) outlines: Vec<outlines::SagaOutline>,
     /// The settings of the configuration, if the node has one.
     pub(crate) settings: Option<Arc<Settings>>,
     pub(crate) subscriptions: Subscriptions,
@@ -93,6 +101,7 @@ pub(crate) struct NodeInner {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) gauges: Gauges,
     pub(crate) checks: Checks,
+    pub(crate) responder: questions::ResponderSlot,
     pub(crate) routes: RouteRecords,
     pub(crate) tasks: Mutex<Vec<Task>>,
     /// Set by the server of the node.

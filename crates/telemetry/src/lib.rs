@@ -26,4 +26,4 @@ pub use fault_texts::FaultTexts;
 pub use logs::{FILTER, Logging, start_logging};
 pub use node_tracer::{NodeTracer, OpenSpan, Work};
 pub use span::{Span, SpanKind, Value};
-pub use tracer::Tracer;
+pub use tracer::{SLOW_THRESHOLD, Tracer};

@@ -135,6 +135,11 @@ impl NodeTracer {
         Some(OpenSpan { trace, parent: parent.map(|parent| parent.span_id) })
     }
 
+    /// The time from which a call is slow.
+    pub fn slow_threshold(&self) -> Duration {
+        self.tracer.0.slow_threshold
+    }
+
     /// True if a call that took this long is reported as slow. A true result consumes budget.
     pub fn keeps_slow(&self, work: Work, took: Duration) -> bool {
         took >= self.tracer.0.slow_threshold && self.slow[work as usize].take(self.host.now())

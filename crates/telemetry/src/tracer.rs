@@ -9,7 +9,8 @@ use catga_host::Environment;
 use crate::exporter::Exporter;
 use crate::sampler::Sampler;
 
-const SLOW_THRESHOLD: Duration = Duration::from_millis(250);
+/// The time from which a call is slow, unless the variable of this name sets another.
+pub const SLOW_THRESHOLD: Duration = Duration::from_millis(250);
 
 /// The layer that switches on the telemetry of the nodes that start under its subscriber.
 ///

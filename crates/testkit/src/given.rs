@@ -9,6 +9,7 @@ use std::time::Duration;
 use catga_core::{
     Boundary, Context, MessageId, NewEvent, SessionId, StreamEvent, Timestamp, derive_uuid,
 };
+use catga_runtime::IncidentRun;
 use uuid::Uuid;
 
 use crate::clock::START;
@@ -26,6 +27,7 @@ pub fn given() -> Given {
         now: START,
         context: Context::default(),
         readers: PayloadDecoders::default(),
+        run: None,
     }
 }
 
@@ -40,6 +42,8 @@ pub struct Given {
     now: Timestamp,
     pub(crate) context: Context,
     readers: PayloadDecoders,
+    /// The saga of an incident.
+    pub(crate) run: Option<Arc<IncidentRun>>,
 }
 
 impl Given {

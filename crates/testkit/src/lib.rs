@@ -70,6 +70,11 @@
 //! [`Given::when_saga`] runs a saga on a node in virtual time, and [`SagaTest::with_every_fault`] again for each
 //! failure, crash and cancel.
 //!
+//! # Incidents
+//!
+//! [`Given::incident`] loads streams or a saga that a node has exported. [`Given::when_replayed`] then fails for the
+//! reason that has paused the saga.
+//!
 //! # Events of former releases
 //!
 //! [`Golden`] keeps one file for each event and version beside the tests. It fails when the program can no longer
@@ -104,6 +109,7 @@ mod past;
 
 mod given;
 mod golden;
+mod incident;
 mod personal;
 mod saga;
 mod then;
@@ -123,6 +129,7 @@ pub use clock::time;
 pub use events::{Events, IntoEvents};
 pub use given::{Enter, Given, given};
 pub use golden::Golden;
+pub use incident::Replayed;
 pub use personal::encrypted;
 pub use run::run;
 pub use saga::{SagaEnd, SagaTest};

@@ -11,9 +11,15 @@ use crate::personal::test_person;
 /// The incarnation of the journal in all tests.
 pub(crate) const INCARNATION: u64 = 1;
 
-/// The events that were recorded before, each as its own effect.
+/// The events that were recorded before. Each given event is an effect of its own.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PastEvents(Vec<RecordedEvent>);
+
+impl From<Vec<RecordedEvent>> for PastEvents {
+    fn from(events: Vec<RecordedEvent>) -> Self {
+        Self(events)
+    }
+}
 
 impl PastEvents {
     /// Records `event` as a journal would, with the next offset and the next version of its stream.
@@ -45,9 +51,9 @@ impl PastEvents {
         self.of_stream(stream).last().filter(|last| last.boundary() == Some(Boundary::End))
     }
 
-    /// The number of effects.
+    /// The offset of the last effect.
     pub(crate) fn offset(&self) -> Offset {
-        Offset(self.0.len() as u64)
+        self.0.last().map_or(Offset::ZERO, |last| last.meta.position.offset)
     }
 
     /// The event that conflicts with this condition, as in the engine.

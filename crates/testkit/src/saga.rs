@@ -3,20 +3,23 @@
 mod end;
 mod faults;
 mod injector;
+mod report;
 mod scenario;
 
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{Command, DomainError, Format, Handle, Journalled, Service, StreamEvent};
-use catga_runtime::{Builder, CallOptions, Wiring};
+use catga_runtime::{Builder, CallOptions, SagaStatus, Wiring};
 
 pub use self::end::SagaEnd;
 use self::faults::{FaultSearch, describe};
 use self::injector::Injector;
+use self::report::Report;
 use self::scenario::{Scenario, ScenarioAction};
 use crate::encoded_event::EncodedEvent;
 use crate::given::encoded;
@@ -58,6 +61,7 @@ use crate::{Given, block_on};
 pub struct SagaTest<S, C> {
     scenario: Scenario,
     search: FaultSearch,
+    report: Option<Report>,
     make: Arc<MakeService<S>>,
     other_services: Vec<Box<dyn Fn(Builder) -> Builder>>,
     payload: Vec<u8>,
@@ -103,6 +107,7 @@ impl Given {
         SagaTest {
             scenario: Scenario::new(self.clone(), C::NAME),
             search: FaultSearch::new(),
+            report: None,
             make: Arc::new(make),
             other_services: Vec::new(),
             payload: encoded::<C, _>(&command, "it"),
@@ -166,17 +171,27 @@ impl<S: Service, C: Command> SagaTest<S, C> {
         self
     }
 
+    /// Writes the runs to a file, which the designer of the dashboard shows: up to 200, the failed ones first. The test
+    /// then makes all runs before it fails. A relative path begins at the package of the test.
+    pub fn report_to(mut self, path: impl Into<PathBuf>) -> Self {
+        self.report = Some(Report::new(path.into()));
+        self
+    }
+
     /// Runs the saga without a fault and then with each, and gives `check` the end of each run.
     ///
     /// # Panics
     /// If `check` panics, if a saga is paused or stuck or does not end, or if a send is a dead letter. The message names
-    /// the faults of that run. Also if no run has the step of a rejection, and in an asynchronous test.
+    /// the faults of that run. Also if no run has the step of a rejection, if the report cannot be written, and in an
+    /// asynchronous test.
     #[track_caller]
     pub fn then_each(mut self, mut check: impl FnMut(&SagaEnd<S, C>)) {
+        let mut first_failure = None;
         while let Some(faults) = self.search.next_run() {
             let (described, injector) =
                 (describe(&faults), Arc::new(Injector::new(faults.clone())));
-            let end = block_on(Box::pin(self.run(&injector, &described)));
+            let mut status = None;
+            let end = block_on(Box::pin(self.run(&injector, &described, &mut status)));
             let observed = injector.finish();
             let checked = end.and_then(|end| {
                 catch_unwind(AssertUnwindSafe(|| check(&end))).map_err(|panic| {
@@ -186,17 +201,34 @@ impl<S: Service, C: Command> SagaTest<S, C> {
                         .to_owned()
                 })
             });
-            if let Err(why) = checked {
-                panic!("saga `{}` fails {described}:\n  {why}", C::NAME);
+            let why = checked.err();
+            if let (None, Some(why)) = (&first_failure, &why) {
+                first_failure = Some(format!("saga `{}` fails {described}:\n  {why}", C::NAME));
+            }
+            match &mut self.report {
+                Some(report) => report.add(&faults, why.as_deref(), status.as_ref()),
+                None if why.is_some() => break,
+                None => {}
             }
             self.search.extend(&faults, observed);
+        }
+        match (first_failure, self.report.map(|report| report.write(C::NAME))) {
+            (Some(failure), Some(Ok(report) | Err(report))) => panic!("{failure}\n{report}"),
+            (Some(why), None) | (None, Some(Err(why))) => panic!("{why}"),
+            (None, _) => {}
         }
         if let Err(why) = self.search.check_rejections() {
             panic!("saga `{}`: {why}", C::NAME);
         }
     }
 
-    async fn run(&self, injector: &Arc<Injector>, faults: &str) -> Result<SagaEnd<S, C>, String> {
+    /// Makes one run. It sets the last `status` of the saga also if the run fails.
+    async fn run(
+        &self,
+        injector: &Arc<Injector>,
+        faults: &str,
+        status: &mut Option<SagaStatus>,
+    ) -> Result<SagaEnd<S, C>, String> {
         let (scenario, service) = (&self.scenario, Arc::new(OnceLock::new()));
         let (make, made) = (Arc::clone(&self.make), Arc::clone(&service));
         let make =
@@ -208,9 +240,10 @@ impl<S: Service, C: Command> SagaTest<S, C> {
         let command: C = C::Format::decode(&self.payload)
             .map_err(|error| format!("the command cannot be decoded: {error}"))?;
         let first_answer = saga.node.send(command).context(scenario.context()).await;
-        let events = scenario.finish(&saga, injector).await?;
+        let events = scenario.finish(&saga, injector).await;
         // An invalid command begins no saga.
-        let recorded = saga.handle().status().await.ok().and_then(|status| status.answer_of::<C>());
+        *status = saga.handle().status().await.ok();
+        let (events, recorded) = (events?, status.as_ref().and_then(SagaStatus::answer_of::<C>));
         let service = Arc::clone(service.get().expect("the node has started"));
         Ok(SagaEnd::new(
             &scenario.given,

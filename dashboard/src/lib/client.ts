@@ -34,6 +34,11 @@ export function get<T>(path: string, query: Query = {}): Promise<T> {
   return request('GET', path, query);
 }
 
+/** Reads a large JSON document as the node has written it. */
+export function getFile(path: string, query: Query): Promise<string> {
+  return request('GET', path, query, undefined, true);
+}
+
 /** Sends a change once. If its answer is lost, the `Problem` says that the outcome is unknown. */
 export function change<T = void>(
   method: 'POST' | 'PUT' | 'DELETE',
@@ -44,7 +49,13 @@ export function change<T = void>(
   return request(method, path, query, body);
 }
 
-async function request<T>(method: string, path: string, query: Query, body?: unknown): Promise<T> {
+async function request<T>(
+  method: string,
+  path: string,
+  query: Query,
+  body?: unknown,
+  isFile = false,
+): Promise<T> {
   const url = new URL(`.${path}`, base());
   url.search = Object.entries(query)
     .flatMap(([name, values]) =>
@@ -65,17 +76,19 @@ async function request<T>(method: string, path: string, query: Query, body?: unk
       cache: 'no-store',
       // A redirect would take the pass elsewhere.
       redirect: 'manual',
-      signal: AbortSignal.timeout(isChange ? CHANGE_WAIT : READ_WAIT),
+      signal: AbortSignal.timeout(isChange || isFile ? CHANGE_WAIT : READ_WAIT),
     });
     text = await response.text();
   } catch {
     throw new Problem(0, 'unreachable', t('ui.unreachable'), isChange);
   }
   const isJson = response.headers.get('Content-Type')?.includes('json');
-  if (response.ok && isJson) return parseJson(text) as T;
+  if (response.ok && isJson) return (isFile ? text : parseJson(text)) as T;
   if (response.ok && isChange && !text) return undefined as T;
   const problem = problemOf(response.status, isJson ? text : '', path, isChange);
-  if (response.status === 401 && pass === credential.pass) credential.onRejected?.(problem);
+  // A proxy's own 401 says nothing about the pass.
+  const isRejected = response.status === 401 && problem.code !== 'hidden';
+  if (isRejected && pass === credential.pass) credential.onRejected?.(problem);
   throw problem;
 }
 

@@ -102,7 +102,7 @@ export function ago(at: Moment, now = Date.now()): string {
     ] as const;
     const [size, name] =
       units.find(([size]) => Math.abs(ms) >= size) ?? ([SECOND, 'second'] as const);
-    const relative = formatter(Intl.RelativeTimeFormat, { style: 'short' } as const);
+    const relative = formatter(Intl.RelativeTimeFormat, { style: 'long' } as const);
     return relative.format(Math.trunc(ms / size) || -0, name);
   });
 }

@@ -1,12 +1,13 @@
 <!-- @component The name and role of the pass, and the choices of this browser. -->
 <script lang="ts">
-  import { format, session, t, type Schemas } from '../lib';
+  import { clock, format, session, t, type Schemas } from '../lib';
   import { theme } from '../lib/theme.svelte';
   import { Button, Choice, CommandLine, Dialog, Text, Tile } from '../ui';
 
   let { who, onkeys }: { who: Schemas['CatgaWhoAmI']; onkeys: () => void } = $props();
   let open = $state(false);
   const role = $derived(t(`shell.role.${session.role}`));
+  const endsSoon = $derived(Date.parse(who.expiresAt ?? '') - clock.now < 24 * 3_600_000);
   const themes = (['system', 'light', 'dark'] as const).map((value) => ({
     value,
     label: t(`shell.theme.${value}`),
@@ -18,7 +19,9 @@
     <Tile tone="accent" icon="user" />
     <span>
       <b><Text value={who.name} max={24} /></b>
-      <span class="dim small">{role}</span>
+      <span class="dim small">
+        {endsSoon ? t('shell.until', { role, time: format.clock(who.expiresAt) }) : role}
+      </span>
     </span>
   </button>
   <Button

@@ -2,8 +2,8 @@
 <script lang="ts">
   import { clock, cluster, format, route, session, t, type Schemas } from '../lib';
   import { base } from '../lib/client';
+  import { linksElsewhere } from '../lib/elsewhere';
   import { Button, Notice } from '../ui';
-  import { linksElsewhere } from './elsewhere';
 
   let { who }: { who: Schemas['CatgaWhoAmI'] } = $props();
   const isGone = $derived(cluster.problem?.code === 'unreachable');

@@ -16,6 +16,13 @@
   const id = $props.id();
   let dialog = $state<HTMLDialogElement>();
 
+  function show(element: HTMLDialogElement) {
+    const opener = document.activeElement;
+    element.showModal();
+    // The browser restores the focus only if the dialog is closed before it is removed.
+    return () => void (opener instanceof HTMLElement && opener.focus());
+  }
+
   function closed() {
     open = false;
     onclose?.();
@@ -28,7 +35,7 @@
     class={{ wide }}
     aria-labelledby={id}
     onclose={closed}
-    {@attach (it) => it.showModal()}
+    {@attach show}
   >
     <h2 {id}>{title}</h2>
     <div class="stack">{@render children()}</div>

@@ -1,5 +1,6 @@
 //! Starts the order service: a cluster of three processes, one node, or the crash test.
 
+mod traffic;
 mod welcome;
 
 use std::path::PathBuf;
@@ -41,6 +42,9 @@ struct Options {
     /// time follows the file, so all nodes must be able to read it.
     #[arg(long, value_name = "FILE", conflicts_with = "demo")]
     feed: Option<PathBuf>,
+    /// Place, read and cancel a few orders a second, for a first look at the dashboard.
+    #[arg(long, conflicts_with_all = ["demo", "feed"])]
+    traffic: bool,
 }
 
 fn main() -> ExitCode {
@@ -52,6 +56,10 @@ fn main() -> ExitCode {
         });
     }
     let launcher = match options.feed {
+        None if options.traffic => launcher
+            .services(|builder| traffic::add(services(builder)))
+            .routes(routes)
+            .routes_of_callers(routes_of_callers),
         None => launcher.services(services).routes(routes).routes_of_callers(routes_of_callers),
         Some(file) => launcher
             .services(move |builder| feed::follow(services(builder), file.clone()))

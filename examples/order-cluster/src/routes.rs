@@ -5,6 +5,7 @@ use catga::http::{Routes, get, post};
 use crate::messages::{
     CancelOrder, CancelOwnOrder, CreateOrder, GetOrder, GetOrderPage, GetOwnOrder,
 };
+use crate::order::Order;
 
 /// Returns the routes of the service.
 pub fn routes() -> Routes {
@@ -16,6 +17,7 @@ pub fn routes() -> Routes {
             get::<GetOrderPage>().operation("GetCustomerOrders"),
         )
         .route("/orders/{orderId}/cancel", post::<CancelOrder>())
+        .history::<Order>()
 }
 
 /// Returns the same routes for a server with callers, in which the caller is the customer.
@@ -35,4 +37,5 @@ pub fn routes_of_callers() -> Routes {
         .route("/orders/{orderId}", get::<GetOwnOrder>().operation("GetOrder").caller_is(CUSTOMER))
         .route("/orders/customer/{customerId}", list.caller_is(CUSTOMER))
         .route("/orders/{orderId}/cancel", cancel.caller_is(CUSTOMER))
+        .history::<Order>()
 }

@@ -19,9 +19,17 @@ pub(crate) struct Charge {
 
 /// Refunds a payment. If it was not charged yet, a later charge is rejected.
 #[derive(Command, Serialize, Deserialize, ToSchema)]
-#[command(name = "payment.refund")]
+#[command(name = "payment.refund", error = RefundError)]
 pub(crate) struct Refund {
     pub(crate) payment: Uuid,
+}
+
+/// Stops the refunds to a card, or allows them again.
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "card.stop-refunds")]
+pub(crate) struct StopRefunds {
+    pub(crate) card: String,
+    pub(crate) stopped: bool,
 }
 
 /// Returns the totals of all charges and refunds, in cents.
@@ -36,10 +44,38 @@ pub(crate) enum BankError {
     Declined,
 }
 
+#[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
+pub(crate) enum RefundError {
+    #[error("the bank has stopped the refunds to this card")]
+    #[rejection(code = "refund.stopped")]
+    Stopped,
+}
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "card.refunds-switched", stream = Card, key = card)]
+struct RefundsSwitched {
+    card: String,
+    stopped: bool,
+}
+
+#[derive(Clone, Default, Serialize)]
+struct Card {
+    are_refunds_stopped: bool,
+}
+
+#[aggregate(name = "card")]
+impl Card {
+    fn switched(&mut self, event: &RefundsSwitched) {
+        self.are_refunds_stopped = event.stopped;
+    }
+}
+
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "payment.charged", stream = Payment, key = payment)]
 struct Charged {
     payment: Uuid,
+    #[serde(default)]
+    card: Option<String>,
     cents: u32,
 }
 
@@ -50,8 +86,9 @@ struct Refunded {
     cents: u32,
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Serialize)]
 struct Payment {
+    card: Option<String>,
     cents: u32,
     is_refunded: bool,
 }
@@ -59,6 +96,7 @@ struct Payment {
 #[aggregate(name = "payment")]
 impl Payment {
     fn charged(&mut self, event: &Charged) {
+        self.card.clone_from(&event.card);
         self.cents = event.cents;
     }
 
@@ -97,17 +135,28 @@ impl Bank {
             return Err(BankError::Declined.into());
         }
         if stream.state().is_none() {
-            stream.emit(Charged { payment, cents })?;
+            stream.emit(Charged { payment, card: Some(card), cents })?;
         }
         Ok(())
     }
 
-    async fn refund(&self, Refund { payment }: Refund, tx: &mut Tx) -> Answer<()> {
+    async fn refund(&self, Refund { payment }: Refund, tx: &mut Tx) -> Answer<(), RefundError> {
         let stream = tx.open::<Payment>(&payment).await?;
-        let Payment { cents, is_refunded } = stream.state().cloned().unwrap_or_default();
-        if !is_refunded {
-            stream.emit(Refunded { payment, cents })?;
+        let Payment { card, cents, is_refunded } = stream.state().cloned().unwrap_or_default();
+        if is_refunded {
+            return Ok(());
         }
+        if let Some(card) = card
+            && tx.load::<Card>(&card).await?.is_some_and(|card| card.are_refunds_stopped)
+        {
+            return Err(RefundError::Stopped.into());
+        }
+        stream.emit(Refunded { payment, cents })?;
+        Ok(())
+    }
+
+    async fn stop_refunds(&self, cmd: StopRefunds, tx: &mut Tx) -> Answer<()> {
+        tx.append(RefundsSwitched { card: cmd.card, stopped: cmd.stopped });
         Ok(())
     }
 
@@ -120,5 +169,8 @@ pub(crate) fn routes() -> Routes {
     Routes::new("Bank")
         .route("/charges", post::<Charge>())
         .route("/refunds", post::<Refund>())
+        .route("/refund-stops", post::<StopRefunds>())
         .route("/money", get::<GetMoney>())
+        .history::<Payment>()
+        .history::<Card>()
 }

@@ -6,6 +6,7 @@ mod demo;
 mod processes;
 mod role;
 mod shop;
+mod traffic;
 mod warehouse;
 
 use std::path::PathBuf;
@@ -26,6 +27,8 @@ struct Options {
     /// The directory for the data and the logs
     #[arg(long, default_value = "data/order-saga")]
     dir: PathBuf,
+    #[command(flatten)]
+    traffic: traffic::Options,
     /// Kill the leader and the bank while sagas run, then count money and stock
     #[arg(long, conflicts_with_all = ["port", "dir"])]
     demo: bool,
@@ -58,6 +61,6 @@ async fn main() -> Result<()> {
     match options.role {
         Some(role) => Box::pin(role::serve(role)).await.map_err(|error| anyhow!("{error}")),
         None if options.demo => demo::run(options.kills, options.clients).await,
-        None => processes::run(&options.dir, options.port).await,
+        None => Box::pin(processes::run(&options.dir, options.port, options.traffic)).await,
     }
 }

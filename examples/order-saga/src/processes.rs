@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use catga::host::StopSignals;
-use catga_fleet::{Server, ServerOptions, Servers};
+use catga_fleet::{Server, ServerOptions, Servers, StatusAccess, dashboard_line};
 use tokio::time::sleep;
+
+use crate::traffic::{self, Traffic};
 
 pub(crate) const PORTS: u16 = 5;
 
@@ -88,14 +90,20 @@ impl Processes {
 }
 
 /// Runs the processes until a stop signal arrives, and drains them.
-pub(crate) async fn run(dir: &Path, port: u16) -> Result<()> {
+pub(crate) async fn run(dir: &Path, port: u16, traffic: traffic::Options) -> Result<()> {
     writeln!(stdout(), "Starting; the data and the logs are in {}.\n", dir.display())?;
     let mut processes = Processes::start(dir, port).await?;
     let mut signals = StopSignals::listen()?;
     processes.all().try_for_each(|server| describe(server))?;
-    writeln!(stdout(), "\nEach has its API at /swagger-ui. Try `kill -9`; Ctrl-C stops all.")?;
+    let dashboard = dashboard_line(&processes.shop.all()[0], &StatusAccess::Open).await;
+    writeln!(
+        stdout(),
+        "\n{dashboard}\nEach has its API at /swagger-ui. Try `kill -9`; Ctrl-C stops all."
+    )?;
+    let traffic = Traffic::new(traffic, &processes, dir);
     tokio::select! {
         failed = processes.supervise() => failed?,
+        failed = traffic.run() => failed?,
         () = signals.next() => {}
     }
     writeln!(stdout(), "Draining; a second signal kills the processes.")?;

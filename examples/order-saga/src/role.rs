@@ -7,6 +7,8 @@ use catga::prelude::*;
 use catga::{Builder, Cluster, DataDir, Environment, VariableError};
 
 use crate::bank::{self, Bank};
+use crate::shop::basket::Baskets;
+use crate::shop::mail::Mail;
 use crate::shop::partner::Partner;
 use crate::shop::{self, Shop};
 use crate::warehouse::{self, Warehouse};
@@ -54,10 +56,16 @@ pub(crate) async fn serve(role: Role) -> catga::Result<()> {
 
 /// The services of the shop, for its nodes and for `sagas check`.
 pub(crate) fn shop() -> Builder {
-    Catga::builder().try_service(|n| {
-        let (bank, warehouse) = (partner("BANK", 5004)?, partner("WAREHOUSE", 5005)?);
-        Ok::<_, VariableError>(Shop { bank, warehouse, book: n.projection() })
-    })
+    Catga::builder()
+        .try_service(|n| {
+            partners().map(|(bank, warehouse)| Shop { bank, warehouse, book: n.projection() })
+        })
+        .try_service(|_| partners().map(|(bank, warehouse)| Baskets { bank, warehouse }))
+        .service(|_| Mail)
+}
+
+fn partners() -> Result<(Partner, Partner), VariableError> {
+    Ok((partner("BANK", 5004)?, partner("WAREHOUSE", 5005)?))
 }
 
 fn partner(variable: &'static str, default_port: u16) -> Result<Partner, VariableError> {

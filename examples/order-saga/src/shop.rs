@@ -1,5 +1,7 @@
 //! The shop: two sagas, and the commands of their steps and compensations.
 
+pub(crate) mod basket;
+pub(crate) mod mail;
 pub(crate) mod messages;
 pub(crate) mod order;
 pub(crate) mod partner;
@@ -12,12 +14,16 @@ use catga::prelude::*;
 use futures_util::future::{Either, select};
 
 use self::messages::{
-    CancelOrder, CreateOrder, GetOrder, GetSales, PayOrder, PlaceOnAccount, PlaceOrder, ShopError,
+    CallOffOrder, CancelOrder, CreateOrder, GetOrder, GetSales, PayOrder, PlaceBasket,
+    PlaceOnAccount, PlaceOrder, ShopError,
 };
 use self::order::{Cancelled, Created, Item, Order, OrderBook, Paid, Sales, Status};
 use self::partner::Partner;
-use crate::bank::{Charge, Refund};
+use crate::bank::{Charge, Refund, RefundError};
 use crate::warehouse::{Release, Reserve};
+
+/// The header in which a gateway names the user whom it has authenticated.
+pub(crate) const CALLER: &str = "x-user";
 
 pub(crate) struct Shop {
     pub(crate) bank: Partner,
@@ -57,12 +63,13 @@ impl Shop {
         Ok(Order { status: Status::Paid, ..created })
     }
 
-    async fn refund(&self, cmd: Refund) -> Answer<()> {
-        Ok(self.bank.compensate("/refunds", &cmd).await?)
+    async fn refund(&self, cmd: Refund) -> Answer<(), RefundError> {
+        let stopped = |code: &str| (code == "refund.stopped").then_some(RefundError::Stopped);
+        self.bank.call("/refunds", &cmd, stopped).await
     }
 
     async fn release(&self, cmd: Release) -> Answer<()> {
-        Ok(self.warehouse.compensate("/releases", &cmd).await?)
+        self.warehouse.call("/releases", &cmd, |_| None).await
     }
 
     async fn create(&self, cmd: CreateOrder, tx: &mut Tx) -> Answer<Order, ShopError> {
@@ -85,13 +92,11 @@ impl Shop {
     }
 
     async fn cancel(&self, cmd: CancelOrder, tx: &mut Tx) -> Answer<(), ShopError> {
-        let mut order = load(tx, cmd.order).await?;
-        match order.status {
-            Status::Unpaid => order.emit(Cancelled { order: cmd.order }),
-            Status::Paid => return Err(ShopError::AlreadyPaid(cmd.order).into()),
-            Status::Cancelled => {}
-        }
-        Ok(())
+        cancel(tx, Cancelled { order: cmd.order, reason: None }).await
+    }
+
+    async fn call_off(&self, cmd: CallOffOrder, tx: &mut Tx) -> Answer<(), ShopError> {
+        cancel(tx, Cancelled { order: cmd.order, reason: Some(cmd.reason) }).await
     }
 
     async fn get(&self, query: GetOrder) -> Answer<Order, ShopError> {
@@ -114,6 +119,16 @@ impl Shop {
     }
 }
 
+async fn cancel(tx: &mut Tx, event: Cancelled) -> Answer<(), ShopError> {
+    let mut order = load(tx, event.order).await?;
+    match order.status {
+        Status::Unpaid => order.emit(event),
+        Status::Paid => return Err(ShopError::AlreadyPaid(event.order).into()),
+        Status::Cancelled => {}
+    }
+    Ok(())
+}
+
 async fn load(tx: &mut Tx, order: u64) -> Answer<Loaded<Order>, ShopError> {
     Ok(tx.load(&order).await?.ok_or(ShopError::NotFound(order))?)
 }
@@ -123,7 +138,11 @@ pub(crate) fn routes() -> Routes {
     Routes::new("Shop")
         .route("/orders", post::<PlaceOrder>().created(location))
         .route("/orders-on-account", post::<PlaceOnAccount>().created(location))
+        .route("/baskets", post::<PlaceBasket>().created(location))
         .route("/orders/{order}", get::<GetOrder>())
         .route("/payments", post::<PayOrder>())
+        .route("/cancellations", post::<CallOffOrder>())
         .route("/sales", get::<GetSales>())
+        .principal(|headers| Some(headers.get(CALLER)?.to_str().ok()?.to_owned()))
+        .history::<Order>()
 }

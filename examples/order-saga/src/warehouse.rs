@@ -51,7 +51,7 @@ struct StockChanged {
     free: u64,
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Serialize)]
 struct Stock {
     free: u64,
 }
@@ -77,7 +77,7 @@ struct Released {
     reservation: Uuid,
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Serialize)]
 enum Reservation {
     Held {
         sku: String,
@@ -163,4 +163,6 @@ pub(crate) fn routes() -> Routes {
         .route("/reservations", post::<Reserve>())
         .route("/releases", post::<Release>())
         .route("/stock/{sku}", get::<GetStock>())
+        .history::<Stock>()
+        .history::<Reservation>()
 }

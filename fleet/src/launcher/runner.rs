@@ -12,7 +12,8 @@ use catga::tools::doctor;
 use super::members::Members;
 use super::settings::Settings;
 use super::{Application, Outcome};
-use crate::{Server, ServerOptions, Servers, StatusAccess, supervise};
+use crate::supervisor::supervise_with_dashboard;
+use crate::{Server, ServerOptions, Servers, StatusAccess};
 
 /// The nodes that run on this machine, for the [welcome](super::Launcher::welcome).
 ///
@@ -54,13 +55,14 @@ pub(super) async fn run(application: &Application, runner: Runner) -> Outcome {
     let servers = Servers::new(options, runner.members.first_port());
     let data = DataDir::new(&dir);
     let checks = doctor(&data).await;
-    let welcome = |servers: &Servers, leader| {
+    let welcome = |servers: &Servers, leader, dashboard: &str| {
         // All nodes have the same settings.
         let running = servers.all().iter().find(|server| server.pid().is_some());
         let log = running.map(Server::log_since_start).unwrap_or_default();
-        warnings(&checks, &log) + welcome(application, &runner, &dir, servers, leader).as_str()
+        warnings(&checks, &log)
+            + welcome(application, &runner, &dir, servers, leader, dashboard).as_str()
     };
-    match supervise(servers, &dir, &access, welcome).await {
+    match supervise_with_dashboard(servers, &dir, &access, welcome).await {
         Err(why) => Err(format!("{why}{}", disk_errors(&doctor(&data).await)).into()),
         done => done,
     }
@@ -109,6 +111,7 @@ fn welcome(
     dir: &Path,
     servers: &Servers,
     leader: Option<usize>,
+    dashboard: &str,
 ) -> String {
     let members = runner.members.all();
     let cluster = LocalCluster {
@@ -134,7 +137,7 @@ fn welcome(
     let _ = write!(
         text,
         "
-  the API        {scheme}://localhost:{first}/swagger-ui
+{dashboard}  the API        {scheme}://localhost:{first}/swagger-ui
   data and logs  {dir}/node1, {dir}/node1.log and so on
 
 {own}Kill the leader with `kill -9` and its process id: the other nodes continue, and it is restarted.

@@ -58,13 +58,17 @@ pub(super) async fn find(
     Ok(timeout(SEARCH_TIMEOUT, search).await.ok())
 }
 
-/// Requests the status with the admin token of the variables, or with the token that the node has created.
 async fn status(server: &Server, variables: &Environment) -> Option<Status> {
+    let call = as_operator(Call::get("/cluster/status"), server, variables)?;
+    Client::new(vec![server.address()]).timeout(REQUEST_TIMEOUT).send(&call).await.ok()?.json()
+}
+
+/// Adds the admin token of the variables to `call`, or the token that the node has created.
+pub(crate) fn as_operator(call: Call, server: &Server, variables: &Environment) -> Option<Call> {
     let token = variables.secret("ADMIN_TOKEN").ok()?;
     let token = token.or_else(|| read_text(&server.options().dir.join(TOKEN_FILE)).ok());
-    let mut call = Call::get("/cluster/status");
-    if let Some(token) = token {
-        call = call.header("authorization", format!("Bearer {}", token.trim()));
-    }
-    Client::new(vec![server.address()]).timeout(REQUEST_TIMEOUT).send(&call).await.ok()?.json()
+    Some(match token {
+        Some(token) => call.header("authorization", format!("Bearer {}", token.trim())),
+        None => call,
+    })
 }

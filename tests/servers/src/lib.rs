@@ -4,6 +4,7 @@
 //! `cargo xtask test` installs missing servers [once](install_missing), before the first test. Each test then starts a
 //! private server on a free port. The server stops when the test ends or is killed.
 
+mod browser;
 #[cfg(feature = "certificates")]
 mod certificates;
 mod install;
@@ -22,6 +23,7 @@ mod redis;
 mod tansu;
 mod user;
 
+pub use browser::{NODE, install_chromium_if_missing};
 #[cfg(feature = "certificates")]
 pub use certificates::{Ca, Certificates, Issued};
 pub use install::install_packages;

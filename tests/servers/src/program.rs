@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, bail};
 
+use crate::browser::{NODE, NODE_CHECK};
 use crate::install::install;
 use crate::user;
 
@@ -143,7 +144,8 @@ impl Program {
         let directory = first.parent()?;
         let runs = |program: &&str| {
             let mut version = Command::new(directory.join(program));
-            version.arg(if *self == KCAT { "-V" } else { "--version" }).stdin(Stdio::null());
+            let check = if *self == NODE { NODE_CHECK } else { "--version" };
+            version.arg(if *self == KCAT { "-V" } else { check }).stdin(Stdio::null());
             version.output().is_ok_and(|output| output.status.success())
         };
         self.programs.iter().all(runs).then(|| directory.to_owned())

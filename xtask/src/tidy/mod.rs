@@ -22,7 +22,10 @@ mod sources;
 use anyhow::{Result, bail};
 
 use self::{files::File, finding::Finding};
-use crate::workspace::{Member, Workspace};
+use crate::{
+    dashboard,
+    workspace::{Member, Workspace},
+};
 
 /// Checks all rules and prints all findings. Warnings do not fail.
 pub(crate) fn run() -> Result<()> {
@@ -31,6 +34,15 @@ pub(crate) fn run() -> Result<()> {
     let mut report =
         Report::of(&workspace.members, &files, |path| workspace.root.join(path).exists());
     report.findings.extend(default_build::check(&default_build::read()?));
+    if !dashboard::is_built(&workspace.root)? {
+        let what = "the files of the dashboard were not built from its present sources";
+        report.findings.push(Finding::error(
+            dashboard::STAMP,
+            1,
+            what,
+            "run `cargo xtask dashboard`",
+        ));
+    }
 
     for finding in &report.findings {
         println!("{finding}");

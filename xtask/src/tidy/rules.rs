@@ -118,9 +118,14 @@ pub(super) const RULES: &[Rule] = &[
         why: "it takes finished spans; the runtime and the server make them",
     },
     Rule {
+        of: &["catga-monitor"],
+        never: &[&["catga", "catga-cluster", "catga-http"], ADAPTERS, CLIENTS],
+        why: "it observes any node; the server shows what it has found",
+    },
+    Rule {
         of: &["catga-dashboard"],
-        never: &[&["catga-cluster"], ADAPTERS, CLIENTS],
-        why: "it uses queries, like any client",
+        never: &[&["*"]],
+        why: "it holds only the built files of the page, which uses the operator routes",
     },
     Rule {
         of: &["*", "!catga-fuzz"],

@@ -2,7 +2,9 @@
 
 mod applications;
 mod hand_over;
+mod incidents;
 mod json_errors;
+mod new_program;
 mod person_ids;
 mod visits;
 

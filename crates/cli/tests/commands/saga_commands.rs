@@ -85,6 +85,25 @@ async fn all_paused_sagas_of_a_command_are_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn sagas_are_found_by_key_and_repaired_by_group_or_at_a_version() {
+    let shop = Shop::default();
+    let node = Served::start(shop.builder()).await;
+    ["-a", "-b", ".."].into_iter().for_each(|key| node.place(key, ""));
+    node.lists(PAUSED, 3).await;
+    node.lists("sagas list --command order.place --key -", 2).await;
+    node.prints("sagas groups", "the bank is down");
+    let group = node.json("sagas groups")["groups"][0]["id"].as_str().expect("an id").to_owned();
+    let version = node.json("sagas status order.place ..")["version"].as_u64().expect("a version");
+    node.fails(&format!("sagas retry --version {} order.place ..", version + 1), "has version");
+
+    shop.is_bank_up.store(true, Relaxed);
+    node.prints(&format!("sagas retry --version {version} -- order.place -a"), "recorded");
+    node.prints(&format!("sagas retry order.place --cause {group}"), "2 of 2");
+    node.lists("sagas list --state ended", 3).await;
+    node.prints("sagas status order.place ..", "admin-token");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn sends_are_shown_retried_and_discarded() -> Result<(), Box<dyn Error>> {
     let shop = Shop::default();
     let node = Served::start(shop.builder()).await;

@@ -5,13 +5,17 @@ use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post};
 use catga_runtime::Backups;
+use serde::Serialize;
 use serde_json::json;
+use utoipa::ToSchema;
 use utoipa::openapi::schema::Type;
 
 use super::AdminState;
 use super::backup::{BackupMade, in_directory};
 use super::request::{AdminRequest, object};
+use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam};
+use crate::openapi::schema::named;
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 5] {
@@ -30,6 +34,7 @@ const LOST: BuiltIn = BuiltIn {
     name: "ShowImportLosses",
     summary: "Shows what an imported application has lost, such as by a restore",
     for_operators: true,
+    role: Some(Role::Reader),
     params: &[("application", "The name of the import")],
     query: &[],
     takes_body: false,
@@ -43,6 +48,7 @@ const RESUME: BuiltIn = BuiltIn {
     path: "/cluster/imports/{application}/resume",
     name: "ResumeImport",
     summary: "Lets sends, steps and the copy go on with the journal that the application has now",
+    role: None,
     ..LOST
 };
 
@@ -60,6 +66,7 @@ const HAND_OVER: BuiltIn = BuiltIn {
     query: &[WITH_SENDS],
     status: "201",
     answer: "The `backup` and its `backupDir`, the numbers of moved `sagas` and `sends`, and the `namedSendsLeft`",
+    role: None,
     ..LOST
 };
 
@@ -69,6 +76,8 @@ const IMPORTERS: BuiltIn = BuiltIn {
     summary: "Lists the applications that copy events",
     params: &[],
     answer: "`items`, each with `application` and the `position` up to which it has the events",
+    reply: Some(named::<Importers>),
+    role: Some(Role::Viewer),
     ..LOST
 };
 
@@ -81,6 +90,7 @@ const FORGET: BuiltIn = BuiltIn {
     status: "204",
     answer: "The request is recorded",
     reply: None,
+    role: None,
     ..LOST
 };
 
@@ -122,12 +132,32 @@ async fn hand_over(
     in_directory(&state, request.trace, make).await
 }
 
+/// The applications that copy events.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = CatgaImporters)]
+struct Importers {
+    /// In the order of their names.
+    items: Vec<Importer>,
+}
+
+/// An application that copies events. Viewers get all of it.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = CatgaImporter)]
+struct Importer {
+    /// Its name.
+    application: String,
+    /// The position up to which it has the events.
+    position: String,
+}
+
 async fn importers(request: AdminRequest) -> Response {
     let read = async {
         let all = request.node.exports().importers().await?.into_iter();
-        let items =
-            all.map(|(name, position)| json!({ "application": name, "position": position }));
-        Ok(json!({ "items": items.collect::<Vec<_>>() }))
+        let items = all.map(|(application, position)| Importer {
+            application,
+            position: position.to_string(),
+        });
+        Ok(Importers { items: items.collect() })
     };
     request.found(read).await
 }

@@ -23,6 +23,7 @@ pub(super) const OPERATION: BuiltIn = BuiltIn {
     name: "MakeBackup",
     summary: "Makes a backup in the backup directory of the node",
     for_operators: true,
+    role: None,
     params: &[],
     query: &[],
     takes_body: false,

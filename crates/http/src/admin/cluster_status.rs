@@ -15,6 +15,7 @@ pub(crate) const OPERATION: BuiltIn = BuiltIn {
     name: "ClusterStatus",
     summary: "The cluster as this node sees it",
     for_operators: false,
+    role: None,
     params: &[],
     query: &[],
     takes_body: false,

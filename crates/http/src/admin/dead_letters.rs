@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 
 use super::AdminState;
 use super::request::AdminRequest;
+use crate::Role;
 use crate::openapi::document::BuiltIn;
 use crate::openapi::schema::named;
 use crate::response::problem::Problem;
@@ -28,6 +29,7 @@ const LIST: BuiltIn = BuiltIn {
     name: "ListDeadLetters",
     summary: "Lists the events that a subscriber could not process",
     for_operators: true,
+    role: Some(Role::Viewer),
     params: &[SUBSCRIBER],
     query: &[],
     takes_body: false,
@@ -45,6 +47,7 @@ const RETRY: BuiltIn = BuiltIn {
     status: "202",
     answer: "The request is recorded; the node that owns the subscriber handles it",
     reply: None,
+    role: Some(Role::Operator),
     ..LIST
 };
 
@@ -76,18 +79,44 @@ struct DeadLetterBody {
     event: String,
     /// Its name.
     name: String,
-    /// Its stream.
+    /// Its stream. A viewer does not get it.
+    #[schema(required = false)]
     stream: String,
     /// The number of attempts to deliver it.
     attempts: u32,
-    /// The last error.
+    /// The last error. A viewer does not get it.
+    #[schema(required = false)]
     error: String,
-    /// The error without numbers, ids and quoted parts.
+    /// The error without numbers, ids and quoted parts. A viewer does not get it.
+    #[schema(required = false)]
     cause: String,
     /// The time of the last attempt.
     at: String,
     /// The number of later events of its stream that wait behind it.
     waiting: usize,
+}
+
+/// What a viewer gets of [`DeadLetters`].
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ViewerLetters {
+    dead_letters: Vec<ViewerLetter>,
+    held: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct ViewerLetter {
+    event: String,
+    name: String,
+    attempts: u32,
+    at: String,
+    waiting: usize,
+}
+
+impl From<DeadLetterBody> for ViewerLetter {
+    fn from(DeadLetterBody { event, name, attempts, at, waiting, .. }: DeadLetterBody) -> Self {
+        Self { event, name, attempts, at, waiting }
+    }
 }
 
 impl From<DeadLetter> for DeadLetterBody {
@@ -108,11 +137,15 @@ impl From<DeadLetter> for DeadLetterBody {
 async fn list(Path(subscriber): Path<String>, request: AdminRequest) -> Response {
     match request.node.dead_letters(&subscriber).await {
         Ok(letters) => {
-            let dead_letters = letters.into_iter().map(DeadLetterBody::from).collect();
+            let letters = letters.into_iter().map(DeadLetterBody::from);
             // A hold does not stop tables.
             let held = request.node.subscribers().iter().any(|it| it.name == subscriber)
                 && request.node.health().findings.iter().any(|it| it.code == "jobs-held");
-            Json(DeadLetters { dead_letters, held }).into_response()
+            if request.is_viewer() {
+                let dead_letters = letters.map(ViewerLetter::from).collect();
+                return Json(ViewerLetters { dead_letters, held }).into_response();
+            }
+            Json(DeadLetters { dead_letters: letters.collect(), held }).into_response()
         }
         Err(fault) => problem(&fault, request.trace),
     }

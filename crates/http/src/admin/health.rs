@@ -10,6 +10,7 @@ use catga_core::Decryption;
 use catga_runtime::{Finding, Node, NodeState};
 use serde::Serialize;
 
+use crate::Role;
 use crate::auth::access::{Access, Audience, Guard};
 use crate::auth::layer_probe::LayerProbe;
 use crate::routes::RouteSettings;
@@ -151,11 +152,20 @@ impl HealthState {
     /// Replaces the `reasons` by their number and returns true, unless the sender of `request` may see them. A reason
     /// may quote the data of any caller, or name files and addresses.
     async fn hide(&self, reasons: &mut Vec<String>, request: &Parts) -> bool {
-        if reasons.is_empty() || self.is_of_operator(request).await || self.is_open().await {
+        if reasons.is_empty() || self.may_see_reasons(request).await {
             return false;
         }
         *reasons = vec![format!("checks that fail: {}; only operators see why", reasons.len())];
         true
+    }
+
+    async fn may_see_reasons(&self, request: &Parts) -> bool {
+        if self.access.has_operators()
+            && let Some(pass) = self.access.passes.check(&request.headers).await
+        {
+            return pass.is_ok_and(|pass| pass.role >= Role::Reader);
+        }
+        self.is_of_operator(request).await || self.is_open().await
     }
 
     /// True if neither the server nor its layers tell callers from strangers.

@@ -1,15 +1,19 @@
 //! The history for operators: events, streams, and former states of aggregates.
 //!
-//! Services often use these paths, so they are not reserved: a route of the program shadows the built-in route.
+//! Services often use these paths, so they are not reserved: a route of the program shadows the built-in route. The
+//! dashboard and the command line therefore read the history below `/cluster/history/`.
 
 mod aggregates;
 mod difference;
 #[cfg(test)]
 mod fuzz;
 mod live;
-mod names;
+pub(super) mod names;
+mod origins;
 pub(crate) mod parameters;
 pub(super) mod rejection;
+mod searches;
+mod states;
 mod views;
 
 use std::sync::Arc;
@@ -20,19 +24,21 @@ use axum::http::Method;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
-use catga_core::{Offset, Position};
-use catga_runtime::{At, Events, HistoryCursor, StateError};
+use catga_core::{Fault, Offset, Position, StreamName};
+use catga_monitor::CauseTrees;
+use catga_runtime::{Events, HistoryCursor, Node};
 use tokio::sync::Semaphore;
 use utoipa::openapi::schema::Type;
 
 pub(crate) use self::aggregates::Aggregates;
-use self::difference::changes;
 use self::names::existing_stream;
-use self::parameters::{Parameters, Point};
+use self::parameters::Parameters;
 use self::rejection::Rejection;
-use self::views::{Effect, EventList, PastState, StateChanges, StateVersion};
+pub(super) use self::states::is_about_states;
+use self::views::{Effect, EventList};
 use super::AdminState;
 use crate::Caller;
+use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam};
 use crate::openapi::schema::named;
 use crate::response::sse;
@@ -47,29 +53,26 @@ pub(super) struct HistoryState {
     aggregates: Arc<Aggregates>,
     live_readers: Arc<Semaphore>,
     drain: DrainState,
+    trees: CauseTrees,
 }
 
 impl HistoryState {
     pub(super) fn new(aggregates: Aggregates, drain: DrainState) -> Self {
         let live_readers = Arc::new(Semaphore::new(live::READERS_MAX));
-        Self { aggregates: Arc::new(aggregates), live_readers, drain }
+        Self { aggregates: Arc::new(aggregates), live_readers, drain, trees: CauseTrees::default() }
     }
 }
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 5] {
-    [
+pub(super) fn routes() -> Vec<(BuiltIn, MethodRouter<AdminState>)> {
+    let events = [
         (EVENTS, get(events)),
         (EFFECT, get(effect)),
         (STREAM, get(stream)),
-        (STATE, get(past_state)),
-        (DIFFERENCE, get(difference)),
-    ]
-}
-
-/// True if the route serves states, which requires an aggregate registered by `Routes::history`.
-pub(super) fn is_about_states(operation: &BuiltIn) -> bool {
-    [STATE.path, DIFFERENCE.path].contains(&operation.path)
+        (OWN_EVENTS, get(events)),
+        (OWN_EFFECT, get(effect)),
+    ];
+    events.into_iter().chain(states::routes()).chain(searches::routes()).collect()
 }
 
 const fn param(name: &'static str, kind: Type, description: &'static str) -> QueryParam {
@@ -96,6 +99,7 @@ const EVENTS: BuiltIn = BuiltIn {
     name: "HistoryOfAll",
     summary: "Reads recorded events; with `Accept: text/event-stream` live",
     for_operators: true,
+    role: Some(Role::Reader),
     params: &[],
     query: &[
         param("stream", Type::String, "Events of this stream, such as `order/17`"),
@@ -138,49 +142,38 @@ const EFFECT: BuiltIn = BuiltIn {
     ..EVENTS
 };
 
-const STATE: BuiltIn = BuiltIn {
-    path: "/streams/{category}/{key}/state",
-    name: "StateInHistory",
-    summary: "Folds the state that an aggregate had",
-    params: &[CATEGORY, KEY],
-    query: &[
-        param("version", Type::Integer, "After the event with this version"),
-        param("position", Type::String, "After everything up to this position"),
-        param("time", Type::String, "Before the first event that is later than this time"),
-    ],
-    answer: "The state; the latest one without parameters",
-    reply: Some(named::<PastState>),
-    ..EVENTS
-};
+const OWN_EVENTS: BuiltIn =
+    BuiltIn { path: "/cluster/history/events", name: "CatgaEvents", ..EVENTS };
 
-const DIFFERENCE: BuiltIn = BuiltIn {
-    path: "/streams/{category}/{key}/diff",
-    name: "StateChanges",
-    summary: "Compares two states that an aggregate had",
-    params: &[CATEGORY, KEY],
-    query: &[
-        param(
-            "from",
-            Type::String,
-            "A version, a position or a time; by default the version before `to`",
-        ),
-        param("to", Type::String, "A version, a position or a time; by default the latest version"),
-    ],
-    answer: "What differs between the states",
-    reply: Some(named::<StateChanges>),
-    ..EVENTS
-};
+const OWN_EFFECT: BuiltIn =
+    BuiltIn { path: "/cluster/history/events/{position}", name: "CatgaEffect", ..EFFECT };
 
 async fn events(State(state): State<AdminState>, request: Parts) -> Response {
     let read = async {
         let mut parameters = Parameters::of(&request);
         let mut events = state.node.events();
-        if let Some(stream) = parameters.text("stream") {
-            events = events.stream_named(names::stream_named(&state.node, &stream).await?);
+        if let Some(stream) = stream_in(&state.node, &mut parameters, &request).await? {
+            events = events.stream_named(stream);
         }
         state.read(events, parameters, &request).await
     };
     state.respond(read.await, &request)
+}
+
+/// The parameter `stream`. Blanks around it count only if a stream has them.
+async fn stream_in(
+    node: &Node,
+    parameters: &mut Parameters,
+    request: &Parts,
+) -> Result<Option<StreamName>, Fault> {
+    let Some(trimmed) = parameters.text("stream") else { return Ok(None) };
+    if let Some(exact) = Parameters::untrimmed(request).text("stream").filter(|it| *it != trimmed) {
+        let exact = names::stream_named(node, &exact).await?;
+        if names::has_any(node.events().stream_named(exact.clone())).await? {
+            return Ok(Some(exact));
+        }
+    }
+    names::stream_named(node, &trimmed).await.map(Some)
 }
 
 async fn stream(
@@ -222,67 +215,13 @@ async fn effect(
             let page = events.page(1000).await?;
             let is_wanted = |index| place.index().is_none_or(|wanted| wanted == index);
             let wanted = page.events.iter().filter(|event| is_wanted(event.meta.index));
-            found.extend(wanted.map(views::Event::of));
+            found.extend(wanted.map(|event| views::Event::of(&state.node, event)));
             if !page.has_more {
                 break;
             }
             events = events.resume(page.next);
         }
         Ok(Json(Effect { position: position.to_string(), events: found }).into_response())
-    };
-    state.respond(read.await, &request)
-}
-
-async fn past_state(
-    State(state): State<AdminState>,
-    Path((category, key)): Path<(String, String)>,
-    request: Parts,
-) -> Response {
-    let read = async {
-        let mut parameters = Parameters::of(&request);
-        let at = parameters.state_point();
-        parameters.finish()?;
-        let aggregate = state.history.aggregates.get(&category)?;
-        let stream = existing_stream(&state.node, &category, &key).await?;
-        let past = aggregate.at(&state.node, stream.clone(), at?).await?;
-        Ok(Json(PastState::new(&stream, past)).into_response())
-    };
-    state.respond(read.await, &request)
-}
-
-async fn difference(
-    State(state): State<AdminState>,
-    Path((category, key)): Path<(String, String)>,
-    request: Parts,
-) -> Response {
-    let read = async {
-        let mut parameters = Parameters::of(&request);
-        let (from, to) = (parameters.one("from", Point::parse), parameters.one("to", Point::parse));
-        parameters.finish()?;
-        let aggregate = state.history.aggregates.get(&category)?;
-        let stream = existing_stream(&state.node, &category, &key).await?;
-        let at = async |at| aggregate.at(&state.node, stream.clone(), at).await;
-        let to = at(to.map_or(At::Latest, |Point(at)| at)).await?;
-        let is_chosen = from.is_some();
-        let from = match from {
-            Some(Point(from)) => from,
-            None => At::Version(to.version - 1),
-        };
-        // Version 0 has no state, but can still be compared.
-        let from = match at(from).await {
-            Err(StateError::NoVersion { version: 0, .. }) => None,
-            Err(StateError::Forgotten { .. }) if !is_chosen => None,
-            past => Some(past?),
-        };
-        let before = from.as_ref().map(|from| &from.state);
-        let changes = changes(before, &to.state);
-        Ok(Json(StateChanges {
-            stream: stream.to_string(),
-            from: from.as_ref().map(StateVersion::of),
-            to: StateVersion::of(&to),
-            changes,
-        })
-        .into_response())
     };
     state.respond(read.await, &request)
 }
@@ -330,7 +269,7 @@ impl AdminState {
         }
         let page = events.page(limit).await?;
         let next = next.with(if is_back { "before" } else { "after" }, page.next);
-        let events = page.events.iter().map(views::Event::of).collect();
+        let events = page.events.iter().map(|event| views::Event::of(&self.node, event)).collect();
         Ok(Json(EventList { events, next, has_more: page.has_more }).into_response())
     }
 

@@ -3,10 +3,16 @@
 use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, get};
+use catga_core::Timestamp;
+use catga_runtime::LeaseStatus;
+use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::AdminState;
-use super::request::{AdminRequest, FROM, LIMIT, object, page};
+use super::request::{AdminRequest, FROM, LIMIT, page};
+use crate::Role;
 use crate::openapi::document::BuiltIn;
+use crate::openapi::schema::named;
 
 /// The OpenAPI description and the handler of the route.
 pub(super) fn route() -> (BuiltIn, MethodRouter<AdminState>) {
@@ -19,15 +25,46 @@ const LIST: BuiltIn = BuiltIn {
     name: "ListLeases",
     summary: "Lists the leases of all nodes",
     for_operators: true,
+    role: Some(Role::Reader),
     params: &[],
     query: &[FROM, LIMIT],
     takes_body: false,
     status: "200",
     answer: "A page: `items`, each with `name`, `node`, `token` and `since`, and `next` unless it is the last",
-    reply: Some(object),
+    reply: Some(named::<Leases>),
 };
+
+/// A page of leases.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = CatgaLeases)]
+struct Leases {
+    /// In the order of their names.
+    items: Vec<Lease>,
+    /// Where the next page begins; null after the last.
+    next: Option<String>,
+}
+
+/// A lease that a process holds, or has held and that has not expired yet.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = CatgaLease)]
+struct Lease {
+    /// Its name.
+    name: String,
+    /// The node of the holder.
+    node: String,
+    /// Its fencing token.
+    token: u64,
+    /// When it was acquired, by the clock of that node.
+    #[schema(value_type = String)]
+    since: Timestamp,
+}
 
 async fn list(mut request: AdminRequest) -> Response {
     let (from, limit) = page(&mut request.query);
-    request.found(request.node.leases(&from, limit)).await
+    let item = |LeaseStatus { name, node, token, since, .. }| Lease { name, node, token, since };
+    let read = async {
+        let page = request.node.leases(&from, limit).await?;
+        Ok(Leases { items: page.items.into_iter().map(item).collect(), next: page.next })
+    };
+    request.found(read).await
 }

@@ -26,6 +26,7 @@ const ERASE: BuiltIn = BuiltIn {
     name: "ErasePerson",
     summary: "Erases a person: the personal data cannot be decrypted any more",
     for_operators: true,
+    role: None,
     params: &[("person", "The id of the person")],
     query: &[QueryParam {
         name: "reason",

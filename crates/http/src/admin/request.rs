@@ -16,6 +16,7 @@ use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 use super::AdminState;
 use super::history::parameters::{Parameters, limit};
 use super::history::rejection::Rejection;
+use super::operator::Operator;
 use crate::openapi::document::QueryParam;
 use crate::routes::fields::Schemas;
 
@@ -44,6 +45,7 @@ pub(super) struct AdminRequest {
     pub(super) node: Node,
     pub(super) trace: u128,
     pub(super) query: Parameters,
+    pub(super) sender: Operator,
 }
 
 impl FromRequestParts<AdminState> for AdminRequest {
@@ -51,11 +53,21 @@ impl FromRequestParts<AdminState> for AdminRequest {
 
     async fn from_request_parts(head: &mut Parts, state: &AdminState) -> Result<Self, Infallible> {
         let (trace, query) = (state.trace(&head.headers), Parameters::untrimmed(head));
-        Ok(Self { node: state.node.clone(), trace, query })
+        Ok(Self { node: state.node.clone(), trace, query, sender: Operator::of(head) })
     }
 }
 
 impl AdminRequest {
+    /// True if the response must contain no key, principal, tag, step name or error text.
+    pub(super) fn is_viewer(&self) -> bool {
+        self.sender.is_viewer()
+    }
+
+    /// The name of the pass, the id of the caller, or `admin-token`.
+    pub(super) fn operator(&self) -> &str {
+        &self.sender.name
+    }
+
     /// Responds with the result of `read`, which is not polled if a parameter is invalid or has not been read.
     pub(super) fn found<T: Serialize>(
         &self,

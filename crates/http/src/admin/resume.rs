@@ -19,6 +19,7 @@ const RESUME: BuiltIn = BuiltIn {
     name: "ResumeRestored",
     summary: "Lets the sagas, sends and schedules of a restored backup run",
     for_operators: true,
+    role: None,
     params: &[],
     query: &[],
     takes_body: false,

@@ -1,12 +1,15 @@
 //! Shows, cancels and repairs sagas.
 
+mod list;
+mod schemas;
+
 use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Method};
 use axum::response::Response;
 use axum::routing::{MethodRouter, get, post};
 use catga_core::{Fault, FaultCode};
-use catga_runtime::{Node, SagaHandle, SagaState};
+use catga_runtime::{Node, SagaHandle};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use utoipa::openapi::schema::Type;
@@ -14,15 +17,17 @@ use utoipa::openapi::schema::Type;
 use super::AdminState;
 use super::history::parameters::Parameters;
 use super::history::rejection::Rejection;
-use super::request::{AdminRequest, FROM, LIMIT, object, page};
+use super::request::AdminRequest;
+use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam};
+use crate::openapi::schema::named;
 use crate::request::body;
 use crate::request::call_headers::CallHeaders;
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 8] {
     [
-        (LIST, get(list)),
+        (list::OPERATION, get(list::list)),
         (STATUS, get(status)),
         (CANCEL, post(cancel)),
         (RETRY, post(retry)),
@@ -33,10 +38,16 @@ pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 8] {
     ]
 }
 
-const STATE: QueryParam = QueryParam {
-    name: "state",
+const KEY: QueryParam = QueryParam {
+    name: "key",
     kind: Type::String,
-    description: "`running`, `waiting`, `paused`, `compensating` or `stuck`",
+    description: "Its key, if the path has `-` in its place. Clients rewrite some keys in a path, such as `..`",
+};
+
+const VERSION: QueryParam = QueryParam {
+    name: "version",
+    kind: Type::Integer,
+    description: "The `version` of its status. If the saga has another one, the response is 409",
 };
 
 const PRINCIPAL: QueryParam = QueryParam {
@@ -69,28 +80,16 @@ const NOT_RUN: QueryParam = QueryParam {
     description: "Says that it has not run. Otherwise the body is the JSON of its reply",
 };
 
-const LIST: BuiltIn = BuiltIn {
-    method: Method::GET,
-    path: "/cluster/sagas",
-    name: "ListSagas",
-    summary: "Lists the sagas that have not ended",
-    for_operators: true,
-    params: &[],
-    query: &[STATE, FROM, LIMIT],
-    takes_body: false,
-    status: "200",
-    answer: "A page: `items`, and `next` unless it is the last",
-    reply: Some(object),
-};
-
 const STATUS: BuiltIn = BuiltIn {
     path: "/cluster/sagas/{command}/{key}",
     name: "ShowSaga",
     summary: "Shows a saga, also one that has ended",
     params: &[("command", "The name of its command"), ("key", "Its key")],
-    query: &[PRINCIPAL],
+    role: Some(Role::Reader),
+    query: &[KEY, PRINCIPAL],
     answer: "Its `state`, `reason`, `input`, `steps` and `answer`",
-    ..LIST
+    reply: Some(named::<schemas::Run>),
+    ..list::OPERATION
 };
 
 const RETRY: BuiltIn = BuiltIn {
@@ -98,9 +97,11 @@ const RETRY: BuiltIn = BuiltIn {
     path: "/cluster/sagas/{command}/{key}/retry",
     name: "RetrySaga",
     summary: "Lets a paused or stuck saga try again",
+    query: &[KEY, PRINCIPAL, VERSION],
     status: "204",
     answer: "The request is recorded",
     reply: None,
+    role: Some(Role::Operator),
     ..STATUS
 };
 
@@ -108,7 +109,7 @@ const CANCEL: BuiltIn = BuiltIn {
     path: "/cluster/sagas/{command}/{key}/cancel",
     name: "CancelSaga",
     summary: "Stops a saga that has not answered, and compensates its steps",
-    query: &[PRINCIPAL, REASON],
+    query: &[KEY, PRINCIPAL, VERSION, REASON],
     ..RETRY
 };
 
@@ -130,8 +131,9 @@ const REPLACE: BuiltIn = BuiltIn {
     path: "/cluster/sagas/{command}/{key}/replace",
     name: "ReplaceSagaCompensation",
     summary: "Runs the command in the body in place of a stuck compensation",
-    query: &[PRINCIPAL, WITH],
+    query: &[KEY, PRINCIPAL, VERSION, WITH],
     takes_body: true,
+    role: None,
     ..RETRY
 };
 
@@ -139,7 +141,7 @@ const SETTLE: BuiltIn = BuiltIn {
     path: "/cluster/sagas/{command}/{key}/settle",
     name: "SettleSagaStep",
     summary: "Says whether a step or its compensation has run in another application",
-    query: &[PRINCIPAL, STEP, NOT_RUN],
+    query: &[KEY, PRINCIPAL, VERSION, STEP, NOT_RUN],
     ..REPLACE
 };
 
@@ -150,22 +152,30 @@ struct SagaPath {
 }
 
 impl SagaPath {
-    /// Returns the saga for this path and the `principal` parameter.
+    /// Returns the saga for this path and the parameters `key` and `principal`.
     async fn saga<'n>(&self, node: &'n Node, query: &mut Parameters) -> SagaHandle<'n> {
-        let of = |principal| node.sagas().get(self.command.trim(), &self.key, principal);
+        let key = query.one(KEY.name, |key| match &*self.key {
+            "-" => Ok(key.to_owned()),
+            _ => Err("needs `-` in place of the key in the path".to_owned()),
+        });
+        let key = key.as_ref().unwrap_or(&self.key);
+        let of = |principal| node.sagas().get(self.command.trim(), key, principal);
         let principal = query.text(PRINCIPAL.name);
         // The parameter cannot tell the empty principal from none.
         let is_of_empty = principal.is_none()
-            && of(None).status().await.is_err_and(|it| it.code() == FaultCode::NotFound)
-            && of(Some("")).status().await.is_ok();
+            && matches!(of(None).exists().await, Ok(false))
+            && matches!(of(Some("")).exists().await, Ok(true));
         of(if is_of_empty { Some("") } else { principal.as_deref() })
     }
-}
 
-async fn list(mut request: AdminRequest) -> Response {
-    let wanted = request.query.one(STATE.name, parse_state);
-    let (from, limit) = page(&mut request.query);
-    request.found(request.node.sagas().list(wanted, &from, limit)).await
+    /// The same for a repair, with the name of its operator and the parameter `version`.
+    async fn to_repair<'n>(&self, node: &'n Node, request: &mut AdminRequest) -> SagaHandle<'n> {
+        let version = request.query.one(VERSION.name, |text| {
+            text.trim().parse().map_err(|_| format!("expected a version such as `7`, got `{text}`"))
+        });
+        let saga = self.saga(node, &mut request.query).await.by(request.operator());
+        version.into_iter().fold(saga, SagaHandle::at_version)
+    }
 }
 
 async fn status(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
@@ -185,22 +195,31 @@ async fn cancel(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Respon
         Ok(reason) => reason,
         Err(why) => return request.reject(why),
     };
-    let saga = path.saga(&request.node, &mut request.query).await;
+    let node = request.node.clone();
+    let saga = path.to_repair(&node, &mut request).await;
+    // A cancel has no event of its own, so its reason names the operator.
+    let reason = match request.operator() {
+        "admin-token" => reason,
+        operator => format!("{operator}: {reason}"),
+    };
     request.recorded(saga.cancel(&reason)).await
 }
 
 async fn retry(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
-    let saga = path.saga(&request.node, &mut request.query).await;
+    let node = request.node.clone();
+    let saga = path.to_repair(&node, &mut request).await;
     request.recorded(saga.retry()).await
 }
 
 async fn skip(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
-    let saga = path.saga(&request.node, &mut request.query).await;
+    let node = request.node.clone();
+    let saga = path.to_repair(&node, &mut request).await;
     request.recorded(saga.skip()).await
 }
 
 async fn accept(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
-    let saga = path.saga(&request.node, &mut request.query).await;
+    let node = request.node.clone();
+    let saga = path.to_repair(&node, &mut request).await;
     request.recorded(saga.accept()).await
 }
 
@@ -217,7 +236,8 @@ async fn replace(
         Err(error) => return error.problem(request.trace).into_response(),
     };
     let command = required(&mut request.query, WITH.name);
-    let saga = path.saga(&request.node, &mut request.query).await;
+    let node = request.node.clone();
+    let saga = path.to_repair(&node, &mut request).await;
     match (command, str::from_utf8(catga_host::without_mark(&json))) {
         (Ok(command), Ok(json)) => request.recorded(saga.replace_json(&command, json)).await,
         (Ok(_), Err(_)) => request.reject(Rejection::invalid("body", "is not UTF-8")),
@@ -238,7 +258,8 @@ async fn settle(
         Err(error) => return error.problem(request.trace).into_response(),
     };
     let settlement = settlement(&mut request.query, &json);
-    let saga = path.saga(&request.node, &mut request.query).await;
+    let node = request.node.clone();
+    let saga = path.to_repair(&node, &mut request).await;
     match settlement {
         Ok((step, reply)) => request.recorded(saga.settle(step, reply)).await,
         Err(why) => request.reject(why),
@@ -272,9 +293,4 @@ fn required(query: &mut Parameters, name: &'static str) -> Result<String, Reject
     let text = query.text(name).map(|text| text.trim().to_owned());
     text.filter(|text| !text.is_empty())
         .ok_or_else(|| Rejection::invalid(name, "is required, and must not be blank"))
-}
-
-fn parse_state(text: &str) -> Result<SagaState, String> {
-    serde_json::from_value(text.trim().to_lowercase().into())
-        .map_err(|_| format!("expected {}, got `{text}`", STATE.description))
 }

@@ -4,11 +4,16 @@ use axum::extract::Path;
 use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get};
-use serde_json::json;
+use catga_core::Timestamp;
+use catga_runtime::ScheduleStatus;
+use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::AdminState;
-use super::request::{AdminRequest, object};
+use super::request::AdminRequest;
+use crate::Role;
 use crate::openapi::document::BuiltIn;
+use crate::openapi::schema::named;
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 2] {
@@ -21,12 +26,13 @@ const LIST: BuiltIn = BuiltIn {
     name: "ListSchedules",
     summary: "Lists the schedules",
     for_operators: true,
+    role: Some(Role::Viewer),
     params: &[],
     query: &[],
     takes_body: false,
     status: "200",
     answer: "`items`, each with `name`, `cron`, `last` and `next`",
-    reply: Some(object),
+    reply: Some(named::<Schedules>),
 };
 
 const REMOVE: BuiltIn = BuiltIn {
@@ -38,11 +44,39 @@ const REMOVE: BuiltIn = BuiltIn {
     status: "204",
     answer: "The request is recorded",
     reply: None,
+    role: None,
     ..LIST
 };
 
+/// The schedules that a leader has recorded.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = CatgaSchedules)]
+struct Schedules {
+    /// In the order of their names.
+    items: Vec<Schedule>,
+}
+
+/// A schedule. Viewers get all of it, so it has nothing of the command.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = CatgaSchedule)]
+struct Schedule {
+    /// Its name.
+    name: String,
+    /// Its cron expression and time zone.
+    cron: String,
+    /// The last occurrence that was sent.
+    #[schema(required, value_type = Option<String>)]
+    last: Option<Timestamp>,
+    /// The next occurrence; null if this node does not have the schedule.
+    #[schema(required, value_type = Option<String>)]
+    next: Option<Timestamp>,
+}
+
 async fn list(request: AdminRequest) -> Response {
-    let read = async { request.node.schedules().await.map(|items| json!({ "items": items })) };
+    let item = |ScheduleStatus { name, cron, last, next, .. }| Schedule { name, cron, last, next };
+    let read = async {
+        Ok(Schedules { items: request.node.schedules().await?.into_iter().map(item).collect() })
+    };
     request.found(read).await
 }
 

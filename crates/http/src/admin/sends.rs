@@ -4,12 +4,18 @@ use axum::extract::Path;
 use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post};
-use catga_runtime::Node;
+use catga_core::{Fault, Timestamp};
+use catga_runtime::{Node, SendStatus};
+use serde::Serialize;
+use serde_json::{Value, json};
+use utoipa::ToSchema;
 use utoipa::openapi::schema::Type;
 
 use super::AdminState;
-use super::request::{AdminRequest, FROM, LIMIT, object, page};
+use super::request::{AdminRequest, FROM, LIMIT, page};
+use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam};
+use crate::openapi::schema::named;
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 4] {
@@ -22,18 +28,25 @@ const DEAD_LETTERS: QueryParam = QueryParam {
     description: "Only the sends that are not retried any more",
 };
 
+const NAME: QueryParam = QueryParam {
+    name: "name",
+    kind: Type::String,
+    description: "Replaces the name in the path, where a browser would rewrite `..`",
+};
+
 const LIST: BuiltIn = BuiltIn {
     method: Method::GET,
     path: "/cluster/sends",
     name: "ListSends",
     summary: "Lists the sends that have not run",
     for_operators: true,
+    role: Some(Role::Viewer),
     params: &[],
     query: &[DEAD_LETTERS, FROM, LIMIT],
     takes_body: false,
     status: "200",
     answer: "A page: `items`, and `next` unless it is the last",
-    reply: Some(object),
+    reply: Some(named::<Sends>),
 };
 
 const SHOW: BuiltIn = BuiltIn {
@@ -44,8 +57,10 @@ const SHOW: BuiltIn = BuiltIn {
         "name",
         "The name of the send, as the list shows it or as the program has written it",
     )],
-    query: &[],
-    answer: "Its `command`, `payload`, `due`, `attempts` and `lastError`",
+    query: &[NAME],
+    answer: "The send with its payload",
+    reply: Some(named::<SendBody>),
+    role: Some(Role::Reader),
     ..LIST
 };
 
@@ -57,6 +72,7 @@ const RETRY: BuiltIn = BuiltIn {
     status: "204",
     answer: "The request is recorded",
     reply: None,
+    role: Some(Role::Operator),
     ..SHOW
 };
 
@@ -68,27 +84,94 @@ const DISCARD: BuiltIn = BuiltIn {
     ..RETRY
 };
 
-async fn list(mut request: AdminRequest) -> Response {
-    let only_dead = request.query.flag(DEAD_LETTERS.name);
-    let (from, limit) = page(&mut request.query);
-    match only_dead {
-        true => request.found(request.node.sends().dead_letters(&from, limit)).await,
-        false => request.found(request.node.sends().list(&from, limit)).await,
+/// A page of the sends that have not run.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = CatgaSends)]
+struct Sends {
+    /// In the order of their names.
+    items: Vec<SendBody>,
+    /// Where the next page begins; null after the last. A viewer gets only the first page.
+    next: Option<String>,
+}
+
+/// A send that waits or is a dead letter.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = CatgaSend)]
+struct SendBody {
+    /// Its name. A viewer does not get it.
+    #[schema(required = false)]
+    name: String,
+    /// The name of its command.
+    command: String,
+    /// The command; not in a list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    payload: Option<Value>,
+    /// When the next attempt is due; null for a dead letter.
+    #[schema(required, value_type = Option<String>)]
+    due: Option<Timestamp>,
+    /// The number of failed attempts.
+    attempts: u32,
+    /// The error of the last of them. A viewer does not get it.
+    last_error: Option<String>,
+}
+
+/// What a viewer gets of a [`SendBody`].
+#[derive(Debug, Serialize)]
+struct ViewerSend {
+    command: String,
+    due: Option<Timestamp>,
+    attempts: u32,
+}
+
+impl From<SendStatus> for SendBody {
+    fn from(send: SendStatus) -> Self {
+        let SendStatus { name, command, payload, due, attempts, last_error, .. } = send;
+        Self { name, command, payload, due, attempts, last_error }
     }
 }
 
-async fn show(Path(name): Path<String>, request: AdminRequest) -> Response {
-    let node = &request.node;
-    request.found(async { node.sends().get(&listed_name(node, name).await).await }).await
+impl From<SendStatus> for ViewerSend {
+    fn from(SendStatus { command, due, attempts, .. }: SendStatus) -> Self {
+        Self { command, due, attempts }
+    }
 }
 
-async fn retry(Path(name): Path<String>, request: AdminRequest) -> Response {
-    let node = &request.node;
+async fn list(mut request: AdminRequest) -> Response {
+    let only_dead = request.query.flag(DEAD_LETTERS.name);
+    let (from, limit) = page(&mut request.query);
+    let read = async {
+        // By the place at which a page begins, a viewer could guess the names.
+        if request.is_viewer() && !from.is_empty() {
+            return Err(Fault::invalid("a viewer gets only the first page of sends"));
+        }
+        let sends = request.node.sends();
+        let page = match only_dead {
+            true => sends.dead_letters(&from, limit).await?,
+            false => sends.list(&from, limit).await?,
+        };
+        let items = page.items.into_iter();
+        Ok(match request.is_viewer() {
+            true => json!({ "items": items.map(ViewerSend::from).collect::<Vec<_>>() }),
+            false => json!(Sends { items: items.map(SendBody::from).collect(), next: page.next }),
+        })
+    };
+    request.found(read).await
+}
+
+async fn show(Path(name): Path<String>, mut request: AdminRequest) -> Response {
+    let (name, node) = (request.query.text(NAME.name).unwrap_or(name), &request.node);
+    let read = async { node.sends().get(&listed_name(node, name).await).await.map(SendBody::from) };
+    request.found(read).await
+}
+
+async fn retry(Path(name): Path<String>, mut request: AdminRequest) -> Response {
+    let (name, node) = (request.query.text(NAME.name).unwrap_or(name), &request.node);
     request.recorded(async { node.sends().retry(&listed_name(node, name).await).await }).await
 }
 
-async fn discard(Path(name): Path<String>, request: AdminRequest) -> Response {
-    let node = &request.node;
+async fn discard(Path(name): Path<String>, mut request: AdminRequest) -> Response {
+    let (name, node) = (request.query.text(NAME.name).unwrap_or(name), &request.node);
     request.recorded(async { node.sends().discard(&listed_name(node, name).await).await }).await
 }
 

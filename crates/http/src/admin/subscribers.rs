@@ -6,11 +6,15 @@ use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post};
 use catga_core::{Each, Fault, FaultCode};
 use catga_runtime::{OwnerlessSubscriber, SubscriberState, SubscriberStatus};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
+use utoipa::ToSchema;
 
 use super::AdminState;
-use super::request::{AdminRequest, object};
+use super::request::AdminRequest;
+use crate::Role;
 use crate::openapi::document::BuiltIn;
+use crate::openapi::schema::named;
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 5] {
@@ -31,12 +35,13 @@ const LIST: BuiltIn = BuiltIn {
     name: "ListSubscribers",
     summary: "Lists the subscribers and bridges of this node, and those without an owner",
     for_operators: true,
+    role: Some(Role::Viewer),
     params: &[],
     query: &[],
     takes_body: false,
     status: "200",
-    answer: "`items`, each with `name`, `each`, `state`, `behind`, `deadLetters`, `waiting`, `deferred` and `error`",
-    reply: Some(object),
+    answer: "The subscribers",
+    reply: Some(named::<Subscribers>),
 };
 
 const REMOVE: BuiltIn = BuiltIn {
@@ -48,6 +53,7 @@ const REMOVE: BuiltIn = BuiltIn {
     status: "204",
     answer: "Done",
     reply: None,
+    role: None,
     ..LIST
 };
 
@@ -66,6 +72,7 @@ const RESUME: BuiltIn = BuiltIn {
     path: "/cluster/subscribers/{subscriber}/resume",
     name: "ResumeSubscriber",
     summary: "Resumes a subscriber that is paused on this node",
+    role: Some(Role::Operator),
     ..REMOVE
 };
 
@@ -76,16 +83,76 @@ const SKIP: BuiltIn = BuiltIn {
     ..RESUME
 };
 
+/// The subscribers and bridges of a node, and those without an owner.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = CatgaSubscribers)]
+struct Subscribers {
+    /// Those of this node come first.
+    items: Vec<Subscriber>,
+}
+
+/// A subscriber or a bridge. Its numbers are null unless this node delivers its events.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = CatgaSubscriber)]
+struct Subscriber {
+    /// Its name.
+    name: String,
+    /// `cluster` if one node delivers its events, or `node` if each does.
+    each: &'static str,
+    /// `running`, `retrying`, `paused`, `idle`, or `ownerless` if no node has it.
+    state: &'static str,
+    /// The effects after its cursor.
+    #[schema(required)]
+    behind: Option<u64>,
+    /// The events that it could not process.
+    #[schema(required)]
+    dead_letters: Option<usize>,
+    /// The events that wait behind dead letters.
+    #[schema(required)]
+    waiting: Option<usize>,
+    /// The events that have failed, and are retried while other streams go on.
+    #[schema(required)]
+    deferred: Option<usize>,
+    /// The last error. A viewer does not get it.
+    error: Option<String>,
+}
+
+/// What a viewer gets of a [`Subscriber`].
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ViewerSubscriber {
+    name: String,
+    each: &'static str,
+    state: &'static str,
+    behind: Option<u64>,
+    dead_letters: Option<usize>,
+    waiting: Option<usize>,
+    deferred: Option<usize>,
+}
+
+impl From<Subscriber> for ViewerSubscriber {
+    fn from(subscriber: Subscriber) -> Self {
+        let Subscriber { name, each, state, behind, dead_letters, waiting, deferred, .. } =
+            subscriber;
+        Self { name, each, state, behind, dead_letters, waiting, deferred }
+    }
+}
+
 async fn list(request: AdminRequest) -> Response {
     let read = async {
         let ownerless = request.node.ownerless_subscribers().await?.into_iter().map(ownerless_item);
         let items: Vec<_> = request.node.subscribers().iter().map(item).chain(ownerless).collect();
-        Ok(json!({ "items": items }))
+        if request.is_viewer() {
+            let items: Vec<_> = items.into_iter().map(ViewerSubscriber::from).collect();
+            return Ok(json!({ "items": items }));
+        }
+        Ok(json!(Subscribers { items }))
     };
     request.found(read).await
 }
 
-fn item(status: &SubscriberStatus) -> Value {
+fn item(status: &SubscriberStatus) -> Subscriber {
     let (state, error) = match &status.state {
         SubscriberState::Idle => ("idle", None),
         SubscriberState::Retrying { error, .. } => ("retrying", Some(error)),
@@ -94,29 +161,29 @@ fn item(status: &SubscriberStatus) -> Value {
     };
     // Only the owner has current numbers.
     let known = |number: usize| status.is_owner.then_some(number);
-    json!({
-        "name": status.name,
-        "each": each(status.each),
-        "state": state,
-        "behind": status.is_owner.then_some(status.behind),
-        "deadLetters": known(status.dead_letters),
-        "waiting": known(status.parked),
-        "deferred": known(status.deferred),
-        "error": error.or(status.deferred_error.as_ref().filter(|_| status.is_owner)),
-    })
+    Subscriber {
+        name: status.name.to_owned(),
+        each: each(status.each),
+        state,
+        behind: status.is_owner.then_some(status.behind),
+        dead_letters: known(status.dead_letters),
+        waiting: known(status.parked),
+        deferred: known(status.deferred),
+        error: error.or(status.deferred_error.as_ref().filter(|_| status.is_owner)).cloned(),
+    }
 }
 
-fn ownerless_item(subscriber: OwnerlessSubscriber) -> Value {
-    json!({
-        "name": subscriber.name,
-        "each": each(subscriber.each),
-        "state": "ownerless",
-        "behind": null,
-        "deadLetters": subscriber.dead_letters,
-        "waiting": subscriber.parked,
-        "deferred": 0,
-        "error": null,
-    })
+fn ownerless_item(subscriber: OwnerlessSubscriber) -> Subscriber {
+    Subscriber {
+        name: subscriber.name,
+        each: each(subscriber.each),
+        state: "ownerless",
+        behind: None,
+        dead_letters: Some(subscriber.dead_letters),
+        waiting: Some(subscriber.parked),
+        deferred: Some(0),
+        error: None,
+    }
 }
 
 fn each(each: Each) -> &'static str {

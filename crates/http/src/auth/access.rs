@@ -18,11 +18,12 @@ pub(crate) use self::caller_fields::{CallerFields, FilledField};
 pub(crate) use self::cross_site::may_be_forged;
 pub(crate) use self::error::AccessError;
 pub(crate) use self::guard::{AdmittedClient, Audience, Guard, METRICS_GRANT, RECHECK_INTERVAL};
-pub(crate) use self::middleware::guarded;
+pub(crate) use self::middleware::{admit, guarded};
 pub(crate) use self::policy::{NEEDS_CALLERS, Policy};
 use crate::AdminToken;
 use crate::auth::callers::Callers;
 use crate::auth::exposures::{Exposure, Exposures};
+use crate::auth::passes::Passes;
 use crate::auth::principal::PrincipalReader;
 use crate::auth::rates::RateLimiter;
 use crate::auth::shared_keys::GuestKeys;
@@ -36,6 +37,7 @@ pub(crate) struct Access {
     pub(crate) callers: Option<Callers>,
     pub(crate) rates: RateLimiter,
     pub(crate) admin_token: Option<AdminToken>,
+    pub(crate) passes: Arc<Passes>,
     /// The grant that makes a caller an operator.
     pub(crate) operator_grant: Option<String>,
     /// True if no two tenants have a caller with the same id.

@@ -61,6 +61,7 @@ pub(crate) fn write(
     for operation in built_in {
         let audience = if operation.for_operators { Audience::Operators } else { access.metrics };
         let described = security.require(operation.describe(&problem, &mut schemas), audience, &[]);
+        let described = Security::admit_pass(described, operation.role);
         paths.add_path_operation(operation.path, methods(&operation.method), described);
     }
     for events in events {

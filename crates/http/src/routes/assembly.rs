@@ -13,6 +13,7 @@ use catga_runtime::Node;
 use super::merging::{merged, refuse_personal};
 use super::policy_faults::policy_faults;
 use super::{ErasedRoute, RouteSettings, Routes, exports, fallback, metrics_page, swagger};
+use crate::admin::who_am_i::About;
 use crate::admin::{cluster_status, health};
 use crate::auth::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
 use crate::auth::layer_probe::LayerProbe;
@@ -200,6 +201,8 @@ impl Assembly {
     /// All routes but those of probes and peers.
     fn service_routes(&self, routes: Routes, document: String) -> Result<Router, RoutesError> {
         let Self { node, observer, access, settings, .. } = self;
+        let operations: Vec<_> = routes.routes.iter().map(|route| &route.operation).collect();
+        let catalog = access.has_operators().then(|| admin::Catalog::new(node, &operations));
         let (mut messages, mut answers) = (Router::new(), Router::new());
         for ErasedRoute { operation, mount } in routes.routes {
             let (call, answer) = mount(&operation, self);
@@ -226,15 +229,20 @@ impl Assembly {
             self.of_program(merged(routes.open_others)?.with_state(node.clone()), Audience::Anyone),
             page(metrics, access.metrics).merge(page(swagger::router(document), access.api_page)),
         ])?;
-        let (others, unreserved) = match access.has_operators() {
-            true => {
-                let routers = admin::routers(observer, settings, routes.aggregates);
-                let guarded = |router| self.guarded(router, Audience::Operators);
-                (merged([others, guarded(routers.reserved)])?, guarded(routers.unreserved))
+        let (others, unreserved) = match catalog {
+            Some(catalog) => {
+                let (aggregates, version) = (routes.aggregates, routes.version);
+                let routers =
+                    admin::routers(observer, access, settings, aggregates, version, catalog);
+                (merged([others, routers.reserved])?, Some(routers.unreserved))
             }
-            false => (others, Router::new()),
+            None => (others, None),
         };
         let matched = merged([self.until_draining(messages), observed(others, observer)])?;
+        let unreserved = unreserved.map_or_else(Router::new, |routes| {
+            let about = About::new(&self.title, &settings.dashboard, &matched);
+            routes.layer(Extension(about)).merge(admin::page::router(&settings.dashboard))
+        });
         let hidden = observed(unreserved, observer).merge(self.until_draining(answers));
         let own = routes.fallback.map(|(router, audience)| self.of_program(router, audience));
         Ok(fallback::add(matched, hidden, own.map(|own| observed(own, observer)), observer))

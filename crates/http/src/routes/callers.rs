@@ -12,6 +12,7 @@ use crate::auth::access::{Access, Audience, NEEDS_CALLERS};
 use crate::auth::callers;
 use crate::auth::callers::Callers;
 use crate::auth::exposures::Exposures;
+use crate::auth::passes::Passes;
 use crate::auth::rates::{RateLimiter, RateOptions};
 use crate::auth::shared_keys::GuestKeys;
 use crate::{Authentication, Rate, ServeError, setting_faults};
@@ -219,6 +220,7 @@ impl AccessOptions {
             fault_texts: node.fault_texts(),
             callers,
             admin_token: settings.admin.clone(),
+            passes: Arc::new(Passes::new(node)),
             operator_grant: settings.operator_grant.clone(),
             ids_are_global: self.ids_are_global,
             knows_callers: has_callers || settings.principal.is_some(),

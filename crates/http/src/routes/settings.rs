@@ -1,8 +1,11 @@
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+
+use catga_monitor::Monitor;
 
 use crate::AdminToken;
 use crate::admin::BackupDirectory;
+use crate::admin::page::DashboardOptions;
 use crate::auth::principal::PrincipalReader;
 use crate::auth::rates::Proxies;
 use crate::server::connections::{ClientLimits, Encryption};
@@ -14,10 +17,13 @@ pub(crate) struct RouteSettings {
     pub(crate) body_wait: Duration,
     pub(crate) admin: Option<AdminToken>,
     pub(crate) operator_grant: Option<String>,
+    pub(crate) dashboard: DashboardOptions,
     pub(crate) proxies: Proxies,
     pub(crate) tls: Option<Arc<dyn Encryption>>,
     pub(crate) backups: Option<BackupDirectory>,
     pub(crate) drain: DrainState,
+    /// Started with the operator routes.
+    pub(crate) monitor: Arc<OnceLock<Monitor>>,
     pub(crate) principal: Option<PrincipalReader>,
 }
 
@@ -27,10 +33,12 @@ impl Default for RouteSettings {
             body_wait: ClientLimits::default().body_wait,
             admin: None,
             operator_grant: None,
+            dashboard: DashboardOptions::default(),
             proxies: Proxies::default(),
             tls: None,
             backups: None,
             drain: DrainState::default(),
+            monitor: Arc::default(),
             principal: None,
         }
     }

@@ -23,6 +23,7 @@ impl Server {
         http.answer_wait.assign(&mut self.limits.answer_wait)?;
         http.connections_max.assign(&mut self.limits.connections_max)?;
         http.grace.assign(&mut self.grace)?;
+        http.dashboard.assign(&mut self.dashboard)?;
         self.limits.idle_timeout = from_env::idle_timeout(http)?.or(self.limits.idle_timeout);
         // A server without these options takes them from the settings when it runs.
         self.origins.take_if(|_| http.cors_origins.origin().is_some());

@@ -4,7 +4,8 @@ use std::future::pending;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use catga_config::HttpSettings;
+use axum::Router;
+use catga_config::{HttpSettings, Settings};
 use catga_host::{Listener, listen_with_localhost, timeout};
 use catga_runtime::Node;
 
@@ -13,21 +14,21 @@ use super::shutdown_signal::{SAME_REQUEST, ShutdownSignal};
 use super::{Server, unread_settings};
 use crate::ServeError;
 use crate::admin::BackupDirectory;
+use crate::admin::page::DashboardOptions;
 use crate::auth::rates::Proxies;
 use crate::routes::{RouteSettings, Routers};
 use crate::server::connections::Connections;
-use crate::server::drain::DrainState;
 use crate::server::{from_env, origins};
 
 impl Server {
     /// Takes the options that the routes need.
-    async fn settings(&mut self, http: &HttpSettings) -> Result<RouteSettings, ServeError> {
+    async fn settings(&mut self, all: &Settings) -> Result<RouteSettings, ServeError> {
         let proxies = Proxies(match self.proxies.take() {
             Some(texts) => {
                 let read = |text: String| text.parse().map_err(|()| ServeError::Proxy(text));
                 texts.into_iter().map(read).collect::<Result<_, _>>()?
             }
-            None => from_env::trusted_proxies(http)?,
+            None => from_env::trusted_proxies(&all.http)?,
         });
         #[cfg(feature = "https")]
         let tls = self.tls.take().map(|https| https.start(self.node.host()));
@@ -42,11 +43,23 @@ impl Server {
             body_wait: self.limits.body_wait,
             admin: self.admin.take(),
             operator_grant: self.operator_grant.take(),
+            dashboard: DashboardOptions::new(self.dashboard, all)?,
             proxies,
             tls,
             backups,
             ..RouteSettings::default()
         })
+    }
+
+    /// Builds the router of this server, operator routes included, for tests that open no port.
+    #[doc(hidden)]
+    pub async fn into_router(mut self) -> Result<Router, ServeError> {
+        let all = from_env::settings(&self.node);
+        if self.node.configured_settings().is_some() {
+            self = self.apply(&all)?;
+        }
+        let settings = self.settings(&all).await?;
+        Ok(self.routes.assemble(self.node, &settings)?.regular)
     }
 
     pub(super) async fn run_until_stopped(mut self) -> Result<(), ServeError> {
@@ -55,7 +68,7 @@ impl Server {
             self = self.apply(&all)?;
         }
         let http = &all.http;
-        let settings = self.settings(http).await?;
+        let settings = self.settings(&all).await?;
         let Self { node, routes, address, mut limits, grace, origins, drain_on, .. } = self;
         limits.idle_timeout = limits.idle_timeout.or(from_env::idle_timeout(http)?);
         let grace = grace.unwrap_or(http.grace.or_built_in()?);
@@ -109,6 +122,10 @@ impl Server {
                  that has a route; {advice} unless a proxy or a layer authenticates them"
             );
         }
+        if settings.admin.is_some() && settings.dashboard.has_page {
+            let program = crate::admin::program();
+            tracing::info!("`{program} dashboard --at {endpoint}` prints a link to the dashboard");
+        }
         connections.report_to(&node);
         node.set_endpoint(endpoint);
 
@@ -125,7 +142,7 @@ impl Server {
         let (is_drained, served) = tokio::select! {
             biased;
             never = async { failure = Some(node.failed().await); pending().await } => never,
-            is_drained = drain(&node, listener, &connections, &settings.drain, grace) => (is_drained, Ok(())),
+            is_drained = drain(&node, listener, &connections, &settings, grace) => (is_drained, Ok(())),
             () = second_request(&node, &mut stop) => (false, Err(ServeError::Forced)),
         };
         if let Some(exit_watch) = exit_watch.filter(|_| !is_drained) {
@@ -179,12 +196,12 @@ async fn drain(
     node: &Node,
     listener: Listener,
     connections: &Connections,
-    state: &DrainState,
+    settings: &RouteSettings,
     grace: Duration,
 ) -> bool {
     let host = &**node.host();
     wait_unless_failed(node, grace, connections.accept_from(&listener)).await;
-    state.reject();
+    settings.drain.reject();
     let grace = grace.min(DRAIN_STEP_MAX);
     wait_unless_failed(node, grace, connections.accept_from(&listener)).await;
     // Clients in the backlog have connected already, and have a moment to send a request.
@@ -203,6 +220,10 @@ async fn drain(
     if node.cluster().status().members.len() > 1 {
         // Other members may be draining too, and their requests need this node for a quorum.
         wait_unless_failed(node, grace, pending()).await;
+    }
+    if let Some(monitor) = settings.monitor.get() {
+        // Before the node unlocks its data directory.
+        monitor.stop().await;
     }
     node.shutdown().await && is_drained
 }
@@ -229,7 +250,7 @@ mod tests {
         let (client, server) = connection_with_request().await;
         send.send(server).await.expect("the listener is open");
         let (connections, grace) = (connections(), Duration::from_millis(10));
-        drain(&node, listener, &connections, &DrainState::default(), grace).await;
+        drain(&node, listener, &connections, &RouteSettings::default(), grace).await;
         let response = read_to_end(client).await;
         assert!(
             response.starts_with("HTTP/1.1 200 OK") && response.ends_with("hello"),

@@ -271,7 +271,7 @@ async fn openapi_describes_the_history() {
     let document = read_ok(&serving, "/openapi.json").await;
     check_references(&document, &document);
     let stream = &document["paths"]["/streams/{category}/{key}"]["get"];
-    assert_eq!(stream["security"], json!([{"operators": []}]));
+    assert_eq!(stream["security"], json!([{"operators": []}, {"dashboardPass": ["reader"]}]));
     let parameters = stream["parameters"].as_array().expect("parameters");
     let place =
         |name: &str| parameters.iter().find(|one| one["name"] == name).map(|one| &one["in"]);

@@ -207,7 +207,8 @@ async fn routes_for_operators_require_the_token_and_valid_parameters() {
     for (line, status) in [
         ("GET /catga/sagas/Book?key=k", "404"),
         ("GET /cluster/sagas?state=%20Paused", "200"),
-        ("GET /cluster/sagas?state=ended", "400"),
+        ("GET /cluster/sagas?state=ended", "200"),
+        ("GET /cluster/sagas?state=gone", "400"),
         ("GET /cluster/sagas?limit=0", "400"),
         ("GET /cluster/sagas/c/k", "404"),
         ("POST /cluster/sagas/c/k/cancel?reason=%20", "400"),

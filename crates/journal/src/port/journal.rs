@@ -11,9 +11,9 @@ use catga_host::BoxFuture;
 
 use super::default_reads;
 use crate::{
-    Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, EventScan,
-    FillLevel, Filter, Guarantees, Leadership, LogIndex, Page, Pending, RecordPage, RecordWatch,
-    RecordedOutcome, Search, Watermark,
+    Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EffectOutline,
+    EffectSearch, EngineVersions, EventScan, FillLevel, Filter, Guarantees, Leadership, LogIndex,
+    Page, Pending, RecordPage, RecordWatch, RecordedOutcome, Search, Watermark,
 };
 
 /// The journal as the runtime uses it: effects in, verdicts and events out.
@@ -278,6 +278,18 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     fn skip_before(&self, before: Offset, search: &Search) -> Offset {
         let _ = search;
         before
+    }
+
+    /// Looks for the next effect that matches `search`, with or without events, and moves `search` past what it has
+    /// examined. The work of a call is bounded, so there may be a match left until the search is done.
+    ///
+    /// # Errors
+    /// When the effects cannot be read. The default always fails.
+    fn find_effect<'a>(
+        &'a self,
+        _search: &'a mut EffectSearch,
+    ) -> BoxFuture<'a, Result<Option<EffectOutline>, Fault>> {
+        Box::pin(std::future::ready(Err(Fault::internal("this journal does not search effects"))))
     }
 
     /// The last offset at which there may be a [forgotten](crate::KeptFrom) event; zero if nothing is forgotten.

@@ -23,7 +23,7 @@ use crate::storage::heads::Heads;
 use crate::storage::history::History;
 use crate::storage::index::Index;
 use crate::storage::segment::SegmentError;
-use crate::storage::summaries::Summaries;
+use crate::storage::summaries::{CauseSummary, Summaries, Summary};
 use crate::{ArchivedSegments, CheckpointStatus, Delivered, LogIndex, Watermark};
 
 /// The durable state of a replica, and the progress of its checkpoints.
@@ -60,7 +60,8 @@ pub(super) struct ReplicaDisk {
     pub(super) scrub: HistoryScrub,
     pub(super) leftover_callers: LeftoverCallers,
     pub(super) index_repair: IndexRepair,
-    pub(super) summaries: Summaries,
+    pub(super) summaries: Summaries<Summary>,
+    pub(super) cause_summaries: Summaries<CauseSummary>,
     pub(super) archived: Option<ArchivedSegments>,
 }
 
@@ -146,6 +147,11 @@ pub(super) async fn open(
         leftover_callers: LeftoverCallers::default(),
         index_repair: IndexRepair::default(),
         archived: options.archive.as_ref().map(|dir| ArchivedSegments::new(host.files(), dir)),
+        cause_summaries: Summaries::open(
+            disk_options.files.clone(),
+            &disk_options.dir,
+            incarnation,
+        ),
         summaries: Summaries::open(disk_options.files.clone(), &disk_options.dir, incarnation),
     };
     Ok(InitialState { state, incarnation, disk: Some(disk) })

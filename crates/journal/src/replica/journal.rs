@@ -15,12 +15,13 @@ use super::batcher::QueuedEffect;
 use super::disk::ReplicaDisk;
 use super::state::ReplicaState;
 use super::{
-    Replica, backup, commands, compaction_plan, faults, forgotten, health, reads, stream_pages,
+    Replica, backup, commands, compaction_plan, effect_search, faults, forgotten, health, reads,
+    stream_pages,
 };
 use crate::{
-    Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EngineVersions, EventScan,
-    FillLevel, Filter, Guarantees, Journal, Leadership, Log, LogIndex, Page, Pending, RecordPage,
-    RecordWatch, RecordedOutcome, Search, Watermark,
+    Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EffectOutline,
+    EffectSearch, EngineVersions, EventScan, FillLevel, Filter, Guarantees, Journal, Leadership,
+    Log, LogIndex, Page, Pending, RecordPage, RecordWatch, RecordedOutcome, Search, Watermark,
 };
 
 impl<L: Log> Journal for Replica<L> {
@@ -209,6 +210,13 @@ impl<L: Log> Journal for Replica<L> {
 
     fn skip_before(&self, before: Offset, search: &Search) -> Offset {
         self.shared.disk.as_ref().map_or(before, |disk| disk.summaries.skip_before(before, search))
+    }
+
+    fn find_effect<'a>(
+        &'a self,
+        search: &'a mut EffectSearch,
+    ) -> BoxFuture<'a, Result<Option<EffectOutline>, Fault>> {
+        Box::pin(ready(effect_search::find(&self.shared, search)))
     }
 
     fn forgotten_upto(&self) -> Offset {

@@ -49,7 +49,7 @@ pub(super) fn part(
 }
 
 /// Reads the effect at `offset` from memory, or from disk if a checkpoint has it.
-fn effect<T>(
+pub(super) fn effect<T>(
     shared: &ReplicaShared,
     offset: Offset,
     read_recent: impl Fn(&History, Offset) -> Option<T>,

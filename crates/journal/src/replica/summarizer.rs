@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode};
+use catga_core::{Fault, FaultCode, Offset};
 
 use super::background::behind;
 use super::disk::ReplicaDisk;
 use super::pieces::disk;
 use super::shared::{ReplicaShared, durable_state};
 use crate::storage::checkpoint::{decode, storage_fault};
-use crate::storage::summaries::SummaryBuilder;
+use crate::storage::record::Record;
+use crate::storage::summaries::{CauseSummary, Collect, Summaries, Summarize, Summary};
 
 /// The minimum change in the size of the history that starts a background run. A smaller history is scanned in
 /// milliseconds.
@@ -17,7 +18,7 @@ const BYTES_MIN: u64 = 2 << 20;
 
 pub(super) async fn run(shared: Arc<ReplicaShared>) {
     let Ok(disk) = disk(&shared) else { return };
-    let (mut summarized_bytes, mut begun) = (0_u64, None);
+    let (mut summarized_bytes, mut begun) = (0_u64, Begun::default());
     loop {
         let finished = disk.finished.get();
         let Ok(bytes) = durable_state(&shared).map(|durable| durable.archive.bytes()) else {
@@ -25,12 +26,12 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
         };
         if bytes.abs_diff(summarized_bytes) >= BYTES_MIN {
             summarized_bytes = bytes;
-            let former = begun.take();
+            let former = std::mem::take(&mut begun);
             let summarized = behind(&shared, "summaries", |shared, disk| {
                 Box::pin(summarize(shared, disk, former))
             });
             match summarized.await {
-                Ok(rest) => begun = Some(rest),
+                Ok(rest) => begun = rest,
                 Err(fault) if fault.code() == FaultCode::ShuttingDown => return,
                 // Searches are slower until a later checkpoint.
                 Err(fault) => {
@@ -42,23 +43,66 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
     }
 }
 
-/// Fills the gaps between the summaries, and continues after the last one. Returns the incomplete summary at the end.
+/// The incomplete summaries at the end of the history.
+type Begun =
+    (Option<<Summary as Summarize>::Builder>, Option<<CauseSummary as Summarize>::Builder>);
+
+/// Fills the gaps between the summaries of both kinds, and continues after the last ones. A record that both lack is
+/// read once.
 async fn summarize(
     shared: &ReplicaShared,
     disk: &ReplicaDisk,
-    mut begun: Option<SummaryBuilder>,
-) -> Result<SummaryBuilder, Fault> {
+    mut begun: Begun,
+) -> Result<Begun, Fault> {
     loop {
-        let (first, last) = disk.summaries.first_gap();
-        let builder = begun.take_if(|begun| begun.first() == first);
-        let mut builder = builder.unwrap_or_else(|| SummaryBuilder::new(first));
-        let mut records = durable_state(shared)?.archive.records_after(builder.last());
-        while !builder.is_full() && last.is_none_or(|last| builder.last().0 < last) {
+        let mut terms = Gap::first_of(&disk.summaries, begun.0);
+        let mut causes = Gap::first_of(&disk.cause_summaries, begun.1);
+        let after = terms.builder.last().min(causes.builder.last());
+        let mut records = durable_state(shared)?.archive.records_after(after);
+        while !terms.is_filled() && !causes.is_filled() {
             disk.check_open()?;
-            let Some(next) = records.next() else { return Ok(builder) };
+            let Some(next) = records.next() else {
+                return Ok((Some(terms.builder), Some(causes.builder)));
+            };
             let (offset, bytes) = next.map_err(storage_fault)?;
-            builder.push(&decode(offset, bytes)?);
+            let record = decode(offset, bytes)?;
+            terms.offer(offset, &record);
+            causes.offer(offset, &record);
         }
-        disk.summaries.add(builder).await.map_err(storage_fault)?;
+        begun = (terms.store(&disk.summaries).await?, causes.store(&disk.cause_summaries).await?);
+    }
+}
+
+/// The summary that is being built for the first effects that have none.
+struct Gap<S: Summarize> {
+    builder: S::Builder,
+    /// The last offset of the gap, if a summary follows.
+    last: Option<u64>,
+}
+
+impl<S: Summarize> Gap<S> {
+    fn first_of(summaries: &Summaries<S>, begun: Option<S::Builder>) -> Self {
+        let (first, last) = summaries.first_gap();
+        let begun = begun.filter(|begun| begun.first() == first);
+        Self { builder: begun.unwrap_or_else(|| S::Builder::new(first)), last }
+    }
+
+    fn is_filled(&self) -> bool {
+        self.builder.is_full() || self.last.is_some_and(|last| self.builder.last().0 >= last)
+    }
+
+    fn offer(&mut self, offset: Offset, record: &Record) {
+        if self.builder.last().next() == offset {
+            self.builder.push(record);
+        }
+    }
+
+    /// Stores the summary if it is complete, and otherwise returns it.
+    async fn store(self, summaries: &Summaries<S>) -> Result<Option<S::Builder>, Fault> {
+        if !self.is_filled() {
+            return Ok(Some(self.builder));
+        }
+        summaries.add(self.builder).await.map_err(storage_fault)?;
+        Ok(None)
     }
 }

@@ -228,6 +228,22 @@ impl History {
         Some(self.effects.get(self.index_of(offset)?)?.digest)
     }
 
+    /// The id and the cause of the effect at `offset`; none if it is not in this history.
+    pub(crate) fn ids(&self, offset: Offset) -> Option<(MessageId, Option<MessageId>)> {
+        let effect = self.effects.get(self.index_of(offset)?)?;
+        Some((effect.id, effect.metadata.as_ref().and_then(|metadata| metadata.causation)))
+    }
+
+    /// The effect at `offset`, without the links to earlier events; none if it is not in this history.
+    pub(crate) fn unlinked_record(&self, offset: Offset) -> Option<Record> {
+        let stored = self.effects.get(self.index_of(offset)?)?;
+        let start = self.events_end(Offset(offset.0 - 1));
+        let events = || self.events.iter_from(start).take(stored.events_end - start);
+        let links = events().map(|it| StreamLink { version: it.version, previous: Offset::ZERO });
+        let key = stored.key.as_ref().map(|it| it.key.clone());
+        Some(Record::new(Effect { key, ..stored.effect(events()) }, links.collect()))
+    }
+
     /// Adds the events of one stream after its version `after` to `events`, newest first. True if no older layer needs
     /// to be read.
     pub(crate) fn read_stream_backwards(

@@ -74,7 +74,11 @@ fn searches_visit_their_events_and_few_others_whatever_happens_to_the_files() {
         }
         model.checkpoint().await;
         host.advance(Duration::from_secs(1)).await;
-        let summaries = || host.files().list("/data/summaries".as_ref()).expect("the summaries");
+        let summaries = || {
+            let mut names = host.files().list("/data/summaries".as_ref()).expect("the summaries");
+            names.retain(|name| name.ends_with(".summary2"));
+            names
+        };
         let (names, few) = (summaries(), EFFECTS as usize / 7);
         assert_eq!(names.len(), 2);
         assert!(most_visited(&*model.journal, &searches) < few);

@@ -3,6 +3,7 @@ use quote::{ToTokens, quote};
 use syn::{Attribute, GenericArgument, ImplItemFn, PathArguments, ReturnType, Type};
 
 use super::Block;
+use super::outline::outline;
 use super::signature::{check_method, is_exclusive};
 use crate::syntax::block::{arguments, cfgs};
 use crate::syntax::errors::Errors;
@@ -20,6 +21,8 @@ pub(super) struct Handler {
     /// The return type.
     answer: Type,
     cfgs: Vec<Attribute>,
+    /// Some for a saga.
+    outline: Option<String>,
 }
 
 impl Handler {
@@ -106,18 +109,20 @@ impl Handler {
                 None
             }
         };
+        let has_saga = arguments.get(1).is_some_and(|second| is_saga(second));
         fine.then_some(Self {
             method: name.clone(),
             message: (*message?).clone(),
             tx: arguments.get(1).map(|ty| (*ty).clone()),
             answer: (**answer?).clone(),
             cfgs: cfgs(method),
+            outline: (fine && has_saga).then(|| outline(method, block.braces)),
         })
     }
 
     /// Generates `impl Handle` and `impl Offers`.
     pub(super) fn implementation(&self, block: &Block) -> TokenStream {
-        let Self { method, message, tx, answer, cfgs } = self;
+        let Self { method, message, tx, answer, cfgs, .. } = self;
         let Block { root, service, generics, .. } = block;
         let (impl_generics, _, where_clause) = generics.split_for_impl();
         // The spans make the compiler point at the argument that decides the scope, and at the method's signature if
@@ -165,9 +170,12 @@ impl Handler {
 
     /// The line of `Service::register` for this handler.
     pub(super) fn registration(&self) -> TokenStream {
-        let Self { message, cfgs, .. } = self;
+        let Self { message, cfgs, outline, .. } = self;
         let handler = relocated(quote!(registrar.handler), message);
-        quote!(#(#cfgs)* #handler::<#message>();)
+        let outline = outline
+            .as_ref()
+            .map(|json| quote!(#(#cfgs)* #[cfg(debug_assertions)] registrar.outline(#json);));
+        quote!(#(#cfgs)* #handler::<#message>(); #outline)
     }
 }
 

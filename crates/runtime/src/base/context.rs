@@ -22,6 +22,7 @@ use crate::base::incidents::Incidents;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::misses::Misses;
 use crate::base::supervisor::Supervisor;
+use crate::base::telemetry::Recorder;
 use crate::{Limits, PeerCalls};
 
 /// The backoff between two requests for the confirmed head: short, so that a read continues soon after a failover.
@@ -45,6 +46,7 @@ pub(crate) struct NodeContext {
     pub(crate) guarded_tags: GuardedTags,
     pub(crate) followers: Followers,
     pub(crate) error_texts: ErrorTexts,
+    pub(crate) recorder: Recorder,
     /// None without telemetry.
     pub(crate) tracer: Option<Arc<NodeTracer>>,
 }

@@ -89,6 +89,11 @@ impl ErrorTexts {
         if now < erasure.1 { ErrorWatch(Offset::ZERO) } else { watch }
     }
 
+    /// True if a person may have been erased after `since`.
+    pub(crate) fn has_erasure_after(&self, since: ErrorWatch) -> bool {
+        self.cipher.is_some() && self.last_erasure().is_none_or(|erased| since.0 < erased)
+    }
+
     /// Returns `error` as it may be stored and logged. The code of a fault and its wait stay readable.
     pub(crate) fn clean(&self, since: ErrorWatch, error: impl fmt::Display) -> String {
         let error = error.to_string();
@@ -126,6 +131,16 @@ impl ErrorTexts {
             *text = self.clean(since, &*text);
         }
         error
+    }
+
+    /// The first `bytes` of a stored error. They are encrypted if it was, and the same erasures withhold them.
+    pub(crate) fn abridged(&self, text: &str, bytes: usize) -> String {
+        let (text, oldest) = self.decrypt_all(&retry_after::without(text));
+        let start = &text[..text.floor_char_boundary(bytes)];
+        match oldest {
+            Offset(u64::MAX) => start.to_owned(),
+            oldest => self.clean(ErrorWatch(oldest), start),
+        }
     }
 
     /// Decrypts the errors in `text` for an operator. The result must not be stored or logged.

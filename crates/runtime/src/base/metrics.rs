@@ -16,7 +16,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry, Unit};
 
 use crate::base::telemetry::{
-    CommandObserver, CommandOrigin, CommandResult, Stopwatch, TelemetryMetrics,
+    CommandObserver, CommandOrigin, CommandResult, SlowCommands, Stopwatch, TelemetryMetrics,
 };
 
 /// The metrics of a node. Each has its own registry, since a process may run several nodes.
@@ -47,6 +47,8 @@ pub(crate) struct HandlerMetrics {
     failed: Counter,
     pub(crate) reruns: Counter,
     duration: Histogram,
+    /// The time from which a call is slow.
+    pub(crate) slow_threshold: Duration,
     pub(crate) texts: FaultTexts,
     /// None without telemetry.
     observer: Option<Arc<CommandObserver>>,
@@ -86,6 +88,7 @@ impl Metrics {
             failed: count("failed"),
             reruns: self.reruns.get_or_create(&MessageLabel { message }).clone(),
             duration: self.durations.get_or_create(&MessageLabel { message }).clone(),
+            slow_threshold: SlowCommands::threshold(self.telemetry.tracer.as_deref()),
             texts: self.telemetry.texts,
             observer: self.telemetry.observer(message),
         }
@@ -125,6 +128,11 @@ impl fmt::Debug for Metrics {
 }
 
 impl HandlerMetrics {
+    /// A saga may take any time.
+    pub(crate) fn of_saga(self) -> Self {
+        Self { slow_threshold: Duration::MAX, ..self }
+    }
+
     /// See [`Stopwatch::begin`]; none without telemetry.
     #[inline]
     pub(crate) fn stopwatch<'c>(

@@ -35,6 +35,7 @@ use self::suspects::Suspects;
 use self::work::WorkState;
 pub(crate) use self::work::{Work, WorkKind};
 use crate::Finding;
+use crate::base::telemetry::Profiler;
 
 /// The delays between the attempts at one item, such as an event, a send or a step.
 pub(crate) const BACKOFF: Backoff =
@@ -44,6 +45,7 @@ pub(crate) const BACKOFF: Backoff =
 #[derive(Debug)]
 pub(crate) struct Supervisor {
     pub(crate) streaks: Streaks,
+    pub(crate) profiler: Arc<Profiler>,
     host: Arc<dyn Host>,
     stall_wait: Duration,
     is_held: bool,
@@ -58,10 +60,11 @@ impl Supervisor {
         data_dir: Option<&Path>,
         stall_wait: Duration,
         is_held: bool,
+        profiler: Arc<Profiler>,
     ) -> Arc<Self> {
         let suspects = Suspects::open(host.files(), data_dir);
         let (streaks, works) = Default::default();
-        Arc::new(Self { streaks, host, stall_wait, is_held, suspects, works })
+        Arc::new(Self { streaks, profiler, host, stall_wait, is_held, suspects, works })
     }
 
     /// Returns the handle of a piece of work. It is watched until the last clone is dropped.

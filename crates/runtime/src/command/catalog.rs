@@ -89,6 +89,8 @@ pub(crate) struct CatalogEntry {
     pub(crate) reread_rejection: Reader,
     /// Describes an encoded rejection.
     pub(crate) rejection: fn(&[u8]) -> String,
+    /// The code of an encoded rejection.
+    pub(crate) rejection_code: fn(&[u8]) -> Option<&'static str>,
     /// True if an encoded rejection is of the kind `Forbidden`.
     pub(crate) is_forbidden: fn(&[u8]) -> bool,
     /// Encodes a command from the JSON of an operator.
@@ -190,6 +192,7 @@ impl Catalog {
                 Ok(rejection) => rejection.to_string(),
                 Err(error) => error.to_string(),
             },
+            rejection_code: |error| Some(M::Format::decode_stored::<M::Error>(error).ok()?.code()),
             is_forbidden: |error| {
                 let rejection = M::Format::decode_stored::<M::Error>(error);
                 rejection.is_ok_and(|it| it.kind() == RejectionKind::Forbidden)

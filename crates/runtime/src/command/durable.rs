@@ -110,8 +110,8 @@ where
     ) -> Poll<Answer<M::Reply, M::Error>> {
         let mut message = Some(message);
         slot.start(cx, || async move {
-            let host = &*self.commands.node.host;
-            let observed = ObservedCall::begin(&self.metrics, host, &mut envelope);
+            let node = &*self.commands.node;
+            let observed = ObservedCall::begin(&self.metrics, node, &mut envelope);
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let mut report = None;
             let message = &mut message;
@@ -127,7 +127,7 @@ where
             };
             let answer =
                 answered.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
-            observed.finish::<M>((&self.metrics, host), &answer, report, envelope.as_deref());
+            observed.finish::<M>((&self.metrics, node), &answer, report, envelope.as_deref());
             if let (Err(Failure::Fault(fault)), Some(report)) = (&answer, &report) {
                 self.commands.ids.check_expired(report.message_id, fault);
             }
@@ -265,7 +265,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 }
             }
             let attempted = self.attempt::<M>(message, context, call, Arc::new(reader), &inspect);
-            match attempted.await.inspect_err(|it| it.check_calls(&commands.node, M::NAME)) {
+            match attempted.await.inspect_err(|it| it.report(&commands.node, M::NAME)) {
                 // An unrecorded rejection bypasses the log, so leadership must be confirmed separately.
                 Ok(Execution::Completed(Err(Failure::Domain(_)), None)) if !is_current => {
                     if let Err(fault) = commands.forwarder.confirm_leadership(call).await {

@@ -7,6 +7,7 @@
 mod leader_call;
 mod open_session;
 mod order;
+pub(crate) mod question;
 pub(crate) mod release;
 mod remote_handler;
 pub(crate) mod request;

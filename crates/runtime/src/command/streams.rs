@@ -25,6 +25,7 @@ use self::queues::StreamQueues;
 use self::snapshots::Snapshots;
 use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
+use crate::base::telemetry::{Contended, StreamWait};
 use crate::command::leases::held_with;
 use crate::command::people::keys::PersonKeys;
 use crate::command::releases::Releases;
@@ -56,13 +57,13 @@ impl Streams {
         people: Arc<PersonKeys>,
         releases: Arc<Releases>,
     ) -> Self {
-        let (queues, tag_queues, snapshots) = Default::default();
+        let (queues, snapshots) = Default::default();
         Self {
             node,
             people,
             releases,
             queues,
-            tag_queues,
+            tag_queues: Arc::new(StreamQueues::of_tags()),
             aggregates: AggregateCache::new(),
             snapshots,
         }
@@ -74,7 +75,7 @@ impl Streams {
         stream: Option<&StreamName>,
         until: Duration,
     ) -> Option<StreamPermit> {
-        let waiting = self.queues.wait(stream?, &*self.node.host, &self.node.deadlines);
+        let waiting = self.queues.wait(stream?, &self.node);
         let permit = self.node.deadlines.by(until, waiting).await.ok()??;
         if let Some(effect) = permit.undecided() {
             self.wait_for_decision(&effect, permit.stream(), until).await;
@@ -89,6 +90,7 @@ impl Streams {
         stream: &StreamName,
         until: Duration,
     ) {
+        let _wait = StreamWait::for_verdict(&self.node, Contended::Stream, stream);
         self.queues.set_awaits_decision(stream, true);
         self.has_counted(effect, until).await;
         self.queues.set_awaits_decision(stream, false);

@@ -4,6 +4,7 @@
 //! `docs/internals/calls.md` has the rules.
 
 pub(crate) mod answer;
+mod counts;
 pub(crate) mod decryption;
 pub(crate) mod description;
 #[cfg(test)]
@@ -19,6 +20,7 @@ use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode};
 
+pub(crate) use self::counts::CallCounts;
 pub(crate) use self::import_record::{HandOverRecord, ImportRecord};
 pub(crate) use self::job::{JobAnswer, JobCall, RemoteJob, pause_before_timeout};
 pub(crate) use self::link::{Link, Repeat};

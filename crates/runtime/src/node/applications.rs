@@ -13,6 +13,7 @@ mod import;
 mod import_dispatch;
 mod import_handle;
 mod import_watch;
+mod metrics;
 mod running_jobs;
 mod server;
 
@@ -28,6 +29,7 @@ pub(crate) use self::import::{CheckedImport, bad_import};
 pub use self::import::{Import, NoMessages};
 pub(crate) use self::import_dispatch::{Callee, ImportDispatch, is_command, pass_level};
 pub use self::import_handle::{ImportHandle, Lost};
+pub(crate) use self::metrics::ApplicationMetrics;
 use self::server::ExportServer;
 use crate::jobs::calls::Links;
 use crate::node::NodeInner;

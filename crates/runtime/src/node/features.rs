@@ -98,6 +98,11 @@ impl Node {
         Sagas(&self.0.agenda)
     }
 
+    /// The sagas of this node, with the outlines of their functions.
+    pub fn saga_outlines(&self) -> &[crate::SagaOutline] {
+        &self.0.outlines
+    }
+
     /// Shows the sends that have not run, and retries or discards them.
     pub fn sends(&self) -> Sends<'_> {
         Sends(&self.0.agenda)

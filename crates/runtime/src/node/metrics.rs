@@ -12,6 +12,7 @@ use prometheus_client::registry::Unit;
 use crate::Node;
 use crate::base::metrics::{Metrics, gauge_value};
 use crate::base::supervisor::WorkMetrics;
+use crate::node::applications::ApplicationMetrics;
 use crate::node::health::disk_space::free_disk_bytes;
 
 /// Returns the fill level of a table; none once the table no longer exists.
@@ -38,6 +39,8 @@ pub(crate) struct Gauges {
     slow_syncs: OnceLock<Family<ThresholdLabel, Counter>>,
     /// Registered if the node has a certificate.
     certificate: OnceLock<CertificateMetrics>,
+    /// Registered if the node has an import or an export.
+    applications: OnceLock<ApplicationMetrics>,
 }
 
 struct CertificateMetrics {
@@ -98,6 +101,7 @@ impl Gauges {
             disk_free: OnceLock::new(),
             slow_syncs: OnceLock::new(),
             certificate: OnceLock::new(),
+            applications: OnceLock::new(),
         }
     }
 
@@ -168,6 +172,10 @@ impl Gauges {
             });
             gauges.expires.set(gauge_value(certificate.valid_for.as_secs()));
             gauges.refused.set(i64::from(certificate.refused.is_some()));
+        }
+        if node.exports().has_calls() {
+            let gauges = self.applications.get_or_init(|| ApplicationMetrics::new(metrics));
+            gauges.update(&node.0.applications);
         }
         metrics.text(&*node.0.context.journal)
     }

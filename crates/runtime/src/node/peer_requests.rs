@@ -10,6 +10,7 @@ use futures_util::stream::FuturesUnordered;
 
 use crate::PeerRequests;
 use crate::base::lifecycle::shutting_down;
+use crate::command::forward::question::question_response;
 use crate::command::forward::release::release_response;
 use crate::command::forward::request::{
     IncomingRequest, PeerRequest, ReadRequestError, RequestBody,
@@ -17,7 +18,7 @@ use crate::command::forward::request::{
 use crate::command::forward::response::batch_response;
 use crate::command::forward::wall_clock::wall_clock_response;
 use crate::command::forward::{ForwardResponse, Placement};
-use crate::node::NodeInner;
+use crate::node::{NodeInner, questions};
 
 /// How long the response to a batch waits for its last command. One log entry usually completes all of
 /// them, and the sender also completes a recorded command when it applies the effect.
@@ -39,6 +40,9 @@ impl PeerRequests for PeerRequestHandler {
                 }
                 Ok(IncomingRequest::WallClock) => wall_clock_response(node.context.host.wall_ms()),
                 Ok(IncomingRequest::Release) => node.announce_release(),
+                Ok(IncomingRequest::Question(question)) => {
+                    question_response(Box::pin(questions::answer(&node, question)).await)
+                }
                 Ok(IncomingRequest::Batch(requests)) => node.handle_batch(from, requests).await,
                 Err(error) => ForwardResponse::failed(unreadable(&from, &error)).encode(),
             }

@@ -39,8 +39,8 @@ impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let host = &*self.agenda.commands.node.host;
-            let observed = ObservedCall::begin(&self.metrics, host, &mut envelope);
+            let node = &*self.agenda.commands.node;
+            let observed = ObservedCall::begin(&self.metrics, node, &mut envelope);
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let mut report = None;
             let call = RemoteCall {
@@ -53,7 +53,7 @@ impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
             let answer = CatchPanic::new(self.edge.around(call)).await;
             let answer =
                 answer.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
-            observed.finish::<M>((&self.metrics, host), &answer, report, envelope.as_deref());
+            observed.finish::<M>((&self.metrics, node), &answer, report, envelope.as_deref());
             answer
         })
     }

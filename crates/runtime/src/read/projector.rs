@@ -222,7 +222,7 @@ impl Projector {
             }
         };
         // Unwind safe, since a quarantined view is never read again.
-        let folded = catch_unwind(AssertUnwindSafe(|| self.cell.fold(events, upto)));
+        let folded = work.time(|| catch_unwind(AssertUnwindSafe(|| self.cell.fold(events, upto))));
         match folded {
             Ok(Ok(())) => {
                 if self.checkpointer.get().is_some() {

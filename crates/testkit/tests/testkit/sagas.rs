@@ -94,6 +94,55 @@ fn each_bug_of_a_saga_is_found_with_its_fault() {
 }
 
 #[test]
+fn a_report_has_the_failed_runs_first_and_is_written_before_the_test_fails() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("new/place.json");
+    let test = |bug| {
+        let test = place(move || Shop::with(bug)).with_rejection("charge", ShopError::Declined);
+        test.with_every_fault().report_to(&path)
+    };
+    let read = || -> serde_json::Value {
+        serde_json::from_slice(&std::fs::read(&path).expect("it is written")).expect("JSON")
+    };
+    let parts = ["step `charge` is rejected", "is stuck", "runs fail; see", "place.json"];
+    assert_fails(|| test(Bug::RejectsUnknownRefund).then_each(all_or_nothing), &parts);
+    let report = read();
+    let runs = report["runs"].as_array().expect("runs");
+    let failed = runs.iter().take_while(|run| run["failure"].is_string()).count();
+    assert!(failed > 1 && failed < runs.len(), "{report:#}");
+    assert_eq!((&report["failed"], &report["total"]), (&failed.into(), &runs.len().into()));
+    let fault = serde_json::json!([{
+        "kind": "rejected", "step": "charge", "code": "declined",
+        "occurrence": 0, "isCompensation": false, "effect": null,
+    }]);
+    assert_eq!((&runs[0]["faults"], &runs[0]["status"]["state"]), (&fault, &"stuck".into()));
+    assert_eq!(runs[failed]["description"], "without a fault");
+    assert_eq!(runs[failed]["status"]["steps"][1]["name"], "charge");
+
+    place(Shop::default).report_to(&path).then_each(all_or_nothing);
+    assert_eq!((&read()["failed"], &read()["total"]), (&0.into(), &1.into()));
+    let below_a_file = place(Shop::default).report_to(path.join("report.json"));
+    assert_fails(|| below_a_file.then_each(all_or_nothing), &["cannot write the report"]);
+}
+
+#[test]
+fn a_report_has_at_most_200_runs() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let test = place(Shop::default).report_to(file.path());
+    let test = (0..200).fold(test, |test, _| test.with_rejection("move", ShopError::Declined));
+    let mut count = 0;
+    let last_fails = |_: &SagaEnd<Shop, Place>| {
+        count += 1;
+        assert!(count <= 200, "the last run");
+    };
+    assert_fails(|| test.then_each(last_fails), &["1 of 201 runs fail"]);
+    let report: serde_json::Value =
+        serde_json::from_reader(std::io::BufReader::new(file)).expect("JSON");
+    assert_eq!(report["runs"].as_array().map(Vec::len), Some(200));
+    assert_eq!(report["runs"][0]["failure"], "the last run");
+}
+
+#[test]
 fn a_saga_repeats_a_call_after_a_crash_before_its_effect_only() {
     let mut repeated = Vec::new();
     place(|| Shop::with(Bug::NoIdempotencyKey)).with_every_fault().then_each(|end| {

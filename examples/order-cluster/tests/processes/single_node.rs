@@ -56,6 +56,16 @@ fn an_order_is_placed_read_and_cancelled() {
 }
 
 #[test]
+fn the_switch_for_traffic_places_orders() {
+    let program = Program::start_with(&["--nodes", "1", "--traffic"], &[]);
+    let has_ordered =
+        |name| get(program.port, &format!("/orders/customer/{name}"), &[]).status == 200;
+    WAIT.blocking_until("a customer has ordered", || {
+        ["ann", "bo", "chen", "dora", "emeka"].into_iter().any(has_ordered)
+    });
+}
+
+#[test]
 fn what_is_wrong_with_an_order_is_said_at_once() {
     let program = Program::start();
     let bad = json!({"productId": " ", "quantity": 0, "customerId": "ann", "colour": "red"});

@@ -1,5 +1,6 @@
 //! Tests the order service with three nodes that one process runs.
 
+mod dashboard;
 mod settings;
 mod start_errors;
 mod stops;

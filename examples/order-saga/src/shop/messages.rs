@@ -23,6 +23,26 @@ fn check_order(cmd: &PlaceOrder, faults: &mut FieldFaults) {
     check_item(&cmd.item, faults);
 }
 
+/// Charges a card and reserves several articles at once, and creates one order for them.
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.place-basket", reply = Order, error = ShopError, check = check_basket)]
+pub(crate) struct PlaceBasket {
+    /// The number of the new order.
+    pub(crate) order: u64,
+    /// The bank's token for the card.
+    pub(crate) card: String,
+    pub(crate) items: Vec<Item>,
+}
+
+fn check_basket(cmd: &PlaceBasket, faults: &mut FieldFaults) {
+    check_name(&cmd.card, "card", faults);
+    faults.require((1..=20).contains(&cmd.items.len()), "items", "must have 1 to 20 items");
+    for item in cmd.items.iter().take(20) {
+        check_item(item, faults);
+        faults.require(item.pieces.max(item.cents) <= 100_000_000, "items", "are too large");
+    }
+}
+
 /// Reserves the stock, creates the order and waits for its payment.
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "order.place-on-account", reply = Order, error = ShopError, check = check_on_account)]
@@ -75,6 +95,14 @@ pub(crate) struct PayOrder {
 #[command(name = "order.cancel", error = ShopError)]
 pub(crate) struct CancelOrder {
     pub(crate) order: u64,
+}
+
+/// Cancels an order on account that is not paid yet. Its stock is released at the end of its term.
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.call-off", error = ShopError)]
+pub(crate) struct CallOffOrder {
+    pub(crate) order: u64,
+    pub(crate) reason: String,
 }
 
 /// Returns an order.

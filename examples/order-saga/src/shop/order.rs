@@ -14,6 +14,17 @@ pub(crate) struct Item {
     pub(crate) cents: u32,
 }
 
+impl Item {
+    /// Combines the items of a basket.
+    pub(crate) fn total(items: &[Self]) -> Self {
+        Self {
+            sku: items.iter().map(|item| &*item.sku).collect::<Vec<_>>().join("+"),
+            pieces: items.iter().map(|item| item.pieces).sum(),
+            cents: items.iter().map(|item| item.cents).sum(),
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Status {
@@ -40,6 +51,8 @@ pub(crate) struct Paid {
 #[event(name = "order.cancelled", stream = Order, key = order)]
 pub(crate) struct Cancelled {
     pub(crate) order: u64,
+    #[serde(default)]
+    pub(crate) reason: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -47,20 +60,24 @@ pub(crate) struct Order {
     pub(crate) order: u64,
     pub(crate) item: Item,
     pub(crate) status: Status,
+    /// Why it was called off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reason: Option<String>,
 }
 
 #[aggregate(name = "order")]
 impl Order {
     fn created(event: &Created) -> Self {
-        Self { order: event.order, item: event.item.clone(), status: event.status }
+        Self { order: event.order, item: event.item.clone(), status: event.status, reason: None }
     }
 
     fn paid(&mut self, _event: &Paid) {
         self.status = Status::Paid;
     }
 
-    fn cancelled(&mut self, _event: &Cancelled) {
+    fn cancelled(&mut self, event: &Cancelled) {
         self.status = Status::Cancelled;
+        self.reason.clone_from(&event.reason);
     }
 }
 

@@ -25,27 +25,35 @@ impl Partner {
         Self { address, idle: Mutex::default() }
     }
 
-    /// A known rejection is the result of the step. Any other error is a fault, which is retried.
+    /// Posts the request of a step.
     pub(crate) async fn post(&self, path: &str, body: &impl Serialize) -> Answer<(), ShopError> {
+        let rejection = |code: &str| match code {
+            "payment.declined" => Some(ShopError::Declined),
+            "stock.unavailable" => Some(ShopError::OutOfStock),
+            _ => None,
+        };
+        self.call(path, body, rejection).await
+    }
+
+    /// An error whose code is a known `rejection` is the result. Any other one is a fault, which is retried.
+    pub(crate) async fn call<E>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+        rejection: fn(&str) -> Option<E>,
+    ) -> Answer<(), E> {
         let mut client = self.idle().pop().unwrap_or_else(|| Client::new(vec![self.address]));
         let answer = client.send(&Call::post(path, body)).await;
-        let answer = answer.map_err(|error| self.fault(path, &error.to_string()))?;
+        let answer =
+            answer.map_err(|error| Failure::Fault(self.fault(path, &error.to_string())))?;
         self.idle().push(client);
         if answer.status.is_success() {
             return Ok(());
         }
-        Err(match &*answer.json::<Problem>().unwrap_or_default().code {
-            "payment.declined" => ShopError::Declined.into(),
-            "stock.unavailable" => ShopError::OutOfStock.into(),
-            code => self.fault(path, &format!("{} {code}", answer.status)).into(),
-        })
-    }
-
-    /// Posts a request that the partner must not reject.
-    pub(crate) async fn compensate(&self, path: &str, body: &impl Serialize) -> Result<(), Fault> {
-        self.post(path, body).await.map_err(|failure| match failure {
-            Failure::Fault(fault) => fault,
-            rejection => self.fault(path, &rejection.to_string()),
+        let Problem { code } = answer.json().unwrap_or_default();
+        Err(match rejection(&code) {
+            Some(rejection) => Failure::Domain(rejection),
+            None => Failure::Fault(self.fault(path, &format!("{} {code}", answer.status))),
         })
     }
 

@@ -1,1 +1,14 @@
 //! The routes of the dashboard, on whole nodes.
+
+mod causes;
+mod deliveries;
+mod designer;
+mod fixture;
+mod incidents;
+mod nodes;
+mod page;
+mod passes;
+mod performance;
+mod roles;
+mod sagas;
+mod series;

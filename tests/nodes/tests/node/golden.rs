@@ -81,6 +81,7 @@ fn golden() -> Vec<PathBuf> {
         "copy-start",
         "hand-over",
         "held-time",
+        "incidents",
         "keyed-sagas",
         "later-erasures",
         "leases",

@@ -94,9 +94,11 @@ impl Served {
     /// Runs the words of `line`, and returns all output, which must be safe for a terminal.
     pub(crate) fn run(&self, line: &str) -> Result<String, String> {
         let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_catga"));
+        let (line, operands) = line.split_at(line.find(" -- ").unwrap_or(line.len()));
         command.env_clear().env("ADMIN_TOKEN", TOKEN).args(line.split(' '));
         let output = command
             .args(["--at", self.0.endpoint().expect("it serves")])
+            .args(operands.split_whitespace())
             .output()
             .expect("it runs");
         let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");

@@ -4,11 +4,13 @@ use std::marker::PhantomData;
 
 use catga_core::{Aggregate, Fault, StreamName};
 use catga_host::BoxFuture;
+use catga_monitor::ScanBudget;
 use catga_runtime::{At, Node, PastState, StateError};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::Rejection;
+use super::origins::Origins;
 
 /// The aggregates whose states operators may see, by category.
 #[derive(Default)]
@@ -21,6 +23,10 @@ impl Aggregates {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub(super) fn categories(&self) -> impl Iterator<Item = &'static str> {
+        self.0.keys().copied()
     }
 
     pub(super) fn get(&self, category: &str) -> Result<&dyn StateReader, Rejection> {
@@ -49,6 +55,14 @@ pub(super) trait StateReader: Send + Sync {
         stream: StreamName,
         at: At,
     ) -> BoxFuture<'static, Result<PastState<Value>, StateError>>;
+
+    fn origins(
+        &self,
+        node: Node,
+        stream: StreamName,
+        version: u64,
+        budget: ScanBudget,
+    ) -> BoxFuture<'static, Result<Origins, StateError>>;
 }
 
 struct SerializedState<A>(PhantomData<fn() -> A>);
@@ -63,13 +77,25 @@ impl<A: Aggregate + Serialize> StateReader for SerializedState<A> {
         let history = node.state_named::<A>(stream);
         Box::pin(async move {
             let past = history.at(at).await?;
-            let state = serde_json::to_value(&past.state).map_err(|error| {
-                let category = A::CATEGORY;
-                Fault::internal(format!(
-                    "the state of `{category}` cannot be written as JSON: {error}"
-                ))
-            })?;
+            let state = state_json(&past.state)?;
             Ok(past.map(|_| state))
         })
     }
+
+    fn origins(
+        &self,
+        node: Node,
+        stream: StreamName,
+        version: u64,
+        budget: ScanBudget,
+    ) -> BoxFuture<'static, Result<Origins, StateError>> {
+        Box::pin(Origins::of::<A>(node, stream, version, budget))
+    }
+}
+
+pub(super) fn state_json<A: Aggregate + Serialize>(state: &A) -> Result<Value, Fault> {
+    serde_json::to_value(state).map_err(|error| {
+        let category = A::CATEGORY;
+        Fault::internal(format!("the state of `{category}` cannot be written as JSON: {error}"))
+    })
 }

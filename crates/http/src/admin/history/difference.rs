@@ -8,13 +8,13 @@ use utoipa::ToSchema;
 pub(super) struct Change {
     /// The path of the value, as a JSON pointer (RFC 6901); empty for the whole state.
     #[schema(example = "/items/0/quantity")]
-    path: String,
+    pub(super) path: String,
     /// The old value; absent if it was added.
     #[serde(skip_serializing_if = "Option::is_none")]
     before: Option<Value>,
     /// The new value; absent if it was removed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    after: Option<Value>,
+    pub(super) after: Option<Value>,
 }
 
 /// All changes from one state to another, in the order of their paths.

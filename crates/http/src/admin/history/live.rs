@@ -7,8 +7,8 @@ use axum::body::Body;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use catga_core::{Fault, FaultCode, RecordedEvent};
-use catga_host::{Host, timeout};
-use catga_runtime::{Events, HistoryCursor, LiveEvents};
+use catga_host::timeout;
+use catga_runtime::{Events, HistoryCursor, LiveEvents, Node};
 use futures_util::stream::unfold;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -49,7 +49,7 @@ pub(super) fn respond(
     events.check_places()?;
     let reader = LiveHistory {
         events: events.live(),
-        host: Arc::clone(state.node.host()),
+        node: state.node.clone(),
         drain: state.history.drain.clone(),
         caller,
         _permit: permit,
@@ -68,7 +68,7 @@ pub(super) fn respond(
 
 struct LiveHistory {
     events: LiveEvents,
-    host: Arc<dyn Host>,
+    node: Node,
     drain: DrainState,
     /// None for the admin token.
     caller: Option<Caller>,
@@ -82,16 +82,16 @@ impl LiveHistory {
             if self.drain.is_draining() {
                 return None;
             }
-            if let Ok(event) = timeout(&*self.host, LOOK, self.events.next()).await {
-                return Some(event?.map(|event| message(&event)));
+            if let Ok(event) = timeout(&**self.node.host(), LOOK, self.events.next()).await {
+                return Some(event?.map(|event| message(&self.node, &event)));
             }
         }
         Some(Ok(sse::COMMENT.to_owned()))
     }
 }
 
-fn message(event: &RecordedEvent) -> String {
+fn message(node: &Node, event: &RecordedEvent) -> String {
     let data =
-        serde_json::to_string(&views::Event::of(event)).expect("an event is written as JSON");
+        serde_json::to_string(&views::Event::of(node, event)).expect("an event is written as JSON");
     sse::message(HistoryCursor::from(event), &data)
 }

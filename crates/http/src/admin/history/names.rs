@@ -32,7 +32,7 @@ pub(super) async fn existing_stream(
 }
 
 /// The stream with this `name`. If there is none, the stream whose key has the text after the category.
-pub(super) async fn stream_named(node: &Node, name: &str) -> Result<StreamName, Fault> {
+pub(in crate::admin) async fn stream_named(node: &Node, name: &str) -> Result<StreamName, Fault> {
     let Some((category, key)) = split(name) else {
         return Ok(StreamName::from_stored(name));
     };
@@ -70,7 +70,7 @@ async fn existing(node: &Node, names: Vec<StreamName>) -> Result<Vec<StreamName>
     Ok(found)
 }
 
-async fn has_any(events: Events) -> Result<bool, Fault> {
+pub(super) async fn has_any(events: Events) -> Result<bool, Fault> {
     let mut events = events.backwards();
     loop {
         let page = events.page(1).await?;

@@ -1,10 +1,11 @@
 use catga_core::{RecordedEvent, StreamName, TraceContext};
-use catga_runtime::payload_json;
+use catga_runtime::{Node, payload_json};
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::difference::Change;
+use super::origins::Origins;
 
 /// A page of recorded events.
 #[derive(Debug, Serialize, ToSchema)]
@@ -75,7 +76,8 @@ pub(super) struct Event {
 }
 
 impl Event {
-    pub(super) fn of(event: &RecordedEvent) -> Self {
+    pub(super) fn of(node: &Node, event: &RecordedEvent) -> Self {
+        let of_saga = node.sagas().decode(event);
         let meta = &event.meta;
         Self {
             position: meta.position.to_string(),
@@ -86,7 +88,7 @@ impl Event {
             schema: event.schema,
             at: meta.at.to_string(),
             tags: event.tags.iter().map(ToString::to_string).collect(),
-            data: payload_json(&event.payload),
+            data: of_saga.map_or_else(|| payload_json(&event.payload), |decoded| decoded.json),
             message_id: meta.message_id.to_string(),
             correlation: meta.correlation.as_deref().map(str::to_owned),
             causation: meta.causation.map(|id| id.to_string()),
@@ -109,12 +111,15 @@ pub(super) struct PastState {
     version: StateVersion,
     /// The serialized state.
     state: Value,
+    /// Present with `origins=true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) origins: Option<Origins>,
 }
 
 impl PastState {
     pub(super) fn new(stream: &StreamName, past: catga_runtime::PastState<Value>) -> Self {
         let version = StateVersion::of(&past);
-        Self { stream: stream.to_string(), version, state: past.state }
+        Self { stream: stream.to_string(), version, state: past.state, origins: None }
     }
 }
 

@@ -28,7 +28,12 @@ pub(crate) fn guarded(router: Router, guard: Guard) -> Router {
     router.layer(from_fn_with_state(Arc::new(guard), admit))
 }
 
-async fn admit(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
+/// The middleware that puts a route behind `guard`.
+pub(crate) async fn admit(
+    State(guard): State<Arc<Guard>>,
+    request: Request,
+    next: Next,
+) -> Response {
     let (mut parts, body) = request.into_parts();
     let sender = match guard.identify(&parts).await {
         // The login page must load with an expired session cookie. An outage is still an error: a caller must not be

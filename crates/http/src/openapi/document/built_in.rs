@@ -5,6 +5,7 @@ use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 use utoipa::openapi::{Content, RefOr, Required};
 
 use super::{CLUSTER_TAG, Schemas, in_path, problem_response, response, text, trace_context};
+use crate::Role;
 
 /// The OpenAPI description of a route that is not a message.
 pub(crate) struct BuiltIn {
@@ -13,6 +14,8 @@ pub(crate) struct BuiltIn {
     pub(crate) name: &'static str,
     pub(crate) summary: &'static str,
     pub(crate) for_operators: bool,
+    /// The least role of a pass. `None` admits no pass.
+    pub(crate) role: Option<Role>,
     /// The name and the description of each path parameter.
     pub(crate) params: &'static [(&'static str, &'static str)],
     /// The parameters in the query string, which are all optional.

@@ -2,12 +2,19 @@
 
 use utoipa::openapi::path::Operation;
 use utoipa::openapi::schema::ComponentsBuilder;
-use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
+use utoipa::openapi::security::{
+    ApiKey, ApiKeyValue, Http, HttpAuthScheme, SecurityRequirement, SecurityScheme,
+};
 
+use crate::Role;
 use crate::auth::access::{Access, Audience, METRICS_GRANT};
+use crate::auth::passes::PASS_HEADER;
 
 /// The name of the security scheme of the admin token.
 const OPERATORS: &str = "operators";
+
+/// The name of the security scheme of passes.
+const PASSES: &str = "dashboardPass";
 
 pub(super) struct Security<'a> {
     access: &'a Access,
@@ -50,10 +57,24 @@ impl<'a> Security<'a> {
         operation
     }
 
+    /// Adds a pass with the least `role` to the credentials that `operation` accepts.
+    pub(super) fn admit_pass(mut operation: Operation, role: Option<Role>) -> Operation {
+        if let Some(role) = role {
+            let pass = SecurityRequirement::new(PASSES, [role.as_str()]);
+            operation.security.get_or_insert_default().push(pass);
+        }
+        operation
+    }
+
     pub(super) fn add_schemes(self, components: ComponentsBuilder) -> ComponentsBuilder {
         let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
         let operators = self.access.admin_token.is_some().then(|| (OPERATORS.to_owned(), bearer));
-        let schemes = self.callers.into_iter().chain(operators);
+        let description =
+            "A pass of the dashboard. Each route names its least role: viewer, reader or operator";
+        let pass = ApiKey::Header(ApiKeyValue::with_description(PASS_HEADER, description));
+        let passes =
+            self.access.has_operators().then(|| (PASSES.to_owned(), SecurityScheme::ApiKey(pass)));
+        let schemes = self.callers.into_iter().chain(operators).chain(passes);
         schemes.fold(components, |components, (name, it)| components.security_scheme(name, it))
     }
 }

@@ -187,7 +187,8 @@ async fn openapi_names_the_credentials_and_omits_the_fields_of_the_caller() {
     assert_eq!(security("/orders/{order}/ship", "post"), shippers);
     assert_eq!(security("/catga/sagas/Track", "get"), security("/orders/{order}/track", "post"));
     assert_eq!(security("/me", "get"), json!(null));
-    assert_eq!(security("/events", "get"), json!([{"operators": []}]));
+    let readers = json!([{"operators": []}, {"dashboardPass": ["reader"]}]);
+    assert_eq!(security("/events", "get"), readers);
     let readers =
         json!([{"operators": []}, {"tokens": ["catga:metrics"]}, {"callers": ["catga:metrics"]}]);
     assert_eq!(security("/cluster/status", "get"), readers);

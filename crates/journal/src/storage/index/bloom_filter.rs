@@ -3,21 +3,19 @@
 
 use catga_core::payload_hash;
 
-/// The bits per key, and the number of them that a key sets, for a false positive rate below one
-/// percent.
-const KEY_BITS: u64 = 10;
-const HASHES: u64 = 7;
+/// A filter with a false positive rate below one percent.
+pub(crate) type BloomFilter = Filter<10, 7>;
 
 /// The hash of a key. It is part of the file format.
 pub(crate) fn hash(key: &[u8]) -> u64 {
     payload_hash(key)
 }
 
-/// A set of keys with false positives.
+/// A set of keys with false positives. It has `KEY_BITS` for each key, which sets `HASHES` of them.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct BloomFilter(Vec<u8>);
+pub(crate) struct Filter<const KEY_BITS: u64, const HASHES: u64>(Vec<u8>);
 
-impl BloomFilter {
+impl<const KEY_BITS: u64, const HASHES: u64> Filter<KEY_BITS, HASHES> {
     pub(crate) fn with_capacity(keys: u64) -> Self {
         let bytes = (keys * KEY_BITS).div_ceil(8).max(8);
         Self(vec![0; usize::try_from(bytes).expect("the filter fits into memory")])
@@ -33,25 +31,25 @@ impl BloomFilter {
     }
 
     pub(crate) fn put(&mut self, hash: u64) {
-        for (byte, bit) in bit_positions(hash, self.0.len()) {
+        for (byte, bit) in bit_positions::<HASHES>(hash, self.0.len()) {
             self.0[byte] |= bit;
         }
     }
 
     /// False if no key with this hash was added.
     pub(crate) fn may_contain(&self, hash: u64) -> bool {
-        bit_positions(hash, self.0.len()).all(|(byte, bit)| self.0[byte] & bit != 0)
+        bit_positions::<HASHES>(hash, self.0.len()).all(|(byte, bit)| self.0[byte] & bit != 0)
     }
 }
 
-impl std::fmt::Debug for BloomFilter {
+impl<const KEY_BITS: u64, const HASHES: u64> std::fmt::Debug for Filter<KEY_BITS, HASHES> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Filter").field("bytes", &self.0.len()).finish()
     }
 }
 
 /// The bits of a key in a filter of `bytes` bytes.
-fn bit_positions(hash: u64, bytes: usize) -> impl Iterator<Item = (usize, u8)> {
+fn bit_positions<const HASHES: u64>(hash: u64, bytes: usize) -> impl Iterator<Item = (usize, u8)> {
     let bits = bytes as u64 * 8;
     // The second hash, odd so that it is never zero. The constant is that of SplitMix64.
     let step = hash.rotate_left(32).wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;

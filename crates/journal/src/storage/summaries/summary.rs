@@ -7,22 +7,23 @@
 use bytes::{Buf, BufMut};
 use catga_core::{Offset, payload_hash};
 
+use super::{Collect, Summarize};
 use crate::Search;
 use crate::storage::index::bloom_filter::BloomFilter;
 use crate::storage::record::Record;
 
 /// A block ends once it has this many events; an effect without events counts as one. A reader scans a block in a
 /// millisecond.
-const BLOCK_EVENTS: usize = 2048;
+pub(super) const BLOCK_EVENTS: usize = 2048;
 
 /// The number of blocks per summary. Readers scan the effects after the last complete summary.
-const BLOCKS: usize = 32;
+pub(super) const BLOCKS: usize = 32;
 
 /// The minimum capacity of a filter, in terms. A block with few names then has almost no false positives.
-const TERMS_MIN: u64 = 256;
+pub(super) const TERMS_MIN: u64 = 256;
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Summary {
+pub(crate) struct Summary {
     first: u64,
     /// Not empty once it is built.
     blocks: Vec<Block>,
@@ -61,14 +62,6 @@ impl Block {
 }
 
 impl Summary {
-    pub(super) fn first(&self) -> u64 {
-        self.first
-    }
-
-    pub(super) fn last(&self) -> u64 {
-        self.before(self.blocks.len())
-    }
-
     /// The offset before the block number `index`.
     fn before(&self, index: usize) -> u64 {
         index.checked_sub(1).map_or(self.first - 1, |former| self.blocks[former].last)
@@ -88,8 +81,22 @@ impl Summary {
         let skipped = earlier.take_while(|index| !self.blocks[*index].may_match(search));
         skipped.last().map_or(before, |index| Offset(self.before(index) + 1))
     }
+}
 
-    pub(super) fn encode(&self) -> Vec<u8> {
+impl Summarize for Summary {
+    type Builder = SummaryBuilder;
+
+    const EXTENSION: &'static str = ".summary2";
+
+    fn first(&self) -> u64 {
+        self.first
+    }
+
+    fn last(&self) -> u64 {
+        self.before(self.blocks.len())
+    }
+
+    fn encode(&self) -> Vec<u8> {
         let mut bytes = self.first.to_le_bytes().to_vec();
         for Block { last, latest_ms, filter } in &self.blocks {
             bytes.put_u64_le(*last);
@@ -100,8 +107,7 @@ impl Summary {
         bytes
     }
 
-    /// None if the bytes are not a summary.
-    pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
+    fn decode(mut bytes: &[u8]) -> Option<Self> {
         let first = bytes.try_get_u64_le().ok().filter(|first| *first > 0)?;
         let mut summary = Self { first, blocks: Vec::new() };
         while bytes.has_remaining() {
@@ -128,26 +134,36 @@ pub(crate) struct SummaryBuilder {
 }
 
 impl SummaryBuilder {
-    pub(crate) fn new(first: u64) -> Self {
+    fn end_block(&mut self) {
+        self.terms.sort_unstable();
+        self.terms.dedup();
+        let mut filter = BloomFilter::with_capacity(TERMS_MIN.max(self.terms.len() as u64));
+        self.terms.drain(..).for_each(|hash| filter.put(hash));
+        let latest_ms = std::mem::take(&mut self.latest_ms);
+        self.summary.blocks.push(Block { last: self.next - 1, latest_ms, filter });
+        self.events = 0;
+    }
+}
+
+impl Collect<Summary> for SummaryBuilder {
+    fn new(first: u64) -> Self {
         let summary = Summary { first, blocks: Vec::new() };
         Self { summary, next: first, terms: Vec::new(), events: 0, latest_ms: 0 }
     }
 
-    pub(crate) fn first(&self) -> u64 {
+    fn first(&self) -> u64 {
         self.summary.first
     }
 
-    /// The offset of the last record that was added.
-    pub(crate) fn last(&self) -> Offset {
+    fn last(&self) -> Offset {
         Offset(self.next - 1)
     }
 
-    pub(crate) fn is_full(&self) -> bool {
+    fn is_full(&self) -> bool {
         self.summary.blocks.len() >= BLOCKS
     }
 
-    /// Adds the next record.
-    pub(crate) fn push(&mut self, Record { effect, .. }: &Record) {
+    fn push(&mut self, Record { effect, .. }: &Record) {
         for event in &effect.events {
             self.latest_ms = self.latest_ms.max(effect.at.as_millis());
             self.terms.push(Term::Name.hash(&event.name));
@@ -162,18 +178,7 @@ impl SummaryBuilder {
         }
     }
 
-    fn end_block(&mut self) {
-        self.terms.sort_unstable();
-        self.terms.dedup();
-        let mut filter = BloomFilter::with_capacity(TERMS_MIN.max(self.terms.len() as u64));
-        self.terms.drain(..).for_each(|hash| filter.put(hash));
-        let latest_ms = std::mem::take(&mut self.latest_ms);
-        self.summary.blocks.push(Block { last: self.next - 1, latest_ms, filter });
-        self.events = 0;
-    }
-
-    /// The summary of at least one record.
-    pub(super) fn finish(mut self) -> Summary {
+    fn finish(mut self) -> Summary {
         if self.events > 0 {
             self.end_block();
         }

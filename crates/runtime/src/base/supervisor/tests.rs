@@ -12,7 +12,7 @@ const LIMIT: Duration = Duration::from_secs(300);
 const STALL_WAIT: Duration = Duration::from_secs(30);
 
 fn start(dir: Option<&Path>) -> Arc<Supervisor> {
-    Supervisor::start(Arc::new(TokioHost::current()), dir, STALL_WAIT, false)
+    Supervisor::start(Arc::new(TokioHost::current()), dir, STALL_WAIT, false, Arc::default())
 }
 
 fn codes(supervisor: &Supervisor) -> Vec<&'static str> {
@@ -125,7 +125,8 @@ async fn nothing_is_written_after_an_orderly_stop() {
 
 #[tokio::test(start_paused = true)]
 async fn a_hold_stops_jobs_and_no_folds() {
-    let supervisor = Supervisor::start(Arc::new(TokioHost::current()), None, STALL_WAIT, true);
+    let supervisor =
+        Supervisor::start(Arc::new(TokioHost::current()), None, STALL_WAIT, true, Arc::default());
     let attempt = |kind| supervisor.work(kind, "a").attempt(1, LIMIT, async {}).now_or_never();
     assert_eq!((attempt(WorkKind::Send), attempt(WorkKind::Table)), (None, Some(Ok(()))));
     assert_eq!(codes(&supervisor), ["jobs-held"]);

@@ -13,6 +13,7 @@ use super::suspects::{Noted, Probation, Suspicion};
 use super::{Attempt, Interrupted, Supervisor};
 use crate::Finding;
 use crate::base::race::unless;
+use crate::base::telemetry::Timed;
 
 /// The delays during an outage. They stay short, because all items of the work wait.
 const OUTAGE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
@@ -177,6 +178,16 @@ impl Work {
             Ok(done) => done.map_err(Interrupted::Panicked),
             Err(_) => Err(Interrupted::TimedOut(time_limit)),
         }
+    }
+
+    /// Lets a profile time the polls of `code`.
+    pub(crate) fn timed<F>(&self, code: F) -> Timed<F> {
+        self.0.supervisor.profiler.timed(self.0.kind.word(), &self.0.name, code)
+    }
+
+    /// Lets a profile time a fold.
+    pub(crate) fn time<T>(&self, fold: impl FnOnce() -> T) -> T {
+        self.0.supervisor.profiler.time(self.0.kind.word(), &self.0.name, fold)
     }
 
     /// Begins an [`attempt`](Self::attempt) that the caller runs itself. Beside it, the caller polls the returned

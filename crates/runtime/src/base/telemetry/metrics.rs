@@ -19,7 +19,7 @@ type Label = (&'static str, &'static str);
 /// The metrics of stages, of the telemetry itself, and of the leadership.
 #[derive(Debug, Default)]
 pub(crate) struct TelemetryMetrics {
-    tracer: Option<Arc<NodeTracer>>,
+    pub(crate) tracer: Option<Arc<NodeTracer>>,
     pub(crate) texts: FaultTexts,
     stage_seconds: Family<[Label; 2], Counter<f64>>,
     lost_lines: Counter,

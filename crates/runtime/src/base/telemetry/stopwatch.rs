@@ -97,6 +97,22 @@ impl Stopwatch {
         self.state.lock().is_saga = true;
     }
 
+    /// The stages up to now, and the node that ran the command. Its stages replace their part of the wait for it.
+    pub(super) fn so_far(&self) -> (Vec<(&'static str, Duration)>, Option<NodeName>) {
+        let mut state = self.state.lock();
+        if state.is_saga {
+            return (Vec::new(), None);
+        }
+        state.clock.enter(Stage::Show, self.observer.tracer.host().now());
+        let mut stages = state.clock.stages;
+        if let Some((_, peer)) = &state.peer {
+            let forward = &mut stages.0[Stage::Forward as usize];
+            *forward = forward.saturating_sub(peer.stages.0.iter().sum());
+            stages.0.iter_mut().zip(peer.stages.0).for_each(|(own, there)| *own += there);
+        }
+        (stages.iter().collect(), state.peer.as_ref().map(|(node, _)| node.clone()))
+    }
+
     pub(crate) fn finish<R, E: DomainError>(&self, answer: &Answer<R, E>, id: Option<MessageId>) {
         self.report(CommandResult::of(answer), id);
     }

@@ -86,6 +86,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         let handled = UnkeyedCalls::of(ViewSet::read_by(CatchPanic::new(
             CallSite::Transaction.scope(self.handlers.around(handled)),
         )));
+        let handled = commands.node.supervisor.profiler.timed("command", M::NAME, handled);
         let (answer, read, has_called) = match commands.node.deadlines.by(call.until, handled).await
         {
             Ok(((Ok((answer, _)), read), has_called)) => (answer, read, has_called),

@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use catga_core::{
-    Answer, DomainError, Envelope, Failure, Fault, FaultCode, Outcome, Report, Request,
+    Answer, DomainError, Envelope, Failure, Fault, FaultCode, NO_CONTEXT, Outcome, Report, Request,
 };
-use catga_host::Host;
 
+use crate::base::context::NodeContext;
+use crate::base::error_texts::ErrorWatch;
 use crate::base::metrics::HandlerMetrics;
-use crate::base::telemetry::{CommandOrigin, CommandResult, Stopwatch};
+use crate::base::telemetry::{
+    AnsweredCommand, CommandOrigin, CommandResult, SlowCommands, Stopwatch,
+};
 use crate::command::admission::is_of_backlog;
 
 /// A call that is under way. Commands, sagas and the commands of other nodes all end through it.
@@ -16,31 +19,47 @@ pub(crate) struct ObservedCall {
     /// None without telemetry.
     pub(crate) stopwatch: Option<Box<Stopwatch>>,
     started: Duration,
+    watch: ErrorWatch,
 }
 
 impl ObservedCall {
     #[inline]
     pub(crate) fn begin(
         metrics: &HandlerMetrics,
-        host: &dyn Host,
+        node: &NodeContext,
         envelope: &mut Option<Box<Envelope>>,
     ) -> Self {
         let stopwatch = metrics
             .stopwatch(CommandOrigin::Local, || &mut envelope.get_or_insert_default().context);
-        Self { stopwatch, started: host.now() }
+        Self { stopwatch, started: node.host.now(), watch: node.error_texts.watch() }
     }
 
     /// Counts and logs the call, and gives its caller the `report`, which an admitted call has.
     #[inline]
     pub(crate) fn finish<M: Request>(
         &self,
-        (metrics, host): (&HandlerMetrics, &dyn Host),
+        (metrics, node): (&HandlerMetrics, &NodeContext),
         answer: &Answer<M::Reply, M::Error>,
         report: Option<Report>,
         envelope: Option<&Envelope>,
     ) {
-        let took = host.now().saturating_sub(self.started);
-        metrics.record(CommandResult::of(answer), took);
+        let took = node.host.now().saturating_sub(self.started);
+        let (result, is_slow) = (CommandResult::of(answer), took >= metrics.slow_threshold);
+        metrics.record(result, took);
+        if is_slow || matches!(result, CommandResult::Failed(_)) {
+            let command = AnsweredCommand {
+                message: M::NAME,
+                result,
+                took,
+                is_slow,
+                id: report.map(|report| report.message_id),
+                position: report.and_then(|report| report.position),
+                context: envelope.map_or(&NO_CONTEXT, |envelope| &envelope.context),
+                watch: self.watch,
+                stopwatch: self.stopwatch.as_deref(),
+            };
+            SlowCommands::note(node, &command);
+        }
         log::<M>(metrics, answer, report.as_ref(), took);
         if let Some(stopwatch) = &self.stopwatch {
             stopwatch.finish(answer, report.map(|report| report.message_id));

@@ -5,6 +5,7 @@ use catga_core::{Condition, Offset, StreamName, Tag};
 use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::incidents;
+use crate::base::telemetry::{Contended, HotStreams};
 
 /// An attempt that was not recorded, since another effect came first.
 pub(super) struct Conflict {
@@ -66,8 +67,13 @@ impl Conflict {
         Self { has_called, ..self }
     }
 
-    /// Reports a handler whose calls have taken effect, although its attempt has not.
-    pub(super) fn check_calls(&self, node: &NodeContext, handler: &str) {
+    /// Counts the conflict, and reports a handler whose calls have taken effect, although its attempt has not.
+    pub(super) fn report(&self, node: &NodeContext, handler: &str) {
+        if let Some(tag) = &self.tag {
+            HotStreams::conflict(node, Contended::Tag, &StreamName::from_stored(tag.as_str()));
+        } else if let Some(stream) = &self.stream {
+            HotStreams::conflict(node, Contended::Stream, stream);
+        }
         if self.has_called {
             let message = format!(
                 "`{handler}` has sent a command or published an event outside of its `Tx`, and does that again after \

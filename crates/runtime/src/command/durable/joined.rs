@@ -4,7 +4,7 @@ use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
 
 use super::{Execution, UntypedDispatch};
-use crate::base::telemetry::{CommandOrigin, CommandResult};
+use crate::base::telemetry::{AnsweredCommand, CommandOrigin, CommandResult, SlowCommands};
 use crate::command::admission::PayloadHashes;
 use crate::command::catalog::{JoinedError, JoinedHandler};
 use crate::command::commit::JoinedJob;
@@ -55,7 +55,23 @@ where
                 }
             };
             let took = commands.node.host.now().saturating_sub(started);
-            dispatch.metrics.record(CommandResult::of(&answer), took);
+            let result = CommandResult::of(&answer);
+            dispatch.metrics.record(result, took);
+            let is_slow = took >= dispatch.metrics.slow_threshold;
+            if is_slow || matches!(result, CommandResult::Failed(_)) {
+                let command = AnsweredCommand {
+                    message: M::NAME,
+                    result,
+                    took,
+                    is_slow,
+                    id: Some(call.id),
+                    position: offset.map(|offset| commands.node.position(offset)),
+                    context,
+                    watch,
+                    stopwatch: stopwatch.as_deref(),
+                };
+                SlowCommands::note(&commands.node, &command);
+            }
             if let Some(stopwatch) = &stopwatch {
                 stopwatch.finish(&answer, Some(call.id));
             }

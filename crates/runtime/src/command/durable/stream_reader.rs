@@ -11,7 +11,6 @@ use catga_journal::failpoints::Failpoint;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::conflict::Conflict;
-use crate::base::context::NodeContext;
 use crate::command::admission::AdmittedCommand;
 use crate::command::forward::OnConflict;
 use crate::command::streams::Streams;
@@ -136,8 +135,7 @@ impl StreamReader {
         if !self.queues_up {
             return None;
         }
-        let (queues, NodeContext { host, deadlines, .. }) =
-            (&self.streams.queues, &*self.streams.node);
+        let queues = &self.streams.queues;
         let has_permit = {
             let used = self.used();
             // A transaction reads each stream once, so only the permit from a conflict can be held already.
@@ -148,7 +146,7 @@ impl StreamReader {
         };
         let permit = match has_permit {
             true => queues.try_get(stream),
-            false => queues.wait(stream, &**host, deadlines).await,
+            false => queues.wait(stream, &self.streams.node).await,
         }?;
         let undecided = permit.undecided();
         self.used().permits.push(permit);

@@ -10,6 +10,7 @@ use catga_engine::{Directive, Effect, InvalidEffect, Verdict};
 use catga_fuzz::{Choices, CountingAllocator, allocated};
 use catga_journal::{AnswerVersion, Committed, RecordedOutcome};
 
+use super::question::{IncomingQuestion, Unanswered, question_response, read_answer};
 use super::request::BATCH_REQUESTS_MAX;
 use super::request::{IncomingRequest, PeerRequest, ReadRequestError, RequestBody, batch_request};
 use super::response::{batch_response, responses_of};
@@ -184,6 +185,10 @@ fn try_request(bytes: &Bytes) {
             assert_eq!(PeerRequest::decode(encoded(&request), PAYLOAD_MAX), Ok(request));
         }
         Ok(IncomingRequest::WallClock | IncomingRequest::Release) => {}
+        Ok(IncomingRequest::Question(question)) => {
+            let again = IncomingRequest::decode(question.clone().encode(), PAYLOAD_MAX);
+            assert_eq!(again, Ok(IncomingRequest::Question(question)));
+        }
         Ok(IncomingRequest::Batch(parts)) => {
             assert!(parts.len() <= BATCH_REQUESTS_MAX);
             let whole = PeerRequest::decode(bytes.clone(), PAYLOAD_MAX);
@@ -222,6 +227,36 @@ fn requests_round_trip_or_are_rejected() {
         .to_vec();
         choices.change(&mut bytes);
         try_request(&bytes.into());
+    });
+}
+
+#[test]
+fn questions_and_their_answers_round_trip_or_are_rejected() {
+    catga_fuzz::target!(ITERATIONS, BYTES, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let (body, bytes_max) = (Bytes::copy_from_slice(choices.bytes(90)), choices.below(120));
+        let wait = Duration::from_micros(choices.number());
+        let question =
+            IncomingQuestion { name: choices.text(9), body: body.clone(), bytes_max, wait };
+        let mut request = question.clone().encode().to_vec();
+        let read = IncomingRequest::decode(request.clone().into(), PAYLOAD_MAX);
+        assert_eq!(read, Ok(IncomingRequest::Question(question)));
+        choices.change(&mut request);
+        try_request(&request.into());
+
+        let reasons = [
+            Unanswered::Silent,
+            Unanswered::OlderBuild,
+            Unanswered::NoOperatorRoutes,
+            Unanswered::Stopping,
+            Unanswered::TooLarge,
+            Unanswered::Unreadable,
+        ];
+        let answer = if choices.flip() { Ok(body) } else { Err(*choices.one_of(&reasons)) };
+        let mut response = question_response(answer.clone()).to_vec();
+        assert_eq!(read_answer(response.clone().into(), usize::MAX), answer);
+        choices.change(&mut response);
+        assert!(!read_answer(response.into(), bytes_max).is_ok_and(|it| it.len() > bytes_max));
     });
 }
 

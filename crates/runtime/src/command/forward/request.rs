@@ -9,6 +9,7 @@ use catga_engine::{Directive, Effect, Entry};
 use prost::Message;
 
 use super::order::{ORDER_BYTES_MAX, Order};
+use super::question::IncomingQuestion;
 use super::wire;
 use super::wire::{Body, CHECKS_COMMAND_VERSIONS, Placement, VERSION, encode, encode_for};
 use crate::command::admission::{PayloadHashes, key_retention_ms};
@@ -57,6 +58,7 @@ pub(crate) enum IncomingRequest {
     Batch(Vec<Bytes>),
     WallClock,
     Release,
+    Question(IncomingQuestion),
 }
 
 /// A command that was called on a peer.
@@ -216,6 +218,9 @@ impl IncomingRequest {
             Some(Body::Head(command)) => RequestBody::Head(command),
             Some(Body::WallClock(())) => return Ok(Self::WallClock),
             Some(Body::Release(())) => return Ok(Self::Release),
+            Some(Body::Question(question)) => {
+                return Ok(Self::Question(IncomingQuestion::read(question, remaining)));
+            }
             None => return Err(malformed("its kind is unknown to this node")),
         };
         Ok(Self::Single(PeerRequest { body, remaining }))
@@ -229,6 +234,7 @@ impl PeerRequest {
             IncomingRequest::Single(request) => Ok(request),
             IncomingRequest::WallClock => Err(malformed("it asks for the clock within a batch")),
             IncomingRequest::Release => Err(malformed("it asks for the release within a batch")),
+            IncomingRequest::Question(_) => Err(malformed("it asks a question within a batch")),
             IncomingRequest::Batch(_) => Err(malformed("it is a batch within a batch")),
         }
     }

@@ -23,7 +23,7 @@ pub(super) struct Request {
     /// The time until the deadline.
     #[prost(uint64, tag = "2")]
     pub(super) remaining_us: u64,
-    #[prost(oneof = "Body", tags = "3, 4, 5, 6, 7, 8, 9, 12")]
+    #[prost(oneof = "Body", tags = "3, 4, 5, 6, 7, 8, 9, 12, 13")]
     pub(super) body: Option<Body>,
 }
 
@@ -55,6 +55,20 @@ pub(super) enum Body {
     /// Asks any member for its event schemas.
     #[prost(message, tag = "12")]
     Release(()),
+    /// Asks any member a named question.
+    #[prost(message, tag = "13")]
+    Question(Question),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Question {
+    #[prost(string, tag = "1")]
+    pub(super) name: String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(super) body: Bytes,
+    /// The most bytes of the answer.
+    #[prost(uint64, tag = "3")]
+    pub(super) bytes_max: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -383,6 +397,26 @@ pub(super) struct SubscriberNames {
 pub(super) struct WallClock {
     #[prost(uint64, optional, tag = "7")]
     pub(super) ms: Option<u64>,
+}
+
+/// The response to [`Body::Question`]. Its tags do not overlap with [`Response`], which an older build sends instead.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct QuestionResponse {
+    #[prost(bytes = "bytes", optional, tag = "30")]
+    pub(super) answer: Option<Bytes>,
+    #[prost(enumeration = "Refusal", optional, tag = "31")]
+    pub(super) refusal: Option<i32>,
+}
+
+/// Why a member sends no answer to a question.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+pub(super) enum Refusal {
+    Unreadable = 0,
+    UnknownQuestion = 1,
+    NoResponder = 2,
+    Stopping = 3,
+    TooLarge = 4,
+    Late = 5,
 }
 
 pub(super) fn encode(body: Body, remaining: Duration) -> Bytes {

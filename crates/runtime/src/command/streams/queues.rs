@@ -15,6 +15,9 @@ use catga_host::{Deadlines, Host};
 use parking_lot::Mutex;
 use tokio::sync::{SetOnce, oneshot};
 
+use crate::base::context::NodeContext;
+use crate::base::telemetry::{Contended, StreamWait};
+
 /// A command stops waiting when no permit for the stream was passed on for this long. This avoids a deadlock if the
 /// holder waits for that command.
 const STALL_TIMEOUT: Duration = Duration::from_millis(100);
@@ -29,6 +32,7 @@ const DECISION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Default)]
 pub(crate) struct StreamQueues {
     by_stream: Mutex<HashMap<StreamName, Queue>>,
+    subject: Contended,
 }
 
 #[derive(Debug, Default)]
@@ -69,12 +73,15 @@ pub(crate) struct EffectDecision {
 }
 
 impl StreamQueues {
+    pub(crate) fn of_tags() -> Self {
+        Self { subject: Contended::Tag, ..Self::default() }
+    }
+
     /// Waits for the permit of `stream`; none if its queue stalls.
     pub(crate) async fn wait(
         self: &Arc<Self>,
         stream: &StreamName,
-        host: &dyn Host,
-        deadlines: &Deadlines,
+        node: &NodeContext,
     ) -> Option<StreamPermit> {
         let (sender, mut permit) = oneshot::channel();
         let mut passed_on = {
@@ -91,10 +98,11 @@ impl StreamQueues {
             queue.waiting.push_back(sender);
             queue.passed_on
         };
+        let _wait = StreamWait::for_turn(node, self.subject, stream);
         let mut stalled = Duration::ZERO;
         loop {
-            let until = host.now().saturating_add(STALL_TIMEOUT);
-            if let Ok(permit) = deadlines.by(until, &mut permit).await {
+            let until = node.host.now().saturating_add(STALL_TIMEOUT);
+            if let Ok(permit) = node.deadlines.by(until, &mut permit).await {
                 return permit.ok();
             }
             let mut by_stream = self.by_stream.lock();

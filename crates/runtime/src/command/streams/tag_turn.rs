@@ -10,6 +10,7 @@ use catga_core::{AttemptId, Condition, Staged, StreamName, Tag};
 
 use super::Streams;
 use super::queues::{EffectDecision, StreamPermit, StreamQueues};
+use crate::base::telemetry::{Contended, StreamWait};
 
 /// The turn of one attempt at a tag. Dropping it lets the next command run.
 pub(crate) struct TagTurn {
@@ -23,11 +24,12 @@ impl TagTurn {
     /// Waits until the commands before this one have their verdicts; none if the queue stalls.
     pub(crate) async fn wait(streams: &Streams, tag: &Tag, until: Duration) -> Option<Box<Self>> {
         let (queues, name) = (Arc::clone(&streams.tag_queues), queue_name(tag));
-        let waiting = queues.wait(&name, &*streams.node.host, &streams.node.deadlines);
+        let waiting = queues.wait(&name, &streams.node);
         let permit = streams.node.deadlines.by(until, waiting).await.ok()??;
         // This also covers the wait for the views, and a handler that reads a table.
         queues.set_awaits_decision(&name, true);
         if let Some(effect) = permit.undecided() {
+            let _wait = StreamWait::for_verdict(&streams.node, Contended::Tag, &name);
             streams.has_counted(&effect, until).await;
         }
         Some(Box::new(Self { queues, permit: Some(permit), decision: None }))

@@ -54,6 +54,9 @@ fn records_and_events_of_the_agenda_round_trip_or_are_rejected() {
                 downtimes.cohorts();
             }
             decoded::<ScheduleRecord>(bytes);
+            if let Some(pass) = decoded::<crate::PassRecord>(bytes) {
+                assert_eq!(crate::PassRecord::id_of(&pass.hash).len(), 16);
+            }
             if let Some(event) = decoded::<SagaEvent>(bytes) {
                 RunHistory::default().apply_remaining(event.clone());
                 history.apply(event);

@@ -65,7 +65,7 @@ impl PointerValue {
 }
 
 /// The time in milliseconds and the job of a pointer; none for another key.
-pub(super) fn parse(key: &str) -> Option<(u64, &str)> {
+pub(crate) fn parse(key: &str) -> Option<(u64, &str)> {
     let mut parts = key.strip_prefix(PREFIX)?.splitn(5, '/');
     let ms = u64::from_str_radix(parts.nth(2)?, 16).ok()?;
     Some((ms, parts.nth(1)?))

@@ -196,7 +196,7 @@ fn setback(
     (wait, postponed): (Duration, Option<Duration>),
 ) -> AttemptError {
     let error = fault.to_string();
-    match fault.code() {
+    let setback = match fault.code() {
         _ if postponed > Some(Duration::ZERO) => {
             AttemptError::Postponed { error, wait: wait.max(postponed.unwrap_or_default()) }
         }
@@ -213,5 +213,9 @@ fn setback(
             link.application
         )),
         _ => AttemptError::Transient(error),
+    };
+    if matches!(setback, AttemptError::Postponed { .. }) {
+        link.postponed.inc();
     }
+    setback
 }

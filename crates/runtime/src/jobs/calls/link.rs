@@ -14,12 +14,13 @@ use catga_journal::{Filter, Journal};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{Notify, Semaphore};
 
 use super::answer::{CallAnswer, Said};
 use super::description::{self, Description};
 use super::hedging::Hedging;
-use super::{check_resumed, request};
+use super::{CallCounts, check_resumed, request};
 use crate::base::context::{NodeContext, last_event};
 use crate::base::race::yield_now;
 use crate::jobs::agenda::Agenda;
@@ -60,6 +61,10 @@ pub(crate) struct Link {
     is_down: AtomicBool,
     /// Notified when the callee may have gone, come back or changed.
     pub(crate) changed: Notify,
+    /// The calls of the program, without the queries of Catga itself.
+    pub(crate) counts: CallCounts,
+    /// The attempts of deliveries, sends and steps that were postponed for the callee.
+    pub(crate) postponed: Counter,
 }
 
 /// Whether a request is sent again within its time.
@@ -102,6 +107,8 @@ impl Link {
             seen,
             is_down,
             changed,
+            counts: CallCounts::default(),
+            postponed: Counter::default(),
         }
     }
 
@@ -227,9 +234,12 @@ impl Link {
                 format!("{IN_FLIGHT_MAX} calls wait for `{}`; try again later", self.application);
             return Fault::new(FaultCode::Overloaded, message).into();
         };
-        let mut attempts = Attempts::default();
+        let (mut attempts, is_counted) = (Attempts::default(), !request.name.starts_with("catga."));
         let answer =
             self.attempt(&agenda.commands.node, request, (repeat, within), &mut attempts).await;
+        if is_counted {
+            self.counts.count(answer.as_ref().map(|answer| &answer.said));
+        }
         let is_down = !attempts.has_response;
         // The short deadline of one caller says nothing about the callee.
         if (!is_down || within >= PATIENCE)

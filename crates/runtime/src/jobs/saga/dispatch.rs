@@ -58,8 +58,8 @@ impl<M: Request, L: Layer> Dispatch<M> for SagaDispatch<L> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let host = &*self.agenda.commands.node.host;
-            let observed = ObservedCall::begin(&self.metrics, host, &mut envelope);
+            let node = &*self.agenda.commands.node;
+            let observed = ObservedCall::begin(&self.metrics, node, &mut envelope);
             observed.stopwatch.iter().for_each(|stopwatch| stopwatch.set_saga());
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let mut report = None;
@@ -67,7 +67,7 @@ impl<M: Request, L: Layer> Dispatch<M> for SagaDispatch<L> {
             let answer = CatchPanic::new(self.layers.around(SagaCall { caller, message })).await;
             let answer =
                 answer.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
-            observed.finish::<M>((&self.metrics, host), &answer, report, envelope.as_deref());
+            observed.finish::<M>((&self.metrics, node), &answer, report, envelope.as_deref());
             answer
         })
     }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use catga_core::{NewEvent, StreamName, Timestamp, payload_hash};
 use prost::{Enumeration, Message, Oneof};
 
+use super::note::Note;
 use super::remote_step::Settlement;
 pub(super) use super::stored_result::ResultKind;
 pub(crate) use super::stored_result::StoredResult;
@@ -31,10 +32,16 @@ pub(crate) struct SagaEvent {
     /// Set in the last event, unless it was written by a build without saga retention.
     #[prost(message, optional, boxed, tag = "19")]
     pub(crate) summary: Option<Box<RunSummary>>,
+    /// None unless its step has failed before, or an operator has requested it.
+    #[prost(message, optional, boxed, tag = "20")]
+    pub(crate) note: Option<Box<Note>>,
 }
 
 /// The name of the event with the answer. Retention keeps the saga's events from this one on.
 pub(crate) const ANSWERED: &str = "catga.saga.answered";
+
+/// The name of the last event.
+pub(super) const ENDED: &str = "catga.saga.ended";
 
 /// The name of the event with the plan of a step.
 pub(super) const PLANNED: &str = "catga.saga.step-planned";
@@ -172,6 +179,20 @@ pub(super) enum StepKind {
 }
 
 impl StepKind {
+    /// The kind as operators see it.
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::Call => "call",
+            Self::Command | Self::PlainCommand => "command",
+            Self::Child => "child",
+            Self::Timer => "timer",
+            Self::Event => "event",
+            Self::Compensation => "compensation",
+            Self::Keep => "keep",
+            Self::Deadline => "deadline",
+        }
+    }
+
     /// True if the step may have had an effect although no success is recorded.
     pub(super) fn is_external(self) -> bool {
         matches!(self, Self::Call | Self::PlainCommand)
@@ -268,7 +289,7 @@ impl Plan {
 
 impl SagaEvent {
     pub(super) fn new(at: Timestamp, step: u32, change: SagaChange) -> Self {
-        Self { at_ms: at.as_millis(), step, change: Some(change), summary: None }
+        Self { at_ms: at.as_millis(), step, change: Some(change), summary: None, note: None }
     }
 
     pub(super) fn to_event(&self, stream: &StreamName) -> NewEvent {
@@ -282,7 +303,7 @@ impl SagaEvent {
             SagaChange::Answered(_) => ANSWERED,
             SagaChange::Continued(_) => "catga.saga.continued",
             SagaChange::Compensated(()) => "catga.saga.step-compensated",
-            SagaChange::Ended(_) => "catga.saga.ended",
+            SagaChange::Ended(_) => ENDED,
             SagaChange::CursorsStored(()) => "catga.saga.cursors-stored",
             SagaChange::Called(_) => "catga.saga.called",
             SagaChange::Settled(_) => SETTLED,

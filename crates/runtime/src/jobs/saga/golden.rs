@@ -3,7 +3,7 @@
 use prost::Message;
 
 use super::cancel_reason::public_part;
-use super::event::{Plan, RunStart};
+use super::event::{Plan, RunStart, SagaEvent};
 use super::receipts::Receipt;
 use super::record::Blocker;
 use crate::command::sends::Cause;
@@ -26,6 +26,12 @@ fn fields_of_earlier_releases_keep_their_meaning() {
     let receipt = read::<Receipt>(b"\x0a\x04\x08\x05\x10\x02\x11\x07\0\0\0\0\0\0\0");
     assert_eq!((receipt.event.offset, receipt.event.version, receipt.family), (5, 2, 7));
     assert_eq!(RunStart::decode(&b"\x59\x07\0\0\0\0\0\0\0"[..]).map(|it| it.series), Ok(7));
+    let origin = read::<Blocker>(b"\x3a\x06\x08\x09\x12\x02no").origin.expect("an origin");
+    assert_eq!((origin.at_ms, origin.code.as_deref()), (9, Some("no")));
+    let noted = read::<SagaEvent>(b"\xa2\x01\x0d\x08\x02\x12\x02no\x18\x09\x22\x03ann");
+    let note = noted.note.expect("a note");
+    assert_eq!((note.failures, &*note.last_error, note.retried_ms), (2, "no", 9));
+    assert_eq!(note.operator.as_deref(), Some("ann"));
     let linked = read::<Cause>(b"\x2a\x10\x0a\x0cpaid order/1\x10\x07");
     assert_eq!(linked.version_in("order/1", &["paid order/1".to_owned()]), 7);
 }

@@ -1,12 +1,13 @@
-use catga_core::{Context, Fault, FaultCode, MessageId};
+use catga_core::{Context, Fault, FaultCode, MessageId, Offset};
 
 use super::instance::Instance;
-use super::{PREFIX, SagaId, SagaRecord, SagaState, SagaStatus, SagaSummary, cancel_reason};
+use super::note::Note;
+use super::run_details::RunDetails;
+use super::{SagaFilter, SagaId, SagaState, SagaStatus, SagaSummary, cancel_reason};
 use crate::Listing;
 use crate::base::error_texts::shortened;
 use crate::command::commit::Writes;
 use crate::jobs::agenda::Agenda;
-use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::agenda::time::Now;
 
 /// All sagas, from [`Node::sagas`](crate::Node::sagas). It works on any node, and its reads are linearizable.
@@ -35,6 +36,8 @@ pub struct Sagas<'n>(pub(crate) &'n Agenda);
 pub struct SagaHandle<'n> {
     pub(super) agenda: &'n Agenda,
     pub(super) id: SagaId,
+    version: Option<u64>,
+    operator: String,
 }
 
 impl<'n> Sagas<'n> {
@@ -44,7 +47,7 @@ impl<'n> Sagas<'n> {
             Some("") => SagaId::of_empty_principal(command, key),
             _ => SagaId::new(command, key, principal),
         };
-        SagaHandle { agenda: self.0, id }
+        SagaHandle { agenda: self.0, id, version: None, operator: String::new() }
     }
 
     /// The key of the saga that a call without a key has begun, by the id in its [report](crate::Sending::reported).
@@ -76,20 +79,16 @@ impl<'n> Sagas<'n> {
     ) -> Result<Listing<SagaSummary>, Fault> {
         if state == Some(SagaState::Ended) {
             return Err(Fault::invalid(
-                "sagas that have ended are not listed; ask for one by its key",
+                "sagas that have ended are not listed; ask for one by its key, or use `find`",
             ));
         }
-        let journal = self.0.commands.node.current_journal().await?;
-        let is_resumed = self.0.is_resumed().await?;
-        let summary = |job: &str, record: SagaRecord| {
-            let is_wanted = state.is_none_or(|state| state == record.state());
-            let is_held = !is_resumed && record.incarnation != journal.incarnation();
-            is_wanted.then(|| SagaSummary::of(&SagaId::of_job(job), &record, is_held))
-        };
-        let mut listed = RecordScan::new(journal, PREFIX, from).list(limit, summary).await?;
-        let reasons = listed.items.iter_mut().filter_map(|saga| saga.reason.as_mut());
-        reasons.for_each(|reason| self.0.commands.node.error_texts.show(reason));
-        Ok(listed)
+        self.catch_up().await?;
+        let filter = SagaFilter { state, ..SagaFilter::default() };
+        let found = self.find(&filter, from, limit, &|| false).await?;
+        Ok(Listing {
+            items: found.items.into_iter().map(|it| it.summary).collect(),
+            next: found.next,
+        })
     }
 }
 
@@ -98,7 +97,7 @@ impl SagaHandle<'_> {
     #[must_use]
     pub fn principal(self, principal: &str) -> Self {
         let (command, key, _) = self.id.parts();
-        Sagas(self.agenda).get(&command, &key, Some(principal))
+        Self { id: Sagas(self.agenda).get(&command, &key, Some(principal)).id, ..self }
     }
 
     /// Selects the saga that this authenticated caller has begun over HTTP, such as the caller of
@@ -106,7 +105,31 @@ impl SagaHandle<'_> {
     #[must_use]
     pub fn of(self, caller: &Context) -> Self {
         let (command, key, _) = self.id.parts();
-        Sagas(self.agenda).get(&command, &key, caller.qualified_principal().as_deref())
+        let principal = caller.qualified_principal();
+        Self { id: Sagas(self.agenda).get(&command, &key, principal.as_deref()).id, ..self }
+    }
+
+    /// Makes a repair or a cancel fail with `wrong-state` unless the saga still has this
+    /// [`version`](SagaSummary::version). So a request that is sent twice does not skip two steps.
+    #[must_use]
+    pub fn at_version(self, version: u64) -> Self {
+        Self { version: Some(version), ..self }
+    }
+
+    /// Records the name of the `operator` with a repair.
+    #[must_use]
+    pub fn by(self, operator: &str) -> Self {
+        Self { operator: shortened(operator), ..self }
+    }
+
+    /// True if the saga has begun. It does not read its steps.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn exists(&self) -> Result<bool, Fault> {
+        let journal = self.agenda.commands.node.current_journal().await?;
+        let id = self.id.clone().stored(journal).await?;
+        Ok(!journal.stream_page_before(id.stream(), Offset(u64::MAX), 1).await?.events.is_empty())
     }
 
     /// Reads the state, the steps and the answer.
@@ -114,11 +137,10 @@ impl SagaHandle<'_> {
     /// # Errors
     /// When the journal cannot be read.
     pub async fn status(&self) -> Result<SagaStatus, Fault> {
-        let saga = self.load().await?;
+        let mut details = RunDetails::default();
+        let saga = self.load_into(Some(&mut details)).await?;
         let is_held = !saga.has_ended() && self.agenda.holds(saga.record.incarnation).await?;
-        let mut status = SagaStatus::of(&saga, is_held, Now::of(&self.agenda.commands));
-        status.errors().for_each(|error| self.agenda.commands.node.error_texts.show(error));
-        Ok(status)
+        Ok(SagaStatus::of(&saga, details, is_held, self.agenda))
     }
 
     /// Requests that the saga stops and compensates its steps. The request is durable when this returns.
@@ -141,20 +163,59 @@ impl SagaHandle<'_> {
     }
 
     async fn request_cancel(&self, reason: &str) -> Result<(), Fault> {
-        let (commands, saga) = (&self.agenda.commands, self.load().await?);
+        let (commands, saga) = (&self.agenda.commands, self.load_for("cancel").await?);
         if saga.history.answer().is_some() {
             // An axum handler may show this text to any caller, so it does not quote the answer.
             return Err(self.wrong_state("cancel", "it has answered; see its status"));
         }
         let mut writes = Writes::default();
         saga.id.cancel(reason, commands, &mut writes);
-        commands.request_writes(writes).await
+        if self.version.is_some() {
+            saga.require_unchanged(&mut writes);
+        }
+        self.record("cancel", writes).await
+    }
+
+    /// Loads the saga for a `request`, if it has the expected version.
+    pub(super) async fn load_for(&self, request: &str) -> Result<Instance, Fault> {
+        let saga = self.load().await?;
+        match (self.version, saga.record.version) {
+            (Some(seen), now) if seen != now => Err(self.wrong_state(
+                request,
+                &format!("it has version {now}, not {seen}; look at its status again"),
+            )),
+            _ => Ok(saga),
+        }
+    }
+
+    /// Commits the `writes` of a request, whose condition is that the saga is as it was loaded.
+    pub(super) async fn record(&self, request: &str, writes: Writes) -> Result<(), Fault> {
+        self.agenda.commands.request_writes(writes).await.map_err(|fault| match fault.code() {
+            FaultCode::Contention if self.version.is_some() => {
+                self.wrong_state(request, "it has just changed; look at its status again")
+            }
+            _ => fault,
+        })
+    }
+
+    /// The note of a repair, with the failures of `step`, which the repair removes.
+    pub(super) fn note(&self, saga: &Instance, step: Option<u32>, now: Now) -> Box<Note> {
+        let texts = &self.agenda.commands.node.error_texts;
+        let mut note =
+            step.and_then(|step| Note::of_step(saga, step, texts, now)).unwrap_or_default();
+        (note.operator, note.retried_ms) = (Some(self.operator.clone()), now.wall.as_millis());
+        note
     }
 
     pub(super) async fn load(&self) -> Result<Instance, Fault> {
+        self.load_into(None).await
+    }
+
+    async fn load_into(&self, mut details: Option<&mut RunDetails>) -> Result<Instance, Fault> {
         let journal = self.agenda.commands.node.current_journal().await?;
-        let saga = match (Instance::load(journal, &self.id).await?, self.id.former()) {
-            (None, Some(former)) => Instance::load(journal, &former).await?,
+        let own = Instance::load_into(journal, &self.id, true, details.as_deref_mut()).await?;
+        let saga = match (own, self.id.former()) {
+            (None, Some(former)) => Instance::load_into(journal, &former, true, details).await?,
             (saga, _) => saga,
         };
         saga.ok_or_else(|| {

@@ -4,6 +4,8 @@ use catga_journal::Journal;
 use super::cursors::CursorRecords;
 use super::event::{RunStart, RunSummary, SagaChange, SagaEvent};
 use super::failure_records::StepFailures;
+use super::note::Note;
+use super::run_details::RunDetails;
 use super::run_history::RunHistory;
 use super::{SagaId, SagaRecord};
 use crate::command::Commands;
@@ -96,10 +98,20 @@ impl Instance {
     }
 
     /// The same. Without `ended_run`, it reads only the last event of a saga that has ended.
-    pub(super) async fn load_with(
+    pub(super) fn load_with(
         journal: &dyn Journal,
         id: &SagaId,
         ended_run: bool,
+    ) -> impl Future<Output = Result<Option<Self>, Fault>> + Send {
+        Self::load_into(journal, id, ended_run, None)
+    }
+
+    /// The same. It also folds the events into `details`.
+    pub(super) async fn load_into(
+        journal: &dyn Journal,
+        id: &SagaId,
+        ended_run: bool,
+        mut details: Option<&mut RunDetails>,
     ) -> Result<Option<Self>, Fault> {
         let stream = id.stream();
         let stored = read::<SagaRecord>(journal, stream).await?;
@@ -127,7 +139,11 @@ impl Instance {
         for event in events.iter().take_while(|event| event.meta.version <= saga.record.version) {
             let unknown =
                 || unreadable(stream, format!("unknown event `{}`; upgrade this node", event.name));
-            apply(&mut saga.history, decode(stream, &event.payload)?).ok_or_else(unknown)?;
+            let decoded = decode(stream, &event.payload)?;
+            if let Some(details) = &mut details {
+                details.apply(&decoded, &event.meta);
+            }
+            apply(&mut saga.history, decoded).ok_or_else(unknown)?;
             saga.loaded_upto = event.meta.position.offset;
             saga.history.began.events_from.get_or_insert(saga.loaded_upto.0);
         }
@@ -165,6 +181,11 @@ impl Instance {
         Ok(head.map(|head| head.offset) == self.stored.as_ref().map(|(offset, _)| *offset))
     }
 
+    /// Makes `writes` depend on the saga being as it was loaded.
+    pub(super) fn require_unchanged(&self, writes: &mut Writes) {
+        writes.require(self.id.stream().clone(), self.stored.as_ref().map(|(offset, _)| *offset));
+    }
+
     pub(super) fn has_ended(&self) -> bool {
         self.history.ended_at.is_some()
     }
@@ -181,7 +202,19 @@ impl Instance {
     }
 
     /// Adds an event to the history and to the next effect.
+    #[inline]
     pub(super) fn push(&mut self, at: Timestamp, step: u32, change: SagaChange) {
+        self.push_noted(at, step, change, None);
+    }
+
+    /// As [`push`](Self::push), with a note for operators.
+    pub(super) fn push_noted(
+        &mut self,
+        at: Timestamp,
+        step: u32,
+        change: SagaChange,
+        note: Option<Box<Note>>,
+    ) {
         if let SagaChange::Began(began) = &change {
             let record = &mut self.record;
             (record.run_start, record.digest, record.began_ms) =
@@ -198,7 +231,7 @@ impl Instance {
             })
         });
         let got = if let SagaChange::Completed(result) = &change { result.event } else { None };
-        let event = SagaEvent { summary, ..SagaEvent::new(at, step, change) };
+        let event = SagaEvent { at_ms: at.as_millis(), step, change: Some(change), summary, note };
         let bytes = self.append(&event);
         let history = &mut self.history;
         history.apply_sized(bytes, event).expect("a new event is about a planned step");

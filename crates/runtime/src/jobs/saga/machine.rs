@@ -36,6 +36,7 @@ use super::dropped_children::answer_holds_event;
 use super::event::{SagaChange, StepKind};
 use super::function::Function;
 use super::instance::Instance;
+use super::note::Note;
 use super::record::Blocker;
 use crate::base::error_texts::ErrorWatch;
 use crate::base::supervisor::Interrupted;
@@ -258,7 +259,18 @@ impl Machine {
             && self.saga.record.build == self.agenda.commands.node.host.build_id()
     }
 
+    /// The failures of `step`, for the event that ends them.
+    #[inline]
+    pub(super) fn note_of(&self, step: u32) -> Option<Box<Note>> {
+        Note::of_step(&self.saga, step, &self.agenda.commands.node.error_texts, self.now)
+    }
+
+    #[inline]
     fn push(&mut self, step: u32, change: SagaChange) {
+        self.push_noted(step, change, None);
+    }
+
+    fn push_noted(&mut self, step: u32, change: SagaChange, note: Option<Box<Note>>) {
         use SagaChange::{Abandoned, Called, ChildEnded, Completed, Deferred, Planned};
         if matches!(&change, Planned(plan) if plan.due.is_some()) {
             record_clocks(self.now, &mut self.saga.pending);
@@ -270,7 +282,7 @@ impl Machine {
         if moves_step && let Some(former) = self.saga.history.steps.get(step as usize) {
             self.open.remove(step, former);
         }
-        self.saga.push(self.now.wall, step, change);
+        self.saga.push_noted(self.now.wall, step, change, note);
         if moves_step && self.saga.history.step(step).is_open() {
             self.open.insert(step, self.saga.history.step(step));
         }
@@ -303,6 +315,7 @@ impl Machine {
             let quote = self.agenda.commands.node.error_texts.clean(self.error_watch, quote);
             block.reason = format!("{explanation}: {quote}");
         }
+        block.origin.get_or_insert_default().at_ms = self.now.wall.as_millis();
         (self.function, self.saga.record.block) = (None, Some(block));
         self.attempts.clear();
         self.remote_calls = RemoteCalls::default();

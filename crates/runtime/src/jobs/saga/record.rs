@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
-use super::event::Plan;
+use super::event::{Plan, SagaChange};
 
 use crate::base::error_texts::shortened;
 use crate::jobs::agenda::failures::Failures;
@@ -69,12 +69,37 @@ pub(crate) struct Blocker {
     /// The kind and the operation of the request, if that step has another command.
     #[prost(message, optional, boxed, tag = "6")]
     pub(super) asked: Option<Box<Plan>>,
+    /// None if an earlier build has blocked the saga.
+    #[prost(message, optional, boxed, tag = "7")]
+    pub(super) origin: Option<Box<BlockOrigin>>,
     /// True if the saga has ended the process several times. It is not rehearsed then.
     #[prost(bool, tag = "15")]
     pub(super) is_by_crash: bool,
 }
 
+/// When and by what a saga was blocked.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct BlockOrigin {
+    /// The wall time.
+    #[prost(uint64, tag = "1")]
+    pub(super) at_ms: u64,
+    /// The code of a rejection or a fault. It is a constant of the program, so it is not encrypted.
+    #[prost(string, optional, tag = "2")]
+    pub(super) code: Option<String>,
+}
+
 impl Blocker {
+    pub(super) fn with_code(mut self, code: Option<&str>) -> Self {
+        self.origin.get_or_insert_default().code = code.map(str::to_owned);
+        self
+    }
+
+    /// The event that accepts a changed name or input; none if no such change blocks the saga.
+    pub(super) fn acceptance(&self) -> Option<SagaChange> {
+        let name = self.name.clone().filter(|_| self.asked.is_none());
+        name.map(SagaChange::RenameAccepted).or(self.digest.map(SagaChange::InputAccepted))
+    }
+
     pub(super) fn by_code(reason: impl AsRef<str>) -> Self {
         Self { reason: shortened(reason.as_ref()), is_by_code: true, ..Self::default() }
     }
@@ -87,6 +112,16 @@ impl Blocker {
 impl SagaRecord {
     pub(super) fn is_running(&self) -> bool {
         self.alarms.iter().any(|alarm| alarm.clock() == Clock::Ready)
+    }
+
+    /// The failures of the step with the most failed attempts.
+    pub(super) fn most_failures(&self) -> Option<&Failures> {
+        self.failures.values().filter(|it| it.attempts > 0).max_by_key(|it| it.attempts)
+    }
+
+    /// True if it is blocked, or a step is being retried.
+    pub(super) fn has_trouble(&self) -> bool {
+        self.block.is_some() || self.most_failures().is_some()
     }
 
     pub(crate) fn state(&self) -> SagaState {

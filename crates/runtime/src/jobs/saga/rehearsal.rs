@@ -162,7 +162,7 @@ async fn update_warning(agenda: &Agenda) -> Option<Vec<String>> {
     (failed > 0).then_some(findings)
 }
 
-fn check(
+pub(super) fn check(
     catalog: &Catalog,
     saga: &Instance,
     build: Option<u64>,

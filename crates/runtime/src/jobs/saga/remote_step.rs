@@ -69,6 +69,13 @@ impl Settlement {
         Self { has_run, is_compensation, ..Self::default() }
     }
 
+    /// The callee, and the position of its answer.
+    pub(super) fn answer(&self) -> Option<(&str, Position)> {
+        let (incarnation, offset) = (self.incarnation, Offset(self.offset));
+        (self.offset > 0)
+            .then_some((&self.application, Position { incarnation, partition: 0, offset }))
+    }
+
     pub(super) fn with(self, got: GotEvents) -> Self {
         Self { got: (!got.is_empty()).then(|| Box::new(got)), ..self }
     }

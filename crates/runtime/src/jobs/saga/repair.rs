@@ -56,13 +56,7 @@ impl SagaHandle<'_> {
     /// # Errors
     /// `wrong-state` if the saga is not paused for that reason.
     pub async fn accept(&self) -> Result<(), Fault> {
-        let change = |block: &Blocker, _| {
-            let name = block.name.clone().filter(|_| block.asked.is_none());
-            let renamed = name.map(SagaChange::RenameAccepted);
-            renamed
-                .or(block.digest.map(SagaChange::InputAccepted))
-                .ok_or("no changed input blocks it")
-        };
+        let change = |block: &Blocker, _| block.acceptance().ok_or("no changed input blocks it");
         self.repair("accept", change).await
     }
 
@@ -100,7 +94,7 @@ impl SagaHandle<'_> {
         request: &str,
         change: impl FnOnce(&Blocker, bool) -> Result<SagaChange, &'static str>,
     ) -> Result<(), Fault> {
-        let (commands, mut saga) = (&self.agenda.commands, self.load().await?);
+        let (commands, mut saga) = (&self.agenda.commands, self.load_for(request).await?);
         let block = saga.record.block.take();
         let block =
             block.ok_or_else(|| self.wrong_state(request, "it is neither paused nor stuck"))?;
@@ -118,11 +112,11 @@ impl SagaHandle<'_> {
             };
             saga.push(now.wall, step, SagaChange::Planned(Box::new(plan)));
         }
-        saga.push(now.wall, step, change);
+        saga.push_noted(now.wall, step, change, Some(self.note(&saga, block.step, now)));
         saga.unblock(now);
         // The operator accepts that the function asks for other steps than it has recorded.
         saga.record.build.take_if(|_| block.is_by_code);
-        commands.request_writes(saga.take_writes()).await?;
+        self.record(request, saga.take_writes()).await?;
         tracing::info!(saga = %self.id, request, "an operator has unblocked a saga");
         Ok(())
     }

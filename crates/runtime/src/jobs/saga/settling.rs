@@ -21,7 +21,7 @@ impl SagaHandle<'_> {
     /// # Errors
     /// `wrong-state` if the step waits for no other application, and `invalid-message` if the reply does not fit.
     pub async fn settle(&self, step: usize, reply: Option<&str>) -> Result<(), Fault> {
-        let (agenda, mut saga) = (self.agenda, self.load().await?);
+        let (agenda, mut saga) = (self.agenda, self.load_for("settle").await?);
         let (now, history) = (Now::of(&agenda.commands), &saga.history);
         let recorded = history.steps.get(step).filter(|_| !saga.has_ended());
         let is_waiting = |it: &&RecordedStep| {
@@ -59,14 +59,13 @@ impl SagaHandle<'_> {
             }
         };
         let settled = SagaChange::Settled(Settlement::new(reply.is_some(), is_compensation));
-        [settled]
-            .into_iter()
-            .chain(result)
-            .for_each(|change| saga.push(now.wall, step as u32, change));
+        let note = self.note(&saga, Some(step as u32), now);
+        saga.push_noted(now.wall, step as u32, settled, Some(note));
+        result.into_iter().for_each(|change| saga.push(now.wall, step as u32, change));
         saga.unblock(now);
         // A worker may be calling.
         saga.id.wake(&agenda.commands, &mut saga.pending);
-        agenda.commands.request_writes(saga.take_writes()).await?;
+        self.record("settle", saga.take_writes()).await?;
         tracing::info!(saga = %self.id, step, has_run = reply.is_some(), "an operator has settled a step");
         Ok(())
     }

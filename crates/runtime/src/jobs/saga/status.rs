@@ -2,57 +2,25 @@
 
 use bytes::Bytes;
 use catga_core::saga::StepResult;
-use catga_core::{Answer, Fault, FaultCode, Format, Request, Timestamp};
+use catga_core::{Answer, Fault, FaultCode, Format, Position, Request, Timestamp};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::event::{ResultKind, StepKind, StoredResult};
+use super::event::{ResultKind, StoredResult};
 use super::instance::Instance;
-use super::run_history::{CompensationState, RecordedStep};
+use super::run_details::RunDetails;
 use super::upcast::decode_answer;
-use super::{SagaId, SagaRecord, SagaState};
+use super::{SagaName, SagaRepair, SagaState, SagaSummary, StepStatus};
+use crate::command::catalog::Catalog;
 use crate::command::schemas::CommandSchemas;
 use crate::command::stored::StoredCommand;
+use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::time::Now;
 use crate::payload_json;
 
-/// The state of a step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum StepState {
-    /// It has no result yet.
-    Open,
-    /// It has succeeded.
-    Done,
-    /// Its result is a rejection.
-    Rejected,
-    /// Its result is a fault: it has timed out, or its child has failed.
-    Faulted,
-    /// The function has dropped it or has ended.
-    Abandoned,
-}
-
-/// A saga in a listing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct SagaSummary {
-    /// The name of its command.
-    pub command: String,
-    /// The key of its caller, or a generated one.
-    pub key: String,
-    /// The caller to whom the key belongs.
-    pub principal: Option<String>,
-    /// Its state.
-    pub state: SagaState,
-    /// Why it is paused or stuck, or that it is held after a restore.
-    pub reason: Option<String>,
-    /// When its current run began.
-    pub began: Timestamp,
-}
-
 /// A saga with the steps of its current run, from [`SagaHandle::status`](super::SagaHandle::status).
 #[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct SagaStatus {
     /// Its name and state.
@@ -66,11 +34,32 @@ pub struct SagaStatus {
     pub steps: Vec<StepStatus>,
     /// Its answer, once it has one, for operators. [`answer_of`](Self::answer_of) is what its caller may read.
     pub answer: Option<SagaAnswer>,
+    /// The code of that answer, if it is a rejection or a fault.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub answer_code: Option<&'static str>,
+    /// When its function ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub answered: Option<Timestamp>,
     /// When it ended.
     pub ended: Option<Timestamp>,
     /// True if retention has removed its input and its steps. `input` is then null, and `steps` is empty.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub forgotten: bool,
+    /// The stream with its events.
+    pub stream: String,
+    /// The position of the effect that began the run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub position: Option<Position>,
+    /// The saga that has begun it as a child.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub parent: Option<SagaName>,
+    /// The index of the step that blocks it, or whose compensation does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocked_step: Option<u32>,
+    /// Which of `retry`, `skip`, `accept`, `replace` and `cancel` apply to it.
+    pub actions: Vec<&'static str>,
+    /// The repairs of the run, oldest first.
+    pub repairs: Vec<SagaRepair>,
     #[serde(skip)]
     encoded_answer: Option<StoredResult>,
     #[serde(skip)]
@@ -90,91 +79,17 @@ pub enum SagaAnswer {
     Fault(String),
 }
 
-/// A step of a saga.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct StepStatus {
-    /// Its name, or that of its command or event.
-    pub name: String,
-    /// `call`, `command`, `child`, `timer`, `event`, `compensation`, `keep` or `deadline`.
-    pub kind: &'static str,
-    /// Its state.
-    pub state: StepState,
-    /// When it was planned.
-    pub began: Timestamp,
-    /// When it got its result.
-    pub ended: Option<Timestamp>,
-    /// When it fires or times out; none once it has a result or is abandoned.
-    pub due: Option<Timestamp>,
-    /// The stream of the awaited event, the command and key of the child, or the application that runs the command.
-    pub target: Option<String>,
-    /// True until another application has said whether it runs the step or its compensation.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub unsettled: bool,
-    /// Its command, if it is one and has at most 512 bytes.
-    pub input: Option<Value>,
-    /// Its result.
-    pub result: Option<SagaAnswer>,
-    /// The failed attempts at the open step or at its due compensation.
-    pub attempts: u32,
-    /// The error of the last of them, or else why the step blocks the saga.
-    pub last_error: Option<String>,
-    /// The name of the command that compensates it.
-    pub compensation: Option<String>,
-    /// The input of that command.
-    pub compensation_input: Option<Value>,
-    /// The state of that command.
-    pub compensation_state: Option<CompensationState>,
-}
-
-impl StepState {
-    pub(super) fn of(result: &StoredResult) -> Self {
-        match result.kind() {
-            ResultKind::Reply | ResultKind::Event => Self::Done,
-            ResultKind::Rejection => Self::Rejected,
-            ResultKind::Fault => Self::Faulted,
-        }
-    }
-
-    /// The state in metrics, logs and JSON.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Open => "open",
-            Self::Done => "done",
-            Self::Rejected => "rejected",
-            Self::Faulted => "faulted",
-            Self::Abandoned => "abandoned",
-        }
-    }
-}
-
-impl SagaSummary {
-    pub(super) fn of(id: &SagaId, record: &SagaRecord, is_held: bool) -> Self {
-        let (command, key, principal) = id.parts();
-        let reason = record.block.as_ref().map(|block| block.reason.clone());
-        let reason =
-            reason.or_else(|| is_held.then(|| "held after a restore, until `resume`".to_owned()));
-        Self {
-            command,
-            key,
-            principal,
-            state: record.state(),
-            reason,
-            began: Timestamp::from_millis(record.began_ms),
-        }
-    }
-}
-
 impl SagaStatus {
-    pub(super) fn of(saga: &Instance, is_held: bool, now: Now) -> Self {
-        let history = &saga.history;
+    /// Its error texts are decrypted.
+    pub(super) fn of(saga: &Instance, details: RunDetails, is_held: bool, agenda: &Agenda) -> Self {
+        let (history, texts) = (&saga.history, &agenda.commands.node.error_texts);
         let state = if saga.has_ended() { SagaState::Ended } else { saga.record.state() };
-        Self {
+        let (now, catalog) = (Now::of(&agenda.commands), &agenda.catalog);
+        let mut status = Self {
             summary: SagaSummary {
                 state,
                 began: history.began_at,
-                ..SagaSummary::of(&saga.id, &saga.record, is_held)
+                ..SagaSummary::of(&saga.id, &saga.record, is_held, texts)
             },
             run: history.began.run,
             input: match history.is_forgotten {
@@ -182,27 +97,25 @@ impl SagaStatus {
                 false => payload_json(&history.began.input.payload),
             },
             forgotten: history.is_forgotten,
-            steps: history
-                .steps
-                .iter()
-                .zip(0..)
-                .map(|(step, number)| StepStatus::of(saga, step, number, now))
-                .collect(),
+            steps: StepStatus::all(saga, &details, catalog, now),
             answer: history.answer().map(SagaAnswer::of),
+            answer_code: history
+                .answer()
+                .and_then(|answer| code_of(catalog, Some(&saga.id.parts().0), answer)),
+            answered: details.outcome.map(|(_, at)| at),
             ended: history.ended_at,
+            stream: saga.id.stream().to_string(),
+            position: details.position,
+            parent: history.began.parent.as_deref().map(SagaName::of_job),
+            blocked_step: saga.record.block.as_ref().and_then(|block| block.step),
+            actions: actions(saga),
+            repairs: details.repairs,
             encoded_input: (history.began.input.payload.clone(), history.began.input.schema),
             encoded_answer: history.answer().cloned(),
-        }
-    }
-
-    /// The texts of all its errors.
-    pub(super) fn errors(&mut self) -> impl Iterator<Item = &mut String> {
-        fn fault(answer: &mut Option<SagaAnswer>) -> Option<&mut String> {
-            if let Some(SagaAnswer::Fault(text)) = answer { Some(text) } else { None }
-        }
-        let steps =
-            self.steps.iter_mut().flat_map(|it| [it.last_error.as_mut(), fault(&mut it.result)]);
-        steps.chain([self.summary.reason.as_mut(), fault(&mut self.answer)]).flatten()
+        };
+        let steps = status.steps.iter_mut().flat_map(StepStatus::errors);
+        steps.chain(fault_text(&mut status.answer)).for_each(|error| texts.show(error));
+        status
     }
 
     /// The input of the run as the command `C`.
@@ -237,7 +150,7 @@ impl SagaStatus {
 }
 
 impl SagaAnswer {
-    fn of(result: &StoredResult) -> Self {
+    pub(super) fn of(result: &StoredResult) -> Self {
         match result.to_result("") {
             StepResult::Reply(_) | StepResult::Event(_) => {
                 Self::Reply(payload_json(&result.payload))
@@ -248,63 +161,40 @@ impl SagaAnswer {
     }
 }
 
-impl StepStatus {
-    fn of(saga: &Instance, step: &RecordedStep, number: u32, now: Now) -> Self {
-        let (history, plan, failures) = (&saga.history, &step.plan, saga.failures.get(number));
-        let block = saga.record.block.as_ref().filter(|block| block.step == Some(number));
-        let job = step.remote.as_ref().and_then(|it| it.job.as_ref());
-        let is_over = history.outcome.is_some() || step.is_abandoned;
-        let compensation_state = step.compensation.unwrap_or(match &history.outcome {
-            Some(_) if block.is_some() => CompensationState::Stuck,
-            Some(_) if history.needs_compensation(step) => CompensationState::Due,
-            Some(_)
-                if !history.children.contains(&number) && !history.unsettled.contains(&number) =>
-            {
-                CompensationState::NotNeeded
-            }
-            _ => CompensationState::Recorded,
-        });
-        Self {
-            name: plan.label().to_owned(),
-            kind: match plan.kind() {
-                StepKind::Call => "call",
-                StepKind::Command | StepKind::PlainCommand => "command",
-                StepKind::Child => "child",
-                StepKind::Timer => "timer",
-                StepKind::Event => "event",
-                StepKind::Compensation => "compensation",
-                StepKind::Keep => "keep",
-                StepKind::Deadline => "deadline",
-            },
-            state: match &step.completion {
-                Some(completion) => StepState::of(&completion.result),
-                None if !plan.kind().has_result() => StepState::Done,
-                None if is_over => StepState::Abandoned,
-                None => StepState::Open,
-            },
-            began: step.planned_at,
-            ended: step.completion.as_ref().map(|completion| completion.at),
-            due: plan
-                .due
-                .filter(|_| !is_over && step.completion.is_none())
-                .map(|due| now.wall_at(due)),
-            target: job
-                .map(|it| it.application.clone())
-                .or(Some(plan.target.clone()))
-                .filter(|target| !target.is_empty()),
-            unsettled: step.remote.as_ref().is_some_and(|it| {
-                it.is_unsettled || (it.undo.is_some() && step.compensation.is_none())
-            }),
-            input: (!plan.input.is_empty()).then(|| payload_json(&plan.input)),
-            result: step.completion.as_ref().map(|completion| SagaAnswer::of(&completion.result)),
-            attempts: failures.map_or(0, |failures| failures.attempts),
-            last_error: failures.map(|it| &it.last_error).or(block.map(|it| &it.reason)).cloned(),
-            compensation: plan.compensation.as_ref().map(|command| command.name.clone()),
-            compensation_input: plan
-                .compensation
-                .as_ref()
-                .map(|command| payload_json(&command.payload)),
-            compensation_state: plan.compensation.is_some().then_some(compensation_state),
-        }
+pub(super) fn fault_text(answer: &mut Option<SagaAnswer>) -> Option<&mut String> {
+    if let Some(SagaAnswer::Fault(text)) = answer { Some(text) } else { None }
+}
+
+/// The name of the variant of [`SagaAnswer`].
+pub(super) fn outcome_of(result: &StoredResult) -> &'static str {
+    match result.kind() {
+        ResultKind::Reply | ResultKind::Event => "reply",
+        ResultKind::Rejection => "rejection",
+        ResultKind::Fault => "fault",
     }
+}
+
+/// The code of a fault, or of a rejection if this node knows the error type of its `command`.
+pub(super) fn code_of(
+    catalog: &Catalog,
+    command: Option<&str>,
+    result: &StoredResult,
+) -> Option<&'static str> {
+    match result.kind() {
+        ResultKind::Reply | ResultKind::Event => None,
+        ResultKind::Rejection => (catalog.get(command?).ok()?.rejection_code)(&result.payload),
+        ResultKind::Fault => Some(result.whole_fault().code().as_str()),
+    }
+}
+
+fn actions(saga: &Instance) -> Vec<&'static str> {
+    let block = saga.record.block.as_ref();
+    let actions = [
+        ("retry", block.is_some()),
+        ("skip", block.is_some_and(|it| it.step.is_some())),
+        ("accept", block.is_some_and(|it| it.acceptance().is_some())),
+        ("replace", block.is_some() && saga.record.is_compensating),
+        ("cancel", saga.history.answer().is_none()),
+    ];
+    actions.into_iter().filter_map(|(action, applies)| applies.then_some(action)).collect()
 }

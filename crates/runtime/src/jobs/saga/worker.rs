@@ -178,7 +178,8 @@ impl Worker<'_> {
             let item = (mailbox.job.as_str(), self.machine().saga.record.version);
             let is_waiting = {
                 let (attempt, turn) = mailbox.work.admit(item).await.map_err(Stop::Interrupted)?;
-                let ran = unless(turn, CatchPanic::new(pin!(self.run_steps(attempt)))).await;
+                let steps = pin!(self.run_steps(attempt));
+                let ran = unless(turn, mailbox.work.timed(CatchPanic::new(steps))).await;
                 let ran = ran.expect("passing the turn never ends");
                 ran.map_err(|panic| Stop::Interrupted(Interrupted::Panicked(panic)))??
             };
@@ -281,7 +282,10 @@ impl Worker<'_> {
             machine.now = Now::of(&agenda.commands);
             if !runs_ahead {
                 let change = machine.change_for(step, answer).ok();
-                let event = change.map(|change| SagaEvent::new(machine.now.wall, step, change));
+                let event = change.map(|change| SagaEvent {
+                    note: machine.note_of(step),
+                    ..SagaEvent::new(machine.now.wall, step, change)
+                });
                 has_event.store(event.is_some(), Ordering::Relaxed);
                 return Ok(machine.saga.draft(event.as_ref()));
             }

@@ -38,7 +38,7 @@ pub(crate) struct SendRecord {
     pub(crate) incarnation: u64,
     /// The offset of the effect that created the send; none until a later effect rewrites the record.
     #[prost(uint64, optional, tag = "8")]
-    pub(super) sent_at: Option<u64>,
+    pub(crate) sent_at: Option<u64>,
     /// None unless a transaction has made the send, in a build that records causes. Also none for a round of a series.
     #[prost(message, optional, tag = "15")]
     pub(super) cause: Option<Cause>,

@@ -33,7 +33,7 @@ pub(crate) struct SendFailures {
 
 pub(crate) struct StoredSend {
     name: String,
-    pub(super) offset: Offset,
+    pub(crate) offset: Offset,
     /// The record with its current failures.
     pub(crate) record: SendRecord,
     /// The offset of the separate failures of this name, which may be those of a replaced send.

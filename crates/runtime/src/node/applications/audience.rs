@@ -21,7 +21,7 @@ use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::answer::{CallAnswer, Said};
 use crate::jobs::calls::description::{self, Description, EventDescription};
 use crate::jobs::calls::request::CallHeaders;
-use crate::jobs::calls::{check_resumed, decryption, origin};
+use crate::jobs::calls::{CallCounts, check_resumed, decryption, origin};
 use crate::node::NodeInner;
 use crate::read::subscription::Lineage;
 use crate::upkeep::copies::page;
@@ -34,6 +34,7 @@ pub(super) struct Audience {
     pub(super) medium: Option<String>,
     /// Each with whether it may name the user.
     pub(super) callers: BTreeMap<String, bool>,
+    pub(super) counts: BTreeMap<String, CallCounts>,
     messages: BTreeMap<&'static str, ExportedMessage>,
     source: Source,
     events: EventWatch,
@@ -45,6 +46,7 @@ impl Audience {
         let messages = export.messages.0.into_iter().map(|it| (it.message.name, it)).collect();
         Self {
             medium,
+            counts: export.callers.keys().map(|it| (it.clone(), CallCounts::default())).collect(),
             callers: export.callers,
             messages,
             source: Source::new(export.events, export.has_people),
@@ -70,16 +72,19 @@ impl Audience {
             return Ok(CallAnswer::unrecorded(Said::Reply(reply))
                 .into_response(name == description::NAME, None));
         };
-        let mut answer = match headers.job_since {
+        let answer = match headers.job_since {
             Some(_) if !message.is_command => {
-                return Err(Fault::invalid(format!("`{name}` is a query, and no job")));
+                Err(Fault::invalid(format!("`{name}` is a query, and no job")))
             }
             Some(_) => {
-                Box::pin(CalleeJob::new(&node, message, &headers).answer(running, body)).await?
+                Box::pin(CalleeJob::new(&node, message, &headers).answer(running, body)).await
             }
-            None => direct_call(&node, message, &headers, body).await?,
+            None => direct_call(&node, message, &headers, body).await,
         };
-        let mut rejected = None;
+        if let Some(counts) = self.counts.get(caller) {
+            counts.count(answer.as_ref().ok().map(|answer| &answer.said));
+        }
+        let (mut answer, mut rejected) = (answer?, None);
         let is_stored = headers.is_background();
         match &mut answer.said {
             Said::Fault(fault) if is_stored && node.context.error_texts.are_encrypted() => {

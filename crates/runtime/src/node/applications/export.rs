@@ -31,7 +31,7 @@ pub struct Export {
     pub(crate) messages: Messages,
     pub(crate) events: EventTypes,
     /// Each with whether it may name the user.
-    pub(super) callers: BTreeMap<String, bool>,
+    pub(crate) callers: BTreeMap<String, bool>,
     pub(super) has_people: bool,
     /// None if it is served over HTTP.
     pub(super) transport: Option<Arc<dyn CallTransport>>,

@@ -60,9 +60,9 @@ impl<M: Request, E: Layer> Dispatch<M> for ImportDispatch<E> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let host = &*self.callee.agenda.commands.node.host;
+            let node = &*self.callee.agenda.commands.node;
             let observed =
-                self.metrics.as_ref().map(|it| (it, ObservedCall::begin(it, host, &mut envelope)));
+                self.metrics.as_ref().map(|it| (it, ObservedCall::begin(it, node, &mut envelope)));
             let (context, level) = envelope
                 .as_ref()
                 .map_or((&NO_CONTEXT, ReadLevel::Local), |it| (&it.context, it.level));
@@ -73,7 +73,7 @@ impl<M: Request, E: Layer> Dispatch<M> for ImportDispatch<E> {
             let answer =
                 answer.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
             if let Some((metrics, observed)) = observed {
-                observed.finish::<M>((metrics, host), &answer, report, envelope.as_deref());
+                observed.finish::<M>((metrics, node), &answer, report, envelope.as_deref());
             }
             answer
         })
@@ -189,6 +189,10 @@ impl Callee {
                 StepResult::Fault(fault) if fault.code() == FaultCode::DependencyUnavailable => {
                     let is_down = answer.postponed.is_none() && !CallSite::has_called();
                     is_down.then(|| CallSite::postpone(POSTPONEMENT));
+                    let is_postponed = is_down || answer.postponed > Some(Duration::ZERO);
+                    if is_postponed && CallSite::current() == CallSite::Attempt {
+                        link.postponed.inc();
+                    }
                 }
                 _ if repeat == Repeat::Command => CallSite::note_call(),
                 _ => {}

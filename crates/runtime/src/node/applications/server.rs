@@ -21,7 +21,7 @@ use crate::base::supervisor::WorkKind;
 use crate::command::catalog::Handler;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::answer::CallAnswer;
-use crate::jobs::calls::check_resumed;
+use crate::jobs::calls::{CallCounts, check_resumed};
 use crate::node::NodeInner;
 use crate::upkeep::copies::page;
 
@@ -73,6 +73,11 @@ impl ExportServer {
             draining: Watermark::default(),
             stopped: Watermark::default(),
         }
+    }
+
+    /// The calls of each caller of each export.
+    pub(super) fn counts(&self) -> impl Iterator<Item = (&String, &CallCounts)> {
+        self.audiences.iter().flat_map(|audience| &audience.counts)
     }
 
     pub(super) fn serves_http(&self) -> bool {

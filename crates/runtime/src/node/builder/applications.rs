@@ -57,6 +57,9 @@ impl<E: Layer> RequestVisitor for ImportedMessages<'_, E> {
             let fault = StartFault::TwoHandlers { message: M::NAME, services: [first, AN_IMPORT] };
             return assembly.wiring.faults.push(fault);
         }
+        let inventory = &mut assembly.wiring.inventory;
+        inventory.add_request::<M>("import", Some(application));
+        inventory.imports.entry(application.clone()).or_default().insert(M::NAME);
         descriptions.push(MessageDescription::of::<M>());
         assembly.applications.imported.insert(TypeId::of::<M>());
         if const { is_command::<M>() } {
@@ -83,6 +86,9 @@ impl Assembly {
                 .to_owned();
             self.wiring.faults.push(bad_import(application, why));
         }
+        let events = import.copy.iter().flat_map(|copy| &copy.events.0);
+        let provided = self.wiring.inventory.imports.entry(application.clone()).or_default();
+        provided.extend(events.map(|event| event.message.name));
         if let Some(copy) = &import.copy {
             self.declare(&copy.events);
             for category in copy.events.0.iter().map(|it| it.stored_category()) {
@@ -113,6 +119,11 @@ impl Assembly {
                     self.wiring.faults.push(export.fault(why));
                 }
             }
+            for caller in export.callers.keys() {
+                let names = self.wiring.inventory.exports.entry(caller.clone()).or_default();
+                names.extend(export.messages.0.iter().map(|it| it.message.name));
+                names.extend(export.events.0.iter().map(|it| it.message.name));
+            }
             self.declare(&export.events);
             for event in &export.events.0 {
                 if let Some(source) = self.copied.source_of(&event.stored_category()) {
@@ -130,6 +141,8 @@ impl Assembly {
     fn declare(&mut self, events: &EventTypes) {
         for event in &events.0 {
             self.wiring.claim_name(event.message);
+            let declared = self.wiring.inventory.event(event.message.name);
+            (declared.version, declared.category) = (Some(event.version), Some(event.category));
             (event.declare)(&mut self.wiring.schemas, &mut self.wiring.namesakes);
         }
     }

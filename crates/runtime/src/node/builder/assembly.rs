@@ -1,6 +1,7 @@
 //! Collects the parts of a node, and launches it once its journal is open.
 
 mod registrar;
+mod timed_dispatch;
 
 use std::any::{TypeId, type_name};
 use std::collections::{HashMap, HashSet};
@@ -19,6 +20,7 @@ use self::registrar::ServiceRegistrar;
 use crate::base::context::NodeContext;
 use crate::base::copied_streams::CopiedStreams;
 use crate::base::metrics::Metrics;
+use crate::base::telemetry::Profiler;
 use crate::command::balance::Announcement;
 use crate::command::catalog::{Catalog, Handler, JoinedHandlers};
 use crate::command::durable::CommandVersions;
@@ -38,6 +40,7 @@ use crate::node::metrics::Gauges;
 use crate::node::modules::ModuleParts;
 use crate::node::peer_requests::PeerRequestHandler;
 use crate::node::remote_dispatch::RemoteDispatch;
+use crate::node::questions::ResponderSlot;
 use crate::node::route_keys::RouteRecords;
 use crate::read::projector::Projections;
 use crate::read::subscription::{Subscription, Subscriptions, TimeLimited};
@@ -65,6 +68,7 @@ pub(super) struct Assembly {
     /// Handlers that are registered once the journal is open.
     durable: Vec<RegisterDurable>,
     pub(super) sagas: Vec<RegisterSaga>,
+    outlines: Vec<crate::SagaOutline>,
     ephemeral: Vec<RegisterEphemeral>,
     /// The commands whose handlers are on other nodes.
     pub(super) remote: Vec<&'static str>,
@@ -79,6 +83,7 @@ pub(super) struct Assembly {
     pub(super) checks: Checks,
     pub(super) applications: Applications,
     pub(super) copied: CopiedStreams,
+    pub(super) profiler: Arc<Profiler>,
 }
 
 /// Registers a durable handler.
@@ -106,6 +111,7 @@ impl Assembly {
             registry: Registry::default(),
             durable: Vec::new(),
             sagas: Vec::new(),
+            outlines: Vec::new(),
             ephemeral: Vec::new(),
             subscriber_crates: Vec::new(),
             remote: Vec::new(),
@@ -119,6 +125,7 @@ impl Assembly {
             checks: Checks::default(),
             applications: Applications::default(),
             copied: CopiedStreams::default(),
+            profiler: Arc::default(),
         }
     }
 
@@ -163,6 +170,7 @@ impl Assembly {
         self.wiring.name::<T::Event>();
         self.wiring.schemas.add::<T::Event>();
         self.wiring.namesakes.add::<T::Event>();
+        self.wiring.inventory.reader("subscriber", T::NAME).add::<T::Event>();
         if !self.subscribers.insert(T::NAME) {
             self.wiring.faults.push(StartFault::TwoSubscribers { name: T::NAME });
         }
@@ -192,6 +200,7 @@ impl Assembly {
         self.wiring.name::<M>();
         self.handled.insert(TypeId::of::<M>(), "another node");
         self.remote.push(M::NAME);
+        self.wiring.inventory.add_request::<M>("remote", None);
         let views = self.wiring.all_views();
         self.sagas.push(Box::new(move |registry, agenda, metrics| {
             let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME));
@@ -302,7 +311,9 @@ impl Assembly {
             projections: Projections(self.wiring.projectors),
             tables: Tables(self.wiring.tables),
             dependencies: self.wiring.dependencies,
+            inventory: self.wiring.inventory,
             modules: self.modules,
+            outlines: self.outlines,
             settings: self.settings,
             subscriptions: self.subscriptions,
             leases,
@@ -310,6 +321,7 @@ impl Assembly {
             applications: self.applications,
             metrics,
             checks: self.checks,
+            responder: ResponderSlot::default(),
             tasks: Mutex::new(tasks),
             endpoint: OnceLock::new(),
             data_dir: OnceLock::new(),

@@ -57,6 +57,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     pub fn publish(mut self, outbox: Outbox) -> Self {
         self.steps.push(Box::new(|assembly| {
             outbox.messages().for_each(|message| assembly.wiring.claim_name(message));
+            for event in outbox.messages() {
+                assembly.wiring.inventory.event(event.name).readers.insert(("outbox", outbox.name));
+            }
             outbox.declare(&mut assembly.wiring.namesakes);
             outbox.check(&mut assembly.wiring.faults);
             assembly.claim_bridge(outbox.name);

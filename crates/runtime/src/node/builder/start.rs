@@ -19,7 +19,8 @@ use crate::base::supervisor::{Supervisor, is_hold_requested};
 use crate::command::Commands;
 use crate::command::streams::snapshots::Snapshots;
 use crate::jobs::agenda::downtime::{LastReading, report_if_uncounted};
-use crate::jobs::saga::{rehearse, rehearse_at_start};
+use crate::jobs::incident::IncidentRun;
+use crate::jobs::saga::{rehearse, rehearse_at_start, replay_run};
 use crate::jobs::sends::stage;
 use crate::node::applications;
 use crate::node::health::keep_checking;
@@ -84,6 +85,18 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let rehearsal = Box::pin(rehearsal).await;
         journal.shutdown().await;
         rehearsal.map_err(journal_fault)
+    }
+
+    /// For `catga-testkit`: replays an exported run with the services of this builder. Returns the warnings, or the
+    /// reason for which the saga would pause.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start), and if the run cannot be decoded.
+    #[doc(hidden)]
+    pub async fn replay(self, run: &IncidentRun) -> Result<Result<Vec<String>, String>, String> {
+        let opened = self.open().await.map_err(|error| error.to_string())?;
+        opened.parts.journal.shutdown().await;
+        replay_run(&opened.assembly.catalog, run).map_err(|fault| fault.message().to_owned())
     }
 
     /// The errors that a start finds in the name, the limits and the backend, with the settings applied. It opens
@@ -192,8 +205,8 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             journal.shutdown().await;
             return Err(balancing::without_peers(command));
         }
-        let supervisor =
-            Supervisor::start(host.clone(), data_dir.as_deref(), limits.stall_wait, is_held);
+        let (dir, profiler) = (data_dir.as_deref(), assembly.profiler.clone());
+        let supervisor = Supervisor::start(host.clone(), dir, limits.stall_wait, is_held, profiler);
         if let Some(backend) = &assembly.wiring.table_backend
             && !assembly.wiring.tables.is_empty()
         {
@@ -232,6 +245,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             misses: Misses::default(),
             copied: std::mem::take(&mut assembly.copied),
             followers: Default::default(),
+            recorder: Default::default(),
             error_texts: ErrorTexts::new(journal.clone(), person_cipher.clone()),
         });
         let own = (is_balanced.then(|| assembly.announcement(host.build_id())), assembly.release());

@@ -17,6 +17,7 @@ use crate::command::releases::{EventSchemas, Namesakes};
 use crate::command::views::{DeclaredTags, ViewReach, Views};
 use crate::jobs::outside::Dependencies;
 use crate::node::NodeInner;
+use crate::node::inventory::Inventory;
 use crate::read::projector::Projector;
 use crate::read::tables::TableState;
 use crate::{Client, ImportHandle, NodeHandle, Outside, People, StartFault};
@@ -35,6 +36,7 @@ pub struct Wiring {
     /// The event types that the node reads.
     pub(crate) schemas: EventSchemas,
     pub(crate) namesakes: Namesakes,
+    pub(crate) inventory: Inventory,
     /// The Rust type of each message name.
     names: BTreeMap<&'static str, MessageType>,
     /// The contracts of all clients.
@@ -56,6 +58,7 @@ impl Wiring {
             dependencies: Dependencies::default(),
             schemas: EventSchemas::default(),
             namesakes: Namesakes::default(),
+            inventory: Inventory::default(),
             names: BTreeMap::new(),
             contracts: Vec::new(),
             views: ViewReach::default(),
@@ -78,6 +81,7 @@ impl Wiring {
         }
         P::visit_events(&mut self.schemas);
         P::visit_events(&mut self.namesakes);
+        P::visit_events(&mut self.inventory.reader("projection", P::NAME));
         let cell = Arc::new(ViewCell::new(P::default()));
         let projector = Projector::new(cell.clone());
         let (folded, lacks) = (projector.folded.clone(), projector.provenance.lacks.clone());
@@ -112,6 +116,7 @@ impl Wiring {
                 }
                 T::visit_events(&mut self.schemas);
                 T::visit_events(&mut self.namesakes);
+                T::visit_events(&mut self.inventory.reader("table", T::NAME));
                 let table = Arc::new(TableState::of::<T>());
                 self.tables.push(table.clone());
                 self.cells.insert::<TableOf<T>, _>(table.clone());
@@ -146,6 +151,7 @@ impl Wiring {
     /// ```
     pub fn aggregate<A: Aggregate>(&mut self) {
         A::visit_events(&mut self.schemas);
+        A::visit_events(&mut self.inventory.reader("aggregate", A::CATEGORY));
         self.views.add_tags(None, DeclaredTags::of(A::visit_events));
         self.namesakes.add_aggregate::<A>();
     }

@@ -32,7 +32,7 @@ impl Subscription {
         let item = (event.meta.position.offset.0, event.meta.index);
         let time_limit = self.attempt_timeout.unwrap_or(commands.node.limits.attempt_timeout);
         let watch = commands.node.error_texts.watch();
-        let attempted = work.attempt(item, time_limit, delivery).await;
+        let attempted = work.attempt(item, time_limit, work.timed(delivery)).await;
         let delivered = attempted.unwrap_or_else(|why| Err(self.interrupted(&why)));
         let clean = |text: &str| {
             let text = commands.node.error_texts.clean(watch, text);

@@ -2,7 +2,7 @@
 const CHARS_MAX: usize = 200;
 
 /// The cause of an error: its text without numbers, ids and quoted parts, which differ between events.
-pub(super) fn cause(error: &str) -> String {
+pub(crate) fn cause(error: &str) -> String {
     let mut cause = String::new();
     let mut rest = error.trim();
     while let Some(first) = rest.chars().next() {

@@ -8,18 +8,25 @@ use catga_host::{Host, timeout};
 use futures_util::FutureExt;
 
 use crate::base::context::NodeContext;
+use crate::base::telemetry::Profiler;
 
 /// A subscriber that fails at its time limit, so that the next subscriber gets the event.
 pub(crate) struct TimeLimited<T> {
     subscriber: T,
     host: Arc<dyn Host>,
     limit: Duration,
+    profiler: Arc<Profiler>,
 }
 
 impl<T: Subscriber> TimeLimited<T> {
     pub(crate) fn new(subscriber: T, node: &NodeContext) -> Self {
         let limit = T::ATTEMPT_TIMEOUT.unwrap_or(node.limits.attempt_timeout);
-        Self { subscriber, host: node.host.clone(), limit }
+        Self {
+            subscriber,
+            host: node.host.clone(),
+            limit,
+            profiler: node.supervisor.profiler.clone(),
+        }
     }
 
     #[cold]
@@ -40,7 +47,8 @@ impl<T: Subscriber> Subscriber for TimeLimited<T> {
         delivery: &'a Delivery,
         scope: <Self::Scope as Scope>::Argument<'a>,
     ) -> impl Future<Output = Result<(), SubscriberError>> + Send + 'a {
-        timeout(&*self.host, self.limit, self.subscriber.deliver(event, delivery, scope))
+        let delivered = self.subscriber.deliver(event, delivery, scope);
+        timeout(&*self.host, self.limit, self.profiler.timed("subscriber", T::NAME, delivered))
             .map(|delivered| delivered.unwrap_or_else(|_| Err(self.timed_out())))
     }
 }

@@ -40,7 +40,7 @@ impl Folder {
             return Err(why.clone());
         }
         match self.work.begin(item) {
-            Ok(_attempt) => fold(&self.definition, event).inspect(|rows| {
+            Ok(_attempt) => self.work.time(|| fold(&self.definition, event)).inspect(|rows| {
                 self.provenance.folded(event);
                 self.varying.check(rows.statements().iter().map(|it| it.sql));
             }),

@@ -1,6 +1,7 @@
 //! The task that copies the events of one import, while its node leads.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use catga_core::{Context, Fault, FaultCode, MessageId, Offset, StreamName, Timestamp};
@@ -30,6 +31,8 @@ pub(crate) struct Copy {
     pub(crate) has_erasures: bool,
     /// The time after which the events before a boundary are forgotten.
     pub(crate) forget_after: Option<Duration>,
+    /// The age of the newest effect of the last page. It grows while the copy fails, and is zero on a follower.
+    pub(crate) lag_ms: AtomicU64,
 }
 
 /// How far the reads have come beyond a recorded cursor, without finding anything to copy.
@@ -44,7 +47,8 @@ struct Ahead {
 impl Copy {
     pub(crate) fn new(link: Arc<Link>, events: EventTypes) -> Self {
         let cursor = cursor::stream_of(&link.application);
-        Self { link, events, cursor, begins_now: false, has_erasures: false, forget_after: None }
+        let (begins_now, has_erasures, forget_after, lag_ms) = Default::default();
+        Self { link, events, cursor, begins_now, has_erasures, forget_after, lag_ms }
     }
 
     /// Runs until the node drains.
@@ -56,9 +60,11 @@ impl Copy {
         let rounds = async {
             loop {
                 let changes = node.journal.leadership_changes().get();
-                let round = match node.runs_here() {
+                let (began, copies) = (node.host.now(), node.runs_here());
+                let round = match copies {
                     true => self.copy_page(&agenda, &mut ahead).await,
                     false => {
+                        self.lag_ms.store(0, Ordering::Relaxed);
                         let check = self.check_leader(&agenda);
                         unless(leadership_changed(&*node.journal, changes), check)
                             .await
@@ -70,6 +76,10 @@ impl Copy {
                     Err(fault) => {
                         self.link.changed.notify_one();
                         node.host.sleep(work.failed(&fault)).await;
+                        if copies {
+                            let lost = node.host.now().saturating_sub(began);
+                            self.lag_ms.fetch_add(lost.as_millis() as u64, Ordering::Relaxed);
+                        }
                     }
                 }
             }
@@ -175,6 +185,8 @@ impl Copy {
             Read { after, stored: cursor.place.unwrap_or_default().offset, ..self.read(&record) };
         let page = read_page(&self.link, agenda, read).await?;
         let (place, now) = (page.upto, node.host.now());
+        let age = page.effects.last().map(|last| node.host.wall_ms().saturating_sub(last.at_ms));
+        self.lag_ms.store(age.unwrap_or(0), Ordering::Relaxed);
         let passed_at =
             former.and_then(|it| it.passed_at).or(page.has_passed_events.then_some(now));
         let (mut effects, rest) = effects::of_page(self, commands, page).await?;

@@ -1,6 +1,6 @@
 //! The cursor of a copy is a stream, so that the effects of one page can each depend on the one before.
 
-use catga_core::{Condition, Fault, NewEvent, RecordedEvent, StreamName};
+use catga_core::{Condition, Fault, NewEvent, Offset, RecordedEvent, StreamName};
 use catga_journal::Journal;
 use prost::Message;
 
@@ -33,6 +33,13 @@ pub(crate) fn stream_of(application: &str) -> StreamName {
 
 pub(super) fn is_cursor(event: &RecordedEvent) -> bool {
     event.meta.stream.category() == CURSOR_CATEGORY
+}
+
+/// The source and the offset there, if `event` is the cursor in the effect of a copy.
+pub(crate) fn copied_from(event: &RecordedEvent) -> Option<(String, Offset)> {
+    let moved = is_cursor(event).then(|| Moved::of(event).ok())?.filter(|it| it.is_copy)?;
+    let (_, application) = event.meta.stream.as_str().split_once('/')?;
+    Some((application.to_owned(), Offset(moved.to.offset)))
 }
 
 impl Moved {

@@ -19,6 +19,7 @@ use crate::jobs::agenda::time::Time;
 use crate::jobs::saga::StepState;
 use crate::jobs::saga::event::{SagaChange, StoredResult};
 use crate::jobs::saga::record::Blocker;
+use crate::jobs::saga::summary::fault_code;
 use crate::jobs::saga::upcast::{current_result, stored_result};
 
 impl Machine {
@@ -268,9 +269,10 @@ impl Machine {
         let is_timeout =
             matches!(&result, StepResult::Fault(it) if it.code() == FaultCode::StepTimedOut);
         if !is_timeout && self.attempts.remove(&step).is_some() {
+            let note = self.note_of(step);
             self.saga.failures.remove(step);
             match self.checked(self.saga.history.step(step).plan.command(), result) {
-                Ok(result) => self.push(step, SagaChange::Deferred(result)),
+                Ok(result) => self.push_noted(step, SagaChange::Deferred(result), note),
                 Err(why) => self.block(self.unrecordable(step, &why)),
             }
         }
@@ -289,10 +291,8 @@ impl Machine {
     ) -> Result<SagaChange, Blocker> {
         let result = match result {
             StepResult::Fault(fault) if self.saga.history.outcome.is_some() => {
-                return Err(Blocker::by_step(
-                    step,
-                    &format!("{} has failed: {fault}", self.describe(step)),
-                ));
+                let reason = format!("{} has failed: {fault}", self.describe(step));
+                return Err(Blocker::by_step(step, &reason).with_code(Some(fault.code().as_str())));
             }
             StepResult::Fault(fault) if fault.is_permanent() => {
                 StepResult::Fault(Fault::new(fault.code(), shortened(fault.message())))
@@ -306,11 +306,11 @@ impl Machine {
         let (StepResult::Rejection(error), Some(command)) = (result, self.command_of(step)) else {
             return Ok(SagaChange::Compensated(()));
         };
-        let error = self.agenda.catalog.get(&command.name).map(|entry| (entry.rejection)(&error));
-        Err(Blocker::by_step(
-            step,
-            &format!("{} was rejected: {}", self.describe(step), error.unwrap_or_default()),
-        ))
+        let entry = self.agenda.catalog.get(&command.name).ok();
+        let text = entry.map(|entry| (entry.rejection)(&error)).unwrap_or_default();
+        let reason = format!("{} was rejected: {text}", self.describe(step));
+        Err(Blocker::by_step(step, &reason)
+            .with_code(entry.and_then(|it| (it.rejection_code)(&error))))
     }
 
     /// Upcasts the deferred result of `step`.
@@ -336,6 +336,7 @@ impl Machine {
     }
 
     fn complete(&mut self, step: u32, change: SagaChange) {
+        let note = self.note_of(step);
         let outcome = match &change {
             SagaChange::Completed(result) => {
                 // Except for a timeout, the result of a child is its answer.
@@ -353,7 +354,7 @@ impl Machine {
         };
         self.agenda.metrics.count_step(outcome);
         tracing::debug!(saga = %self.saga.id, step = self.saga.history.step(step).plan.label(), outcome, "step ended");
-        self.push(step, change);
+        self.push_noted(step, change, note);
         if let Some(function) = &mut self.function {
             function.queue_result(step, &self.saga.history);
         }
@@ -368,10 +369,8 @@ impl Machine {
             .change(step, |it| (it.add(error, &self.agenda.commands), it.attempts));
         streaks::note_failure(self, step, None);
         if !is_retried && !self.has_own_time(step) {
-            return Err(Blocker::by_step(
-                step,
-                &format!("{what} has failed {attempts} times: {error}"),
-            ));
+            let reason = format!("{what} has failed {attempts} times: {error}");
+            return Err(Blocker::by_step(step, &reason).with_code(fault_code(error)));
         }
         tracing::warn!(saga = %self.saga.id, what, attempts, error, "a step of a saga failed; trying again");
         Ok(())

@@ -40,8 +40,9 @@ impl Machine {
     fn plan_batch(&mut self, function: &mut Function) -> Result<Option<StoredCommand>, Blocker> {
         for step in std::mem::take(&mut function.dropped) {
             if self.saga.history.step(step).is_open() {
+                let note = self.note_of(step);
                 self.release(step);
-                self.push(step, SagaChange::Abandoned(()));
+                self.push_noted(step, SagaChange::Abandoned(()), note);
             }
         }
         if self.cancel.is_some() {

@@ -286,7 +286,7 @@ impl Machine {
             .filter(|_| is_open)
             .map(|it| self.change_for(step, it.clone()).map(|change| (it, change)));
         let change = change.transpose()?;
-        self.push(step, SagaChange::Settled(settlement));
+        self.push_noted(step, SagaChange::Settled(settlement), self.note_of(step));
         self.saga.failures.remove(step);
         match change {
             Some((result, _)) if self.function.as_mut().is_some_and(|it| it.probe(step)) => {

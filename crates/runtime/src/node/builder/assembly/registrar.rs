@@ -7,10 +7,12 @@ use catga_core::{
 };
 
 use super::Assembly;
+use super::timed_dispatch::TimedDispatch;
 use crate::StartFault;
 use crate::command::durable::{CommandVersions, DurableDispatch, UntypedDispatch};
 use crate::command::views::Views;
 use crate::jobs::saga::SagaDispatch;
+use crate::node::outlines::SagaOutline;
 
 /// Registers the handlers and subscribers of one service.
 pub(super) struct ServiceRegistrar<'a, S, E, H> {
@@ -25,7 +27,7 @@ pub(super) struct ServiceRegistrar<'a, S, E, H> {
 
 impl<S: Service, E: Layer, H: Layer> ServiceRegistrar<'_, S, E, H> {
     /// Claims `M` for this service. Returns false if another service handles it.
-    fn claim<M: Request>(&mut self) -> bool {
+    fn claim<M: Request>(&mut self, handler: &'static str) -> bool {
         let assembly = &mut *self.assembly;
         assembly.wiring.name::<M>();
         if let Some(first) = assembly.handled.insert(TypeId::of::<M>(), S::NAME) {
@@ -34,6 +36,7 @@ impl<S: Service, E: Layer, H: Layer> ServiceRegistrar<'_, S, E, H> {
             assembly.wiring.faults.push(fault);
             return false;
         }
+        assembly.wiring.inventory.add_request::<M>(handler, Some(S::NAME));
         assembly.views.insert(TypeId::of::<M>(), self.views.clone());
         true
     }
@@ -45,7 +48,7 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         M: Request,
         S: Handle<M, Scope = Durable>,
     {
-        if !self.claim::<M>() {
+        if !self.claim::<M>("transaction") {
             return;
         }
         let (service, edge) = (self.service.clone(), self.edge.clone());
@@ -80,12 +83,14 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         M: Request,
         S: Handle<M, Scope = Plain>,
     {
-        if self.claim::<M>() {
+        if self.claim::<M>("plain") {
             let handler = PlainDispatch::new(self.service.clone(), self.layers.clone());
-            self.assembly.registry.insert::<M>(handler);
+            let profiler = self.assembly.profiler.clone();
+            self.assembly.registry.insert::<M>(TimedDispatch { handler, profiler });
             // Constant, so that no such code is generated for queries.
             if const { matches!(M::Kind::WORD.as_bytes(), b"command") } {
                 let handler = PlainDispatch::new(self.service.clone(), self.handlers.clone());
+                let handler = TimedDispatch { handler, profiler: self.assembly.profiler.clone() };
                 self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
                 self.assembly.catalog.add_plain::<M>(handler, self.views.clone());
             }
@@ -98,16 +103,23 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         F: Format,
         S: Handle<M, Scope = Journalled<F>>,
     {
-        if !self.claim::<M>() {
+        if !self.claim::<M>("saga") {
             return;
         }
         self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
+        self.assembly.outlines.push(SagaOutline { command: M::NAME, service: S::NAME, json: None });
         self.assembly.catalog.add_saga::<M, F, S>(self.service.clone(), self.views.clone());
         let (layers, views) = (self.layers.clone(), self.views.clone());
         self.assembly.sagas.push(Box::new(move |registry, agenda, metrics| {
-            let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME));
+            let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME).of_saga());
             registry.insert::<M>(SagaDispatch { agenda, layers, views, metrics });
         }));
+    }
+
+    fn outline(&mut self, json: &'static str) {
+        if let Some(saga) = self.assembly.outlines.last_mut() {
+            saga.json = Some(json);
+        }
     }
 
     fn subscriber<T: Subscriber>(&mut self, make: fn(Arc<S>) -> T) {

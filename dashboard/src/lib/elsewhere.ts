@@ -1,4 +1,4 @@
-import { href, type Fragment } from '../lib/fragment';
+import { href, type Fragment } from './fragment';
 
 interface Member {
   name: string;

@@ -1,0 +1,77 @@
+//! Saves a run of a saga, or some streams, as an incident file for tests.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use catga::Position;
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use hyper::StatusCode;
+use serde_json::json;
+
+use crate::Done;
+use crate::client::Call;
+use crate::failure::CommandError;
+use crate::node::expect;
+use crate::operator::{Target, encoded};
+
+/// The streams of an incident file.
+#[derive(Debug, Args)]
+pub struct ExportStreams {
+    /// The streams, such as `order/17`.
+    #[arg(value_name = "STREAM", required = true, value_parser = NonEmptyStringValueParser::new())]
+    streams: Vec<String>,
+    /// The streams end with this position [default: the latest].
+    #[arg(long)]
+    position: Option<Position>,
+    /// The streams end before this position, so that a test can run its command again.
+    #[arg(long, value_name = "POSITION", conflicts_with = "position")]
+    before: Option<Position>,
+    /// The new file, such as `tests/incidents/order-17.json`.
+    #[arg(long, value_name = "FILE")]
+    into: PathBuf,
+    #[command(flatten)]
+    pub(crate) target: Target,
+}
+
+impl ExportStreams {
+    pub(crate) async fn run(self) -> Done {
+        let streams = self.streams.iter().map(|stream| format!("stream={}", encoded(stream)));
+        let ends = [("position", self.position), ("before", self.before)];
+        let ends = ends.into_iter().filter_map(|(name, end)| Some(format!("{name}={}", end?)));
+        let query = streams.chain(ends).collect::<Vec<_>>().join("&");
+        export(&query, &self.into, &self.target, ".when(&YourService::default(), command)").await
+    }
+}
+
+pub(crate) async fn export_saga(
+    (command, key, principal): (&str, &str, Option<&str>),
+    into: &Path,
+    target: &Target,
+) -> Done {
+    let [command, key, principal] = [command, key, principal.unwrap_or_default()].map(encoded);
+    let query = format!("command={command}&key={key}&principal={principal}");
+    export(&query, into, target, ".when_replayed(YourService::default).then_continues()").await
+}
+
+async fn export(query: &str, into: &Path, target: &Target, rest_of_test: &str) -> Done {
+    let call = Call::get(format!("/cluster/incident?{query}"));
+    let file = expect(target.connect().await?.send(call).await?, StatusCode::OK)?;
+    let (path, bytes) = (into.display().to_string(), file.body.len());
+    create(into, &file.body)
+        .map_err(|error| CommandError::of(&error).within(&format!("cannot create {path}")))?;
+    target.output.write(&json!({ "file": path, "bytes": bytes }), || {
+        format!(
+            "wrote {path} ({bytes} bytes). It has real data, and no erasure reaches this copy. In a test:\n\n    \
+             catga_testkit::given().incident({path:?}){rest_of_test}"
+        )
+    })
+}
+
+/// Keeps an existing file, and leaves no incomplete one.
+fn create(path: &Path, content: &[u8]) -> io::Result<()> {
+    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+    let mut file = OpenOptions::new().write(true).create_new(true).open(path)?;
+    file.write_all(content).inspect_err(|_| drop(fs::remove_file(path)))
+}

@@ -1,0 +1,178 @@
+//! `catga new`: writes a program from the directory `template`. `tests/starter` compiles and tests those sources.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use serde_json::{Value, json};
+
+use crate::failure::CommandError;
+use crate::{Done, Output};
+
+/// The manifest. With the name `Cargo.toml`, `cargo package` would leave the template out.
+const MANIFEST: &str = include_str!("../template/Cargo.toml.in");
+const README: &str = include_str!("../template/README.md.in");
+
+/// The files that are the same in each program.
+const FIXED: [(&str, &str); 8] = [
+    (".gitignore", "/data\n/target\n"),
+    ("rustfmt.toml", "use_small_heuristics = \"Max\"\n"),
+    ("src/main.rs", include_str!("../template/src/main.rs")),
+    ("src/order.rs", include_str!("../template/src/order.rs")),
+    ("src/sales.rs", include_str!("../template/src/sales.rs")),
+    ("src/shop.rs", include_str!("../template/src/shop.rs")),
+    ("src/tests.rs", include_str!("../template/src/tests.rs")),
+    ("src/warehouse.rs", include_str!("../template/src/warehouse.rs")),
+];
+
+const NAME_BYTES_MAX: usize = 64;
+
+const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern \
+    false final fn for gen if impl in let loop macro match mod move mut override priv pub ref return self static \
+    struct super trait true try type typeof unsafe unsized use virtual where while yield";
+
+/// The crates of Rust, the directories of Cargo, and the devices of Windows.
+const RESERVED: &str =
+    "alloc core proc-macro std test build deps examples incremental aux con nul prn";
+
+/// A new program.
+#[derive(Debug, Args)]
+pub(crate) struct NewProgram {
+    /// The name of the program and of its new directory, such as `shop`.
+    #[arg(value_parser = program_name)]
+    name: String,
+    /// The clone of Catga on which it depends [default: the one from which this binary was built].
+    #[arg(long, value_name = "PATH")]
+    catga: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) output: Output,
+}
+
+impl NewProgram {
+    pub(crate) fn write(&self) -> Done {
+        let name = &self.name;
+        let built_in = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2);
+        let clone = find_clone(self.catga.as_deref(), built_in.unwrap_or(Path::new("")))?;
+        // With the clone's lock file, Cargo takes the versions with which Catga was tested.
+        let lock = fs::read_to_string(Path::new(&clone).join("Cargo.lock"))
+            .map_err(|error| failed(&error, &format!("cannot read {clone}/Cargo.lock")))?;
+        let (manifest, readme) =
+            (fill(MANIFEST, name, &in_quotes(&clone)), fill(README, name, &clone));
+        let own = [("Cargo.toml", &*manifest), ("Cargo.lock", &lock), ("README.md", &readme)];
+        create(Path::new(name), &[&own[..], &FIXED].concat())?;
+        self.output.write(&json!({ "dir": name, "catga": clone }), || {
+            format!(
+                "Created {name}, which depends on the clone {clone}.\n\n  cd {name}\n  \
+                 cargo run     # three nodes, and the link to their dashboard\n  cargo test\n\n\
+                 The first build takes a few minutes."
+            )
+        })
+    }
+}
+
+fn program_name(name: &str) -> Result<String, String> {
+    let is_allowed = |char: char| matches!(char, 'a'..='z' | '0'..='9' | '-' | '_');
+    let dashed = name.replace('_', "-");
+    let is_in = |list: &str| list.split_whitespace().any(|word| word == dashed);
+    let is_in_manifest = |line: &str| {
+        line.starts_with(&format!("{dashed} = {{"))
+            || line == format!("[profile.dev.package.{dashed}]")
+    };
+    let why = if name.contains(['/', '\\']) || matches!(name, "." | "..") {
+        "it is a path; change to the parent directory, and give only the name"
+    } else if !name.starts_with(|char: char| char.is_ascii_lowercase())
+        || !name.chars().all(is_allowed)
+    {
+        "a name begins with one of the letters a to z, and has only those, digits, `-` and `_`"
+    } else if name.len() > NAME_BYTES_MAX {
+        return Err(format!("a name has at most {NAME_BYTES_MAX} characters"));
+    } else if is_in(KEYWORDS) {
+        "it is a keyword of Rust"
+    } else if is_in(RESERVED) {
+        "Rust, Cargo or Windows reserves that name"
+    } else if dashed.split('-').next() == Some("catga") || MANIFEST.lines().any(is_in_manifest) {
+        "the program's dependencies use that name"
+    } else {
+        return Ok(name.to_owned());
+    };
+    Err(why.to_owned())
+}
+
+/// Returns the absolute path of the `given` clone, or else of the one in which this binary was `built`.
+fn find_clone(given: Option<&Path>, built: &Path) -> Result<String, CommandError> {
+    let path = given.unwrap_or(built);
+    let parts =
+        ["Cargo.lock", "crates/catga/Cargo.toml", "crates/testkit/Cargo.toml", "fleet/Cargo.toml"];
+    if let Some(missing) = parts.into_iter().find(|part| !path.join(part).is_file()) {
+        let shown = path.display();
+        let why = match given {
+            Some(_) => format!("{shown} is not a clone of Catga: it has no {missing}"),
+            None => format!(
+                "this binary was built in {shown}, where there is no clone of Catga now; clone {}, and name the \
+                 directory with --catga PATH",
+                env!("CARGO_PKG_REPOSITORY")
+            ),
+        };
+        return Err(CommandError::new("not-found", why));
+    }
+    let path =
+        fs::canonicalize(path).map_err(|error| failed(&error, &path.display().to_string()))?;
+    let not_text = || format!("Cargo cannot use the path {}: it is not UTF-8", path.display());
+    Ok(path.to_str().ok_or_else(not_text)?.to_owned())
+}
+
+/// Escapes `text` for a string of TOML, which has the escapes of JSON.
+fn in_quotes(text: &str) -> String {
+    let quoted = Value::from(text).to_string();
+    quoted[1..quoted.len() - 1].to_owned()
+}
+
+fn fill(template: &str, name: &str, clone: &str) -> String {
+    template.replace("{{name}}", name).replace("{{catga}}", clone)
+}
+
+/// Writes all `files` into a new or empty directory, or none.
+fn create(dir: &Path, files: &[(&str, &str)]) -> Result<(), CommandError> {
+    let is_new = match fs::create_dir(dir) {
+        Ok(()) => true,
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
+            return Err(failed(&error, &format!("cannot create {}", dir.display())));
+        }
+        Err(_) if fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none()) => false,
+        Err(_) => {
+            let why = format!(
+                "{} exists and is not an empty directory; choose another name",
+                dir.display()
+            );
+            return Err(CommandError::new("in-use", why));
+        }
+    };
+    let written = fs::create_dir(dir.join("src"))
+        .and_then(|()| files.iter().try_for_each(|(path, text)| fs::write(dir.join(path), text)));
+    written.map_err(|error| {
+        // The first error is the one to report.
+        for (path, _) in files {
+            let _ = fs::remove_file(dir.join(path));
+        }
+        let _ = fs::remove_dir(dir.join("src"));
+        let _ = is_new.then(|| fs::remove_dir(dir));
+        failed(&error, &format!("cannot write into {}", dir.display()))
+    })
+}
+
+fn failed(error: &io::Error, what: &str) -> CommandError {
+    CommandError::of(error).within(what)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_binary_whose_clone_is_gone_says_how_to_name_another() {
+        let empty = tempfile::tempdir().expect("a directory");
+        let why = find_clone(None, empty.path()).expect_err("it is no clone").detail;
+        assert!(why.contains("was built in") && why.contains("--catga PATH"), "{why}");
+    }
+}

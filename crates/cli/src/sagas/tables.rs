@@ -1,0 +1,86 @@
+//! Writes lists of sagas, their groups and the status of one as text.
+
+use serde_json::Value;
+
+use crate::output::{lines_of, printable, quoted, table_of};
+
+pub(super) fn list(page: &Value, state: &str) -> String {
+    let items = page["items"].as_array().map_or(&[][..], Vec::as_slice);
+    let table = match items {
+        [] if page["next"].is_string() => format!("no {state} sagas so far"),
+        [] => format!("no {state} sagas"),
+        [first, ..] if first["state"] == "ended" => table_of(
+            items,
+            ["command", "key", "principal", "began", "ended", "outcome", "answerCode"],
+        ),
+        _ => table_of(items, ["command", "key", "principal", "state", "began", "reason"]),
+    };
+    let more = if page["complete"] == false { "The search goes on" } else { "There are more" };
+    let next =
+        page["next"].as_str().map(|next| format!("\n{more}: --from {}", quoted(&printable(next))));
+    table + next.as_deref().unwrap_or_default()
+}
+
+pub(super) fn groups(found: &Value) -> String {
+    let table = match found["groups"].as_array().filter(|groups| !groups.is_empty()) {
+        Some(groups) => {
+            table_of(groups, ["id", "command", "state", "count", "code", "since", "cause"])
+        }
+        None => "no blocked or failing sagas were found".to_owned(),
+    };
+    match found["complete"] == false {
+        true => {
+            table
+                + "\nThe search was cut short, so there are at least these. Narrow it with --command or --key."
+        }
+        false => table,
+    }
+}
+
+pub(super) fn status(saga: &Value) -> String {
+    let fields = [
+        "command",
+        "key",
+        "principal",
+        "state",
+        "reason",
+        "code",
+        "version",
+        "run",
+        "began",
+        "ended",
+        "input",
+        "answer",
+    ];
+    let columns = [
+        "step",
+        "name",
+        "kind",
+        "state",
+        "target",
+        "input",
+        "unsettled",
+        "due",
+        "compensation",
+        "compensationState",
+        "compensationInput",
+        "attempts",
+        "lastError",
+    ];
+    let mut steps = saga["steps"].as_array().cloned().unwrap_or_default();
+    for (index, step) in steps.iter_mut().filter_map(Value::as_object_mut).enumerate() {
+        step.insert("step".to_owned(), index.into());
+        // These also count the attempts of a finished step.
+        let failures = step.get("compensationFailures").or(step.get("failures")).cloned();
+        if let Some(failures) = failures {
+            step.insert("attempts".to_owned(), failures["count"].clone());
+            if step.get("lastError").is_none_or(Value::is_null) {
+                step.insert("lastError".to_owned(), failures["lastError"].clone());
+            }
+        }
+    }
+    let steps = if steps.is_empty() { "no steps".to_owned() } else { table_of(&steps, columns) };
+    let repairs = saga["repairs"].as_array().filter(|repairs| !repairs.is_empty());
+    let repairs = repairs.map(|it| table_of(it, ["at", "action", "step", "operator"]));
+    format!("{}\n{steps}\n\n{}", lines_of(saga, &fields), repairs.unwrap_or_default())
+}

@@ -1,0 +1,72 @@
+//! These tests need no cluster, and their time is virtual.
+
+use std::time::Duration;
+
+use catga::prelude::*;
+use catga::status::SagaState;
+use catga_testkit::{Wait, given};
+
+use crate::order::{Cancelled, Created, Order, Paid, Status};
+use crate::sales::Sales;
+use crate::shop::{OrderError, PayOrder, PlaceOrder, Shop};
+
+fn created(order: u64) -> Created {
+    Created { order, item: "cup".to_owned(), cents: 900 }
+}
+
+fn paid(order: u64) -> Paid {
+    Paid { order, cents: 900 }
+}
+
+fn place(order: u64) -> PlaceOrder {
+    PlaceOrder { order, item: "cup".to_owned(), cents: 900 }
+}
+
+#[test]
+fn an_order_is_paid_once() {
+    let (shop, unpaid) = (Shop::default(), given().event(created(7)));
+    unpaid.when(&shop, PayOrder { order: 7 }).then_events([paid(7)]);
+    unpaid.event(paid(7)).when(&shop, PayOrder { order: 7 }).then_rejected(OrderError::Closed(7));
+}
+
+#[test]
+fn sales_leave_out_cancelled_orders() {
+    let past = given().events([created(1), created(2)]).events([paid(1), paid(2)]);
+    let past = past.event(Cancelled { order: 2, refund_cents: 900 });
+    assert_eq!(past.projection::<Sales>(), Sales { orders: 1, cents: 900 });
+}
+
+#[test]
+fn an_order_without_a_payment_is_cancelled() {
+    given().when_saga(Shop::default, place(7)).then_each(|end| {
+        assert_eq!(end.answer(), &Err(OrderError::Unpaid(7).into()));
+        assert_eq!(end.state::<Order>(&7).map(|order| order.status), Some(Status::Cancelled));
+    });
+}
+
+#[test]
+fn an_item_stays_reserved_only_if_its_order_succeeds() {
+    given()
+        .when_saga(Shop::default, place(7))
+        .publish_after(Duration::from_hours(1), paid(7))
+        .with_rejection("reserve", OrderError::OutOfStock)
+        .with_rejection("order.create", OrderError::Exists(7))
+        .with_every_fault()
+        .report_to("target/order.faults.json")
+        .then_each(|end| {
+            let reserved = end.service().warehouse.reservations().values().flatten().count();
+            assert_eq!(reserved, usize::from(end.answer().is_ok()));
+        });
+}
+
+#[test]
+fn a_new_node_has_the_sample_order() {
+    catga_testkit::run(1, async |host| {
+        let node = crate::services(Catga::builder()).host(host).start().await.expect("it starts");
+        let sample = node.saga::<PlaceOrder>("sample");
+        let is_waiting =
+            async || sample.status().await.is_ok_and(|it| it.summary.state == SagaState::Waiting);
+        Wait::secs(10).until_async("the sample order waits", is_waiting).await;
+        let _router = crate::routes().into_router(node).expect("the routes are valid");
+    });
+}

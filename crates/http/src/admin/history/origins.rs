@@ -1,0 +1,127 @@
+//! Finds the version that last set each field of a state.
+
+use std::collections::BTreeMap;
+
+use catga_core::{Aggregate, Fault, FaultCode, Offset, StreamName};
+use catga_monitor::ScanBudget;
+use catga_runtime::{At, Node, StateError, Trails};
+use serde::Serialize;
+use serde_json::Value;
+use utoipa::ToSchema;
+
+use super::aggregates::state_json;
+use super::difference::changes;
+
+/// The numbers of events that are searched. The short search comes first, since the long one may run out of time.
+const WINDOWS: [u64; 2] = [32, 1000];
+
+/// The versions that last set the fields of a state.
+#[derive(Debug, Default, Serialize, ToSchema)]
+#[schema(as = CatgaStateOrigins)]
+pub(super) struct Origins {
+    /// By JSON pointer. A field that is not listed has the version of its closest listed parent.
+    fields: BTreeMap<String, u64>,
+    /// The events up to this version were not searched. They have set the fields without a version.
+    unsearched: u64,
+}
+
+impl Origins {
+    /// The origins of the state that `stream` had at `version`.
+    pub(super) async fn of<A: Aggregate + Serialize>(
+        node: Node,
+        stream: StreamName,
+        version: u64,
+        budget: ScanBudget,
+    ) -> Result<Self, StateError> {
+        let mut found = Self { unsearched: version, ..Self::default() };
+        for window in WINDOWS {
+            if found.unsearched > 0 && !budget.is_spent() {
+                let versions = (version.saturating_sub(window), version);
+                found =
+                    Self::within::<A>(&node, &stream, versions, &budget).await?.unwrap_or(found);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Searches the versions in `(after, last]`; none if the time runs out.
+    async fn within<A: Aggregate + Serialize>(
+        node: &Node,
+        stream: &StreamName,
+        (after, last): (u64, u64),
+        budget: &ScanBudget,
+    ) -> Result<Option<Self>, StateError> {
+        let base = match node.state_named::<A>(stream.clone()).at(At::Version(after)).await {
+            // The first event that is kept replaces the state.
+            Err(StateError::NoVersion { .. } | StateError::Forgotten { .. }) => None,
+            base => Some(base?),
+        };
+        let mut origins =
+            Self { unsearched: base.as_ref().map_or(0, |_| after), ..Self::default() };
+        let mut offset = base.as_ref().map_or(Offset::ZERO, |it| Offset(it.position.offset.0 - 1));
+        let mut state = base.map(|base| base.state);
+        let mut before = state.as_ref().map(state_json).transpose()?;
+        loop {
+            let page = Trails(node).journal().stream_page(stream, offset, 256).await?;
+            for event in page.events.iter().filter(|event| event.meta.version > after) {
+                if budget.is_spent() {
+                    return Ok(None);
+                }
+                let folded = event.fold_into(state);
+                let folded: A =
+                    folded.map_err(|error| Fault::new(FaultCode::Unreadable, error.to_string()))?;
+                let json = state_json(&folded)?;
+                origins.add(before.as_ref(), &json, event.meta.version);
+                if event.meta.version >= last {
+                    return Ok(Some(origins));
+                }
+                (state, before) = (Some(folded), Some(json));
+            }
+            if page.upto <= offset {
+                return Ok(None);
+            }
+            offset = page.upto;
+        }
+    }
+
+    fn add(&mut self, before: Option<&Value>, after: &Value, version: u64) {
+        for change in changes(before, after) {
+            let (path, below) = (change.path.as_str(), format!("{}/", change.path));
+            let keys = self.fields.range(below.clone()..).map(|(key, _)| key.clone());
+            for key in keys.take_while(|key| key.starts_with(&below)).collect::<Vec<_>>() {
+                self.fields.remove(&key);
+            }
+            self.fields.remove(path);
+            let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
+            let set = match after.pointer(parent) {
+                _ if change.after.is_some() => path,
+                // A list or a map that has lost its last item is a field itself.
+                Some(Value::Array(items)) if items.is_empty() => parent,
+                Some(Value::Object(fields)) if fields.is_empty() => parent,
+                _ => continue,
+            };
+            self.fields.insert(set.to_owned(), version);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn replaced_and_emptied_parents_take_over_the_origin() {
+        let states = [
+            json!({"id": 7, "items": [], "to": {"city": "Oslo"}}),
+            json!({"id": 7, "items": ["tea"], "to": {"city": "Rome"}}),
+            json!({"id": 7, "items": [], "to": null}),
+        ];
+        let mut origins = Origins::default();
+        for (index, state) in states.iter().enumerate() {
+            origins.add(index.checked_sub(1).map(|it| &states[it]), state, index as u64 + 1);
+        }
+        assert_eq!(json!(origins.fields), json!({"": 1, "/items": 3, "/to": 3}));
+    }
+}

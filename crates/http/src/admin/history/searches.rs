@@ -1,0 +1,141 @@
+//! The routes that search the history on the thread for scans: streams, trees of causes, and any id.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, get};
+use catga_core::{Offset, Position};
+use catga_host::timeout;
+use catga_monitor::{CauseTree, FoundIds, RecentStreams, WrongPosition, find_id, recent_streams};
+use catga_runtime::Trails;
+use utoipa::openapi::schema::Type;
+
+use super::parameters::{self, Parameters};
+use super::{AdminState, EVENTS, Rejection, param};
+use crate::openapi::document::BuiltIn;
+use crate::openapi::schema::named;
+use crate::response::problem::Problem;
+
+/// How long a node waits for a position that it has not applied. A link may come from a node that is ahead.
+const LAG_WAIT: Duration = Duration::from_millis(500);
+
+pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 3] {
+    [(STREAMS, get(streams)), (CAUSES, get(causes)), (FIND, get(find))]
+}
+
+const STREAMS: BuiltIn = BuiltIn {
+    path: "/cluster/history/streams",
+    name: "CatgaRecentStreams",
+    summary: "Lists the 100 streams that changed last",
+    query: &[param("category", Type::String, "Streams of this category, such as `order`")],
+    answer: "The streams, the newest first",
+    reply: Some(named::<RecentStreams>),
+    ..EVENTS
+};
+
+const CAUSES: BuiltIn = BuiltIn {
+    path: "/cluster/history/causes/{position}",
+    name: "CatgaCauses",
+    summary: "Reads the tree of causes to which an effect belongs",
+    params: &[("position", "The position of any effect of the tree")],
+    query: &[param("after", Type::String, "The `next` of the former page")],
+    answer: "Up to 500 effects of the tree",
+    reply: Some(named::<CauseTree>),
+    ..EVENTS
+};
+
+const FIND: BuiltIn = BuiltIn {
+    path: "/cluster/history/find",
+    name: "CatgaFindId",
+    summary: "Finds what an id stands for",
+    query: &[param(
+        "id",
+        Type::String,
+        "Required: a stream, the key of a stream or a saga, a position, a message id or a correlation id",
+    )],
+    answer: "All that has this id",
+    reply: Some(named::<FoundIds>),
+    ..EVENTS
+};
+
+async fn streams(State(state): State<AdminState>, request: Parts) -> Response {
+    let read = async {
+        let (mut parameters, node) = (Parameters::of(&request), state.node.clone());
+        let category = parameters.text("category");
+        parameters.finish()?;
+        let scan =
+            move |budget| async move { recent_streams(&node, category.as_deref(), &budget).await };
+        Ok(Json(state.scans.run(scan).await??).into_response())
+    };
+    state.respond(read.await, &request)
+}
+
+async fn find(State(state): State<AdminState>, request: Parts) -> Response {
+    let read = async {
+        let (mut parameters, node) = (Parameters::of(&request), state.node.clone());
+        let id = parameters.text("id");
+        parameters.finish()?;
+        let id = id.ok_or_else(|| Rejection::invalid("id", "is required"))?;
+        let categories = state.history.aggregates.categories().map(str::to_owned).collect();
+        let scan = move |budget| async move { find_id(&node, &id, categories, &budget).await };
+        Ok(Json(state.scans.run(scan).await??).into_response())
+    };
+    state.respond(read.await, &request)
+}
+
+async fn causes(
+    State(state): State<AdminState>,
+    Path(position): Path<String>,
+    request: Parts,
+) -> Response {
+    let read = async {
+        let (mut parameters, node) = (Parameters::of(&request), state.node.clone());
+        let after = parameters.one("after", parameters::cursor);
+        parameters.finish()?;
+        let after = after.map_or(Offset::ZERO, |after| after.position().offset);
+        let position = parameters::cursor(&position);
+        let position = position.map_err(|why| Rejection::invalid("position", why))?.position();
+        if position.incarnation == node.position().incarnation {
+            let applied = Trails(&node).journal().applied();
+            // The tree says if the position is still in the future.
+            let _ = timeout(&**node.host(), LAG_WAIT, applied.reach(position.offset)).await;
+        }
+        let trees = state.history.trees.clone();
+        let scan = move |budget| async move { trees.read(&node, position, after, &budget).await };
+        Ok(match state.scans.run(scan).await?? {
+            Ok(tree) => Json(tree).into_response(),
+            Err(wrong) => problem(position, wrong, state.trace(&request.headers)).into_response(),
+        })
+    };
+    state.respond(read.await, &request)
+}
+
+fn problem(position: Position, wrong: WrongPosition, trace: u128) -> Problem {
+    let (code, why) = match wrong {
+        WrongPosition::Future(applied) => {
+            ("position-future", format!("is in the future: this node has applied up to {applied}"))
+        }
+        WrongPosition::Forgotten => {
+            ("position-forgotten", "is forgotten: retention has removed its events".to_owned())
+        }
+        WrongPosition::OtherPartition => (
+            "position-other-partition",
+            format!("is of partition {}; ask a node of that partition", position.partition),
+        ),
+        WrongPosition::LostInRestore => (
+            "position-before-restore",
+            "is from before a restore, and the backup did not have it".to_owned(),
+        ),
+        WrongPosition::Unknown => (
+            "position-unknown",
+            "is not of this journal; it may be of another application or partition".to_owned(),
+        ),
+    };
+    let is_gone = matches!(wrong, WrongPosition::Forgotten | WrongPosition::LostInRestore);
+    let status = if is_gone { StatusCode::GONE } else { StatusCode::NOT_FOUND };
+    Problem::new(status, code, &format!("position {position} {why}"), trace)
+}

@@ -1,0 +1,158 @@
+//! The routes that create, list and revoke passes. None of them admits a pass, so a pass never creates another.
+
+use std::time::Duration;
+
+use axum::extract::{Path, State};
+use axum::http::{Method, StatusCode};
+use axum::response::Response;
+use axum::routing::{MethodRouter, delete, get, post};
+use serde::Serialize;
+use utoipa::ToSchema;
+use utoipa::openapi::schema::Type;
+
+use super::{AdminRequest, AdminState};
+use crate::auth::passes::Pass;
+use crate::openapi::document::{BuiltIn, QueryParam};
+use crate::openapi::schema::named;
+use crate::{Caller, Role};
+
+const LIFETIME: Duration = Duration::from_hours(12);
+const LIFETIME_MAX: Duration = Duration::from_hours(7 * 24);
+
+/// A pass outlasts the grant of its caller by at most this time.
+const LIFETIME_OF_CALLERS_MAX: Duration = Duration::from_hours(1);
+
+const NAME_BYTES_MAX: usize = 100;
+
+pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 3] {
+    [(LIST, get(list)), (CREATE, post(create)), (REVOKE, delete(revoke))]
+}
+
+const LIST: BuiltIn = BuiltIn {
+    method: Method::GET,
+    path: "/cluster/passes",
+    name: "ListDashboardPasses",
+    summary: "Lists the passes of the dashboard that work at this node",
+    for_operators: true,
+    role: None,
+    params: &[],
+    query: &[],
+    takes_body: false,
+    status: "200",
+    answer: "The passes, by their expiry",
+    reply: Some(named::<PassList>),
+};
+
+const CREATE: BuiltIn = BuiltIn {
+    method: Method::POST,
+    name: "CreateDashboardPass",
+    summary: "Creates a pass for the dashboard. A caller gets one of at most an hour, in its own name",
+    query: &[
+        QueryParam {
+            name: "role",
+            kind: Type::String,
+            description: "`viewer`, `reader` or `operator`, the default",
+        },
+        QueryParam {
+            name: "name",
+            kind: Type::String,
+            description: "The name under which its changes are logged, by default its role",
+        },
+        QueryParam {
+            name: "seconds",
+            kind: Type::Integer,
+            description: "How long it is valid: at most 7 days, by default 12 hours",
+        },
+    ],
+    status: "201",
+    answer: "The pass, with its secret",
+    reply: Some(named::<NewPass>),
+    ..LIST
+};
+
+const REVOKE: BuiltIn = BuiltIn {
+    method: Method::DELETE,
+    path: "/cluster/passes/{id}",
+    name: "RevokeDashboardPass",
+    summary: "Revokes a pass",
+    params: &[("id", "The id of the pass")],
+    status: "204",
+    answer: "Done",
+    reply: None,
+    ..LIST
+};
+
+/// The passes that work at a node.
+#[derive(Serialize, ToSchema)]
+#[schema(as = CatgaPassList)]
+struct PassList {
+    items: Vec<Pass>,
+}
+
+/// A pass that was just created.
+#[derive(Serialize, ToSchema)]
+#[schema(as = CatgaNewPass)]
+struct NewPass {
+    /// The secret, for the header `Catga-Pass`. No node can show it again.
+    pass: String,
+    #[serde(flatten)]
+    details: Pass,
+}
+
+async fn list(State(state): State<AdminState>, request: AdminRequest) -> Response {
+    request.found(async { Ok(PassList { items: state.passes.list().await? }) }).await
+}
+
+async fn create(
+    State(state): State<AdminState>,
+    caller: Option<Caller>,
+    mut request: AdminRequest,
+) -> Response {
+    let role = request.query.one("role", |text| text.parse().map_err(str::to_owned));
+    let role = role.unwrap_or(Role::Operator);
+    let lifetime = request.query.one("seconds", lifetime).unwrap_or(LIFETIME);
+    let (name, lifetime) = match caller {
+        Some(caller) => (caller.id.to_string(), lifetime.min(LIFETIME_OF_CALLERS_MAX)),
+        None => (request.query.one("name", name).unwrap_or_else(|| role.to_string()), lifetime),
+    };
+    let created = async {
+        let (pass, details) = state.passes.create(&name, role, lifetime).await?;
+        let (id, expires) = (&details.id, details.expires_at);
+        tracing::info!(operator = request.operator(), id, name, %role, %expires, "a pass was created");
+        Ok(NewPass { pass, details })
+    };
+    let mut response = request.found(created).await;
+    if response.status() == StatusCode::OK {
+        *response.status_mut() = StatusCode::CREATED;
+    }
+    response
+}
+
+async fn revoke(
+    State(state): State<AdminState>,
+    Path(id): Path<String>,
+    request: AdminRequest,
+) -> Response {
+    let revoked = async {
+        state.passes.revoke(&id).await?;
+        tracing::info!(operator = request.operator(), id, "a pass was revoked");
+        Ok(())
+    };
+    request.recorded(revoked).await
+}
+
+fn lifetime(text: &str) -> Result<Duration, String> {
+    let max = LIFETIME_MAX.as_secs();
+    let seconds = text.parse().ok().filter(|seconds| (1..=max).contains(seconds));
+    seconds
+        .map(Duration::from_secs)
+        .ok_or_else(|| format!("expected a number from 1 to {max} (7 days), got `{text}`"))
+}
+
+fn name(text: &str) -> Result<String, String> {
+    let name = text.trim();
+    match (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control) {
+        true => Ok(name.to_owned()),
+        false => Err(format!("expected 1 to {NAME_BYTES_MAX} bytes without control characters")),
+    }
+}

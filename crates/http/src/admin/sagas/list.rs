@@ -1,0 +1,162 @@
+//! Lists sagas, and groups them by cause.
+
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use axum::http::Method;
+use axum::response::Response;
+use catga_core::Fault;
+use catga_runtime::{Node, SagaCount, SagaFilter, SagaGroups, SagaState};
+use serde::Serialize;
+use utoipa::ToSchema;
+use utoipa::openapi::schema::Type;
+
+use super::schemas;
+use crate::Role;
+use crate::admin::AdminState;
+use crate::admin::history::rejection::Rejection;
+use crate::admin::request::{AdminRequest, FROM, LIMIT, page};
+use crate::openapi::document::{BuiltIn, QueryParam};
+use crate::openapi::schema::named;
+
+const STATE: QueryParam = QueryParam {
+    name: "state",
+    kind: Type::String,
+    description: "`running`, `waiting`, `paused`, `compensating`, `stuck` or `ended`",
+};
+
+const COMMAND: QueryParam =
+    QueryParam { name: "command", kind: Type::String, description: "The name of their command" };
+
+const KEY: QueryParam =
+    QueryParam { name: "key", kind: Type::String, description: "The beginning of their keys" };
+
+const CAUSE: QueryParam =
+    QueryParam { name: "cause", kind: Type::String, description: "The `id` of their group" };
+
+const GROUP: QueryParam = QueryParam {
+    name: "group",
+    kind: Type::String,
+    description: "`cause` counts the open sagas, and groups the blocked and failing ones",
+};
+
+pub(super) const OPERATION: BuiltIn = BuiltIn {
+    method: Method::GET,
+    path: "/cluster/sagas",
+    name: "ListSagas",
+    summary: "Lists sagas, by default those that have not ended",
+    for_operators: true,
+    role: Some(Role::Viewer),
+    params: &[],
+    query: &[STATE, COMMAND, KEY, CAUSE, GROUP, FROM, LIMIT],
+    takes_body: false,
+    status: "200",
+    answer: "A page, or with `group` the groups. A viewer always gets counts",
+    reply: Some(named::<schemas::Found>),
+};
+
+/// The open sagas as a viewer sees them.
+#[derive(Serialize, ToSchema)]
+#[schema(as = CatgaSagaCounts)]
+pub(super) struct Counts {
+    /// By command and state.
+    #[schema(value_type = Vec<schemas::Count>)]
+    counts: Vec<CountOfState>,
+    /// The blocked and the failing sagas, by command, state and code.
+    groups: Vec<CountOfCode>,
+    /// False if each count is only a lower bound.
+    complete: bool,
+}
+
+#[derive(Serialize)]
+struct CountOfState {
+    command: String,
+    state: SagaState,
+    count: u64,
+}
+
+/// The sagas of a command that are blocked or failing with the same code.
+#[derive(Serialize, ToSchema)]
+#[schema(as = CatgaSagaCodeCount)]
+struct CountOfCode {
+    command: String,
+    /// `paused`, `stuck` or `failing`.
+    state: &'static str,
+    #[schema(required)]
+    code: Option<String>,
+    count: u64,
+}
+
+impl From<SagaGroups> for Counts {
+    fn from(all: SagaGroups) -> Self {
+        let mut by_code = BTreeMap::<_, u64>::new();
+        for group in all.groups {
+            *by_code.entry((group.command, group.state, group.code)).or_default() += group.count;
+        }
+        let of_state =
+            |SagaCount { command, state, count, .. }| CountOfState { command, state, count };
+        let of_code = |((command, state, code), count)| CountOfCode { command, state, code, count };
+        Self {
+            counts: all.counts.into_iter().map(of_state).collect(),
+            groups: by_code.into_iter().map(of_code).collect(),
+            complete: all.complete,
+        }
+    }
+}
+
+pub(super) async fn list(State(state): State<AdminState>, mut request: AdminRequest) -> Response {
+    let mut filter = SagaFilter::default();
+    filter.state = request.query.one(STATE.name, parse_state);
+    filter.command = request.query.text(COMMAND.name).map(|name| name.trim().to_owned());
+    let is_grouped = request.query.one(GROUP.name, parse_group).is_some() || request.is_viewer();
+    if is_grouped && filter.state == Some(SagaState::Ended) {
+        return request.reject(Rejection::invalid(STATE.name, "only open sagas are grouped"));
+    }
+    if request.is_viewer() {
+        // A viewer cannot filter by key, since a count would tell whether the key exists.
+        return request.found(async { groups(&state, filter).await.map(Counts::from) }).await;
+    }
+    filter.key = request.query.text(KEY.name).unwrap_or_default();
+    if is_grouped {
+        return request.found(groups(&state, filter)).await;
+    }
+    filter.cause = request.query.text(CAUSE.name).map(|id| id.trim().to_owned());
+    let (from, limit) = page(&mut request.query);
+    let found = async {
+        let node = caught_up(&state).await?;
+        // Earlier clients expect that a page of the open sagas of a state is full unless it is the last.
+        if filter.state != Some(SagaState::Ended)
+            && (filter.command.is_none() && filter.key.is_empty() && filter.cause.is_none())
+        {
+            return node.sagas().find(&filter, &from, limit, &|| false).await;
+        }
+        let scan = state.scans.run(move |budget| async move {
+            node.sagas().find(&filter, &from, limit, &|| budget.is_spent()).await
+        });
+        scan.await?
+    };
+    request.found(found).await
+}
+
+async fn groups(state: &AdminState, filter: SagaFilter) -> Result<SagaGroups, Fault> {
+    let node = caught_up(state).await?;
+    let scan = state.scans.run(move |budget| async move {
+        node.sagas().groups(&filter, &|| budget.is_spent()).await
+    });
+    scan.await?
+}
+
+/// Waits for the leader here, so that this wait does not occupy the thread of the scans.
+async fn caught_up(state: &AdminState) -> Result<Node, Fault> {
+    state.node.sagas().catch_up().await.map(|()| state.node.clone())
+}
+
+fn parse_state(text: &str) -> Result<SagaState, String> {
+    serde_json::from_value(text.trim().to_lowercase().into())
+        .map_err(|_| format!("expected {}, got `{text}`", STATE.description))
+}
+
+fn parse_group(text: &str) -> Result<(), String> {
+    let is_cause = text.trim().eq_ignore_ascii_case("cause");
+    is_cause.then_some(()).ok_or_else(|| format!("expected `cause`, got `{text}`"))
+}

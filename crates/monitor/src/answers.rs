@@ -1,0 +1,98 @@
+//! What the answers of all questions have in common: their size, their clocks, and the members that gave none.
+
+use std::ops::RangeInclusive;
+
+use catga_core::NodeName;
+use catga_runtime::Unanswered;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize};
+use utoipa::ToSchema;
+
+/// A member that has not answered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[schema(as = CatgaMissingNode)]
+pub struct MissingNode {
+    /// Its name.
+    pub node: String,
+    /// Why its answer is missing.
+    pub reason: MissingReason,
+}
+
+/// Why a member has not answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schema(as = CatgaMissingReason)]
+pub enum MissingReason {
+    /// No response arrived in time.
+    Silent,
+    /// Its build does not know the question.
+    OlderBuild,
+    /// It has no server with operator routes, or has not started it yet.
+    NoOperatorRoutes,
+    /// It shuts down.
+    Stopping,
+    /// Its answer exceeds the limit.
+    TooLarge,
+    /// The question or the answer cannot be decoded.
+    Unreadable,
+}
+
+impl MissingNode {
+    /// The member `node`, which has not answered.
+    pub fn new(node: &NodeName, why: Unanswered) -> Self {
+        Self { node: node.to_string(), reason: why.into() }
+    }
+}
+
+impl From<Unanswered> for MissingReason {
+    fn from(why: Unanswered) -> Self {
+        match why {
+            Unanswered::Silent => Self::Silent,
+            Unanswered::OlderBuild => Self::OlderBuild,
+            Unanswered::NoOperatorRoutes => Self::NoOperatorRoutes,
+            Unanswered::Stopping => Self::Stopping,
+            Unanswered::TooLarge => Self::TooLarge,
+            Unanswered::Unreadable => Self::Unreadable,
+        }
+    }
+}
+
+/// By how much the clock of a member is ahead, which read `answered_ms` while this node `waited`.
+///
+/// It is rounded to seconds, so that the times of a member do not change from one answer to the next.
+pub(crate) fn clock_offset_ms(waited: &RangeInclusive<u64>, answered_ms: u64) -> i64 {
+    let nearest = answered_ms.max(*waited.start()).min(*waited.end());
+    (((answered_ms as f64 - nearest as f64) / 1e3).round() * 1e3) as i64
+}
+
+/// A time of a member with that offset, on the clock of this node.
+pub(crate) fn on_own_clock(ms: u64, offset_ms: i64) -> u64 {
+    ms.saturating_add_signed(offset_ms.saturating_neg())
+}
+
+/// Keeps the first `items` that fit into `bytes_left` as JSON, and returns the number of the others.
+pub(crate) fn fit<T: Serialize>(items: &mut Vec<T>, bytes_left: &mut usize) -> usize {
+    let mut take = |item: &&T| {
+        let bytes = serde_json::to_vec(item).map_or(usize::MAX, |json| json.len() + 1);
+        bytes_left.checked_sub(bytes).map(|rest| *bytes_left = rest).is_some()
+    };
+    let kept = items.iter().take_while(&mut take).count();
+    items.split_off(kept).len()
+}
+
+/// Shortens `text` to at most `bytes_max` bytes and an ellipsis.
+pub(crate) fn clip(text: &str, bytes_max: usize) -> String {
+    if text.len() <= bytes_max {
+        return text.to_owned();
+    }
+    let end = (0..=bytes_max).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0);
+    format!("{}…", &text[..end])
+}
+
+/// Reads a list without the items that only a newer build understands.
+pub(crate) fn known_items<'de, D: Deserializer<'de>, T: DeserializeOwned>(
+    list: D,
+) -> Result<Vec<T>, D::Error> {
+    let items = Vec::<serde_json::Value>::deserialize(list)?;
+    Ok(items.into_iter().filter_map(|item| T::deserialize(item).ok()).collect())
+}

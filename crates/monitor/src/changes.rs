@@ -1,0 +1,190 @@
+//! The changes that a node has seen, which the charts mark: its starts, builds, backups and findings, and the leaders
+//! and members of its cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use catga_runtime::ClusterStatus;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::answers::known_items;
+use crate::nodes::{Build, NodeFinding};
+
+/// The most changes that a node keeps, and that a cluster reports.
+const CHANGES_MAX: usize = 200;
+
+/// Members that see the same change of the members within this time report one change.
+const SAME_CHANGE_MS: u64 = 60_000;
+
+/// One change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = CatgaChange)]
+pub struct Change {
+    /// When it was seen, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// What has happened.
+    pub kind: ChangeKind,
+    /// The node that it concerns.
+    pub node: String,
+    /// The `build` and that `before`; the `term` and the leader `before`; or the `code` of a finding with the parameters
+    /// that viewers may see.
+    pub parameters: BTreeMap<String, String>,
+}
+
+/// What has happened to a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schema(as = CatgaChangeKind)]
+pub enum ChangeKind {
+    /// It has started.
+    Started,
+    /// It has started with another build.
+    Build,
+    /// It has stopped in order.
+    Stopped,
+    /// It has become the leader.
+    Leader,
+    /// It has become a member.
+    Joined,
+    /// It has become a voter.
+    Promoted,
+    /// It is no longer a member.
+    Left,
+    /// It has made a backup.
+    Backup,
+    /// It has a new finding.
+    FindingBegan,
+    /// One of its findings has ended.
+    FindingEnded,
+}
+
+type Parameters = BTreeMap<String, String>;
+
+/// The changes, and what a node compares with after a restart.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Remembered {
+    /// Oldest first.
+    #[serde(deserialize_with = "known_items")]
+    pub(crate) changes: Vec<Change>,
+    pub(crate) build: Option<Build>,
+    pub(crate) last_backup_ms: Option<u64>,
+}
+
+/// What this process saw when it last looked for changes.
+#[derive(Debug, Default)]
+pub(crate) struct Seen {
+    term: u64,
+    leader: Option<String>,
+    /// Each with its vote. Empty before the first look.
+    members: BTreeMap<String, bool>,
+    findings: BTreeSet<Parameters>,
+}
+
+impl Remembered {
+    pub(crate) fn note(
+        &mut self,
+        at_ms: u64,
+        kind: ChangeKind,
+        node: &str,
+        parameters: Parameters,
+    ) {
+        self.changes.push(Change { at_ms, kind, node: node.to_owned(), parameters });
+        while self.changes.len() > CHANGES_MAX {
+            // A finding that comes and goes must not displace the builds and leaders.
+            let is_finding = |it: &Change| it.parameters.contains_key("code");
+            let are_many =
+                self.changes.iter().filter(|it| is_finding(it)).count() > CHANGES_MAX / 2;
+            let oldest = self.changes.iter().position(|it| !are_many || is_finding(it));
+            self.changes.remove(oldest.unwrap_or(0));
+        }
+    }
+
+    pub(crate) fn note_start(&mut self, at_ms: u64, node: &str, build: Build) {
+        let (kind, parameters) = match self.build.replace(build.clone()) {
+            Some(before) if before != build => {
+                let (new, old) = (build.name_beside(&before), before.name_beside(&build));
+                (ChangeKind::Build, [("build".into(), new), ("before".into(), old)].into())
+            }
+            _ => (ChangeKind::Started, Parameters::new()),
+        };
+        self.note(at_ms, kind, node, parameters);
+    }
+
+    pub(crate) fn note_backup(&mut self, at_ms: Option<u64>, node: &str) {
+        if let Some(at_ms) = at_ms.filter(|at_ms| self.last_backup_ms != Some(*at_ms)) {
+            self.last_backup_ms = Some(at_ms);
+            self.note(at_ms, ChangeKind::Backup, node, Parameters::new());
+        }
+    }
+}
+
+impl Seen {
+    /// Notes what has changed since the last call.
+    pub(crate) fn compare(
+        &mut self,
+        (status, findings): (&ClusterStatus, &[NodeFinding]),
+        now_ms: u64,
+        remembered: &mut Remembered,
+    ) {
+        let (own, is_first) = (status.node.as_str(), self.members.is_empty());
+        let members: BTreeMap<_, _> =
+            status.members.iter().map(|it| (it.name.to_string(), it.has_vote)).collect();
+        if let Some(leader) = status.leader.as_ref().map(ToString::to_string) {
+            let before = self.leader.replace(leader.clone());
+            // A node that has just started does not know since when another one leads.
+            let is_new = before.as_ref().map_or(leader == own, |before| *before != leader);
+            if is_new && members.len() > 1 {
+                let before = before.map(|before| ("before".to_owned(), before));
+                let parameters =
+                    before.into_iter().chain([("term".into(), status.term.to_string())]);
+                remembered.note(now_ms, ChangeKind::Leader, &leader, parameters.collect());
+            }
+        }
+        for (name, has_vote) in members.iter().filter(|_| !is_first) {
+            let kind = match self.members.remove(name) {
+                None => ChangeKind::Joined,
+                Some(false) if *has_vote => ChangeKind::Promoted,
+                Some(_) => continue,
+            };
+            remembered.note(now_ms, kind, name, Parameters::new());
+        }
+        for name in std::mem::replace(&mut self.members, members).keys() {
+            remembered.note(now_ms, ChangeKind::Left, name, Parameters::new());
+        }
+        let mut before = std::mem::take(&mut self.findings);
+        for finding in findings.iter().filter(|finding| finding.code != "draining") {
+            let mut parameters = finding.public_parameters();
+            parameters.insert("code".to_owned(), finding.code.clone());
+            if self.findings.insert(parameters.clone()) && !before.remove(&parameters) {
+                remembered.note(finding.since_ms, ChangeKind::FindingBegan, own, parameters);
+            }
+        }
+        // With a new leader, the findings about jobs have not ended, but moved to it.
+        if std::mem::replace(&mut self.term, status.term) == status.term {
+            for parameters in before {
+                remembered.note(now_ms, ChangeKind::FindingEnded, own, parameters);
+            }
+        }
+    }
+}
+
+/// The changes of all members, newest first. A change that several have seen appears once, at its earliest time.
+pub(crate) fn merge(mut all: Vec<Change>) -> Vec<Change> {
+    all.sort_by_key(|change| change.at_ms);
+    let mut merged = Vec::<Change>::new();
+    for change in all {
+        let is_same = |earlier: &Change| match change.kind {
+            _ if earlier.kind != change.kind || earlier.node != change.node => false,
+            ChangeKind::Leader => earlier.parameters.get("term") == change.parameters.get("term"),
+            ChangeKind::Joined | ChangeKind::Promoted | ChangeKind::Left => {
+                change.at_ms - earlier.at_ms < SAME_CHANGE_MS
+            }
+            _ => false,
+        };
+        if !merged.iter().rev().take(CHANGES_MAX).any(is_same) {
+            merged.push(change);
+        }
+    }
+    merged.into_iter().rev().take(CHANGES_MAX).collect()
+}

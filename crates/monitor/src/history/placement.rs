@@ -1,0 +1,309 @@
+//! Places the effects of a tree.
+//!
+//! The recorded cause is flat: a step names the first command, and so does the step of a child. So a step is placed by
+//! the stream of its saga, a child by its parent, and a send by the effect that wrote its record.
+
+mod sagas;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use catga_core::{Fault, MessageId, Offset, Position, RecordedEvent, StreamName};
+use catga_runtime::{Actor, Delivered, EventReader, Node, PlannedStep, SagaState, Trail, Trails};
+
+use super::cause_tree::{
+    Cause, CauseEffect, CauseEvent, CauseKind, CauseState, CauseTree, Gap, Remote,
+};
+
+/// The most events of one effect that become causes.
+const EVENTS_MAX: usize = 100;
+
+/// The most characters of an error.
+const ERROR_CHARS: usize = 300;
+
+/// An index into [`Placement::causes`].
+type Index = usize;
+
+pub(super) struct Placement<'n> {
+    node: &'n Node,
+    readers: Vec<EventReader>,
+    /// Effects up to this offset were on earlier pages.
+    after: Offset,
+    /// The offset of the effect that is being placed.
+    offset: Offset,
+    causes: Vec<Cause>,
+    /// The causes that this page has begun or changed.
+    changed: BTreeSet<Index>,
+    /// The cause to which each effect belongs, and its events.
+    effects: BTreeMap<MessageId, (Index, Vec<Index>)>,
+    /// The offset of each event, and its deliveries that have an effect.
+    events: BTreeMap<Index, (Offset, Vec<String>)>,
+    /// The sends that have not run, by their names, with the offsets of their transactions.
+    sends: BTreeMap<String, (Index, Offset)>,
+    sagas: BTreeMap<StreamName, Run>,
+    /// The step that begins each child, by its command and its key.
+    children: BTreeMap<(String, String), Index>,
+    tree: CauseTree,
+}
+
+/// The current run of a saga.
+struct Run {
+    saga: Index,
+    plans: BTreeMap<u32, PlannedStep>,
+    /// The steps and their compensations.
+    steps: BTreeMap<(u32, bool), Index>,
+}
+
+impl<'n> Placement<'n> {
+    pub(super) async fn new(node: &'n Node, after: Offset) -> Result<Self, Fault> {
+        Ok(Self {
+            node,
+            readers: Trails(node).readers().await?,
+            after,
+            offset: Offset::ZERO,
+            causes: Vec::new(),
+            changed: BTreeSet::new(),
+            effects: BTreeMap::new(),
+            events: BTreeMap::new(),
+            sends: BTreeMap::new(),
+            sagas: BTreeMap::new(),
+            children: BTreeMap::new(),
+            tree: CauseTree::default(),
+        })
+    }
+
+    /// The number of effects on this page.
+    pub(super) fn shown(&self) -> usize {
+        self.tree.effects.len()
+    }
+
+    pub(super) fn gap(&mut self, gap: Gap) {
+        if !self.tree.gaps.contains(&gap) {
+            self.tree.gaps.push(gap);
+        }
+    }
+
+    /// Places the next effect. Returns true if other effects may name it as their cause.
+    pub(super) fn add(&mut self, trail: &Trail) -> bool {
+        let effect = &trail.effect;
+        self.offset = effect.offset;
+        if effect.has_forgotten {
+            self.gap(Gap::Forgotten);
+        }
+        let (sagas, mut of_sagas, mut events) = (self.node.sagas(), Vec::new(), Vec::new());
+        for event in &effect.events {
+            match sagas.decode(event) {
+                Some(decoded) => of_sagas.push((event, decoded)),
+                None if event.meta.stream.category() == "catga.import" => {}
+                None => events.push(event),
+            }
+        }
+        // A parent plans the step before its child is placed.
+        of_sagas.sort_by_key(|(_, decoded)| decoded.parent.is_some());
+        let cause = effect.metadata.causation.and_then(|id| self.effects.get(&id)).cloned();
+        let (parent, causing_events) = cause.unzip();
+        let (is_root, known_sagas) = (self.causes.is_empty(), self.sagas.len());
+        let mut owner = self.job(trail, parent, &causing_events.unwrap_or_default());
+        for (event, decoded) in of_sagas {
+            let changed = self.saga_event(event, decoded, owner.or(parent));
+            // The result of a command is the first event of its saga in the effect of that command.
+            owner.get_or_insert(changed);
+        }
+        let of_record = trail.sagas.iter().find_map(|saga| Some(self.sagas.get(saga)?.saga));
+        let is_gone = effect.has_forgotten && events.is_empty();
+        let owner = owner.or(of_record).or(parent.filter(|_| is_gone)).unwrap_or_else(|| {
+            let kind = if is_gone { CauseKind::Forgotten } else { CauseKind::Command };
+            let state = if effect.is_rejection { CauseState::Rejected } else { CauseState::Done };
+            self.push(parent, Cause { kind, state, ..Cause::default() })
+        });
+        self.name_command(owner, &trail.actor);
+        if events.len() > EVENTS_MAX {
+            self.gap(Gap::MoreEvents);
+        }
+        let events: Vec<_> =
+            events.iter().take(EVENTS_MAX).map(|it| self.event(owner, it)).collect();
+        for (name, command) in &trail.sends {
+            let send = self.push(Some(owner), named(CauseKind::Send, command, CauseState::Open));
+            (self.causes[send].detail, self.causes[send].position) = (Some(name.clone()), None);
+            self.causes[send].began = Some(effect.at.to_string());
+            if let Some((replaced, _)) = self.sends.insert(name.clone(), (send, effect.offset)) {
+                self.change(replaced).state = CauseState::Dropped;
+            }
+        }
+        if effect.offset > self.after {
+            let (position, owner) = (self.position(effect.offset), self.causes[owner].id.clone());
+            self.tree.effects.push(CauseEffect::of(effect, position, owner));
+        }
+        let may_cause = is_root
+            || effect.has_forgotten
+            || self.sagas.len() > known_sagas
+            || !(events.is_empty() && trail.sends.is_empty() && !trail.sagas.is_empty());
+        self.effects.insert(effect.id, (owner, events));
+        may_cause
+    }
+
+    /// The send, the delivery or the copy that has recorded the effect.
+    fn job(&mut self, trail: &Trail, parent: Option<Index>, events: &[Index]) -> Option<Index> {
+        match &trail.actor {
+            Actor::Send { name, is_done } => {
+                let known = self.sends.get(name).map(|(send, _)| *send);
+                let send = known.unwrap_or_else(|| {
+                    let (kind, detail) = (CauseKind::Send, Some(name.clone()));
+                    self.push(parent, Cause { kind, detail, ..Cause::default() })
+                });
+                let cause = self.change(send);
+                if *is_done {
+                    let is_rejected = trail.effect.is_rejection;
+                    cause.state = if is_rejected { CauseState::Rejected } else { CauseState::Done };
+                    self.sends.remove(name);
+                } else {
+                    cause.state = CauseState::Failing;
+                    *cause.failures.get_or_insert(0) += 1;
+                }
+                Some(send)
+            }
+            Actor::Subscriber(name) => {
+                let reader = self.readers.iter().find(|reader| reader.name == name.as_str());
+                let event = events.iter().copied().find(|event| {
+                    let event_name = self.causes[*event].name.as_deref().unwrap_or_default();
+                    reader.is_none_or(|reader| reader.events.contains(&event_name))
+                        && !self.events[event].1.contains(name)
+                });
+                let delivery = named(CauseKind::Subscriber, name, CauseState::Done);
+                let delivery = self.push(event.or(parent), delivery);
+                if let Some(event) = event {
+                    self.events.entry(event).or_default().1.push(name.clone());
+                    self.causes[delivery].id = delivery_id(&self.causes[event], name);
+                }
+                Some(delivery)
+            }
+            Actor::Copy { application, position } => {
+                let position = position.map(|position| position.to_string());
+                let remote = Some(Remote { application: Some(application.clone()), position });
+                Some(self.push(parent, Cause { kind: CauseKind::Copy, remote, ..Cause::default() }))
+            }
+            Actor::Command(_) | Actor::Call { .. } => None,
+        }
+    }
+
+    /// Adds what the idempotency key and the caller tell about the first effect of a cause.
+    fn name_command(&mut self, owner: Index, actor: &Actor) {
+        let is_root = owner == 0;
+        let cause = &mut self.causes[owner];
+        if let Actor::Command(command) | Actor::Call { command, .. } = actor
+            && cause.kind == CauseKind::Command
+        {
+            cause.name.clone_from(command);
+        }
+        if let (Actor::Call { application, .. }, true) = (actor, is_root) {
+            cause.remote = Some(Remote { application: application.clone(), position: None });
+            if cause.kind == CauseKind::Command {
+                cause.kind = CauseKind::Call;
+            }
+        }
+    }
+
+    fn event(&mut self, owner: Index, event: &RecordedEvent) -> Index {
+        let (meta, cause) = (&event.meta, named(CauseKind::Event, &event.name, CauseState::Done));
+        let (stream, version, index) = (meta.stream.to_string(), meta.version, meta.index);
+        let event = Some(CauseEvent { stream, version, index });
+        let index = self.push(Some(owner), Cause { event, ..cause });
+        self.events.insert(index, (self.offset, Vec::new()));
+        index
+    }
+
+    /// Adds what has no effect: deliveries without a transaction, and the state of sends and sagas that wait.
+    pub(super) async fn finish(mut self, is_complete: bool) -> Result<CauseTree, Fault> {
+        let trails = Trails(self.node);
+        for (name, (send, sent_at)) in std::mem::take(&mut self.sends) {
+            match trails.send(&name, sent_at).await? {
+                Some(state) => show(trails, &mut self.causes[send], state),
+                None if is_complete => self.causes[send].state = CauseState::Dropped,
+                None => {}
+            }
+            self.changed.insert(send);
+        }
+        for stream in self.sagas.keys().cloned().collect::<Vec<_>>() {
+            let Some(open) = trails.saga(&stream).await? else { continue };
+            let Some(reason) = open.reason.filter(|_| is_complete) else { continue };
+            let is_stuck = open.state == SagaState::Stuck;
+            let state = if is_stuck { CauseState::Stuck } else { CauseState::Paused };
+            let saga = self.sagas[&stream].saga;
+            let step = open.blocked_step.and_then(|step| self.step(&stream, step, is_stuck));
+            self.causes[step.unwrap_or(saga)].error = Some(short(&trails.shown(reason)));
+            for blocked in step.into_iter().chain([saga]) {
+                self.causes[blocked].state = state;
+                self.changed.insert(blocked);
+            }
+        }
+        for index in self.changed {
+            let cause = &self.causes[index];
+            self.tree.causes.push(cause.clone());
+            let (Some((offset, recorded)), Some(event), Some(name)) =
+                (self.events.get(&index), &cause.event, cause.name.as_deref())
+            else {
+                continue;
+            };
+            let stream = StreamName::from_stored(event.stream.as_str());
+            for reader in self.readers.iter().filter(|reader| reader.events.contains(&name)) {
+                if let Some(state) = reader.state(&stream, *offset, event.index)
+                    && !recorded.iter().any(|name| name == reader.name)
+                {
+                    let mut delivery = named(CauseKind::Subscriber, reader.name, CauseState::Done);
+                    delivery.id = delivery_id(cause, reader.name);
+                    delivery.parent = Some(cause.id.clone());
+                    show(trails, &mut delivery, state);
+                    self.tree.causes.push(delivery);
+                }
+            }
+        }
+        Ok(self.tree)
+    }
+
+    fn push(&mut self, parent: Option<Index>, mut cause: Cause) -> Index {
+        let index = self.causes.len();
+        cause.id = index.to_string();
+        // What has lost its cause to retention still belongs to the root.
+        cause.parent = self.causes.get(parent.unwrap_or(0)).map(|parent| parent.id.clone());
+        self.causes.push(cause);
+        self.change(index);
+        index
+    }
+
+    /// Notes that the present effect changes a cause.
+    fn change(&mut self, index: Index) -> &mut Cause {
+        if self.offset > self.after {
+            self.changed.insert(index);
+        }
+        self.causes[index].position = Some(self.position(self.offset));
+        &mut self.causes[index]
+    }
+
+    fn position(&self, offset: Offset) -> String {
+        Position { offset, ..self.node.position() }.to_string()
+    }
+}
+
+fn named(kind: CauseKind, name: &str, state: CauseState) -> Cause {
+    Cause { kind, name: Some(name.to_owned()), state, ..Cause::default() }
+}
+
+/// It is the same whether or not the delivery has an effect, which may be on a later page.
+fn delivery_id(event: &Cause, subscriber: &str) -> String {
+    format!("{}/{subscriber}", event.id)
+}
+
+fn show(trails: Trails<'_>, cause: &mut Cause, state: Delivered) {
+    cause.state = match state {
+        Delivered::Due => CauseState::Open,
+        Delivered::Parked => CauseState::Parked,
+        Delivered::Passed => CauseState::Done,
+        Delivered::Failed { attempts, error, is_dead_letter } => {
+            (cause.failures, cause.error) = (Some(attempts), Some(short(&trails.shown(error))));
+            if is_dead_letter { CauseState::DeadLetter } else { CauseState::Failing }
+        }
+    };
+}
+
+fn short(error: &str) -> String {
+    error.chars().take(ERROR_CHARS).collect()
+}

@@ -1,0 +1,179 @@
+//! The monitor of one node: its background task, and the questions that it asks and answers.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use catga_core::NodeName;
+use catga_host::{AbortOnDrop, BoxFuture};
+use catga_runtime::{MemberStatus, Node, Question, Questions, Responder, Unanswered};
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::nodes::{self, ClusterNodes, NodesCache};
+use crate::recorder::Recorder;
+use crate::series::{self, ClusterSeries, SeriesQuery};
+
+/// The most members that get a question.
+pub(crate) const ASKED_MAX: usize = 32;
+
+type Answer =
+    Arc<dyn Fn(Monitor, Bytes) -> BoxFuture<'static, Result<Bytes, Unanswered>> + Send + Sync>;
+
+/// What a monitor knows of its server.
+#[derive(Clone, Debug, Default)]
+pub struct ServerFacts {
+    /// The version of the program.
+    pub version: String,
+    /// True if the server can make backups.
+    pub has_backup_directory: bool,
+}
+
+/// Records the series and the changes of a node, and asks all members for theirs.
+///
+/// Clones refer to the same monitor. It samples until [`stop`](Self::stop), and answers until the last clone is dropped.
+#[derive(Clone)]
+pub struct Monitor(Arc<Shared>);
+
+struct Shared {
+    recorder: Arc<Recorder>,
+    sampling: Mutex<Option<AbortOnDrop>>,
+    answers: Mutex<BTreeMap<&'static str, Answer>>,
+    nodes: NodesCache,
+}
+
+impl Monitor {
+    /// Starts to sample `node`, and to answer the questions of its peers.
+    pub fn start(node: &Node, server: ServerFacts) -> Self {
+        let recorder = Recorder::new(node.clone(), server);
+        let sampling = Mutex::new(Some(AbortOnDrop(recorder.start())));
+        let (answers, nodes) = Default::default();
+        let monitor = Self(Arc::new(Shared { recorder, sampling, answers, nodes }));
+        monitor.answer(nodes::QUESTION, |monitor: Self, (): ()| async move {
+            nodes::own_answer(&monitor.0.recorder)
+        });
+        monitor.answer(series::QUESTION, |monitor: Self, query: SeriesQuery| async move {
+            monitor.0.recorder.series(&query)
+        });
+        let responder: Weak<Shared> = Arc::downgrade(&monitor.0);
+        Questions::of(node).answer_with(responder);
+        monitor
+    }
+
+    /// Takes a last sample, and saves the series. It waits a bounded time for the disk.
+    pub async fn stop(&self) {
+        let sampling = self.0.sampling.lock().take();
+        if sampling.map(drop).is_some() {
+            self.0.recorder.stop().await;
+        }
+    }
+
+    /// The node of this monitor.
+    pub fn node(&self) -> &Node {
+        &self.0.recorder.node
+    }
+
+    /// The state of each member, at most 2 s old.
+    pub async fn nodes(&self) -> Arc<ClusterNodes> {
+        self.0.nodes.get(self).await
+    }
+
+    /// The series of all members, merged.
+    pub async fn series(&self, query: &SeriesQuery) -> ClusterSeries {
+        let asked_ms = self.node().host().wall_ms();
+        let answers = self.ask_all(series::QUESTION, query).await;
+        ClusterSeries::merge(query, asked_ms..=self.node().host().wall_ms(), answers)
+    }
+
+    /// The series of this node alone.
+    pub fn own_series(&self, query: &SeriesQuery) -> ClusterSeries {
+        let own = self.0.recorder.series(query);
+        ClusterSeries::merge(query, own.now_ms..=own.now_ms, vec![(self.node().name(), Ok(own))])
+    }
+
+    /// Answers `question` with `answer`. Both the request and the answer are sent as JSON.
+    ///
+    /// `answer` must not capture a monitor, which would then never be dropped.
+    pub fn answer<R, A, F>(
+        &self,
+        question: Question,
+        answer: impl Fn(Self, R) -> F + Send + Sync + 'static,
+    ) where
+        R: DeserializeOwned,
+        A: Serialize,
+        F: Future<Output = A> + Send + 'static,
+    {
+        let erased: Answer = Arc::new(move |monitor, request| {
+            let answered = decode(&request).map(|request| answer(monitor, request));
+            Box::pin(async move { encode(&answered?.await) })
+        });
+        self.0.answers.lock().insert(question.name, erased);
+    }
+
+    /// Asks `member`, which may be this node.
+    ///
+    /// # Errors
+    /// Why there is no answer.
+    pub async fn ask<R: Serialize, A: DeserializeOwned>(
+        &self,
+        member: &NodeName,
+        question: Question,
+        request: &R,
+    ) -> Result<A, Unanswered> {
+        decode(&Questions::of(self.node()).ask(member, question, encode(request)?).await?)
+    }
+
+    /// Asks this node and up to 31 other members at the same time. The answers are sorted by name.
+    pub async fn ask_all<R: Serialize, A: DeserializeOwned>(
+        &self,
+        question: Question,
+        request: &R,
+    ) -> Vec<(NodeName, Result<A, Unanswered>)> {
+        let members = self.asked(self.node().cluster().status().members);
+        let ask = |MemberStatus { name, .. }| async move {
+            let answer = self.ask(&name, question, request).await;
+            (name, answer)
+        };
+        join_all(members.into_iter().map(ask)).await
+    }
+
+    /// The members that get a question: this node, the leader and the voters before any others.
+    pub(crate) fn asked(&self, mut members: Vec<MemberStatus>) -> Vec<MemberStatus> {
+        let own = self.node().name();
+        members.sort_by_key(|it| (it.name != own, !it.is_leader, !it.has_vote));
+        members.truncate(ASKED_MAX);
+        members.sort_by(|a, b| a.name.as_str().cmp(b.name.as_str()));
+        members
+    }
+}
+
+impl Responder for Shared {
+    fn respond(
+        self: Arc<Self>,
+        name: &str,
+        body: Bytes,
+    ) -> BoxFuture<'static, Result<Bytes, Unanswered>> {
+        let answer = self.answers.lock().get(name).cloned();
+        match answer {
+            Some(answer) => answer(Monitor(self), body),
+            None => Box::pin(std::future::ready(Err(Unanswered::OlderBuild))),
+        }
+    }
+}
+
+fn encode(value: &impl Serialize) -> Result<Bytes, Unanswered> {
+    serde_json::to_vec(value).map(Bytes::from).map_err(|_| Unanswered::Unreadable)
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unanswered> {
+    serde_json::from_slice(bytes).map_err(|_| Unanswered::Unreadable)
+}
+
+impl fmt::Debug for Monitor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Monitor").field("node", &self.node().name()).finish_non_exhaustive()
+    }
+}

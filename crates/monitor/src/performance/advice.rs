@@ -1,0 +1,256 @@
+//! Turns the numbers of the last minutes into advice. Each rule quotes the numbers that it has found.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use catga_runtime::Inventory;
+use futures_util::future::join4;
+use serde::Serialize;
+use serde_json::{Value, json};
+use utoipa::ToSchema;
+
+use super::{HotStreams, LastProfile};
+use crate::{ClusterSeries, Metric, MissingNode, Monitor, SeriesQuery, Split};
+
+/// Fewer commands say too little.
+const COMMANDS_MIN: f64 = 100.0;
+
+/// The syncs in a minute that make a disk slow, by their least milliseconds. A very slow disk makes few syncs.
+const SLOW_SYNCS: [(&str, u32, f64); 2] = [("100ms", 100, 30.0), ("10ms", 10, 100.0)];
+
+/// The most that `replicate` and `show` should take on average.
+const STAGE_MS_MAX: f64 = 20.0;
+
+/// The most that commands should wait for one stream on average.
+const WAIT_MS_MAX: f64 = 10.0;
+
+const LONG_POLLS_MIN: u64 = 10;
+
+/// How long a profile counts.
+const PROFILE_AGE_MS_MAX: f64 = 600_000.0;
+
+/// For how many minutes a lag must grow, and by how many effects in all.
+const LAG_MINUTES: usize = 5;
+const LAG_GROWTH_MIN: f32 = 100.0;
+
+/// What slows the cluster down. A healthy cluster has no advice.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = CatgaAdviceList)]
+pub struct AdviceList {
+    advice: Vec<Advice>,
+    /// The commands of the last minute. Advice needs 100.
+    commands: f64,
+    missing: Vec<MissingNode>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = CatgaAdvice)]
+struct Advice {
+    /// `slow-disk`, `slow-network`, `hot-stream`, `blocking-code`, `slow-view` or `growing-lag`.
+    code: &'static str,
+    /// The names and the numbers of the message.
+    #[schema(value_type = BTreeMap<String, Value>)]
+    parameters: Value,
+    /// The advice in English.
+    message: String,
+}
+
+/// All that the rules read.
+#[derive(Debug)]
+pub(super) struct Evidence {
+    pub(super) at: Duration,
+    /// The last minute, as one point.
+    minute: ClusterSeries,
+    /// A point for each minute in which a lag must grow, and one before.
+    minutes: ClusterSeries,
+    hot_streams: HotStreams,
+    profile: LastProfile,
+    /// The projections and tables of the asked node.
+    views: Vec<&'static str>,
+}
+
+impl Evidence {
+    pub(super) async fn gather(monitor: &Monitor) -> Self {
+        let minute = SeriesQuery::new(60, 1)
+            .select(Metric::Commands, Split::Subject)
+            .select(Metric::Stage, Split::Both)
+            .select(Metric::SlowSyncs, Split::Both)
+            .select(Metric::Lag, Split::Subject);
+        let minutes = SeriesQuery::new(60 * (LAG_MINUTES as u32 + 1), LAG_MINUTES as u32 + 1)
+            .select(Metric::Commands, Split::Subject)
+            .select(Metric::Lag, Split::Subject);
+        let (minute, minutes) = (monitor.series(&minute), monitor.series(&minutes));
+        let (minute, minutes, hot_streams, profile) =
+            join4(minute, minutes, HotStreams::of(monitor), LastProfile::of(monitor)).await;
+        let readers = Inventory::of(monitor.node()).events.values().flat_map(|it| &it.readers);
+        let views = readers.filter(|(kind, _)| matches!(*kind, "projection" | "table"));
+        let mut views: Vec<_> = views.map(|(_, name)| *name).collect();
+        views.sort_unstable();
+        views.dedup();
+        Self { at: monitor.node().host().now(), minute, minutes, hot_streams, profile, views }
+    }
+
+    pub(super) fn advice(&self, is_for_viewer: bool) -> AdviceList {
+        let (commands, mut advice) = (commands(&self.minute), Vec::new());
+        if commands >= COMMANDS_MIN {
+            // A follower also waits in `show` for its disk and for the network, so only the first cause is named.
+            advice = self.slow_disks();
+            if advice.is_empty() {
+                advice.extend(self.slow_network().or_else(|| self.slow_view()));
+            }
+        }
+        advice.extend(self.hot_stream(is_for_viewer));
+        advice.extend(self.blocking_code());
+        advice.extend(self.growing_lags());
+        AdviceList { advice, commands, missing: self.minute.missing.clone() }
+    }
+
+    fn slow_disks(&self) -> Vec<Advice> {
+        let mut found = BTreeMap::new();
+        for (part, ms, least) in SLOW_SYNCS {
+            let lines = self.minute.of(Metric::SlowSyncs);
+            for line in lines.filter(|it| it.part.as_deref() == Some(part) && it.total() >= least) {
+                found
+                    .entry(line.subject.as_deref().unwrap_or_default())
+                    .or_insert((line.total(), ms));
+            }
+        }
+        let advice = found.into_iter().map(|(node, (syncs, ms))| Advice {
+            code: "slow-disk",
+            parameters: json!({ "node": node, "syncs": syncs, "ms": ms }),
+            message: format!(
+                "{node} had {syncs} syncs of over {ms} ms in the last minute. Check its disk with `doctor`."
+            ),
+        });
+        advice.collect()
+    }
+
+    /// Each message that has passed `stage`, with its commands and their seconds there.
+    fn in_stage(&self, stage: &'static str) -> impl Iterator<Item = (&str, f64, f64)> {
+        let lines = self.minute.of(Metric::Stage);
+        lines.filter(move |it| it.part.as_deref() == Some(stage)).filter_map(|line| {
+            let commands =
+                self.minute.of(Metric::Commands).find(|it| it.subject == line.subject)?;
+            Some((line.subject.as_deref()?, commands.total(), line.total()))
+        })
+    }
+
+    fn slow_network(&self) -> Option<Advice> {
+        let sum = |sum: (f64, f64), (_, commands, seconds)| (sum.0 + commands, sum.1 + seconds);
+        let (commands, seconds) = self.in_stage("replicate").fold((0.0, 0.0), sum);
+        let ms = mean_above(STAGE_MS_MAX, seconds * 1e3, commands)?;
+        Some(Advice {
+            code: "slow-network",
+            parameters: json!({ "commands": commands, "ms": ms }),
+            message: format!(
+                "{commands} commands waited {ms} ms on average to be replicated, and no disk is slow. Check the \
+                 network between the voters, or to the server that has the log."
+            ),
+        })
+    }
+
+    fn slow_view(&self) -> Option<Advice> {
+        let slow = self.in_stage("show").filter_map(|(message, commands, seconds)| {
+            Some((message, commands, mean_above(STAGE_MS_MAX, seconds * 1e3, commands)?))
+        });
+        let (message, commands, ms) = slow.max_by(|one, other| one.2.total_cmp(&other.2))?;
+        let lags = self.minute.of(Metric::Lag).filter(|it| it.total() > 0.0);
+        let lags = lags.filter_map(|it| Some((it.subject.as_deref()?, it.total())));
+        let lags = lags.filter(|(name, _)| self.views.contains(name));
+        let view = match self.views[..] {
+            [only] => Some(only),
+            _ => lags.max_by(|one, other| one.1.total_cmp(&other.1)).map(|(name, _)| name),
+        };
+        let culprit = view.map_or("A projection or a table".to_owned(), |it| format!("`{it}`"));
+        Some(Advice {
+            code: "slow-view",
+            parameters: json!({ "message": message, "commands": commands, "ms": ms, "view": view }),
+            message: format!(
+                "{commands} commands `{message}` waited {ms} ms on average for the views of their service. {culprit} \
+                 folds too slowly."
+            ),
+        })
+    }
+
+    fn hot_stream(&self, is_for_viewer: bool) -> Option<Advice> {
+        let HotStreams { items, totals } = &self.hot_streams;
+        let hottest = items.iter().find(|it| it.heat.waited_ms > totals.waited_ms / 2.0)?;
+        let (commands, category) = (hottest.heat.commands, hottest.heat.category.as_deref());
+        let ms = mean_above(WAIT_MS_MAX, hottest.heat.waited_ms, commands as f64)?;
+        let percent = (hottest.heat.waited_ms / totals.waited_ms * 100.0).round();
+        let name = (!is_for_viewer).then_some(&hottest.name);
+        let (subject, remedy) = match category {
+            Some(_) => ("stream", "Split that aggregate, or use `append`."),
+            None => ("tag", "Use a tag that fewer commands share."),
+        };
+        let named = name.map_or(format!("one {subject}"), |it| format!("the {subject} `{it}`"));
+        Some(Advice {
+            code: "hot-stream",
+            parameters: json!({
+                "name": name, "category": category, "commands": commands, "ms": ms, "percent": percent,
+            }),
+            message: format!(
+                "{commands} commands waited {ms} ms on average for {named}, which has {percent} % of all waiting. \
+                 {remedy}"
+            ),
+        })
+    }
+
+    fn blocking_code(&self) -> Vec<Advice> {
+        let profile = self.profile.profile.as_ref().filter(|it| it.age_ms < PROFILE_AGE_MS_MAX);
+        let Some(profile) = profile else { return Vec::new() };
+        let (mut found, mut calls) = (BTreeMap::<_, (u64, u64, f64)>::new(), 0.0);
+        // A table folds on a thread of its own.
+        for frame in profile.frames.iter().filter(|it| it.kind != "table") {
+            let (long, polls, longest) = found.entry((&frame.kind, &frame.name)).or_default();
+            (*long, *polls) =
+                (long.saturating_add(frame.long_polls), polls.saturating_add(frame.polls));
+            *longest = longest.max(frame.longest_ms.round());
+            if matches!(&*frame.kind, "command" | "query") {
+                calls += frame.calls as f64;
+            }
+        }
+        // A blocked node completes few commands, so those of several minutes count.
+        let has_enough = commands(&self.minutes).max(calls) >= COMMANDS_MIN;
+        found.retain(|_, (long, ..)| has_enough && *long >= LONG_POLLS_MIN);
+        let seconds = profile.seconds;
+        let advice = found.into_iter().map(|((kind, name), (long, polls, ms))| Advice {
+            code: "blocking-code",
+            parameters: json!({
+                "kind": kind, "name": name, "longPolls": long, "polls": polls, "ms": ms, "seconds": seconds,
+            }),
+            message: format!(
+                "In a profile of {seconds} s, {long} of {polls} polls of the {kind} `{name}` took over 10 ms, and the \
+                 longest {ms} ms. It blocks a thread, or the machine is overloaded."
+            ),
+        });
+        advice.collect()
+    }
+
+    fn growing_lags(&self) -> impl Iterator<Item = Advice> {
+        let has_enough = commands(&self.minutes) >= COMMANDS_MIN;
+        self.minutes.of(Metric::Lag).filter(move |_| has_enough).filter_map(|line| {
+            let (reader, lags) = (line.subject.as_deref()?, line.values.iter().copied());
+            let lags: Vec<f32> = lags.collect::<Option<_>>()?;
+            let (from, to) = (*lags.first()?, *lags.get(LAG_MINUTES)?);
+            let grows = lags.is_sorted_by(|one, next| one < next) && to - from >= LAG_GROWTH_MIN;
+            grows.then(|| Advice {
+                code: "growing-lag",
+                parameters: json!({ "reader": reader, "from": from, "to": to, "minutes": LAG_MINUTES }),
+                message: format!(
+                    "The lag of `{reader}` has grown for {LAG_MINUTES} minutes, from {from} to {to} effects. It is too \
+                     slow, or it has stopped."
+                ),
+            })
+        })
+    }
+}
+
+fn commands(series: &ClusterSeries) -> f64 {
+    series.of(Metric::Commands).fold(0.0, |sum, line| sum + line.total())
+}
+
+/// The rounded mean of `commands` that took `ms` in all; none if they are too few, or it is at most `most`.
+fn mean_above(most: f64, ms: f64, commands: f64) -> Option<f64> {
+    (commands >= COMMANDS_MIN && ms / commands > most).then(|| (ms / commands).round())
+}

@@ -1,0 +1,129 @@
+//! The streams and tags on which the commands of all nodes conflict and wait.
+
+use std::collections::BTreeMap;
+
+use catga_runtime::{Contended, Performance, Question};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{WAIT, answered, millis};
+use crate::{MissingNode, Monitor};
+
+const HOT_STREAMS: Question = Question { name: "hot-streams", bytes_max: 256 << 10, wait: WAIT };
+
+const LISTED_MAX: usize = 32;
+
+/// The streams and tags with the most conflicts and waiting in the last minute, hottest first.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = CatgaHotStreams)]
+pub struct HotStreams {
+    pub(super) items: Vec<HotStream>,
+    #[serde(flatten)]
+    pub(super) totals: Totals,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = CatgaHotTotals)]
+pub(super) struct Totals {
+    /// The time that the counts cover.
+    seconds: f64,
+    /// The waiting on all streams and tags.
+    pub(super) waited_ms: f64,
+    missing: Vec<MissingNode>,
+}
+
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = CatgaHotStream)]
+pub(super) struct HotStream {
+    /// The stream or the tag. A viewer does not get it.
+    #[schema(required = false)]
+    pub(super) name: String,
+    #[serde(flatten)]
+    pub(super) heat: Heat,
+}
+
+/// All that a viewer gets of a stream.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = CatgaStreamHeat)]
+pub(super) struct Heat {
+    /// The category of the stream; null for a tag.
+    pub(super) category: Option<String>,
+    /// The commands that waited for their turn.
+    pub(super) commands: u64,
+    /// The sum of their waits.
+    pub(super) waited_ms: f64,
+    /// The attempts that lost against another command.
+    conflicts: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct OfNode {
+    items: Vec<HotStream>,
+    seconds: f64,
+    waited_ms: f64,
+}
+
+#[derive(Serialize)]
+struct ForViewers {
+    items: Vec<Heat>,
+    #[serde(flatten)]
+    totals: Totals,
+}
+
+pub(super) fn answer(monitor: &Monitor) {
+    monitor.answer(HOT_STREAMS, |monitor: Monitor, (): ()| async move {
+        let own = Performance::of(monitor.node());
+        let (total, hottest) = own.hot_streams(LISTED_MAX);
+        let items = hottest.into_iter().map(|((subject, name), counts)| HotStream {
+            name: name.as_str().to_owned(),
+            heat: Heat {
+                category: (subject == Contended::Stream).then(|| name.category().to_owned()),
+                commands: counts.commands(),
+                waited_ms: millis(counts.waited),
+                conflicts: counts.conflicts,
+            },
+        });
+        let seconds = own.covered().as_secs_f64();
+        OfNode { items: items.collect(), seconds, waited_ms: millis(total.waited) }
+    });
+}
+
+impl HotStreams {
+    pub(super) async fn of(monitor: &Monitor) -> Self {
+        let (nodes, missing): (Vec<OfNode>, _) = answered(monitor.ask_all(HOT_STREAMS, &()).await);
+        let mut totals = Totals { seconds: 0.0, waited_ms: 0.0, missing };
+        let mut merged = BTreeMap::new();
+        for node in nodes {
+            totals.seconds = totals.seconds.max(node.seconds);
+            totals.waited_ms += node.waited_ms;
+            for HotStream { name, heat } in node.items {
+                let (commands, waited_ms, conflicts) =
+                    (heat.commands, heat.waited_ms, heat.conflicts);
+                let add = |sum: &mut Heat| {
+                    sum.commands = sum.commands.saturating_add(commands);
+                    sum.conflicts = sum.conflicts.saturating_add(conflicts);
+                    sum.waited_ms += waited_ms;
+                };
+                merged.entry((name, heat.category.is_some())).and_modify(add).or_insert(heat);
+            }
+        }
+        let items = merged.into_iter().map(|((name, _), heat)| HotStream { name, heat });
+        let mut items: Vec<_> = items.collect();
+        // As on each node, a conflict weighs as much as a millisecond.
+        let weight = |it: &HotStream| it.heat.waited_ms + it.heat.conflicts as f64;
+        items.sort_by(|one, other| weight(other).total_cmp(&weight(one)));
+        items.truncate(LISTED_MAX);
+        Self { items, totals }
+    }
+
+    /// The list without the names of streams and tags.
+    pub fn for_viewers(self) -> impl Serialize {
+        ForViewers {
+            items: self.items.into_iter().map(|it| it.heat).collect(),
+            totals: self.totals,
+        }
+    }
+}

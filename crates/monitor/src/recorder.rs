@@ -1,0 +1,181 @@
+//! Samples a node every 10 s, notes its changes, and saves both.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use catga_host::{Host, Task, timeout};
+use catga_runtime::{ClusterStatus, Node};
+use parking_lot::Mutex;
+
+use crate::ServerFacts;
+use crate::changes::{ChangeKind, Seen};
+use crate::nodes::{Build, NodeFinding, NodeReport};
+use crate::series::reading::Reading;
+use crate::series::saved::Saved;
+use crate::series::store::FINE;
+use crate::series::{Metric, NodeSeries, SeriesQuery};
+
+const SAVE_INTERVAL: Duration = Duration::from_secs(300);
+
+/// How long a shutdown waits until the series are saved.
+const SAVE_WAIT: Duration = Duration::from_secs(2);
+
+/// How long a sample waits for the cursors of the importers.
+const IMPORTERS_WAIT: Duration = Duration::from_millis(250);
+
+pub(crate) struct Recorder {
+    pub(crate) node: Node,
+    server: ServerFacts,
+    started_ms: u64,
+    /// None until the saved series are read, which nothing may overwrite before.
+    saved: Mutex<Option<Saved>>,
+    seen: Mutex<Seen>,
+    /// The last sample, and its monotonic time.
+    last: Mutex<(Reading, Duration)>,
+    /// Held while the file is written. True if the last attempt has failed.
+    saving: Mutex<bool>,
+}
+
+/// One look at a node.
+pub(crate) struct Look {
+    pub(crate) report: NodeReport,
+    pub(crate) findings: Vec<NodeFinding>,
+    metrics: String,
+}
+
+impl Recorder {
+    pub(crate) fn new(node: Node, server: ServerFacts) -> Arc<Self> {
+        let first = Reading::of(node.name().as_str(), &node.metrics_text());
+        let (started_ms, last) = (node.host().wall_ms(), Mutex::new((first, node.host().now())));
+        let (saved, seen, saving) = Default::default();
+        Arc::new(Self { node, server, started_ms, saved, seen, last, saving })
+    }
+
+    pub(crate) fn start(self: &Arc<Self>) -> Task {
+        let host = self.node.host();
+        host.spawn("monitor", Box::pin(keep_sampling(host.clone(), Arc::downgrade(self))))
+    }
+
+    pub(crate) async fn stop(self: &Arc<Self>) {
+        let (host, name) = (self.node.host(), self.node.name());
+        self.sample(host.wall_ms(), &self.look(), &[]);
+        if let Some(saved) = &mut *self.saved.lock() {
+            saved.remembered.note(
+                host.wall_ms(),
+                ChangeKind::Stopped,
+                name.as_str(),
+                BTreeMap::new(),
+            );
+        }
+        if let Some(saving) = self.save() {
+            let _ = timeout(&**host, SAVE_WAIT, saving).await;
+        }
+    }
+
+    pub(crate) fn series(&self, query: &SeriesQuery) -> NodeSeries {
+        let (saved, unread) = (self.saved.lock(), Saved::default());
+        let Saved { store, remembered } = saved.as_ref().unwrap_or(&unread);
+        NodeSeries::new(store, &remembered.changes, query, self.node.host().wall_ms())
+    }
+
+    /// Describes the node, and notes what has changed since the last look.
+    pub(crate) fn look(&self) -> Look {
+        let (node, metrics) = (&self.node, self.node.metrics_text());
+        let (status, health) = (node.cluster().status(), node.health());
+        let mut report = NodeReport::new(node, (&status, &metrics), &self.server);
+        (report.is_ready, report.started_ms) = (health.ready, self.started_ms);
+        let findings = NodeFinding::all(status.node.as_str(), health.findings, &mut report.omitted);
+        self.remember(&status, &findings, &mut report);
+        Look { report, findings, metrics }
+    }
+
+    fn remember(&self, status: &ClusterStatus, findings: &[NodeFinding], report: &mut NodeReport) {
+        if let Some(Saved { remembered, .. }) = &mut *self.saved.lock() {
+            self.seen.lock().compare((status, findings), self.node.host().wall_ms(), remembered);
+            remembered.note_backup(report.last_backup_ms, status.node.as_str());
+            report.last_backup_ms = remembered.last_backup_ms;
+            report.build.hash = remembered.build.as_ref().and_then(|build| build.hash.clone());
+        }
+    }
+
+    /// Records what has happened since the last sample in the step of `at_ms`.
+    fn sample(&self, at_ms: u64, look: &Look, export_lags: &[(String, u64)]) {
+        let mut reading = Reading::of(self.node.name().as_str(), &look.metrics);
+        reading.add_levels(&look.report);
+        for (importer, lag) in export_lags {
+            reading.add(Metric::ExportLag, importer, "", *lag as f64);
+        }
+        let (mut last, now) = (self.last.lock(), self.node.host().now());
+        if let Some(saved) = &mut *self.saved.lock() {
+            let seconds = now.saturating_sub(last.1).as_secs_f32().max(0.001);
+            saved.store.record(at_ms, seconds, reading.since(&last.0));
+            *last = (reading, now);
+        }
+    }
+
+    /// The effects after the recorded cursor of each importer. Only the leader reads them.
+    async fn export_lags(&self) -> Vec<(String, u64)> {
+        let node = &self.node;
+        if !node.exports().has_calls() || !node.cluster().status().is_leader {
+            return Vec::new();
+        }
+        let read = timeout(&**node.host(), IMPORTERS_WAIT, Box::pin(node.exports().importers()));
+        let (all, end) = (read.await.into_iter().flatten().flatten(), node.position().offset.0);
+        all.map(|(name, cursor)| (name, end.saturating_sub(cursor.offset.0))).collect()
+    }
+
+    /// Reads the saved series, and hashes the executable. Blocks.
+    fn load(&self) {
+        let (host, name) = (self.node.host(), self.node.name());
+        let read = self.node.data_dir().and_then(|dir| {
+            Saved::read(&*host.files(), dir, name.as_str()).unwrap_or_else(|error| {
+                tracing::warn!(dir = %dir.display(), %error, "cannot read the file `series`; the charts of this node begin empty");
+                None
+            })
+        });
+        let (mut saved, version) = (read.unwrap_or_default(), self.server.version.clone());
+        let hash = host.executable_hash().map(|hash| format!("{hash:016x}"));
+        saved.remembered.note_start(self.started_ms, name.as_str(), Build { version, hash });
+        *self.saved.lock() = Some(saved);
+    }
+
+    /// Writes the file on a thread of its own; none without a data directory.
+    fn save(self: &Arc<Self>) -> Option<Task> {
+        let (dir, recorder) = (self.node.data_dir()?.to_owned(), Arc::clone(self));
+        let write = async move {
+            let (node, mut has_failed) = (&recorder.node, recorder.saving.lock());
+            let bytes = recorder.saved.lock().as_ref().map(|it| it.encode(node.name().as_str()));
+            let written = bytes.map_or(Ok(()), |it| Saved::write(&*node.host().files(), &dir, &it));
+            if let (Err(error), false) = (&written, *has_failed) {
+                tracing::warn!(dir = %dir.display(), %error, "cannot write the file `series`; a restart loses the charts of this node");
+            }
+            *has_failed = written.is_err();
+        };
+        Some(self.node.host().spawn_thread("series", Box::pin(write)))
+    }
+}
+
+async fn keep_sampling(host: Arc<dyn Host>, recorder: Weak<Recorder>) {
+    let Some(loading) = recorder.upgrade() else { return };
+    let load = async move {
+        loading.load();
+        loading.look();
+    };
+    host.spawn_thread("series", Box::pin(load)).await;
+    let mut saved_at = host.now();
+    loop {
+        let rest_ms = FINE.step_ms - host.wall_ms() % FINE.step_ms;
+        host.sleep(Duration::from_millis(rest_ms + 10)).await;
+        let Some(recorder) = recorder.upgrade() else { return };
+        let export_lags = recorder.export_lags().await;
+        // The middle of the step that has ended, even if the task wakes a little early or late.
+        let at_ms = host.wall_ms().saturating_sub(FINE.step_ms / 2);
+        recorder.sample(at_ms, &recorder.look(), &export_lags);
+        // A disk that hangs must not collect threads.
+        if host.now() >= saved_at + SAVE_INTERVAL && !recorder.saving.is_locked() {
+            saved_at = host.now();
+            drop(recorder.save());
+        }
+    }
+}

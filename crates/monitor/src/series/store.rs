@@ -1,0 +1,162 @@
+//! The series of one node, in rings of a fixed size.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::SeriesQuery;
+use super::metric::{Key, sum};
+use super::query::Layout;
+
+/// The most series of a node. With [`SLOTS`] values each, they take 5.2 MB.
+pub(crate) const SERIES_MAX: usize = 2000;
+
+/// The most messages with series of their own.
+const MESSAGES_MAX: usize = 50;
+
+/// The subject of all further messages.
+const OTHER: &str = "other";
+
+/// The last hour.
+pub(crate) const FINE: Resolution = Resolution { ring: 0, step_ms: 10_000, first: 0, steps: 360 };
+
+/// The last day.
+pub(crate) const COARSE: Resolution =
+    Resolution { ring: 1, step_ms: 300_000, first: FINE.steps, steps: 288 };
+
+pub(crate) const SLOTS: usize = FINE.steps + COARSE.steps;
+
+/// The values of one series in both resolutions. NaN is a missing value.
+pub(crate) type Slots = Box<[f32; SLOTS]>;
+
+/// One of the two rings within [`Slots`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Resolution {
+    ring: usize,
+    pub(crate) step_ms: u64,
+    first: usize,
+    pub(crate) steps: usize,
+}
+
+/// The newest step of a ring. Its slot does not follow from its number, since a wall clock can be set back.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Head {
+    /// The number of steps since 1970.
+    step: u64,
+    slot: usize,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Store {
+    pub(super) heads: [Head; 2],
+    /// The sampled time of each step.
+    pub(super) seconds: Slots,
+    pub(super) series: BTreeMap<Key, Slots>,
+}
+
+fn empty() -> Slots {
+    Box::new([f32::NAN; SLOTS])
+}
+
+impl Default for Store {
+    fn default() -> Self {
+        Self { heads: Default::default(), seconds: empty(), series: BTreeMap::new() }
+    }
+}
+
+impl Resolution {
+    /// The slot of the step that is `age` steps before the head.
+    fn slot(self, head: Head, age: usize) -> usize {
+        self.first + (head.slot % self.steps + self.steps - age) % self.steps
+    }
+}
+
+impl Store {
+    /// Adds the `values` that were sampled over `seconds` to the steps that contain `at_ms`.
+    pub(crate) fn record(
+        &mut self,
+        at_ms: u64,
+        seconds: f32,
+        values: impl Iterator<Item = (Key, f32)>,
+    ) {
+        if self.heads[COARSE.ring].step != at_ms / COARSE.step_ms {
+            self.series.retain(|_, slots| slots.iter().any(|value| !value.is_nan()));
+        }
+        let newest = [FINE, COARSE].map(|resolution| self.advance(resolution, at_ms));
+        for slot in newest {
+            self.seconds[slot] = sum(self.seconds[slot], seconds);
+        }
+        let mut messages = self.messages();
+        for (mut key, value) in values {
+            if let Some(message) = key.subject.as_mut().filter(|_| key.metric.is_of_messages())
+                && !messages.contains(message)
+            {
+                match messages.len() < MESSAGES_MAX {
+                    true => drop(messages.insert(message.clone())),
+                    false => OTHER.clone_into(message),
+                }
+            }
+            if self.series.len() < SERIES_MAX || self.series.contains_key(&key) {
+                let (metric, slots) = (key.metric, self.series.entry(key).or_insert_with(empty));
+                for slot in newest {
+                    slots[slot] = metric.combine(slots[slot], value);
+                }
+            }
+        }
+    }
+
+    /// The messages that have series of their own.
+    fn messages(&self) -> BTreeSet<String> {
+        let keys = self.series.keys().filter(|key| key.metric.is_of_messages());
+        let names: BTreeSet<_> = keys.filter_map(|key| key.subject.as_deref()).collect();
+        names.into_iter().filter(|name| *name != OTHER).map(str::to_owned).collect()
+    }
+
+    /// Moves the head to the step of `at_ms`, and returns its slot. The steps in between become gaps.
+    fn advance(&mut self, resolution: Resolution, at_ms: u64) -> usize {
+        let (head, step) = (&mut self.heads[resolution.ring], at_ms / resolution.step_ms);
+        // After the clock was set back, the series go on without a gap.
+        let passed = step.checked_sub(head.step).unwrap_or(1).min(resolution.steps as u64);
+        for _ in 0..passed {
+            head.slot = (head.slot % resolution.steps + 1) % resolution.steps;
+            let slot = resolution.slot(*head, 0);
+            self.series.values_mut().chain([&mut self.seconds]).for_each(|it| it[slot] = f32::NAN);
+        }
+        head.step = step;
+        resolution.slot(*head, 0)
+    }
+
+    /// The sampled seconds of each point of `query`, and its series.
+    pub(crate) fn select(
+        &self,
+        query: &SeriesQuery,
+        now_ms: u64,
+    ) -> (Vec<f32>, BTreeMap<Key, Vec<f32>>) {
+        let Layout { resolution, points, steps_per_point, last_step } = query.layout(now_ms);
+        let head = self.heads[resolution.ring];
+        let slot_of = |before_last: usize| {
+            let age = head.step.checked_sub(last_step.checked_sub(before_last as u64)?)?;
+            (age < resolution.steps as u64).then(|| resolution.slot(head, age as usize))
+        };
+        let slots: Vec<_> = (0..points * steps_per_point).rev().map(slot_of).collect();
+        let condense = |values: &Slots, combine: &dyn Fn(f32, f32) -> f32| -> Vec<f32> {
+            let point = |slots: &[Option<usize>]| {
+                slots.iter().flatten().map(|slot| values[*slot]).fold(f32::NAN, combine)
+            };
+            slots.chunks(steps_per_point).map(point).collect()
+        };
+        // Series are added step by step, since the sum of their highest levels may never have been reached.
+        let mut sums = BTreeMap::<Key, Slots>::new();
+        for (key, values) in &self.series {
+            for group in query.groups_of(key) {
+                let total = sums.entry(group).or_insert_with(empty);
+                slots.iter().flatten().for_each(|&it| total[it] = sum(total[it], values[it]));
+            }
+        }
+        let series = sums.into_iter().filter_map(|(key, values)| {
+            let values = condense(&values, &|a, b| key.metric.combine(a, b));
+            values.iter().any(|value| !value.is_nan()).then_some((key, values))
+        });
+        (condense(&self.seconds, &sum), series.collect())
+    }
+}

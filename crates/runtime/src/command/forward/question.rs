@@ -1,0 +1,121 @@
+//! Asks a member a named question, which a part outside the runtime answers.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::NodeName;
+use prost::Message;
+
+use super::ForwardResponse;
+use super::wire::{self, Body, QuestionResponse, Refusal, encode};
+use crate::PeerCalls;
+
+/// Why a member has not answered a question.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unanswered {
+    /// No response arrived in time.
+    #[error("it did not respond in time")]
+    Silent,
+    /// The build of the member does not know the question.
+    #[error("it runs an older build")]
+    OlderBuild,
+    /// The member has no server with operator routes, or has not started it yet.
+    #[error("it serves no operator routes")]
+    NoOperatorRoutes,
+    /// The member shuts down.
+    #[error("it shuts down")]
+    Stopping,
+    /// The answer exceeds the limit of the question.
+    #[error("its answer is too large")]
+    TooLarge,
+    /// The question or its answer cannot be decoded.
+    #[error("the question or its answer cannot be decoded")]
+    Unreadable,
+}
+
+/// A decoded question of a peer.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct IncomingQuestion {
+    pub(crate) name: String,
+    pub(crate) body: Bytes,
+    /// The most bytes of the answer.
+    pub(crate) bytes_max: usize,
+    pub(crate) wait: Duration,
+}
+
+impl IncomingQuestion {
+    pub(super) fn read(question: wire::Question, wait: Duration) -> Self {
+        let bytes_max = usize::try_from(question.bytes_max).unwrap_or(usize::MAX);
+        Self { name: question.name, body: question.body, bytes_max, wait }
+    }
+
+    pub(super) fn encode(self) -> Bytes {
+        let Self { name, body, bytes_max, wait } = self;
+        encode(Body::Question(wire::Question { name, body, bytes_max: bytes_max as u64 }), wait)
+    }
+
+    /// Sends the question to `member`.
+    pub(crate) async fn send(
+        self,
+        peers: &dyn PeerCalls,
+        member: &NodeName,
+    ) -> Result<Bytes, Unanswered> {
+        let (bytes_max, wait) = (self.bytes_max, self.wait);
+        let response = peers.call(member, self.encode(), wait).await;
+        read_answer(response.map_err(|_| Unanswered::Silent)?, bytes_max)
+    }
+}
+
+pub(crate) fn question_response(answer: Result<Bytes, Unanswered>) -> Bytes {
+    let refusal = answer.as_ref().err().map(|why| match why {
+        Unanswered::Silent => Refusal::Late,
+        Unanswered::OlderBuild => Refusal::UnknownQuestion,
+        Unanswered::NoOperatorRoutes => Refusal::NoResponder,
+        Unanswered::Stopping => Refusal::Stopping,
+        Unanswered::TooLarge => Refusal::TooLarge,
+        Unanswered::Unreadable => Refusal::Unreadable,
+    });
+    QuestionResponse { answer: answer.ok(), refusal: refusal.map(Into::into) }
+        .encode_to_vec()
+        .into()
+}
+
+pub(super) fn read_answer(response: Bytes, bytes_max: usize) -> Result<Bytes, Unanswered> {
+    match QuestionResponse::decode(response.clone()) {
+        Ok(QuestionResponse { answer: Some(answer), .. }) if answer.len() <= bytes_max => {
+            Ok(answer)
+        }
+        Ok(QuestionResponse { answer: Some(_), .. }) => Err(Unanswered::TooLarge),
+        Ok(QuestionResponse { refusal: Some(refusal), .. }) => {
+            Err(match Refusal::try_from(refusal) {
+                Ok(Refusal::Late) => Unanswered::Silent,
+                Ok(Refusal::UnknownQuestion) => Unanswered::OlderBuild,
+                Ok(Refusal::NoResponder) => Unanswered::NoOperatorRoutes,
+                Ok(Refusal::Stopping) => Unanswered::Stopping,
+                Ok(Refusal::TooLarge) => Unanswered::TooLarge,
+                Ok(Refusal::Unreadable) | Err(_) => Unanswered::Unreadable,
+            })
+        }
+        // An older build rejects the kind of the request, and a dropped node asks for a retry.
+        _ => Err(match ForwardResponse::decode(response) {
+            Ok(ForwardResponse::Failed { retry: true, .. }) => Unanswered::Stopping,
+            Ok(ForwardResponse::Failed { .. }) => Unanswered::OlderBuild,
+            _ => Unanswered::Unreadable,
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use catga_core::Fault;
+
+    use super::*;
+
+    #[test]
+    fn the_fault_of_an_older_build_differs_from_that_of_a_stopped_node() {
+        let read = |response: ForwardResponse| read_answer(response.encode(), 100);
+        let fault = Fault::invalid("its kind is unknown to this node");
+        assert_eq!(read(ForwardResponse::failed(fault.clone())), Err(Unanswered::OlderBuild));
+        assert_eq!(read(ForwardResponse::retry(fault)), Err(Unanswered::Stopping));
+    }
+}

@@ -1,0 +1,203 @@
+//! The incident file: a run of a saga or the events of some streams, which a node exports and a test loads.
+//!
+//! It is JSON, with payloads in base64 as they are stored. A reader ignores unknown fields, and rejects other versions.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD as BASE64, Engine};
+use bytes::Bytes;
+use catga_core::{
+    EventMeta, MessageId, Position, RecordedEvent, SessionId, StreamName, Tag, Timestamp,
+    TraceContext,
+};
+use serde::{Deserialize, Serialize};
+
+const FORMAT: &str = "catga-incident";
+const VERSION: u64 = 1;
+
+/// The content of an incident file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Incident {
+    /// A run of a saga.
+    pub saga: Option<IncidentRun>,
+    /// The events of the chosen streams, in the order of the journal.
+    pub events: Vec<RecordedEvent>,
+}
+
+/// One run of a saga, from [`SagaHandle::export`](crate::SagaHandle::export).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IncidentRun {
+    /// The stream of the saga.
+    pub stream: StreamName,
+    /// Why it was paused or stuck at the export.
+    pub reason: Option<String>,
+    /// The payloads of its events.
+    pub events: Vec<Bytes>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Header {
+    format: String,
+    version: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct File {
+    format: String,
+    version: u64,
+    saga: Option<StoredRun>,
+    events: Vec<StoredEvent>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredRun {
+    stream: String,
+    reason: Option<String>,
+    events: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredEvent {
+    stream: String,
+    version: u64,
+    name: String,
+    schema: u32,
+    position: Position,
+    index: u32,
+    at: Timestamp,
+    tags: Vec<String>,
+    message_id: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    causation: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    correlation: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    principal: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tenant: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    traceparent: Option<String>,
+    payload: String,
+}
+
+impl Incident {
+    /// The maximum size of a file.
+    pub const BYTES_MAX: usize = 32 << 20;
+
+    /// Returns the file; none if it would be larger than [`BYTES_MAX`](Self::BYTES_MAX).
+    pub fn encode(&self) -> Option<Vec<u8>> {
+        let saga = self.saga.as_ref().map(|run| StoredRun {
+            stream: run.stream.as_str().to_owned(),
+            reason: run.reason.clone(),
+            events: run.events.iter().map(|payload| BASE64.encode(payload)).collect(),
+        });
+        let events = self.events.iter().map(StoredEvent::of).collect();
+        let file = File { format: FORMAT.to_owned(), version: VERSION, saga, events };
+        let mut file = serde_json::to_vec_pretty(&file).ok()?;
+        file.push(b'\n');
+        (file.len() <= Self::BYTES_MAX).then_some(file)
+    }
+
+    /// Reads a file.
+    ///
+    /// # Errors
+    /// When it is no incident file, has another version, or is damaged.
+    pub fn decode(file: &[u8]) -> Result<Self, String> {
+        let file = catga_host::without_mark(file);
+        let header: Header = serde_json::from_slice(file)
+            .map_err(|error| format!("it is not an incident file: {error}"))?;
+        if header.format != FORMAT {
+            return Err(format!("it is not an incident file: its format is not `{FORMAT}`"));
+        }
+        if header.version != VERSION {
+            return Err(format!(
+                "it has version {}, and this release reads version {VERSION}; use the release of the node that \
+                 exported it",
+                header.version
+            ));
+        }
+        Self::decode_current(file).map_err(|why| format!("it is damaged: {why}"))
+    }
+
+    fn decode_current(file: &[u8]) -> Result<Self, String> {
+        let File { saga, events, .. } =
+            serde_json::from_slice(file).map_err(|error| error.to_string())?;
+        let saga = saga.map(|StoredRun { stream, reason, events }| {
+            let events = events.iter().map(|text| payload(text)).collect::<Result<_, _>>()?;
+            Ok::<_, String>(IncidentRun { stream: StreamName::from_stored(stream), reason, events })
+        });
+        let events = events.into_iter().map(StoredEvent::decode).collect::<Result<Vec<_>, _>>()?;
+        check_order(&events)?;
+        Ok(Self { saga: saga.transpose()?, events })
+    }
+}
+
+fn check_order(events: &[RecordedEvent]) -> Result<(), String> {
+    let (mut versions, mut last) = (HashMap::new(), None);
+    for RecordedEvent { meta, .. } in events {
+        let place = Some((meta.position.offset, meta.index));
+        let former = versions.insert(&meta.stream, meta.version).unwrap_or(0);
+        if place <= std::mem::replace(&mut last, place) || meta.version <= former {
+            return Err(format!("version {} of {} is out of order", meta.version, meta.stream));
+        }
+    }
+    Ok(())
+}
+
+impl StoredEvent {
+    fn of(event: &RecordedEvent) -> Self {
+        let (meta, text) = (&event.meta, |text: &Option<Arc<str>>| text.as_deref().map(Into::into));
+        Self {
+            stream: meta.stream.as_str().to_owned(),
+            version: meta.version,
+            name: event.name.to_string(),
+            schema: event.schema,
+            position: meta.position,
+            index: meta.index,
+            at: meta.at,
+            tags: event.tags.iter().map(|tag| tag.as_str().to_owned()).collect(),
+            message_id: meta.message_id.to_string(),
+            causation: meta.causation.map(|id| id.to_string()),
+            correlation: text(&meta.correlation),
+            principal: text(&meta.principal),
+            tenant: text(&meta.tenant),
+            traceparent: meta.trace.map(TraceContext::to_traceparent),
+            payload: BASE64.encode(&event.payload),
+        }
+    }
+
+    fn decode(self) -> Result<RecordedEvent, String> {
+        let stream = StreamName::from_stored(self.stream);
+        let mut meta = EventMeta::new(self.position, stream, self.version, self.at);
+        meta.index = self.index;
+        meta.message_id = message_id(&self.message_id)?;
+        meta.causation = self.causation.as_deref().map(message_id).transpose()?;
+        meta.correlation = self.correlation.map(Arc::from);
+        meta.principal = self.principal.map(Arc::from);
+        meta.tenant = self.tenant.map(Arc::from);
+        meta.trace = self.traceparent.as_deref().and_then(TraceContext::parse);
+        Ok(RecordedEvent {
+            name: self.name.into(),
+            schema: self.schema,
+            payload: payload(&self.payload)?,
+            tags: self.tags.into_iter().map(Tag::from_stored).collect(),
+            meta,
+        })
+    }
+}
+
+fn payload(text: &str) -> Result<Bytes, String> {
+    BASE64
+        .decode(text)
+        .map(Bytes::from)
+        .map_err(|error| format!("a payload is not base64: {error}"))
+}
+
+fn message_id(text: &str) -> Result<MessageId, String> {
+    let parse = |(session, sequence): (&str, &str)| {
+        Some(MessageId::new(SessionId(session.parse().ok()?), sequence.parse().ok()?))
+    };
+    text.split_once('.').and_then(parse).ok_or_else(|| format!("{text:?} is not a message id"))
+}

@@ -1,0 +1,125 @@
+//! What the name and the record of a saga say about it, without its events.
+
+use catga_core::{FaultCode, Timestamp};
+use serde::Serialize;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{FailedAttempts, PREFIX, SagaId, SagaRecord, SagaState};
+use crate::base::error_texts::ErrorTexts;
+use crate::command::sends::ids::saga_parts;
+use crate::read::subscription::cause::cause;
+
+/// The command, the key and the principal that identify a saga.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct SagaName {
+    /// The name of its command.
+    pub command: String,
+    /// The key of its caller, or a generated one.
+    pub key: String,
+    /// The caller to whom the key belongs.
+    pub principal: Option<String>,
+}
+
+impl SagaName {
+    /// The saga whose events are in `stream`; none for another stream.
+    pub fn of_stream(stream: &str) -> Option<Self> {
+        stream.strip_prefix(PREFIX).map(Self::of_job)
+    }
+
+    pub(super) fn of_job(job: &str) -> Self {
+        let (command, key, principal) = saga_parts(job);
+        Self { command, key, principal }
+    }
+}
+
+/// A saga in a listing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct SagaSummary {
+    /// The name of its command.
+    pub command: String,
+    /// The key of its caller, or a generated one.
+    pub key: String,
+    /// The caller to whom the key belongs.
+    pub principal: Option<String>,
+    /// Its state.
+    pub state: SagaState,
+    /// Why it is paused or stuck, or that it is held after a restore.
+    pub reason: Option<String>,
+    /// When its current run began.
+    pub began: Timestamp,
+    /// The version of its stream, for [`SagaHandle::at_version`](super::SagaHandle::at_version).
+    pub version: u64,
+    /// The code of the rejection or the fault that blocks it, or with which a step keeps failing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
+    /// Since when it is paused or stuck; none if an earlier build has blocked it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocked: Option<Timestamp>,
+    /// The id of its [group](super::SagaGroup), if it is blocked or failing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+    /// The attempts at the open step that has failed most often, unless the saga is blocked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failures: Option<FailedAttempts>,
+}
+
+impl SagaSummary {
+    /// Its error texts are decrypted.
+    pub(super) fn of(id: &SagaId, record: &SagaRecord, is_held: bool, texts: &ErrorTexts) -> Self {
+        let (command, key, principal) = id.parts();
+        let shown = |text: &String| {
+            let mut text = text.clone();
+            texts.show(&mut text);
+            text
+        };
+        let origin = record.block.as_ref().and_then(|block| block.origin.as_deref());
+        let failures = record.most_failures().filter(|_| record.block.is_none());
+        let mut summary = Self {
+            command,
+            key,
+            principal,
+            state: record.state(),
+            reason: record.block.as_ref().map(|block| shown(&block.reason)),
+            began: Timestamp::from_millis(record.began_ms),
+            version: record.version,
+            code: match failures {
+                Some(failures) => fault_code(&failures.last_error).map(str::to_owned),
+                None => origin.and_then(|it| it.code.clone()),
+            },
+            blocked: origin.map(|it| Timestamp::from_millis(it.at_ms)),
+            cause: None,
+            failures: failures.map(|it| FailedAttempts {
+                count: it.attempts,
+                last_error: shown(&it.last_error),
+                retried: None,
+            }),
+        };
+        summary.cause = summary.trouble().map(|(state, cause)| {
+            let code = summary.code.as_deref().unwrap_or_default();
+            let group = [summary.command.as_str(), state, code, &cause].join("\0");
+            format!("{:016x}", xxh3_64(group.as_bytes()))
+        });
+        if is_held {
+            summary.reason.get_or_insert_with(|| "held after a restore, until `resume`".to_owned());
+        }
+        summary
+    }
+
+    /// `paused`, `stuck` or `failing`, and the error without the parts that differ between sagas.
+    pub(super) fn trouble(&self) -> Option<(&'static str, String)> {
+        match (self.state, &self.reason, &self.failures) {
+            (SagaState::Paused | SagaState::Stuck, Some(reason), _) => {
+                Some((self.state.as_str(), cause(reason)))
+            }
+            (_, _, Some(failures)) => Some(("failing", cause(&failures.last_error))),
+            _ => None,
+        }
+    }
+}
+
+/// The code with which the text of a fault begins. Other beginnings are the program's text, which may have any data.
+pub(super) fn fault_code(error: &str) -> Option<&'static str> {
+    Some(FaultCode::parse(error.split_once(": ")?.0)?.as_str())
+}

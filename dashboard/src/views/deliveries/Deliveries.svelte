@@ -1,0 +1,102 @@
+<script lang="ts">
+  import { cluster, format, get, path, poll, session, t, type Schemas } from '../../lib';
+  import { Card, Loaded, Notice, Page } from '../../ui';
+  import Applications from './Applications.svelte';
+  import DeadSends from './DeadSends.svelte';
+  import { groupsOf } from './groups';
+  import Leases from './Leases.svelte';
+  import LetterGroup from './LetterGroup.svelte';
+  import { importsOf, jobsOf, readersOf, tablesWithLetters, troubleOf } from './reports';
+  import Schedules from './Schedules.svelte';
+  import SendDialog from './SendDialog.svelte';
+  import Sends from './Sends.svelte';
+  import Subscribers from './Subscribers.svelte';
+
+  const subscribers = poll(() => get<Schemas['CatgaSubscribers']>('/cluster/subscribers'));
+  const readers = $derived(readersOf(cluster.data));
+  const deadSends = $derived(jobsOf(cluster.data)?.deadSends);
+  const silent = $derived(
+    (cluster.data?.nodes ?? []).filter((it) => !it.report).map((it) => it.name),
+  );
+
+  const letters = poll(async () => {
+    // Each poll reads the names anew. As dependencies they would empty the card at each change.
+    await Promise.resolve();
+    // The owner of a subscriber may be silent, so those without a report are asked too.
+    const isClean = (name: string) => readers.some((it) => it.name === name && !it.deadLetters);
+    const names = new Set([
+      ...readers.filter((it) => it.deadLetters).map((it) => it.name),
+      ...(subscribers.data?.items ?? [])
+        .filter((it) => it.each === 'cluster' && it.deadLetters !== 0 && !isClean(it.name))
+        .map((it) => it.name),
+      ...tablesWithLetters(cluster.data),
+    ]);
+    const lists = [...names].sort().map(async (name) => {
+      const list = await get<Schemas['DeadLetters']>(
+        path`/cluster/subscribers/${name}/dead-letters`,
+      );
+      return groupsOf(name, list.deadLetters).map((group) => ({
+        group,
+        isHeld: list.held === true,
+      }));
+    });
+    return (await Promise.all(lists)).flat();
+  });
+  const isKnown = $derived(cluster.data !== undefined && subscribers.data !== undefined);
+  $effect(() => {
+    if (isKnown) void letters.refresh();
+  });
+
+  const listed = $derived(
+    (letters.data ?? []).reduce((sum, { group }) => sum + group.letters.length, deadSends ?? 0),
+  );
+  const headline = $derived.by(() => {
+    if (!cluster.data) return t('deliveries.title');
+    const trouble = troubleOf(cluster.data);
+    const count = Math.max(listed, trouble.letters);
+    const down = importsOf(cluster.data).filter((it) => it.downOn.length).length;
+    if (trouble.paused) return t('deliveries.headline.paused', { count: trouble.paused });
+    if (count) return t('deliveries.headline.letters', { count });
+    if (down) return t('deliveries.headline.down', { count: down });
+    return t(
+      silent.length || deadSends === undefined
+        ? 'deliveries.headline.partial'
+        : 'deliveries.headline.good',
+    );
+  });
+</script>
+
+<Page crumbs={[{ label: t('deliveries.title') }]}>
+  <div>
+    <h1>{headline}</h1>
+    <p class="dim">{t(listed ? 'deliveries.aboutLetters' : 'deliveries.about')}</p>
+  </div>
+  {#if silent.length}
+    <Notice tone="warn">
+      {t('deliveries.silent', { count: silent.length, nodes: format.list(silent) })}
+    </Notice>
+  {/if}
+  {#if listed || letters.problem}
+    <Card title={t('deliveries.letters')}>
+      {#snippet aside()}{t(
+          session.may('reader') ? 'deliveries.byCause' : 'deliveries.byEvent',
+        )}{/snippet}
+      <Loaded of={letters}>
+        {#snippet children(groups)}
+          {#each groups as { group, isHeld } (JSON.stringify([group.subscriber, group.cause]))}
+            <LetterGroup {group} {isHeld} ondone={letters.refresh} />
+          {/each}
+        {/snippet}
+      </Loaded>
+      {#if deadSends}<DeadSends count={deadSends} />{/if}
+    </Card>
+  {/if}
+  <Subscribers {subscribers} {readers} />
+  <Applications />
+  <Sends />
+  <div class="columns">
+    <Schedules />
+    {#if session.may('reader')}<Leases />{/if}
+  </div>
+  {#if session.may('reader')}<SendDialog />{/if}
+</Page>

@@ -1,0 +1,37 @@
+<!-- @component The send that the address names, with its payload. -->
+<script lang="ts">
+  import { format, get, load, route, setQuery, t, type Schemas } from '../../lib';
+  import { Dialog, Json, Loaded, Text } from '../../ui';
+  import SendActions from './SendActions.svelte';
+
+  const name = $derived(route.query.send);
+  const send = load(() =>
+    name === undefined ? undefined : get<Schemas['CatgaSend']>('/cluster/sends/-', { name }),
+  );
+  const close = () => setQuery({ send: null });
+</script>
+
+<Dialog title={t('deliveries.send')} bind:open={() => name !== undefined, close}>
+  <Loaded of={send}>
+    {#snippet children({ command, due, attempts, lastError, payload })}
+      <dl>
+        <dt>{t('deliveries.name')}</dt>
+        <dd><Text mono value={name} /></dd>
+        <dt>{t('deliveries.command')}</dt>
+        <dd><Text value={command} /></dd>
+        <dt>{t('deliveries.due')}</dt>
+        <dd>{due ? format.time(due) : t('deliveries.deadLetter')}</dd>
+        <dt>{t('deliveries.failedAttempts')}</dt>
+        <dd>{format.number(attempts)}</dd>
+        {#if lastError}
+          <dt>{t('deliveries.error')}</dt>
+          <dd class="bad"><Text value={lastError} /></dd>
+        {/if}
+      </dl>
+      <Json value={payload} />
+    {/snippet}
+  </Loaded>
+  {#snippet actions()}
+    {#if send.data}<SendActions sends={[send.data]} ondone={close} />{/if}
+  {/snippet}
+</Dialog>

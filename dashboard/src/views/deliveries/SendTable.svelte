@@ -1,0 +1,40 @@
+<script lang="ts">
+  import { clock, format, href, route, session, t, type Schemas } from '../../lib';
+  import { Badge, Table, Text } from '../../ui';
+
+  let { sends }: { sends: Schemas['CatgaSend'][] } = $props();
+  const hasErrors = $derived(sends.some((it) => it.lastError));
+</script>
+
+<Table label={t('deliveries.sends')}>
+  <thead>
+    <tr>
+      <th>{t('deliveries.command')}</th>
+      {#if session.may('reader')}<th>{t('deliveries.name')}</th>{/if}
+      {#if hasErrors}<th>{t('deliveries.error')}</th>{/if}
+      <th class="num">{t('deliveries.failedAttempts')}</th>
+      <th class="num">{t('deliveries.due')}</th>
+    </tr>
+  </thead>
+  <tbody>
+    {#each sends as { name, command, lastError, attempts, due }, index (name ?? index)}
+      <tr>
+        <th><Text value={command} /></th>
+        {#if name !== undefined}
+          <td>
+            <a class="link" href={href(route.path, { ...route.query, send: name })}>
+              <Text mono value={name} max={48} />
+            </a>
+          </td>
+        {/if}
+        {#if hasErrors}<td class="wrap"><Text value={lastError} max={160} /></td>{/if}
+        <td class={['num', { warn: attempts }]}>{format.number(attempts)}</td>
+        <td class="num" title={format.time(due)}>
+          {#if due}{format.ago(due, clock.now)}{:else}<Badge tone="warn">
+              {t('deliveries.deadLetter')}
+            </Badge>{/if}
+        </td>
+      </tr>
+    {/each}
+  </tbody>
+</Table>

@@ -1,0 +1,122 @@
+<script lang="ts">
+  import { format, session, t, tOr, type Resource, type Schemas, type Tone } from '../../lib';
+  import { Badge, Card, Empty, Problem, T, Table, Text } from '../../ui';
+  import type { Reader } from './reports';
+  import SubscriberActions from './SubscriberActions.svelte';
+
+  let {
+    subscribers,
+    readers,
+  }: { subscribers: Resource<Schemas['CatgaSubscribers']>; readers: Reader[] } = $props();
+
+  const TONES: Record<string, Tone> = {
+    running: 'good',
+    retrying: 'warn',
+    paused: 'bad',
+    ownerless: 'warn',
+  };
+
+  // The reports need no leader, so the table stays when the node's own list fails.
+  const rows = $derived.by(() => {
+    const own = subscribers.data?.items ?? [];
+    const names = new Set(
+      [...own, ...readers.filter((it) => it.kind !== 'table')].map((it) => it.name),
+    );
+    const all = Array.from(names, (name) =>
+      row(
+        name,
+        own.find((it) => it.name === name),
+        readers.find((it) => it.name === name),
+      ),
+    );
+    return all.sort(
+      (a, b) =>
+        Number(b.state === 'paused') - Number(a.state === 'paused') || a.name.localeCompare(b.name),
+    );
+  });
+
+  function row(
+    name: string,
+    here: Schemas['CatgaSubscriber'] | undefined,
+    reader: Reader | undefined,
+  ) {
+    const isIdleHere = !here || here.state === 'idle';
+    const state = reader?.pausedOn.length
+      ? 'paused'
+      : isIdleHere
+        ? reader
+          ? 'running'
+          : 'unknown'
+        : here.state;
+    return { name, here, reader, state };
+  }
+</script>
+
+<Card title={t('deliveries.subscribers')}>
+  {#if subscribers.problem && subscribers.problem.code !== 'unreachable'}
+    <div class="problem"><Problem problem={subscribers.problem} /></div>
+  {/if}
+  {#if rows.length}
+    <Table label={t('deliveries.subscribers')}>
+      <thead>
+        <tr>
+          <th>{t('deliveries.name')}</th>
+          <th>{t('deliveries.state')}</th>
+          <th>{t('deliveries.runsOn')}</th>
+          <th class="num">{t('deliveries.behind')}</th>
+          <th class="num">{t('deliveries.letters')}</th>
+          <th class="num">{t('deliveries.parked')}</th>
+          <td></td>
+        </tr>
+      </thead>
+      <tbody>
+        {#each rows as { name, here, reader, state } (name)}
+          {const letters = $derived(reader?.deadLetters ?? here?.deadLetters)}
+          <tr>
+            <th>
+              <Text value={name} />
+              {#if reader && reader.kind !== 'subscriber'}<Badge>
+                  {tOr(`deliveries.kind.${reader.kind}`, {}, reader.kind)}
+                </Badge>{/if}
+            </th>
+            <td class="wrap">
+              <Badge tone={TONES[state]}>
+                {tOr(
+                  `deliveries.state.${state}`,
+                  { nodes: format.list(reader?.pausedOn ?? []) },
+                  state,
+                )}
+              </Badge>
+              {#if here?.deferred}<Badge tone="warn">
+                  {t('deliveries.deferred', { count: here.deferred })}
+                </Badge>{/if}
+              {#if here?.error}<div class="dim">
+                  <Text mono value={here.error} max={300} />
+                </div>{/if}
+            </td>
+            <td>{reader ? format.list(reader.nodes) : '–'}</td>
+            <td class="num">{format.number(reader?.behind ?? here?.behind)}</td>
+            <td class={['num', { warn: letters }]}>{format.number(letters)}</td>
+            <td class="num">{format.number(reader?.parked ?? here?.waiting)}</td>
+            <td class="num">
+              <SubscriberActions
+                {name}
+                {state}
+                pausedOn={here?.state === 'paused' ? session.node : reader?.pausedOn[0]}
+                ondone={subscribers.refresh}
+              />
+            </td>
+          </tr>
+        {/each}
+      </tbody>
+    </Table>
+  {:else if subscribers.data}
+    <Empty title={t('deliveries.noSubscribers')}><T key="deliveries.noSubscribers.hint" /></Empty>
+  {/if}
+</Card>
+
+<style>
+  .problem {
+    padding: 12px;
+  }
+</style>

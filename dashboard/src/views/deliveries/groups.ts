@@ -1,0 +1,33 @@
+import type { Schemas } from '../../lib/view';
+
+export type Letter = Schemas['Letter'];
+
+/** The dead letters of one subscriber that have the same cause. A viewer gets no causes, and so groups by event. */
+export interface Group {
+  subscriber: string;
+  cause: string;
+  letters: Letter[];
+  /** The events that wait behind them. */
+  waiting: number;
+  /** True if `letters retry --cause`, which matches a part, would select no others. */
+  isDistinct: boolean;
+}
+
+/** Groups `items` by `key`, the largest group first. */
+export function grouped<T>(items: readonly T[], key: (item: T) => string): [string, T[]][] {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    if (!groups.get(key(item))?.push(item)) groups.set(key(item), [item]);
+  }
+  return [...groups].sort(([, a], [, b]) => b.length - a.length);
+}
+
+export function groupsOf(subscriber: string, all: readonly Letter[]): Group[] {
+  return grouped(all, (it) => it.cause ?? it.name).map(([cause, letters]) => ({
+    subscriber,
+    cause,
+    letters,
+    waiting: letters.reduce((sum, it) => sum + it.waiting, 0),
+    isDistinct: cause !== '' && all.every((it) => it.cause === cause || !it.cause?.includes(cause)),
+  }));
+}

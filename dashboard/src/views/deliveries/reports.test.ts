@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Schemas } from '../../lib/view';
+import { groupsOf } from './groups';
+import { importsOf, readersOf, troubleOf } from './reports';
+
+test('a cause that is part of another does not select its group', () => {
+  const letters = ['timeout', 'timeout of #', 'timeout of #'].map((cause) => ({
+    event: '',
+    name: '',
+    at: '',
+    attempts: 1,
+    waiting: 2,
+    cause,
+  }));
+  const groups = groupsOf('mail', letters).map(({ cause, waiting, isDistinct }) => [
+    cause,
+    waiting,
+    isDistinct,
+  ]);
+  assert.deepEqual(groups, [
+    ['timeout of #', 4, true],
+    ['timeout', 2, false],
+  ]);
+});
+
+test('the reports of the members are joined by name', () => {
+  const report = (isStopped: boolean, behind: number) => ({
+    readers: [{ name: 'mail', kind: 'subscriber', behind, deadLetters: 3, parked: 0, isStopped }],
+    systems: [{ name: 'billing', kind: 'import', isDown: isStopped }],
+    jobs: isStopped ? { deadSends: 4 } : null,
+  });
+  const nodes = [
+    { name: 'a', report: report(false, 9) },
+    { name: 'b', report: report(true, 1) },
+    { name: 'c', report: null },
+  ];
+  const cluster = { nodes } as Schemas['CatgaNodes'];
+  assert.deepEqual(
+    readersOf(cluster).map((it) => [it.nodes, it.pausedOn, it.behind]),
+    [[['a', 'b'], ['b'], 9]],
+  );
+  assert.deepEqual(troubleOf(cluster), { letters: 7, paused: 1 });
+  assert.deepEqual(importsOf(cluster), [{ name: 'billing', downOn: ['b'] }]);
+});

@@ -1,0 +1,71 @@
+/** Joins what the members report. Each knows only the readers that it runs, and only the leader counts sends. */
+import type { Schemas } from '../../lib/view';
+
+type Nodes = Schemas['CatgaNodes'];
+
+export interface Reader {
+  name: string;
+  kind: string;
+  /** The members that run it, and those of them on which it is paused. */
+  nodes: string[];
+  pausedOn: string[];
+  /** The highest numbers of any member. */
+  behind: number;
+  deadLetters: number;
+  parked: number;
+}
+
+/** The subscribers, bridges and tables. */
+export function readersOf(cluster: Nodes | undefined): Reader[] {
+  const all = new Map<string, Reader>();
+  for (const { name: node, report } of cluster?.nodes ?? []) {
+    for (const { name, kind, isStopped, ...numbers } of report?.readers ?? []) {
+      if (kind === 'projection') continue;
+      const reader = all.get(name) ?? {
+        name,
+        kind,
+        nodes: [],
+        pausedOn: [],
+        behind: 0,
+        deadLetters: 0,
+        parked: 0,
+      };
+      all.set(name, reader);
+      reader.nodes.push(node);
+      if (isStopped) reader.pausedOn.push(node);
+      for (const field of ['behind', 'deadLetters', 'parked'] as const)
+        reader[field] = Math.max(reader[field], numbers[field]);
+    }
+  }
+  return [...all.values()];
+}
+
+export function jobsOf(cluster: Nodes | undefined): Schemas['CatgaJobs'] | undefined {
+  return cluster?.nodes.find((node) => node.report?.jobs)?.report?.jobs ?? undefined;
+}
+
+/** The tables with dead letters, which only a finding names. */
+export function tablesWithLetters(cluster: Nodes | undefined): string[] {
+  return (cluster?.findings ?? []).flatMap(
+    ({ code, parameters }) => (code === 'table-dead-letters' && parameters.table) || [],
+  );
+}
+
+export function troubleOf(cluster: Nodes | undefined): { letters: number; paused: number } {
+  const readers = readersOf(cluster);
+  return {
+    letters: readers.reduce((sum, it) => sum + it.deadLetters, jobsOf(cluster)?.deadSends ?? 0),
+    paused: readers.filter((it) => it.pausedOn.length).length,
+  };
+}
+
+/** The imported applications, each with the members that get no answer from it. */
+export function importsOf(cluster: Nodes | undefined): { name: string; downOn: string[] }[] {
+  const all = new Map<string, string[]>();
+  for (const { name: node, report } of cluster?.nodes ?? []) {
+    for (const { name, kind, isDown } of report?.systems ?? []) {
+      if (kind === 'import') all.set(name, [...(all.get(name) ?? []), ...(isDown ? [node] : [])]);
+    }
+  }
+  return Array.from(all, ([name, downOn]) => ({ name, downOn }));
+}

@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import { flow, until } from './harness';
+
+const LETTERS = '/cluster/subscribers/confirmations/dead-letters';
+
+flow(
+  'a group of dead letters is retried and discarded, and a lost answer repeats nothing',
+  async ({ open, check, cluster }) => {
+    const letters = async () =>
+      (await cluster.ask<{ deadLetters: { at: string }[] }>('GET', LETTERS)).deadLetters;
+    await until(async () => (await letters()).length === 2);
+    const before = await letters();
+    const page = await open('#/deliveries', { failures: true });
+    const dialog = page.getByRole('dialog');
+    await page.getByRole('heading', { name: '2 dead letters need an operator' }).waitFor();
+
+    await page.getByRole('button', { name: 'Retry all 2' }).click();
+    await dialog.getByText(/^order-saga letters confirmations retry '--cause=/).waitFor();
+    await dialog.getByRole('button', { name: 'Retry all 2' }).click();
+    await dialog.getByText('All 2 changes are recorded.').waitFor();
+    await page.keyboard.press('Escape');
+    await until(
+      async () => (await letters()).filter((it, at) => it.at !== before[at]?.at).length === 2,
+    );
+
+    let lost = 0;
+    await page.route('**/retry', (route) => (lost++, route.abort()));
+    await page.getByRole('button', { name: 'could not process' }).click();
+    await page.getByRole('button', { name: 'Retry', exact: true }).first().click();
+    await dialog.getByRole('button', { name: 'Retry' }).click();
+    await dialog.getByText('The outcome is unknown.').waitFor();
+    assert.equal(await dialog.getByRole('button', { name: 'Retry' }).count(), 0);
+    await check(page);
+    await page.keyboard.press('Escape');
+
+    await page.getByRole('button', { name: 'Discard all 2' }).click();
+    await dialog.getByRole('textbox').fill('1');
+    assert.ok(await dialog.getByRole('button', { name: 'Discard all 2' }).isDisabled());
+    await dialog.getByRole('textbox').fill('2');
+    await page.keyboard.press('Enter');
+    await until(async () => (await letters()).length === 0);
+    assert.equal(lost, 1);
+    await page.close();
+  },
+);
+
+flow('a large, deep payload is folded, and text stays text', async ({ open }) => {
+  const name = "-<b>'付款'</b>\u202e/..";
+  const page = await open('#/deliveries');
+  const payload = `{"id":18446744073709551615,"text":"${'x'.repeat(1 << 20)}","many":[${'0,'.repeat(9999)}0],"deep":${'['.repeat(500)}${']'.repeat(500)}}`;
+  await page.route('**/cluster/sends/-?*', (route) => {
+    assert.equal(new URL(route.request().url()).searchParams.get('name'), name);
+    return route.fulfill({
+      contentType: 'application/json',
+      body: `{"name":${JSON.stringify(name)},"command":"a","due":null,"attempts":0,"payload":${payload}}`,
+    });
+  });
+  await page.evaluate(
+    (hash) => void (location.hash = hash),
+    `#/deliveries?send=${encodeURIComponent(name)}`,
+  );
+  const dialog = page.getByRole('dialog');
+  await dialog.getByText('18446744073709551615').waitFor();
+  await dialog.getByText("-<b>'付款'</b>\\u{202e}/..").waitFor();
+  await dialog.getByRole('button', { name: '10,000 items' }).click();
+  await dialog.getByRole('button', { name: 'Show more (9,950 left)' }).waitFor();
+  assert.ok((await dialog.innerText()).length < 2000);
+  await page.close();
+});

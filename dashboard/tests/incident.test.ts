@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
+import type { Page } from 'playwright-core';
+import { flow } from './harness';
+
+interface Incident {
+  saga: { stream: string; reason: string } | null;
+  events: { stream: string; name: string }[];
+}
+
+const PAUSED = '#/sagas/run?command=order.place-basket&key=o-1013&principal=dora%40example.com';
+
+async function download(page: Page): Promise<[string, Incident]> {
+  const started = page.waitForEvent('download');
+  await page.getByRole('button', { name: 'Download the file' }).click();
+  const file = await started;
+  return [file.suggestedFilename(), JSON.parse(await readFile(await file.path(), 'utf8'))];
+}
+
+flow('a paused saga is exported with a test that has no data', async ({ open }) => {
+  const page = await open(PAUSED, { role: 'reader' });
+  await page.getByRole('button', { name: 'Export as a test' }).click();
+  const dialog = page.getByRole('dialog');
+  await dialog.getByText('No erasure reaches this copy.').waitFor();
+  await dialog.getByLabel('Type of your service').fill('Baskets');
+  const [name, incident] = await download(page);
+  assert.match(incident.saga?.reason ?? '', /two steps are called/);
+  const test = await dialog.locator('pre').innerText();
+  assert.ok(test.includes(`/${name}")`) && test.includes('when_replayed(Baskets::default)'), test);
+  assert.doesNotMatch(test, /o-1013|dora/);
+});
+
+flow('a stream is exported before or after a command', async ({ open }) => {
+  const page = await open('#/history?stream=order%2F1006');
+  await page.getByRole('button', { name: 'Export as a test' }).click();
+  const names = async () => (await download(page))[1].events.map((event) => event.name);
+  assert.deepEqual(await names(), ['order.created']);
+  await page.getByRole('button', { name: 'Including it' }).click();
+  assert.deepEqual(await names(), ['order.created', 'order.cancelled']);
+});

@@ -1,0 +1,59 @@
+//! Tells the user how to open the dashboard of the nodes on this machine.
+
+use std::io::{self, IsTerminal};
+use std::time::Duration;
+
+use catga::Environment;
+use catga_cli::client::{Call, Client};
+use serde::Deserialize;
+
+use crate::supervisor::leader::as_operator;
+use crate::{Server, StatusAccess};
+
+/// It exceeds the time for which a node tries to record a pass.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct About {
+    program: String,
+    has_page: bool,
+}
+
+#[derive(Deserialize)]
+struct NewPass {
+    pass: String,
+}
+
+/// Returns a line about the dashboard of `server` for a welcome, or an empty text if it serves none.
+///
+/// The line has a link with a new pass if standard output is a terminal. Otherwise it has the command that prints
+/// one, since logs must not contain a credential.
+///
+/// ```no_run
+/// # async fn example(server: &catga_fleet::Server) {
+/// print!("{}", catga_fleet::dashboard_line(server, &catga_fleet::StatusAccess::Open).await);
+/// # }
+/// ```
+pub async fn dashboard_line(server: &Server, access: &StatusAccess) -> String {
+    let of_process = Environment::of_process();
+    let variables = match access {
+        StatusAccess::Operator(variables) => variables,
+        StatusAccess::Open => &of_process,
+        StatusAccess::Closed => return String::new(),
+    };
+    let send = async |call| {
+        let mut client = Client::new(vec![server.address()]).timeout(TIMEOUT);
+        client.send(&as_operator(call, server, variables)?).await.ok()
+    };
+    let about = send(Call::get("/cluster/whoami")).await.and_then(|answer| answer.json());
+    let Some(About { program, has_page: true }) = about else { return String::new() };
+    let at = format!("http://localhost:{}", server.address().port());
+    if io::stdout().is_terminal()
+        && let Some(answer) = send(Call::post("/cluster/passes?name=launcher", &())).await
+        && let Some(NewPass { pass }) = answer.json()
+    {
+        return format!("  the dashboard  {at}/cluster/dashboard/#pass={pass}\n");
+    }
+    format!("  the dashboard  `{program} dashboard --at {at}` prints a link\n")
+}

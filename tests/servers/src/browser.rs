@@ -1,0 +1,45 @@
+//! The programs that build the dashboard and test it.
+
+use std::env;
+
+use anyhow::Result;
+
+use crate::install::install;
+use crate::program::Program;
+
+/// Node.js, in a version that Vite supports. That of Debian 12 is too old.
+pub const NODE: Program = Program {
+    name: "Node.js 20.19 or later",
+    programs: &["node"],
+    variable: "NODE_BIN",
+    directories: &["/opt/homebrew/bin"],
+    debian: "",
+    conda: "nodejs",
+};
+
+/// The argument with which an older Node.js fails.
+pub(crate) const NODE_CHECK: &str = "--eval=const [major, minor] = process.versions.node.split('.'); \
+                                     process.exit(major * 100 + Number(minor) >= 2019 ? 0 : 1)";
+
+const CHROMIUM: Program = Program {
+    name: "Chromium",
+    programs: &["chromium", "chromium-browser", "google-chrome"],
+    variable: "CHROMIUM_BIN",
+    directories: &[],
+    debian: "chromium",
+    conda: "",
+};
+
+/// Installs Chromium, unless `CHROMIUM_BIN` or the path has it under one of its names.
+///
+/// # Errors
+/// When it cannot be installed. The error says what to do.
+pub fn install_chromium_if_missing() -> Result<()> {
+    let lists = [CHROMIUM.variable, "PATH"].map(|name| env::var_os(name).unwrap_or_default());
+    let mut directories = lists.iter().flat_map(env::split_paths);
+    // Links are not resolved, as they are for servers: they lead to a launcher of another name.
+    if directories.any(|it| CHROMIUM.programs.iter().any(|name| it.join(name).is_file())) {
+        return Ok(());
+    }
+    install(&CHROMIUM)
+}
