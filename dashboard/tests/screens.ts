@@ -8,6 +8,7 @@ export const SCREENS: Record<string, string> = {
   parallelSaga: '#/sagas/run?command=order.place-basket&key=o-1002&principal=chen%40example.com',
   deliveries: '#/deliveries',
   history: '#/history',
+  stream: '#/history?stream=order%2F1006',
   debugger: '#/debugger',
   performance: '#/performance',
   catalog: '#/catalog',

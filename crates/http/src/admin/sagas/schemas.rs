@@ -120,6 +120,8 @@ struct Summary {
     began: String,
     /// The value for the parameter `version` of a repair.
     version: u64,
+    /// Which of `retry`, `skip`, `accept`, `replace` and `cancel` apply.
+    actions: Vec<String>,
     /// The code of the rejection or the fault that blocks it, or with which a step keeps failing.
     code: Option<String>,
     /// Since when it is paused or stuck.
@@ -156,8 +158,6 @@ pub(super) struct Run {
     parent: Option<Name>,
     /// The index of the step that blocks it, or whose compensation does.
     blocked_step: Option<u32>,
-    /// Which of `retry`, `skip`, `accept`, `replace` and `cancel` apply.
-    actions: Vec<String>,
     repairs: Vec<Repair>,
 }
 

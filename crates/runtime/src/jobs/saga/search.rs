@@ -313,7 +313,7 @@ impl Sagas<'_> {
         let summary = SagaSummary::of(&id, &record, false, &self.0.commands.node.error_texts);
         let answer = self.answer_before(event).await?;
         Ok(Some(FoundSaga {
-            summary: SagaSummary { state: SagaState::Ended, ..summary },
+            summary: SagaSummary { state: SagaState::Ended, actions: Vec::new(), ..summary },
             ended: Some(Timestamp::from_millis(at_ms)),
             outcome: answer.as_ref().map(outcome_of),
             answer_code: answer.and_then(|it| code_of(&self.0.catalog, Some(&command), &it)),

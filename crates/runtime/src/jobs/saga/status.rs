@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::event::{ResultKind, StoredResult};
 use super::instance::Instance;
 use super::run_details::RunDetails;
+use super::summary::actions;
 use super::upcast::decode_answer;
 use super::{SagaName, SagaRepair, SagaState, SagaSummary, StepStatus};
 use crate::command::catalog::Catalog;
@@ -56,8 +57,6 @@ pub struct SagaStatus {
     /// The index of the step that blocks it, or whose compensation does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocked_step: Option<u32>,
-    /// Which of `retry`, `skip`, `accept`, `replace` and `cancel` apply to it.
-    pub actions: Vec<&'static str>,
     /// The repairs of the run, oldest first.
     pub repairs: Vec<SagaRepair>,
     #[serde(skip)]
@@ -89,6 +88,7 @@ impl SagaStatus {
             summary: SagaSummary {
                 state,
                 began: history.began_at,
+                actions: actions(&saga.record, history.answer().is_some()),
                 ..SagaSummary::of(&saga.id, &saga.record, is_held, texts)
             },
             run: history.began.run,
@@ -108,7 +108,6 @@ impl SagaStatus {
             position: details.position,
             parent: history.began.parent.as_deref().map(SagaName::of_job),
             blocked_step: saga.record.block.as_ref().and_then(|block| block.step),
-            actions: actions(saga),
             repairs: details.repairs,
             encoded_input: (history.began.input.payload.clone(), history.began.input.schema),
             encoded_answer: history.answer().cloned(),
@@ -185,16 +184,4 @@ pub(super) fn code_of(
         ResultKind::Rejection => (catalog.get(command?).ok()?.rejection_code)(&result.payload),
         ResultKind::Fault => Some(result.whole_fault().code().as_str()),
     }
-}
-
-fn actions(saga: &Instance) -> Vec<&'static str> {
-    let block = saga.record.block.as_ref();
-    let actions = [
-        ("retry", block.is_some()),
-        ("skip", block.is_some_and(|it| it.step.is_some())),
-        ("accept", block.is_some_and(|it| it.acceptance().is_some())),
-        ("replace", block.is_some() && saga.record.is_compensating),
-        ("cancel", saga.history.answer().is_none()),
-    ];
-    actions.into_iter().filter_map(|(action, applies)| applies.then_some(action)).collect()
 }

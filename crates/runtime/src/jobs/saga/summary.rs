@@ -51,6 +51,8 @@ pub struct SagaSummary {
     pub began: Timestamp,
     /// The version of its stream, for [`SagaHandle::at_version`](super::SagaHandle::at_version).
     pub version: u64,
+    /// Which of `retry`, `skip`, `accept`, `replace` and `cancel` apply to it.
+    pub actions: Vec<&'static str>,
     /// The code of the rejection or the fault that blocks it, or with which a step keeps failing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
@@ -84,6 +86,7 @@ impl SagaSummary {
             reason: record.block.as_ref().map(|block| shown(&block.reason)),
             began: Timestamp::from_millis(record.began_ms),
             version: record.version,
+            actions: actions(record, record.is_compensating),
             code: match failures {
                 Some(failures) => fault_code(&failures.last_error).map(str::to_owned),
                 None => origin.and_then(|it| it.code.clone()),
@@ -117,6 +120,18 @@ impl SagaSummary {
             _ => None,
         }
     }
+}
+
+pub(super) fn actions(record: &SagaRecord, has_answered: bool) -> Vec<&'static str> {
+    let block = record.block.as_ref();
+    let actions = [
+        ("retry", block.is_some()),
+        ("skip", block.is_some_and(|it| it.step.is_some())),
+        ("accept", block.is_some_and(|it| it.acceptance().is_some())),
+        ("replace", block.is_some() && record.is_compensating),
+        ("cancel", !has_answered),
+    ];
+    actions.into_iter().filter_map(|(action, applies)| applies.then_some(action)).collect()
 }
 
 /// The code with which the text of a fault begins. Other beginnings are the program's text, which may have any data.

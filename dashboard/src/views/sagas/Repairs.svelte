@@ -1,0 +1,103 @@
+<!-- @component The buttons that repair one saga, or the sagas of a group. -->
+<script lang="ts">
+  import { change, get, t, type Schemas } from '../../lib';
+  import { Action, Text } from '../../ui';
+  import { sagaPath, terminal } from './links';
+  import type { Group, SagaName } from './run';
+
+  type Seen = SagaName & { version: number };
+
+  interface Props {
+    of: Seen | Group;
+    /** Those of `retry`, `skip`, `accept`, `replace` and `cancel` that are offered. */
+    actions: string[];
+    /** Makes `retry` the primary button. */
+    primary?: boolean;
+    ondone: () => unknown;
+  }
+
+  let { of, actions, primary = false, ondone }: Props = $props();
+  /** The most sagas of one repair, and the most scans to find them. */
+  const [MOST, SCANS] = [1000, 10];
+  const ORDER = ['cancel', 'skip', 'replace', 'accept', 'retry'] as const;
+  const group = $derived('id' in of ? of : undefined);
+  const count = $derived(Math.min(group?.count ?? 1, MOST));
+  let typedReason = $state('');
+  const reason = $derived(typedReason.trim() || t('sagas.usualReason'));
+
+  async function members(): Promise<Seen[]> {
+    if (!('id' in of)) return [of];
+    const [found, { command, id }, most] = [[] as Seen[], of, count];
+    let from: string | null = '';
+    for (let scan = 0; scan < SCANS && from !== null && found.length < most; scan++) {
+      const page: Schemas['CatgaSagaPage'] = await get('/cluster/sagas', {
+        command,
+        cause: id,
+        from,
+        limit: most - found.length,
+      });
+      found.push(...page.items);
+      from = page.next;
+    }
+    return found;
+  }
+
+  async function jobs(action: string) {
+    const extra = action === 'cancel' ? { reason } : {};
+    return (await members()).map((saga) => {
+      const { key, principal, version } = saga;
+      return () =>
+        change('POST', `${sagaPath(saga)}/${action}`, { key, principal, version, ...extra });
+    });
+  }
+
+  function line(action: string) {
+    const options =
+      { cancel: [`--reason=${reason}`], replace: ['--with=COMMAND', '--json={}'] }[action] ?? [];
+    return 'id' in of
+      ? { args: ['sagas', action, `--cause=${of.id}`, ...options], operands: [of.command] }
+      : terminal(action, of, ...options);
+  }
+</script>
+
+{#each ORDER.filter((it) => actions.includes(it)) as action (action)}
+  {const isFinal = $derived(action === 'skip' || action === 'cancel')}
+  <Action
+    label={group && action !== 'replace'
+      ? t(`sagas.all.${action}`, { count })
+      : t(`sagas.one.${action}`)}
+    title={t(`sagas.ask.${action}`, { count, command: of.command })}
+    {...line(action)}
+    jobs={action === 'replace' ? undefined : () => jobs(action)}
+    typed={group && isFinal ? count : undefined}
+    danger={isFinal}
+    primary={primary && action === 'retry'}
+    {ondone}
+  >
+    <div class="stack">
+      <p>{t(`sagas.explain.${action}`)}</p>
+      {#if group}<p class="well small"><Text value={group.cause} /></p>{/if}
+      {#if group && group.count > count}<p>
+          {t('sagas.onlyFirst', { count, total: group.count })}
+        </p>{/if}
+      {#if action === 'cancel'}
+        <label class="row">
+          {t('sagas.reason')}<input
+            placeholder={t('sagas.usualReason')}
+            maxlength="400"
+            bind:value={typedReason}
+          />
+        </label>
+      {/if}
+    </div>
+  </Action>
+{/each}
+
+<style>
+  .stack {
+    gap: 10px;
+  }
+  input {
+    flex: 1;
+  }
+</style>

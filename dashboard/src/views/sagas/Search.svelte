@@ -1,0 +1,194 @@
+<!-- @component Finds sagas by state, command, the beginning of their key, or their group. -->
+<script lang="ts">
+  import { format, get, href, load, route, setQuery, t, visible, type Schemas } from '../../lib';
+  import { Badge, Button, Card, Choice, CommandLine, Empty, Loaded, Table, Text } from '../../ui';
+  import { sagaLink } from './links';
+  import Reason from './Reason.svelte';
+  import { STATE_TONES, type SagaState } from './run';
+
+  interface Props {
+    /** They are suggested. */
+    commands: string[];
+    counted: Pick<Schemas['CatgaSagaGroups'], 'counts' | 'complete'> | undefined;
+  }
+
+  let { commands, counted }: Props = $props();
+  const STATES = ['', ...Object.keys(STATE_TONES)] as (SagaState | '')[];
+  const filter = $derived({
+    state: route.query.state,
+    command: route.query.command,
+    key: route.query.key,
+    cause: route.query.cause,
+  });
+  const found = load(() =>
+    get<Schemas['CatgaSagaPage']>('/cluster/sagas', {
+      ...filter,
+      from: route.query.from,
+      limit: 50,
+    }),
+  );
+  const options = $derived(
+    Object.entries(filter).flatMap(([name, value]) => (value ? [`--${name}=${value}`] : [])),
+  );
+  const hasEnded = $derived(filter.state === 'ended');
+  const id = $props.id();
+  let command = $derived(route.query.command ?? '');
+  let key = $derived(route.query.key ?? '');
+
+  export const refresh = found.refresh;
+
+  /** The name of a state, and the number of its sagas if that is known for the search. */
+  function labelOf(state: SagaState | ''): string {
+    const name = t(`sagas.state.${state || 'open'}`);
+    const own = counted?.counts.filter(
+      (it) => (!state || it.state === state) && (!filter.command || it.command === filter.command),
+    );
+    const count = filter.key || filter.cause ? 0 : own?.reduce((sum, it) => sum + it.count, 0);
+    return count
+      ? t(counted?.complete ? 'sagas.counted' : 'sagas.counted.atLeast', { name, count })
+      : name;
+  }
+
+  function search(state: string | undefined) {
+    const wanted = {
+      state,
+      command: command.trim() || undefined,
+      key: key || undefined,
+      cause: undefined,
+      from: undefined,
+    };
+    if (Object.entries(wanted).every(([name, value]) => route.query[name] === value))
+      void found.refresh();
+    else setQuery(wanted);
+  }
+</script>
+
+<Card>
+  <form
+    class="row wrap"
+    role="search"
+    aria-label={t('sagas.search')}
+    onsubmit={(event) => (event.preventDefault(), search(filter.state))}
+  >
+    <Choice
+      label={t('sagas.state')}
+      options={STATES.map((value) => ({ value, label: labelOf(value) }))}
+      value={filter.state ?? ''}
+      onchange={(it) => search(it || undefined)}
+    />
+    {#if filter.cause}<Button icon="cross" onclick={() => search(filter.state)}>
+        {t('sagas.oneCause')}
+      </Button>{/if}
+    <div class="row wrap end">
+      <input
+        list={id}
+        aria-label={t('sagas.command')}
+        placeholder={t('sagas.command')}
+        spellcheck="false"
+        bind:value={command}
+      />
+      <datalist {id} translate="no">
+        {#each commands as name (name)}<option value={name}>{visible(name)}</option>{/each}
+      </datalist>
+      <input
+        aria-label={t('sagas.keyPrefix')}
+        placeholder={t('sagas.keyPrefix')}
+        spellcheck="false"
+        bind:value={key}
+      />
+      <Button type="submit" icon="search">{t('sagas.search')}</Button>
+    </div>
+  </form>
+  <Loaded of={found}>
+    {#snippet children({ items, next, complete })}
+      {#if items.length}
+        <Table label={t('sagas.title')}>
+          <thead>
+            <tr>
+              <th>{t('sagas.key')}</th><th>{t('sagas.command')}</th><th>{t('sagas.caller')}</th><th>
+                {t(hasEnded ? 'sagas.answer' : 'sagas.state')}
+              </th><th>{t('sagas.began')}</th><th>{t(hasEnded ? 'sagas.took' : 'sagas.reason')}</th>
+            </tr>
+          </thead>
+          <tbody>
+            {#each items as saga (sagaLink(saga))}
+              <tr>
+                <th scope="row">
+                  <a class="link" href={sagaLink(saga)}><Text value={saga.key} max={40} /></a>
+                </th>
+                <td><Text value={saga.command} max={40} /></td>
+                <td class="dim"><Text value={saga.principal} max={32} /></td>
+                <td>
+                  {#if saga.outcome}
+                    <Badge tone={saga.outcome === 'reply' ? 'good' : 'bad'}>
+                      {#if saga.answerCode}<Text value={saga.answerCode} max={40} />{:else}{t(
+                          `sagas.outcome.${saga.outcome as 'reply'}`,
+                        )}{/if}
+                    </Badge>
+                  {:else}
+                    <Badge tone={STATE_TONES[saga.state]}>{t(`sagas.state.${saga.state}`)}</Badge>
+                  {/if}
+                </td>
+                <td class="dim">{format.time(saga.began)}</td>
+                <td class="dim reason">
+                  {#if saga.ended}{format.duration(
+                      Date.parse(saga.ended) - Date.parse(saga.began),
+                    )}{:else}<Reason text={saga.reason ?? saga.failures?.lastError ?? ''} />{/if}
+                </td>
+              </tr>
+            {/each}
+          </tbody>
+        </Table>
+      {:else}
+        <Empty icon="saga" title={t(complete ? 'sagas.none' : 'sagas.none.yet')}>
+          {#if !hasEnded}<a
+              class="link"
+              href={href(['sagas'], { ...filter, state: 'ended', cause: undefined })}
+            >
+              {t('sagas.none.ended')}
+            </a>{/if}
+        </Empty>
+      {/if}
+      <footer class="row wrap">
+        <div class="line"><CommandLine args={['sagas', 'list', ...options]} /></div>
+        {#if !complete}<span class="dim small">{t('sagas.cut')}</span>{/if}
+        {#if route.query.from}<Button icon="back" href={href(['sagas'], filter)}>
+            {t('sagas.firstPage')}
+          </Button>{/if}
+        {#if next !== null}<Button icon="next" href={href(['sagas'], { ...filter, from: next })}>
+            {t(complete ? 'sagas.nextPage' : 'sagas.searchOn')}
+          </Button>{/if}
+      </footer>
+    {/snippet}
+  </Loaded>
+</Card>
+
+<style>
+  form,
+  footer {
+    padding: 8px 14px;
+  }
+  form {
+    border-bottom: 1px solid var(--line);
+  }
+  footer {
+    border-top: 1px solid var(--soft);
+  }
+  input {
+    width: 160px;
+  }
+  .line {
+    flex: 1 1 300px;
+    min-width: 0;
+  }
+  .reason {
+    width: 100%;
+    max-width: 0;
+    min-width: 140px;
+    overflow: hidden;
+    text-overflow: ellipsis;
+  }
+  tbody :global(bdi) {
+    white-space: pre;
+  }
+</style>

@@ -1,0 +1,122 @@
+import assert from 'node:assert/strict';
+import type { Schemas } from '../src/lib/view';
+import type { Cluster } from './cluster';
+import { flow, STUCK, until } from './harness';
+
+type Run = Schemas['CatgaSagaRun'];
+
+/** Waits until all the example's sagas are stuck. The flows leave them so. */
+function stuck(cluster: Cluster) {
+  return until(async () => {
+    const { items } = await cluster.ask<Schemas['CatgaSagaPage']>(
+      'GET',
+      '/cluster/sagas?state=stuck',
+    );
+    return items.length === STUCK ? items : undefined;
+  });
+}
+
+flow(
+  'the sagas of one cause are retried together, and each records the operator',
+  async ({ open, cluster }) => {
+    const before = await stuck(cluster);
+    const page = await open('#/sagas');
+    const group = page
+      .getByRole('listitem')
+      .filter({ hasText: `${STUCK} sagas of order.place are stuck` });
+    await group.getByText('refund.stopped').waitFor();
+    await group.getByRole('button', { name: `Retry all ${STUCK}` }).click();
+    const dialog = page.getByRole('dialog');
+    await dialog.getByRole('button', { name: `Retry all ${STUCK}` }).click();
+    await dialog.getByText(`All ${STUCK} changes are recorded.`).waitFor();
+    const after = await stuck(cluster);
+    assert.deepEqual(
+      after.map((it) => it.version),
+      before.map((it) => it.version + 1),
+    );
+
+    await dialog.getByRole('button', { name: 'Close' }).click();
+    await page
+      .getByRole('link', { name: after[0]?.key ?? '' })
+      .first()
+      .click();
+    await page.getByText(`${STUCK - 1} other sagas have the same cause.`).waitFor();
+    await page
+      .getByRole('table', { name: 'Repairs' })
+      .getByText('operator', { exact: true })
+      .waitFor();
+  },
+);
+
+flow(
+  'a skip needs the typed count, and a lost answer is never repeated',
+  async ({ open, cluster }) => {
+    await stuck(cluster);
+    const page = await open('#/sagas', { failures: true });
+    const sent: string[] = [];
+    await page.route(/\/skip\?/, (route) => (sent.push(route.request().url()), route.abort()));
+    await page.getByRole('button', { name: `Skip all ${STUCK}` }).click();
+    const confirm = page.getByRole('dialog').getByRole('button', { name: `Skip all ${STUCK}` });
+    assert.ok(await confirm.isDisabled());
+    await page.getByRole('dialog').getByRole('textbox').fill(String(STUCK));
+    await confirm.click();
+    await page.getByText('The outcome is unknown.').waitFor();
+    assert.deepEqual([sent.length, new Set(sent).size], [8, 8]);
+    assert.ok(sent.every((url) => /version=\d/.test(url)));
+  },
+);
+
+flow('sagas with odd keys are found, shown and cancelled', async ({ open, cluster }) => {
+  const page = await open('#/sagas');
+  for (const [index, key] of ['..', `-<b>a/%2F#'"`].entries()) {
+    const headers = { 'Idempotency-Key': key, 'X-User': 'odd', Prefer: 'respond-async' };
+    await cluster.ask(
+      'POST',
+      '/orders-on-account',
+      { order: 77_000_001 + index, item: { sku: 'cup', pieces: 1, cents: 450 } },
+      headers,
+    );
+    await page.getByLabel('Key begins with').fill(key.slice(0, 4));
+    await page.getByRole('button', { name: 'Search', exact: true }).click();
+    await page.getByRole('link', { name: key, exact: true }).click();
+    await page.getByRole('heading', { level: 1 }).getByText(key, { exact: true }).waitFor();
+    await page.getByRole('group', { name: 'Graph' }).getByText('event, open').waitFor();
+    await page.getByRole('button', { name: 'Cancel saga' }).click();
+    await page.getByRole('dialog').getByLabel('Reason').fill('a mistake');
+    await page.getByRole('dialog').getByRole('button', { name: 'Cancel saga' }).click();
+    await page.getByText('operator: a mistake').waitFor();
+    await page.goBack();
+  }
+});
+
+flow('of a run with 10,000 steps only the visible ones are drawn', async ({ open, cluster }) => {
+  const [saga] = await stuck(cluster);
+  const run = await cluster.ask<Run>(
+    'GET',
+    `/cluster/sagas/order.place/${saga?.key}?principal=${saga?.principal}`,
+  );
+  const steps = Array.from({ length: 10_000 }, (_, index) => ({
+    ...run.steps[0],
+    name: `step-${index}`,
+    firstVersion: 2 * index,
+    lastVersion: 2 * index + 1,
+    compensationBegan: undefined,
+  }));
+  const page = await open('#/sagas');
+  await page.route(/\/sagas\/long\//, (route) =>
+    route.fulfill({ json: { ...run, steps, cause: undefined } }),
+  );
+  await page.evaluate(`location.hash = '#/sagas/run?command=long&key=k&step=9999'`);
+  for (const name of ['Graph', 'Timeline']) {
+    const drawing = page.getByRole('group', { name, exact: true });
+    await drawing.getByText('step-9999').waitFor();
+    assert.ok((await drawing.getByRole('button').count()) < 100);
+  }
+});
+
+flow('a viewer sees counts and codes, but no key', async ({ open, cluster }) => {
+  await stuck(cluster);
+  const page = await open('#/sagas', { role: 'viewer' });
+  await page.getByText('refund.stopped').waitFor();
+  assert.doesNotMatch(await page.locator('body').innerText(), /o-10\d\d|example\.com|Retry/);
+});
