@@ -50,6 +50,19 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run --long
 
+  # `tidy` trusts the hashes in dashboard/built.txt. This compares the bytes.
+  dashboard-files:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/toolchain
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20.20.2
+      - run: cargo xtask dashboard && git diff --exit-code
+
   dependencies:
     runs-on: ubuntu-latest
     timeout-minutes: 10

@@ -15,7 +15,8 @@ flow(
     await page.getByRole('heading', { name: '2 dead letters need an operator' }).waitFor();
 
     await page.getByRole('button', { name: 'Retry all 2' }).click();
-    await dialog.getByText(/^order-saga letters confirmations retry '--cause=/).waitFor();
+    const line = await dialog.locator('code').innerText();
+    assert.match(line, /^order-saga letters confirmations retry '--cause=[^']+' --at=http/);
     await dialog.getByRole('button', { name: 'Retry all 2' }).click();
     await dialog.getByText('All 2 changes are recorded.').waitFor();
     await page.keyboard.press('Escape');

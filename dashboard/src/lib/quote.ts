@@ -17,3 +17,16 @@ export function commandLine(args: string[], operands: string[] = []): string {
   const guard = operands.some((operand) => operand.startsWith('-')) ? ['--'] : [];
   return [...args, ...guard, ...operands].map(quote).join(' ');
 }
+
+const DEFAULT_NODE = 'http://localhost:5001';
+
+/** The subcommands of the page that ask no node. */
+const LOCAL = ['backups', 'doctor'];
+
+/** Adds the node to a subcommand, which would otherwise ask whatever cluster has the default port. */
+export function addressed(args: string[], endpoint: string | null | undefined): string[] {
+  const isNeeded = endpoint && endpoint !== DEFAULT_NODE && !LOCAL.includes(args[0] ?? '');
+  return isNeeded && !args.some((it) => it.startsWith('--at='))
+    ? [...args, `--at=${endpoint}`]
+    : args;
+}

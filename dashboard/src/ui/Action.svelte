@@ -92,7 +92,9 @@
     {:else if jobs && typed !== undefined}
       <label class="row">
         {t('ui.typeCount', { count: typed })}
+        <!-- svelte-ignore a11y_autofocus (a dialog moves the focus anyway) -->
         <input
+          autofocus
           size="6"
           inputmode="numeric"
           autocomplete="off"

@@ -56,12 +56,17 @@
 <div class="chart" role="img" aria-label={label}>
   <div class="scale">
     <span>{known.length ? format(top) : ''}</span>
-    {#if newest}<span
+    {#if newest}
+      {const place = $derived(share(newest.at) * 100)}
+      <span
         class="newest"
-        style:margin-right="{Math.min(0.4, 1 - share(newest.at)) * 100}%"
+        style:left={place < 50 ? `max(${place}%, 52px)` : undefined}
+        style:right={place < 50 ? undefined : `${100 - place}%`}
+        style:max-width="calc({Math.max(place, 100 - place)}% - 52px)"
       >
         {newest.label}
-      </span>{/if}
+      </span>
+    {/if}
   </div>
   <div class="area" style:height="{height}px" bind:clientWidth={width}>
     {#each shown as mark, index (index)}<i style:left="{share(mark.at) * 100}%"></i>{/each}
@@ -107,6 +112,7 @@
     font-size: 11px;
   }
   .scale {
+    position: relative;
     display: flex;
     justify-content: space-between;
     gap: 8px;
@@ -115,6 +121,7 @@
     white-space: nowrap;
   }
   .newest {
+    position: absolute;
     overflow: hidden;
     text-overflow: ellipsis;
   }

@@ -1,6 +1,7 @@
 <!-- @component A command of the program, quoted for the shell. -->
 <script lang="ts">
   import { commandLine, session } from '../lib';
+  import { addressed } from '../lib/quote';
   import Copy from './Copy.svelte';
 
   interface Props {
@@ -13,7 +14,10 @@
   }
 
   let { args, operands, program = true }: Props = $props();
-  const line = $derived(commandLine(program ? [session.program, ...args] : args, operands));
+  const words = $derived(
+    program ? [session.program, ...addressed(args, session.who?.endpoint)] : args,
+  );
+  const line = $derived(commandLine(words, operands));
 </script>
 
 <div class="well row"><code>{line}</code><Copy text={line} /></div>

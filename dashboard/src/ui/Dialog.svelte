@@ -30,13 +30,7 @@
 </script>
 
 {#if open}
-  <dialog
-    bind:this={dialog}
-    class={{ wide }}
-    aria-labelledby={id}
-    onclose={closed}
-    {@attach show}
-  >
+  <dialog bind:this={dialog} class={{ wide }} aria-labelledby={id} onclose={closed} {@attach show}>
     <h2 {id}>{title}</h2>
     <div class="stack">{@render children()}</div>
     <div class="row wrap actions">

@@ -37,6 +37,7 @@
       color: var(--dim);
       font-size: 11.5px;
       font-weight: 500;
+      white-space: normal;
     }
     tbody :is(td, th) {
       height: 37px;

@@ -1,10 +1,10 @@
-<!-- @component The sends that are no longer retried, by their command. -->
+<!-- @component The sends that are no longer retried, by their command and cause. -->
 <script lang="ts">
   import { untrack } from 'svelte';
   import { get, load, route, setQuery, t, type Schemas } from '../../lib';
   import { Loaded, T, Text } from '../../ui';
   import GroupRow from './GroupRow.svelte';
-  import { grouped } from './groups';
+  import { causeOf, grouped } from './groups';
   import SendActions from './SendActions.svelte';
   import SendTable from './SendTable.svelte';
 
@@ -23,9 +23,10 @@
 
 <Loaded of={sends}>
   {#snippet children({ items })}
-    {#each grouped(items, (it) => it.command) as [command, group] (command)}
-      {const open = $derived(route.query.command === command)}
-      <GroupRow icon="command" {open} ontoggle={() => setQuery({ command: open ? null : command })}>
+    {#each grouped(items, causeOf) as [cause, group] (cause)}
+      {const command = $derived(group[0]?.command)}
+      {const open = $derived(route.query.sends === cause)}
+      <GroupRow icon="command" {open} ontoggle={() => setQuery({ sends: open ? null : cause })}>
         {#snippet summary()}
           <span><T key="deliveries.sendGroup" params={{ count: group.length, command }} /></span>
           {#if group[0]?.lastError}<span class="dim">

@@ -50,9 +50,9 @@
   const listed = $derived(
     (letters.data ?? []).reduce((sum, { group }) => sum + group.letters.length, deadSends ?? 0),
   );
+  const trouble = $derived(troubleOf(cluster.data));
   const headline = $derived.by(() => {
     if (!cluster.data) return t('deliveries.title');
-    const trouble = troubleOf(cluster.data);
     const count = Math.max(listed, trouble.letters);
     const down = importsOf(cluster.data).filter((it) => it.downOn.length).length;
     if (trouble.paused) return t('deliveries.headline.paused', { count: trouble.paused });
@@ -69,7 +69,15 @@
 <Page crumbs={[{ label: t('deliveries.title') }]}>
   <div>
     <h1>{headline}</h1>
-    <p class="dim">{t(listed ? 'deliveries.aboutLetters' : 'deliveries.about')}</p>
+    <p class="dim">
+      {t(
+        trouble.paused
+          ? 'deliveries.aboutPaused'
+          : listed
+            ? 'deliveries.aboutLetters'
+            : 'deliveries.about',
+      )}
+    </p>
   </div>
   {#if silent.length}
     <Notice tone="warn">

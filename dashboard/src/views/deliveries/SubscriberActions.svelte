@@ -14,9 +14,11 @@
 
   let { name, state, pausedOn, ondone }: Props = $props();
   const { who } = $derived(session);
-  const at = $derived(who?.endpoint ? [`--at=${who.endpoint}`] : []);
   const there = $derived(
-    who && linksElsewhere(who, base(), route, session.pass).find((it) => it.name === pausedOn),
+    who &&
+      linksElsewhere(who, base(), route, who.isLocal ? undefined : session.pass).find(
+        (it) => it.name === pausedOn,
+      ),
   );
   const post = (verb: string) => [() => change('POST', path`/cluster/subscribers/${name}/${verb}`)];
 </script>
@@ -25,7 +27,7 @@
   <Action
     label={t('deliveries.skip')}
     title={t('deliveries.skip.title', { name })}
-    args={['subscribers', 'skip', ...at]}
+    args={['subscribers', 'skip']}
     operands={[name]}
     jobs={() => post('skip')}
     typed={1}
@@ -37,7 +39,7 @@
   <Action
     label={t('deliveries.resume')}
     title={t('deliveries.resume.title', { name })}
-    args={['subscribers', 'resume', ...at]}
+    args={['subscribers', 'resume']}
     operands={[name]}
     jobs={() => post('resume')}
     primary

@@ -94,7 +94,11 @@
                   <Text mono value={here.error} max={300} />
                 </div>{/if}
             </td>
-            <td>{reader ? format.list(reader.nodes) : '–'}</td>
+            <td>
+              {#if reader && reader.nodes.length > 1}{t('deliveries.nodes', {
+                  count: reader.nodes.length,
+                })}{:else}<Text value={reader?.nodes[0]} />{/if}
+            </td>
             <td class="num">{format.number(reader?.behind ?? here?.behind)}</td>
             <td class={['num', { warn: letters }]}>{format.number(letters)}</td>
             <td class="num">{format.number(reader?.parked ?? here?.waiting)}</td>

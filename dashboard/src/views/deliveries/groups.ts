@@ -31,3 +31,8 @@ export function groupsOf(subscriber: string, all: readonly Letter[]): Group[] {
     isDistinct: cause !== '' && all.every((it) => it.cause === cause || !it.cause?.includes(cause)),
   }));
 }
+
+/** The command of a send, and its error without numbers, ids and quoted parts. */
+export function causeOf({ command, lastError }: Schemas['CatgaSend']): string {
+  return `${command} ${(lastError ?? '').replace(/"[^"]*"|`[^`]*`|[\w-]*\d[\w-]*/g, '#')}`;
+}

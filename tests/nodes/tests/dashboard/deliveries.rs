@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use catga::applications::{Import, MemoryCalls};
 use catga::http::{Role, Routes};
 use catga::prelude::*;
+use catga_host::Host;
 use catga_testkit::run;
+use catga_tests::shop::CreateOrder;
 use serde_json::json;
 
 use crate::fixture::Site;
@@ -19,6 +22,22 @@ struct Plan {
 #[command(name = "reminder.mail")]
 struct Mail {
     number: u64,
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "reminder.reorder")]
+struct Reorder;
+
+contract! { Ordering: CreateOrder }
+
+struct Reorders;
+
+#[service]
+impl Reorders {
+    async fn reorder(&self, _cmd: Reorder, tx: &mut Tx) -> Answer<()> {
+        tx.send(CreateOrder::for_customer("ann"));
+        Ok(())
+    }
 }
 
 struct Reminders;
@@ -62,5 +81,22 @@ fn a_send_whose_name_a_browser_would_rewrite_is_named_by_a_parameter_and_hidden_
         assert_eq!(site[0].delete("/cluster/sends/-?name=..").await.status, 204);
         let left = site[0].json("/cluster/sends").await;
         assert_eq!((&left["items"][0]["name"], left["items"].get(1)), (&json!("-"), None));
+    });
+}
+
+#[test]
+fn the_attempts_that_are_postponed_for_an_import_are_counted() {
+    run(1, async |host| {
+        let import = Import::new("shop", MemoryCalls::new().of("web")).contract::<Ordering>();
+        let builder = Catga::builder().import(import).service(|_| Reorders);
+        let site = Site::one(&host, builder, Routes::new("Web")).await;
+        let path = "/cluster/series?seconds=600&points=1&select=import-postponed:subject";
+        host.sleep(Duration::from_secs(20)).await;
+        assert_eq!(site[0].json(path).await["series"], json!([]));
+
+        site.nodes[0].send(Reorder).await.expect("the send is recorded");
+        host.sleep(Duration::from_mins(1)).await;
+        let line = &site[0].json(path).await["series"][0];
+        assert!(line["subject"] == "shop" && line["values"][0].as_f64() >= Some(1.0), "{line}");
     });
 }
