@@ -1,0 +1,145 @@
+<!-- @component The four charts, each below its current figure. -->
+<script lang="ts">
+  import { format, t, type Tone } from '../../lib';
+  import { Card, Chart } from '../../ui';
+  import type { Entry } from './changes';
+  import { readers, sagaCount, type Nodes } from './nodes';
+  import {
+    counts,
+    latencies,
+    levels,
+    rates,
+    times,
+    total,
+    type Series,
+    type Values,
+  } from './series';
+
+  interface Props {
+    nodes: Nodes;
+    series: Series;
+    /** The last moments as one point. */
+    recent: Series | undefined;
+    marks: Entry[];
+    /** The words for the period of `series`. */
+    period: string;
+  }
+
+  interface Panel {
+    label: string;
+    figure: string;
+    note: string;
+    values: Values;
+    write?: (value: number) => string;
+    tone?: Tone;
+  }
+
+  let { nodes, series, recent, marks, period }: Props = $props();
+
+  /** Sagas, or the lag of readers for a program that has had none. */
+  function work(): Panel {
+    const [stuck, paused] = [
+      levels(series, 'sagas', null, 'stuck'),
+      levels(series, 'sagas', null, 'paused'),
+    ];
+    const [blocked, open] = [sagaCount(nodes, 'stuck', 'paused'), sagaCount(nodes)];
+    if (open || series.series.some((it) => it.metric === 'sagas' && total(it.values))) {
+      const note =
+        open === undefined
+          ? t('overview.sagas.uncounted')
+          : t('overview.sagas.open', { count: open });
+      const values = stuck.map((value, at) => total([value, paused[at]]));
+      return {
+        label: t('overview.sagas'),
+        figure: format.number(blocked),
+        note,
+        values,
+        tone: blocked ? 'bad' : undefined,
+      };
+    }
+    const figure = format.number(total(readers(nodes).map((it) => it.behind)));
+    return {
+      label: t('overview.lag'),
+      figure,
+      note: t('overview.lag.note'),
+      values: levels(series, 'lag'),
+    };
+  }
+
+  const panels: Panel[] = $derived.by(() => {
+    const now = (of: (series: Series) => Values) => recent && of(recent)[0];
+    const commands = (it: Series) => rates(it, counts(it, 'commands'));
+    const median = now((it) => latencies(it, 0.5));
+    const faults = counts(series, 'faults');
+    return [
+      {
+        label: t('overview.commands'),
+        figure: format.number(now(commands)),
+        note: t('overview.commands.note'),
+        values: commands(series),
+      },
+      {
+        label: t('overview.latency'),
+        figure: format.duration(now((it) => latencies(it, 0.99))),
+        note: median == null ? '' : t('overview.latency.note', { median: format.duration(median) }),
+        values: latencies(series, 0.99),
+        write: format.duration,
+      },
+      {
+        label: t('overview.faults'),
+        figure: format.compact(total(faults)),
+        note: period,
+        values: faults,
+        tone: total(faults) ? 'warn' : undefined,
+      },
+      work(),
+    ];
+  });
+</script>
+
+<Card>
+  <div class="panels">
+    {#each panels as { label, figure, note, values, write, tone }, index (index)}
+      <div class="panel">
+        <h2 class="dim">{label}</h2>
+        <p><span class={['figure', tone]}>{figure}</span> <span class="dim small">{note}</span></p>
+        <Chart
+          {label}
+          times={times(series)}
+          series={[{ label, values, tone }]}
+          {marks}
+          format={write}
+        />
+      </div>
+    {/each}
+  </div>
+</Card>
+
+<style>
+  .panels {
+    display: grid;
+    grid-template-columns: repeat(4, minmax(0, 1fr));
+    gap: 1px;
+    background: var(--line);
+  }
+  .panel {
+    padding: 13px 16px 12px;
+    background: var(--panel);
+  }
+  h2 {
+    font-size: 12px;
+    font-weight: 400;
+  }
+  p {
+    margin-bottom: 4px;
+    white-space: nowrap;
+  }
+  .figure {
+    margin-right: 4px;
+  }
+  @media (width < 1200px) {
+    .panels {
+      grid-template-columns: repeat(2, minmax(0, 1fr));
+    }
+  }
+</style>

@@ -1,0 +1,50 @@
+<!-- @component How far each reader of events is behind, on its worst node. -->
+<script lang="ts">
+  import { format, t, tOr } from '../../lib';
+  import { Card, Empty, Sparkline, Table, Text } from '../../ui';
+  import { readers, type Nodes } from './nodes';
+  import { levels, type Series } from './series';
+
+  let { nodes, trends }: { nodes: Nodes; trends?: Series } = $props();
+  const all = $derived(readers(nodes));
+</script>
+
+<Card title={t('overview.readers')}>
+  {#snippet aside()}{nodes.nodes.length > 1 && all.length
+      ? t('overview.readers.worst')
+      : ''}{/snippet}
+  {#if all.length}
+    <Table label={t('overview.readers')}>
+      <thead>
+        <tr>
+          <th>{t('overview.column.name')}</th>
+          <th>{t('overview.column.kind')}</th>
+          <th>{t('overview.column.trend')}</th>
+          <th class="num">{t('overview.column.behind')}</th>
+        </tr>
+      </thead>
+      <tbody>
+        {#each all as { name, kind, behind, deadLetters, isStopped } (`${kind} ${name}`)}
+          {const tone = $derived(isStopped ? 'bad' : deadLetters ? 'warn' : undefined)}
+          <tr>
+            <th scope="row"><Text value={name} max={24} /></th>
+            <td class={isStopped ? 'bad' : 'dim'}>
+              {isStopped ? t('overview.stopped') : tOr(`overview.kind.${kind}`, {}, kind)}
+            </td>
+            <td>
+              <Sparkline
+                values={trends ? levels(trends, 'lag', name) : []}
+                {tone}
+                width={64}
+                label={t('overview.trend', { name })}
+              />
+            </td>
+            <td class={['num', behind > 0 && tone]}>{format.compact(behind)}</td>
+          </tr>
+        {/each}
+      </tbody>
+    </Table>
+  {:else}
+    <Empty icon="event" title={t('overview.readers.none')}>{t('overview.readers.hint')}</Empty>
+  {/if}
+</Card>
