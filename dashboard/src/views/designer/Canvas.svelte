@@ -18,7 +18,12 @@
   {#if typeof editor.carried === 'number' && editor.carried === editor.chosen}
     <div class="hint row well" role="status">
       {t('designer.moving')}
-      <Button onclick={() => (editor.carried = undefined)}>{t('designer.cancel')}</Button>
+      <Button
+        onclick={() => (editor.carried = undefined)}
+        {@attach (it) => it.focus({ preventScroll: true })}
+      >
+        {t('designer.cancel')}
+      </Button>
     </div>
   {/if}
   <div class="graph" style:zoom bind:offsetWidth={width}>
@@ -32,6 +37,7 @@
     </button>
     <LaneView {editor} lane={body} owner={0} number={0} />
     {#if goesOn(body)}<span class="reply dim small">{t('designer.reply')}</span>{/if}
+    {#if body.parts.length === 0}<p class="dim">{t('designer.emptyHint')}</p>{/if}
   </div>
 </div>
 
@@ -59,6 +65,11 @@
     width: max-content;
     margin: auto;
     padding: 20px 12px 28px;
+  }
+  p {
+    max-width: 260px;
+    margin-top: 24px;
+    text-align: center;
   }
   .start,
   .reply {

@@ -108,7 +108,11 @@
 </section>
 
 {#if run?.status}
-  <Dialog wide title={t('designer.run.title', { description: run.description })} bind:open={isOpen}>
+  <Dialog
+    wide
+    title={t('designer.run.title', { description: run.description.replaceAll('`', '') })}
+    bind:open={isOpen}
+  >
     <svelte:boundary>
       <Run run={run.status} />
       {#snippet failed()}<Notice tone="bad">{t('designer.run.invalid')}</Notice>{/snippet}

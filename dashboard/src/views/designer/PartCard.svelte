@@ -38,7 +38,11 @@
   }
 
   function onkeydown(event: KeyboardEvent) {
-    if (event.key === 'Delete' || event.key === 'Backspace') editor.remove(part);
+    if (event.key !== 'Delete' && event.key !== 'Backspace') return;
+    // The place after the part outlasts it, and so keeps the focus in the drawing.
+    const card = event.currentTarget as HTMLElement;
+    if (isMovable(editor.drawing, part)) (card.nextElementSibling as HTMLElement | null)?.focus();
+    editor.remove(part);
   }
 
   function reveal(card: HTMLElement) {

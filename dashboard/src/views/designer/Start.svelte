@@ -4,14 +4,13 @@
   import { Badge, Button, Card, Dialog, Empty, Loaded, Page, Table, Text, Tile } from '../../ui';
   import { drafts, saveDraft, type Draft } from './drafts';
   import { isStep, partsOf, type Drawing } from './drawing';
-  import { fromOutline } from './existing';
 
   let { outlines }: { outlines: Resource<Schemas['CatgaOutlines']> } = $props();
   let name = $state('');
   let saved = $state.raw(drafts());
   let doomed = $state.raw<Draft>();
 
-  const steps = (drawing?: Drawing) => drawing && partsOf(drawing.body).filter(isStep).length;
+  const steps = (drawing: Drawing) => partsOf(drawing.body).filter(isStep).length;
   const linkOf = ({ id, drawing }: Draft) =>
     href(['designer'], drawing.existing ? { saga: drawing.name } : { draft: id });
 
@@ -64,8 +63,8 @@
               <thead>
                 <tr>
                   <th>{t('designer.column.saga')}</th>
+                  <th>{t('designer.column.input')}</th>
                   <th>{t('designer.column.service')}</th>
-                  <th class="num">{t('designer.steps')}</th>
                 </tr>
               </thead>
               <tbody>
@@ -77,8 +76,8 @@
                       </a>
                       {#if !saga.outline}<Badge>{t('designer.releaseBuild')}</Badge>{/if}
                     </td>
+                    <td><Text mono value={saga.outline?.input} /></td>
                     <td><Text value={saga.service} /></td>
-                    <td class="num">{format.number(steps(fromOutline(saga, sagas)))}</td>
                   </tr>
                 {/each}
               </tbody>

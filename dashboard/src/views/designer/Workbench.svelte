@@ -159,7 +159,7 @@
   @media (width < 1000px) {
     .bench {
       flex: none;
-      grid-template: max(560px, 78vh) auto / 160px minmax(0, 1fr);
+      grid-template: max(480px, 58vh) auto / 160px minmax(0, 1fr);
     }
     .side {
       grid-column: 1 / -1;

@@ -43,7 +43,7 @@ export class Editor {
   readonly code = $derived(this.#function());
   readonly lines = $derived(linesOf(this.#function(this.chosen)));
   readonly checks = $derived(checksOf(this.drawing, this.code));
-  readonly isReportOld = $derived(this.#reported !== this.code);
+  readonly isReportOld = $derived(this.#reported !== (this.module?.text ?? this.code));
   readonly canUndo = $derived(this.#past.length > 0);
   readonly canRedo = $derived(this.#future.length > 0);
 
@@ -163,7 +163,7 @@ export class Editor {
       this.refusal = t('designer.report.other', { file: file.name, command: report.command });
     } else {
       [this.report, this.run, this.refusal] = [report, report.runs[0], undefined];
-      this.#reported = this.code;
+      this.#reported = this.module?.text ?? this.code;
     }
   }
 }
