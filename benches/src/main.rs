@@ -12,6 +12,7 @@ mod process_cluster;
 
 mod backends;
 mod cluster;
+mod dashboard;
 mod edge;
 mod events;
 mod failover;
@@ -65,6 +66,8 @@ enum Bench {
     Overload(Options),
     /// Calls, sagas and copies of events between applications over NATS; a client without a journal
     Services(Options),
+    /// The throughput that the dashboard costs: with no page open, with ten, and during a profile
+    Dashboard(Options),
     /// A server for `edge`, which runs until its input closes
     #[command(hide = true)]
     Serve { subject: edge::Subject },
@@ -114,6 +117,7 @@ fn main() -> Result<()> {
         Bench::Backends(options) => backends::run(&options),
         Bench::Overload(options) => overload::run(&options),
         Bench::Services(options) => services::run(&options),
+        Bench::Dashboard(options) => dashboard::run(&options),
         #[cfg(feature = "backends")]
         Bench::Function { subject } => start::function::serve(subject),
         #[cfg(feature = "backends")]
