@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { flow } from './harness';
+
+flow(
+  'a profile is recorded on all nodes, and drawn as a flame graph',
+  async ({ open, cluster }) => {
+    const page = await open('#/performance');
+    await page.getByRole('button', { name: 'Record a profile' }).first().click();
+    const dialog = page.getByRole('dialog');
+    await dialog.getByRole('button', { name: '5 sec' }).click();
+    await dialog.getByText('performance profile --seconds=5').waitFor();
+    await dialog.getByRole('button', { name: 'Record a profile' }).click();
+
+    await page.getByText(`5 sec on ${cluster.nodes.length} node`).waitFor();
+    const graph = page.getByRole('figure', { name: 'Flame graph' });
+    await graph.getByRole('link', { name: /^command/ }).waitFor();
+    await graph.getByRole('link', { name: /^saga/ }).press('Enter');
+    await graph.getByRole('link', { name: /^command/ }).waitFor({ state: 'detached' });
+    assert.match(page.url(), /kind=saga/);
+  },
+);
+
+flow('a viewer searches the catalog, and cannot record a profile', async ({ open }) => {
+  const page = await open('#/catalog', { role: 'viewer' });
+  const messages = page.getByRole('table', { name: 'Commands and queries' });
+  await messages.getByText('order.place-basket').waitFor();
+  await page.getByRole('searchbox', { name: 'Search names' }).fill('SAGA basket');
+  await page.getByRole('table', { name: 'Events' }).waitFor({ state: 'detached' });
+  assert.deepEqual(await messages.getByRole('rowheader').allInnerTexts(), ['order.place-basket']);
+
+  await page.getByRole('link', { name: 'Performance' }).click();
+  await page.getByRole('heading', { name: 'Hot streams' }).waitFor();
+  assert.equal(await page.getByRole('button', { name: 'Record a profile' }).count(), 0);
+});
