@@ -68,8 +68,9 @@ impl Server {
         })
     }
 
-    /// Replaces a client that finds no primary, since it may never find one. The driver never asks a server again that
-    /// has once run without its replica set, and never accepts the primary of a set that was initiated anew.
+    /// Replaces a client that finds no primary or is refused, since that may last. The driver never asks a server again
+    /// that has once run without its replica set, never accepts the primary of a set that was initiated anew, and does not
+    /// log in again on a connection that the server has logged out.
     pub(crate) async fn renew_client(&self) {
         self.database.lock().await.take_if(|(_, since)| since.elapsed() >= CLIENT_AGE_MIN);
     }

@@ -49,8 +49,11 @@ impl Topology {
         })
     }
 
-    /// The replica set when it last had a primary.
+    /// The replica set when it last had a primary, unless all its servers have left it since.
     pub(crate) fn last_set(&self) -> Option<ReplicaSet> {
+        if self.members().is_empty() {
+            self.last_set.lock().take();
+        }
         self.last_set.lock().clone()
     }
 
@@ -66,7 +69,9 @@ impl Topology {
         let mut members = Vec::from_iter(servers.map(|(address, server)| {
             let state = match (server.error(), server.server_type()) {
                 (Some(error), _) => &reason(error),
-                (_, ServerType::RsGhost) => "its replica set is not initiated: run `rs.initiate()`",
+                (_, ServerType::RsGhost) => {
+                    "it is in no replica set yet: run `rs.initiate()`, or `rs.reconfig` if its address has changed"
+                }
                 (_, ServerType::Unknown) => "no answer",
                 _ => "not the primary",
             };

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::error::{
-    DUPLICATE_KEY, code_and_message, failed, not_a_journal, not_connected, refused,
+    DUPLICATE_KEY, code_and_message, failed, is_unauthorized, not_a_journal, not_connected, refused,
 };
 use super::names::Names;
 use super::reader::PageSize;
@@ -52,7 +52,7 @@ impl Connections {
             let other = other.map(|name| database.client().database(name));
             let answer = other.as_ref().unwrap_or(&database).run_command(command).await;
             let unsent = answer.as_ref().err().and_then(|error| not_connected(error, &this.server));
-            if unsent.is_some() {
+            if unsent.is_some() || other.is_none() && answer.as_ref().is_err_and(is_unauthorized) {
                 this.server.renew_client().await;
             }
             this.contact.note(unsent.map_or(Ok(()), Err)).map_err(StoreFailure::Rejected)?;

@@ -36,6 +36,11 @@ pub(super) fn not_connected(error: &Error, server: &Server) -> Option<StoreError
     }
 }
 
+/// True also if the server has logged a connection out, since its user was dropped and created again.
+pub(super) fn is_unauthorized(error: &Error) -> bool {
+    matches!(&*error.kind, ErrorKind::Command(error) if error.code == UNAUTHORIZED)
+}
+
 fn no_primary(server: &Server) -> StoreError {
     let (location, members) = (&server.location, server.topology.members());
     let why = members.join("; ");
@@ -81,7 +86,8 @@ pub(super) fn refused(code: i32, message: &str, location: &Location) -> StoreFai
                 location.database()
             ),
             None => format!(
-                "MongoDB at {location} requires a login: add the user and the password to Mongo__Connection"
+                "MongoDB at {location} requires a login with the role `readWrite`: add the user and the password to \
+                 Mongo__Connection"
             ),
         }),
         COMMAND_NOT_FOUND | ATLAS_ERROR => {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use catga_journal::Survives;
 use catga_servers::{Certificates, MongoSet};
+use catga_tape::Store;
 use futures_util::StreamExt;
 use mongodb::bson::doc;
 
@@ -67,4 +68,19 @@ async fn a_user_logs_in_over_tls_with_the_roles_that_the_messages_name() {
         refusal(app.replace("127.0.0.1", "localhost"), "not valid for name"),
         refusal(url("", &path("none.pem")), "none.pem"),
     );
+
+    // The server logs the connections of the former user out, and keeps them open.
+    execute(&root, "admin", doc! { "dropUser": "app" }).await;
+    execute(&root, "admin", create_user("app", "readWriteAnyDatabase")).await;
+    wait_until_admitted(&*shop).await;
+}
+
+async fn wait_until_admitted(store: &dyn Store) {
+    for _ in 0..300 {
+        if store.pointer().await.is_ok() {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    panic!("the node has not logged in again: {:?}", store.pointer().await);
 }
