@@ -123,7 +123,9 @@ impl Grant {
     /// None if it is lost.
     pub(super) fn time_left(&self, host: &dyn Host) -> Option<Duration> {
         let valid_until = self.valid_until.lock();
-        valid_until.checked_sub(host.now()).filter(|left| !left.is_zero())
+        // In a test with virtual time, a plain thread reads another clock.
+        let is_revoked = self.revoked.get() >= SIGNALLED;
+        valid_until.checked_sub(host.now()).filter(|left| !left.is_zero() && !is_revoked)
     }
 
     /// Has no effect on a lost lease.
