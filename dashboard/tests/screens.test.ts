@@ -24,7 +24,13 @@ flow('a viewer opens each of its views without a rejected request', async ({ ope
   for (const link of await links.all()) {
     await link.click();
     await check(page, { accessibility: false });
-    assert.equal(await page.getByRole('button', { name: /^(Retry|Discard|Skip)/ }).count(), 0);
+    assert.equal(
+      await page
+        .getByRole('main')
+        .getByRole('button', { name: /^(Retry|Discard|Skip)/ })
+        .count(),
+      0,
+    );
   }
   await page.evaluate('location.hash = "#/history"');
   await page.getByText('needs a pass with the role reader').waitFor();

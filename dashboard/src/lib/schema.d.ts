@@ -233,7 +233,7 @@ export interface components {
          * @description What has happened to a node.
          * @enum {string}
          */
-        CatgaChangeKind: "started" | "build" | "stopped" | "leader" | "joined" | "promoted" | "left" | "backup" | "finding-began" | "finding-ended";
+        CatgaChangeKind: "started" | "build" | "stopped" | "leader" | "joined" | "promoted" | "unreachable" | "left" | "backup" | "finding-began" | "finding-ended";
         /** @description A cluster and its members. Viewers get all of it, so it must never contain data or an error text. */
         CatgaClusterReport: {
             /** @description The node that has asked the members. */
@@ -397,6 +397,11 @@ export interface components {
             /** @description Its name. */
             name: string;
             report: components["schemas"]["CatgaNodeReport"] | null;
+            /**
+             * Format: int64
+             * @description When the asked node first saw that it has no connection to it.
+             */
+            unreachableSinceMs: number | null;
         };
         /** @description Where a member serves HTTP. */
         CatgaMemberAddress: {
