@@ -67,7 +67,8 @@ flow(
 );
 
 flow('sagas with odd keys are found, shown and cancelled', async ({ open, cluster }) => {
-  const page = await open('#/sagas');
+  const page = await open('#/sagas?command=order.place-on-account');
+  await page.getByText('No saga of this command is blocked or failing.').waitFor();
   for (const [index, key] of ['..', `-<b>a/%2F#'"`].entries()) {
     const headers = { 'Idempotency-Key': key, 'X-User': 'odd', Prefer: 'respond-async' };
     await cluster.ask(

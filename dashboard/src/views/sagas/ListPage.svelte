@@ -10,6 +10,7 @@
   const found = load(() =>
     get<Schemas['CatgaSagaGroups'] | Schemas['CatgaSagaCounts']>('/cluster/sagas', {
       group: 'cause',
+      command: route.query.command,
     }),
   );
   const commands = $derived([...new Set(found.data?.counts.map((it) => it.command))]);

@@ -1,6 +1,6 @@
 <!-- @component The recorded steps of a run with their compensations. It draws only those in view. -->
 <script lang="ts">
-  import { t } from '../../lib';
+  import { format, t } from '../../lib';
   import { Icon, Text, Tile } from '../../ui';
   import type { IconName } from '../../ui/icons';
   import { layOut, type Box } from './graph';
@@ -34,6 +34,8 @@
 
   function caption(step: Step): string {
     const kind = t(`sagas.kind.${step.kind}`);
+    if (step.due && !step.failures)
+      return t('sagas.caption.due', { kind, time: format.time(step.due, false) });
     if (step.state === 'done' && step.failures)
       return t('sagas.caption.attempts', { kind, count: step.failures.count + 1 });
     return step.state === 'done'

@@ -196,4 +196,9 @@
   dl div {
     gap: 5px;
   }
+  @media (width < 1000px) {
+    dl {
+      flex-basis: 100%;
+    }
+  }
 </style>

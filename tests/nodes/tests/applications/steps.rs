@@ -35,6 +35,8 @@ fn three_steps_take_four_effects_and_three_at_the_callee() {
         let before = offsets();
         assert_eq!(shop.flow(SECOND).await, Ok(10));
         assert_eq!(offsets(), [before[0] + 4, before[1] + 3]);
+        let callee = shop.reach(SagaState::Ended).await.steps[2].callee.clone();
+        assert_eq!(callee.and_then(|it| it.position), Some(shop.node(PAYMENTS).position()));
     });
 }
 
