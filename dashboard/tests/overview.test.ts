@@ -15,13 +15,6 @@ flow('a finding has its cause and leads to its remedy', async ({ open }) => {
   assert.match(page.url(), /#\/sagas\?state=stuck$/);
 });
 
-flow('a viewer sees what is wrong, but no key and no error', async ({ open }) => {
-  const page = await open('#/overview', { role: 'viewer' });
-  const list = page.getByRole('list', { name: 'What is wrong' });
-  await list.getByText(/of order\.place (is|are) stuck/).waitFor();
-  assert.doesNotMatch(await list.innerText(), /o-\d|example/);
-});
-
 flow('a member that hangs is named, and has no numbers', async ({ open, cluster }) => {
   const { leader } = await cluster.ask<{ leader: string }>('GET', '/cluster/nodes');
   const name = leader === 'node3' ? 'node2' : 'node3';

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_runtime::ClusterStatus;
+use catga_runtime::{ClusterStatus, MemberState};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -15,6 +15,9 @@ const CHANGES_MAX: usize = 200;
 
 /// Members that see the same change of the members within this time report one change.
 const SAME_CHANGE_MS: u64 = 60_000;
+
+/// A member that is unreachable for less time is no change.
+const UNREACHABLE_MS: u64 = 2000;
 
 /// One change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -49,6 +52,8 @@ pub enum ChangeKind {
     Joined,
     /// It has become a voter.
     Promoted,
+    /// Another member cannot reach it.
+    Unreachable,
     /// It is no longer a member.
     Left,
     /// It has made a backup.
@@ -74,10 +79,13 @@ pub(crate) struct Remembered {
 /// What this process saw when it last looked for changes.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
-    term: u64,
+    /// None without a leader.
+    term: Option<u64>,
     leader: Option<String>,
     /// Each with its vote. Empty before the first look.
     members: BTreeMap<String, bool>,
+    /// Since when each member is unreachable, and whether that is noted.
+    unreachable: BTreeMap<String, (u64, bool)>,
     findings: BTreeSet<Parameters>,
 }
 
@@ -120,10 +128,26 @@ impl Remembered {
 }
 
 impl Seen {
+    /// When this node first saw that it cannot reach `member`.
+    pub(crate) fn unreachable_since(&self, member: &str) -> Option<u64> {
+        self.unreachable.get(member).map(|(since_ms, _)| *since_ms)
+    }
+
     /// Notes what has changed since the last call.
     pub(crate) fn compare(
         &mut self,
         (status, findings): (&ClusterStatus, &[NodeFinding]),
+        now_ms: u64,
+        remembered: &mut Remembered,
+    ) {
+        self.compare_members(status, now_ms, remembered);
+        self.compare_links(status, now_ms, remembered);
+        self.compare_findings((status, findings), now_ms, remembered);
+    }
+
+    fn compare_members(
+        &mut self,
+        status: &ClusterStatus,
         now_ms: u64,
         remembered: &mut Remembered,
     ) {
@@ -152,7 +176,28 @@ impl Seen {
         for name in std::mem::replace(&mut self.members, members).keys() {
             remembered.note(now_ms, ChangeKind::Left, name, Parameters::new());
         }
-        let mut before = std::mem::take(&mut self.findings);
+    }
+
+    fn compare_links(&mut self, status: &ClusterStatus, now_ms: u64, remembered: &mut Remembered) {
+        let before = std::mem::take(&mut self.unreachable);
+        for member in status.members.iter().filter(|it| it.state == MemberState::Unreachable) {
+            let name = member.name.as_str();
+            let (since_ms, was_noted) = before.get(name).copied().unwrap_or((now_ms, false));
+            let is_due = !was_noted && now_ms >= since_ms + UNREACHABLE_MS;
+            if is_due {
+                remembered.note(since_ms, ChangeKind::Unreachable, name, Parameters::new());
+            }
+            self.unreachable.insert(name.to_owned(), (since_ms, was_noted || is_due));
+        }
+    }
+
+    fn compare_findings(
+        &mut self,
+        (status, findings): (&ClusterStatus, &[NodeFinding]),
+        now_ms: u64,
+        remembered: &mut Remembered,
+    ) {
+        let (own, mut before) = (status.node.as_str(), std::mem::take(&mut self.findings));
         for finding in findings.iter().filter(|finding| finding.code != "draining") {
             let mut parameters = finding.public_parameters();
             parameters.insert("code".to_owned(), finding.code.clone());
@@ -160,8 +205,9 @@ impl Seen {
                 remembered.note(finding.since_ms, ChangeKind::FindingBegan, own, parameters);
             }
         }
-        // With a new leader, the findings about jobs have not ended, but moved to it.
-        if std::mem::replace(&mut self.term, status.term) == status.term {
+        // Only a leader has the findings about jobs. They have not ended if it has changed or is gone.
+        let term = status.leader.as_ref().map(|_| status.term);
+        if std::mem::replace(&mut self.term, term) == term && term.is_some() {
             for parameters in before {
                 remembered.note(now_ms, ChangeKind::FindingEnded, own, parameters);
             }
@@ -177,9 +223,10 @@ pub(crate) fn merge(mut all: Vec<Change>) -> Vec<Change> {
         let is_same = |earlier: &Change| match change.kind {
             _ if earlier.kind != change.kind || earlier.node != change.node => false,
             ChangeKind::Leader => earlier.parameters.get("term") == change.parameters.get("term"),
-            ChangeKind::Joined | ChangeKind::Promoted | ChangeKind::Left => {
-                change.at_ms - earlier.at_ms < SAME_CHANGE_MS
-            }
+            ChangeKind::Joined
+            | ChangeKind::Promoted
+            | ChangeKind::Unreachable
+            | ChangeKind::Left => change.at_ms - earlier.at_ms < SAME_CHANGE_MS,
             _ => false,
         };
         if !merged.iter().rev().take(CHANGES_MAX).any(is_same) {

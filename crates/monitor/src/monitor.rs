@@ -78,7 +78,7 @@ impl Monitor {
 
     /// The state of each member, at most 2 s old.
     pub async fn nodes(&self) -> Arc<ClusterNodes> {
-        self.0.nodes.get(self).await
+        self.0.nodes.get(self, &self.0.recorder).await
     }
 
     /// The series of all members, merged.

@@ -19,6 +19,7 @@ pub(crate) use self::report::SAGA_STATES;
 pub use self::report::{Build, Jobs, NodeReport, Reader, SagaCount, System};
 use crate::Monitor;
 use crate::answers::{MissingReason, clock_offset_ms, fit, on_own_clock};
+use crate::changes::Seen;
 use crate::monitor::ASKED_MAX;
 use crate::recorder::{Look, Recorder};
 
@@ -118,6 +119,9 @@ pub struct Member {
     /// Why it has no report.
     #[schema(required)]
     pub missing: Option<MissingReason>,
+    /// When the asked node first saw that it has no connection to it.
+    #[schema(required)]
+    pub unreachable_since_ms: Option<u64>,
     /// By how much its clock is ahead of that of the asked node, in whole seconds.
     pub clock_offset_ms: i64,
     /// What it says about itself.
@@ -130,7 +134,7 @@ pub struct Member {
 pub(crate) struct NodesCache(Mutex<Option<(Duration, Arc<ClusterNodes>)>>);
 
 impl NodesCache {
-    pub(crate) async fn get(&self, monitor: &Monitor) -> Arc<ClusterNodes> {
+    pub(crate) async fn get(&self, monitor: &Monitor, recorder: &Recorder) -> Arc<ClusterNodes> {
         let (mut cached, host) = (self.0.lock().await, monitor.node().host());
         let now = host.now();
         if let Some((_, nodes)) = cached.as_ref().filter(|(at, _)| now < *at + CACHED) {
@@ -142,7 +146,8 @@ impl NodesCache {
             (member, answer, asked_ms..=host.wall_ms())
         };
         let answers = join_all(monitor.asked(status.members.clone()).into_iter().map(ask)).await;
-        let nodes = Arc::new(ClusterNodes::new(&status, asked_ms, answers));
+        let nodes =
+            Arc::new(ClusterNodes::new((&status, &recorder.seen.lock()), asked_ms, answers));
         *cached = Some((now, Arc::clone(&nodes)));
         nodes
     }
@@ -170,7 +175,7 @@ impl ClusterNodes {
         ViewerNodes { cluster: &self.cluster, findings }
     }
 
-    fn new(status: &ClusterStatus, now_ms: u64, answers: Vec<Answered>) -> Self {
+    fn new((status, seen): (&ClusterStatus, &Seen), now_ms: u64, answers: Vec<Answered>) -> Self {
         let (mut nodes, mut findings) = (Vec::new(), Vec::new());
         for (MemberStatus { name, endpoint, has_vote, .. }, answer, waited) in answers {
             let missing = answer.as_ref().err().map(|why| MissingReason::from(*why));
@@ -184,8 +189,17 @@ impl ClusterNodes {
                 report.last_backup_ms = report.last_backup_ms.map(shift);
                 report
             });
-            let name = name.to_string();
-            nodes.push(Member { name, endpoint, has_vote, missing, clock_offset_ms, report });
+            let (unreachable_since_ms, name) =
+                (seen.unreachable_since(name.as_str()), name.to_string());
+            nodes.push(Member {
+                name,
+                endpoint,
+                has_vote,
+                missing,
+                unreachable_since_ms,
+                clock_offset_ms,
+                report,
+            });
         }
         let reports = nodes.iter().filter_map(|member| member.report.as_ref());
         let known = reports.filter(|it| it.leader.is_some()).map(|it| (it.term, it.leader.clone()));

@@ -30,7 +30,7 @@ pub(crate) struct Recorder {
     started_ms: u64,
     /// None until the saved series are read, which nothing may overwrite before.
     saved: Mutex<Option<Saved>>,
-    seen: Mutex<Seen>,
+    pub(crate) seen: Mutex<Seen>,
     /// The last sample, and its monotonic time.
     last: Mutex<(Reading, Duration)>,
     /// Held while the file is written. True if the last attempt has failed.

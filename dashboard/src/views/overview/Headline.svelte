@@ -17,7 +17,10 @@
   const title = $derived.by(() => {
     if (cluster.problem) return t('overview.state.unknown', params);
     if (nodes.state !== 'serving' || count === undefined) return t(`overview.state.${nodes.state}`);
-    return count ? t('overview.state.troubled', { count }) : t('overview.state.healthy');
+    if (count) return t('overview.state.troubled', { count });
+    // A member without a report may have findings.
+    const isKnown = !nodes.unasked && nodes.nodes.every((member) => member.report);
+    return t(isKnown ? 'overview.state.healthy' : 'overview.state.serving');
   });
   const sentences = $derived.by(() => {
     if (cluster.problem)

@@ -83,6 +83,7 @@ fn the_state_follows_the_loss_of_the_leader_and_of_the_quorum() {
         assert_eq!(nodes["state"], "serving");
         assert_ne!(nodes["leader"], name(leader));
         assert_eq!(each(&nodes, "/missing")[leader], "silent");
+        assert!(each(&nodes, "/unreachableSinceMs")[leader].is_u64());
         assert_eq!(each(&nodes, "/report")[leader], Value::Null);
 
         site.cluster.kill(third).await;
@@ -92,9 +93,31 @@ fn the_state_follows_the_loss_of_the_leader_and_of_the_quorum() {
         assert_eq!(each(&nodes, "/missing")[asked], Value::Null);
         let series = site[asked].json("/cluster/series?changes").await;
         assert_eq!(series["missing"].as_array().map(Vec::len), Some(2));
-        let newest = series["changes"].as_array().expect("a list").iter();
-        let newest = newest.clone().find(|it| it["kind"] == "leader").expect("a new leader");
-        assert_eq!(newest["parameters"]["before"], name(leader));
+        let changes = series["changes"].as_array().expect("a list");
+        let newest = |kind| changes.iter().find(|it| it["kind"] == kind).expect(kind);
+        assert_eq!(newest("leader")["parameters"]["before"], name(leader));
+        assert_eq!(newest("unreachable")["node"], name(leader));
+    });
+}
+
+#[test]
+fn a_finding_does_not_end_because_its_node_has_lost_the_quorum() {
+    run(1, async |host| {
+        let site = Site::three(&host, |_| shop(), routes).await;
+        let leader = site.leader();
+        let (node, clock, began) = (site.nodes[leader].clone(), host.clone(), host.now());
+        site.nodes[leader].register_check(move || {
+            let brief = (clock.now() < began + 15 * SECOND).then_some("brief");
+            let of_leader = node.cluster().status().is_leader.then_some("of-leader");
+            Some(brief.into_iter().chain(of_leader).map(|code| Finding::new(code, "")).collect())
+        });
+        host.sleep(25 * SECOND).await;
+        site.cluster.isolate(leader);
+        host.sleep(15 * SECOND).await;
+        let series = site[leader].json("/cluster/series?changes").await;
+        let changes = series["changes"].as_array().expect("a list").iter();
+        let ended = changes.filter(|change| change["kind"] == "finding-ended");
+        assert_eq!(ended.map(|it| &it["parameters"]["code"]).collect::<Vec<_>>(), ["brief"]);
     });
 }
 
