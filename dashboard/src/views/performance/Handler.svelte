@@ -5,7 +5,14 @@
   import { figuresOf, STAGES, type Figures, type Handler } from './handlers';
   import { colorOf } from './StageBar.svelte';
 
-  let { handler, seconds }: { handler: Handler; seconds: number } = $props();
+  interface Props {
+    handler: Handler;
+    seconds: number;
+    /** The stages of such a command are in the other application. */
+    isImported: boolean;
+  }
+
+  let { handler, seconds, isImported }: Props = $props();
   const subject = $derived(handler.name);
   const select = ['commands:subject', 'time:subject'];
   const series = poll(
@@ -60,7 +67,7 @@
       {/snippet}
     </Loaded>
   </Card>
-  {#if stages.length}
+  {#if stages.length && !isImported}
     <Card title={t('performance.stages.mean')}>
       <Table label={t('performance.stages.mean')}>
         <thead>

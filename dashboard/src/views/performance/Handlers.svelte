@@ -99,7 +99,9 @@
               {@render beside(now.p99Ms, before?.p99Ms, format.duration, false)}
               {@render beside(now.reruns, before?.reruns, format.compact, false)}
               {@render beside(now.faults, before?.faults, format.compact, false)}
-              {#if hasStages !== false}<td class="stages"><StageBar stages={now.stages} /></td>{/if}
+              {#if hasStages !== false}<td class="stages">
+                  <StageBar stages={kind === 'import' ? [] : now.stages} />
+                </td>{/if}
             </tr>
           {/each}
         </tbody>
@@ -113,7 +115,11 @@
   {#if hasStages === false}<p class="foot dim small"><T key="performance.noStages" /></p>{/if}
   {#if series.data?.truncated}<p class="foot warn small">{t('performance.truncated')}</p>{/if}
 </Card>
-{#if chosen}<Handler handler={chosen} {seconds} />{/if}
+{#if chosen}<Handler
+    handler={chosen}
+    {seconds}
+    isImported={kinds.get(chosen.name) === 'import'}
+  />{/if}
 
 <style>
   .before {

@@ -118,7 +118,7 @@
   </Handlers>
   <Profile {profile} />
   <HotStreams />
-  <SlowCommands {slow} />
+  <SlowCommands {slow} {kinds} />
 </Page>
 
 <style>

@@ -26,7 +26,13 @@
 
   const LISTED_MAX = 20;
 
-  let { slow }: { slow: Resource<Schemas['CatgaSlowCommands']> } = $props();
+  interface Props {
+    slow: Resource<Schemas['CatgaSlowCommands']>;
+    /** The kind of each message's handler. */
+    kinds: Map<string, string>;
+  }
+
+  let { slow, kinds }: Props = $props();
   const message = $derived(route.query.handler);
   const list = $derived.by(() => {
     const { list } = route.query;
@@ -73,6 +79,9 @@
               {const trace = $derived(
                 command.traceId && session.who?.traceUrl?.replace('{trace}', command.traceId),
               )}
+              {const stages = $derived(
+                kinds.get(command.message) === 'import' ? [] : command.stages,
+              )}
               <tr>
                 <td class="dim">{format.time(command.atMs)}</td>
                 <th scope="row"><Text value={command.message} /></th>
@@ -84,7 +93,7 @@
                 </td>
                 <td class="num">{format.duration(command.durationMs)}</td>
                 <td class="wrap wide">
-                  {#if list === 'slow'}<StageBar stages={command.stages} />{/if}
+                  {#if list === 'slow'}<StageBar {stages} />{/if}
                   {#if command.fault}
                     <Badge tone="bad"><Text value={command.fault} /></Badge>
                     {#if command.error}<span class="dim small">
@@ -92,7 +101,7 @@
                       </span>{/if}
                   {:else if command.rejection}
                     <Badge><Text value={command.rejection} /></Badge>
-                  {:else if !command.stages.length}
+                  {:else if !stages.length}
                     <Badge tone="good">{t('performance.done')}</Badge>
                   {/if}
                 </td>
