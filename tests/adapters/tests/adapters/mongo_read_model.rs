@@ -41,16 +41,20 @@ async fn an_event_counts_once_and_one_of_a_restored_journal_is_an_error() {
     let text = |field| stored.get_str(field).expect("a text");
     let journal = u64::from_str_radix(text("journal"), 16).expect("an incarnation");
     let sales = Sales { documents: documents.clone() };
-    let deliver = async |incarnation, version| {
+    let delivery = |stream, incarnation, version, at| {
         let position = Position { incarnation, partition: 0, offset: Offset(version) };
-        let stream = StreamName::from_stored(text("_id"));
-        let meta = EventMeta::new(position, stream, version, Timestamp::from_millis(0));
-        sales.sold(&sold(1), &Delivery::new("sales-1", Some(meta), 2)).await
+        let stream = StreamName::from_stored(stream);
+        let meta = EventMeta::new(position, stream, version, Timestamp::from_millis(at));
+        Delivery::new("sales-1", Some(meta), 2)
+    };
+    let deliver = async |incarnation, version, at| {
+        sales.sold(&sold(1), &delivery("article/tea", incarnation, version, at)).await
     };
     for version in [1, 2] {
-        deliver(journal, version).await.expect("a repetition succeeds");
-        let error = deliver(journal ^ 1, version + 1).await.expect_err("another incarnation");
-        assert!(error.to_string().contains("before a restore"), "{error}");
+        deliver(journal, version, 0).await.expect("a repetition succeeds");
+        let error = deliver(journal ^ 1, version + 1, 0).await.expect_err("another incarnation");
+        assert!(error.to_string().contains("build the documents again"), "{error}");
+        deliver(journal, version, 1 << 50).await.expect_err("a version that is used again");
     }
     assert_eq!(documents.find_one(doc! {}).await.expect("read").as_ref(), Some(&stored));
 
@@ -69,4 +73,15 @@ async fn an_event_counts_once_and_one_of_a_restored_journal_is_an_error() {
     }
     let refunded = documents.find_one(doc! {}).await.expect("read").expect("a document");
     assert_eq!(refunded.get_i64("cents").ok(), Some(320));
+
+    let database = documents.client().database("shop");
+    let ignoring_case =
+        doc! { "create": "caseless", "collation": { "locale": "en", "strength": 2 } };
+    database.run_command(ignoring_case).await.expect("created");
+    let sales = Sales { documents: database.collection("caseless") };
+    sales.sold(&sold(1), &delivery("article/aB", 1, 1, 0)).await.expect("stored");
+    for version in [1, 2] {
+        let other = sales.sold(&sold(1), &delivery("article/Ab", 1, version, 0)).await;
+        other.expect_err("it must not count as an event of the first stream");
+    }
 }

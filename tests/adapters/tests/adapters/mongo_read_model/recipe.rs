@@ -1,6 +1,6 @@
 use catga::mongodb::bson::{Document, doc};
 use catga::mongodb::error::{ErrorKind, WriteFailure};
-use catga::mongodb::options::{CollectionOptions, ReadConcern, WriteConcern};
+use catga::mongodb::options::{Collation, CollectionOptions, ReadConcern, WriteConcern};
 use catga::mongodb::{Client, Collection};
 use catga::prelude::*;
 
@@ -34,23 +34,29 @@ impl Sales {
 async fn apply_once(documents: &Collection<Document>, delivery: &Delivery, mut update: Document) -> Result<(), Error> {
     let meta = delivery.meta.as_ref().ok_or("the event is not recorded")?;
     let (version, journal) = (i64::try_from(meta.version)?, format!("{:x}", meta.position.incarnation));
-    // Subscribers overtake each other, so each has its own version.
-    let field = format!("versions.{}", delivery.subscriber.replace('.', "%2E"));
-    let stream_at = |version| doc! { "_id": meta.stream.as_str(), "journal": &journal, &field: version };
-    update.insert("$max", doc! { &field: version });
+    // Subscribers overtake each other, so each has its own version and time.
+    let (subscriber, at) = (delivery.subscriber.replace('.', "%2E"), i64::try_from(meta.at.as_millis())?);
+    let (versions, times) = (format!("versions.{subscriber}"), format!("times.{subscriber}"));
+    let stream_at = |version| doc! { "_id": meta.stream.as_str(), "journal": &journal, &versions: version };
+    update.insert("$max", doc! { &versions: version, &times: at });
+    // The collation of the collection may take two streams for one.
+    let exact = || Collation::builder().locale("simple").build();
 
     // If no document matches, MongoDB inserts one. That fails with a duplicate key if the stream has one.
     let lacks_event = stream_at(doc! { "$not": { "$gte": version } });
-    let Err(error) = documents.update_one(lacks_event, update).upsert(true).await else {
+    let Err(error) = documents.update_one(lacks_event, update).collation(exact()).upsert(true).await else {
         return Ok(());
     };
     if !matches!(&*error.kind, ErrorKind::Write(WriteFailure::WriteError(error)) if error.code == 11000) {
         return Err(error.into());
     }
-    // A failover may still undo the write that caused the duplicate. So a majority must have it.
-    match documents.find_one(stream_at(doc! { "$gte": version })).await? {
+    // A failover may still undo the write that caused the duplicate, so a majority must have it. An event that is
+    // newer than the document is no repetition: the journal has lost events, and uses their versions again.
+    let mut has_event = stream_at(doc! { "$gte": version });
+    has_event.insert(times, doc! { "$gte": at });
+    match documents.find_one(has_event).collation(exact()).await? {
         Some(_) => Ok(()),
-        None => Err(format!("{} is not confirmed yet, or is from before a restore: {error}", meta.stream).into()),
+        None => Err(format!("{error}; if retries fail too, check the indexes, or build the documents again").into()),
     }
 }
 
