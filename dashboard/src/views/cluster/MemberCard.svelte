@@ -15,7 +15,12 @@
   const changes = $derived.by(() => {
     if (nodes.nodes.length < 2) return [];
     // With a journal on servers, each node that runs is a member.
-    if (nodes.log !== 'raft') return isGone(member) ? (['forget'] as const) : name === nodes.leader ? [] : (['lead'] as const);
+    if (nodes.log !== 'raft')
+      return isGone(member)
+        ? (['forget'] as const)
+        : name === nodes.leader
+          ? []
+          : (['lead'] as const);
     if (isGone(member) || name === nodes.leader) return ['remove'] as const;
     return [hasVote ? 'lead' : 'promote', 'remove'] as const;
   });
@@ -73,7 +78,10 @@
   {#each changes as change (change)}
     <div>
       <p class="label dim small">{t(`cluster.command.${change}`, params)}</p>
-      <CommandLine args={['members', change === 'forget' ? 'remove' : change, ...at(asked)]} operands={[name]} />
+      <CommandLine
+        args={['members', change === 'forget' ? 'remove' : change, ...at(asked)]}
+        operands={[name]}
+      />
     </div>
   {/each}
 </Card>

@@ -16,6 +16,8 @@
   {const count = $derived(nodes.nodes.length + nodes.unasked)}
   <span class="row dim small">
     <Dot tone={cluster.problem ? 'bad' : answered < count ? 'warn' : 'good'} />
-    {age < FRESH_MS ? t('overview.answered', { answered, count }) : t('overview.answered.old', { answered, count, age: format.duration(age) })}
+    {age < FRESH_MS
+      ? t('overview.answered', { answered, count })
+      : t('overview.answered.old', { answered, count, age: format.duration(age) })}
   </span>
 {/if}

@@ -68,7 +68,8 @@ function describe(nodes: Nodes, id: string, finding: Finding, others: Finding[])
   const title = titleOf(finding, format.list(all.map((it) => it.node)), countsOf(nodes, finding));
   // The messages about jobs begin with their number, which the title has, and with the name of one job.
   const reason = /^[^:]+: \d+, such as .+?: (.+)/s.exec(message ?? '')?.[1];
-  const example = reason && t(counts.count === 1 ? 'overview.reason' : 'overview.example', { reason });
+  const example =
+    reason && t(counts.count === 1 ? 'overview.reason' : 'overview.example', { reason });
   const cause = example ?? (WITHOUT_CAUSE.includes(code) ? undefined : message);
   return {
     id,
