@@ -74,6 +74,9 @@ impl Location {
                 "the name of its database must have at most {DATABASE_BYTES_MAX} bytes, and no blank or any of `.$\"/\\`"
             ));
         }
+        if database.contains('&') && database.contains('=') {
+            return Err("its first option must follow a `?`, and not a `&`".to_owned());
+        }
         if SYSTEM_DATABASES.contains(&&*database.to_ascii_lowercase()) {
             return Err(format!(
                 "the database `{database}` belongs to the server: name another one, and the user's by `authSource`"
@@ -147,6 +150,7 @@ mod tests {
             ("mongodb://db/?readPreference=nearest", "set `readPreference=primary`"),
             ("mongodb://db/?loadBalanced=true", "set `loadBalanced=false`"),
             ("mongodb://db/shop.eu", "the name of its database"),
+            ("mongodb://db/shop&replicaSet=rs0", "must follow a `?`"),
             ("mongodb://db/local", "`local` belongs to the server"),
             ("mongodb://app:secret@db/admin", "by `authSource`"),
         ] {

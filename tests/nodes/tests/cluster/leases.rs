@@ -329,3 +329,22 @@ fn a_wrong_clock_does_not_reach_the_tokens() {
         assert!((first + 1..first + 1000).contains(&second), "{first}, {second}");
     });
 }
+
+#[test]
+fn each_node_reports_a_holder_whose_lease_time_is_hours() {
+    run(1, async |host| {
+        let (cluster, mut mistyped) = (TestCluster::in_memory(&host), catga::Limits::default());
+        mistyped.lease_time = Duration::from_hours(30);
+        let builder = |number| match number {
+            1 => printer(number).limits(mistyped.clone()),
+            _ => printer(number),
+        };
+        let nodes = cluster.start_all(builder).await;
+        for (holder, is_reported) in [(0, false), (1, true)] {
+            let _lease = acquire(&nodes[holder]).await;
+            host.sleep(SECOND).await;
+            let findings = nodes[2].health().findings;
+            assert_eq!(findings.iter().any(|it| it.code == "lease-time-long"), is_reported);
+        }
+    });
+}

@@ -9,6 +9,8 @@ use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
 
 use super::holder::{self, HolderRecord};
+use crate::Finding;
+use crate::base::incidents;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::commit::Writes;
@@ -19,6 +21,9 @@ use crate::jobs::agenda::restore::RESUMED;
 
 /// The pause between two scans, since a holder may write thousands of times a second.
 const SCAN_PAUSE: Duration = Duration::from_millis(100);
+
+/// A longer lease time is reported, since nothing ends the leases of a dead holder earlier.
+const USUAL_TIME_MAX: Duration = Duration::from_mins(10);
 
 /// The offset of each holder's record, and when it expires.
 type Holders = BTreeMap<u64, (Offset, Duration)>;
@@ -42,7 +47,7 @@ pub(super) async fn run(agenda: &Agenda, started_at: Offset) {
         let changed = unless(renewals.changed(), resumed.changed());
         let has_changed = match holders.values().map(|(_, at)| *at).min() {
             Some(at) => {
-                let left = at.saturating_sub(node.host.now()).max(SCAN_PAUSE);
+                let left = at.saturating_sub(node.host.now()).clamp(SCAN_PAUSE, USUAL_TIME_MAX);
                 timeout(&*node.host, left, changed).await.is_ok()
             }
             None => {
@@ -68,6 +73,9 @@ async fn round(agenda: &Agenda, started_at: Offset, holders: &mut Holders) -> Re
         // A node without peers has locked its directory, so its former process has ended.
         let has_ended = node.peers.is_none() && offset <= started_at && !is_of_backup;
         let time = Duration::from_millis(if has_ended { 0 } else { record.lease_time_ms });
+        if time > USUAL_TIME_MAX {
+            incidents::warn(node, too_long(time));
+        }
         let known = holders.get(&record.id).copied().filter(|(seen, _)| *seen == offset);
         found.insert(record.id, known.unwrap_or((offset, node.host.now().saturating_add(time))));
     }
@@ -78,6 +86,15 @@ async fn round(agenda: &Agenda, started_at: Offset, holders: &mut Holders) -> Re
         }
     }
     Ok(())
+}
+
+fn too_long(time: Duration) -> Finding {
+    let message = format!(
+        "a process holds leases with a `limits.lease_time` of {} minutes, and if it dies, its singletons stop for that \
+         long; `leases` lists the holders. Lower the setting, and stop that node in order",
+        time.as_secs() / 60
+    );
+    Finding::new("lease-time-long", message)
 }
 
 /// Deletes the holder and its leases, unless it has renewed them. They do not change without its record.
