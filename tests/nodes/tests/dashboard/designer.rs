@@ -27,7 +27,7 @@ fn shape(parts: Vec<&Value>) -> String {
         .into_iter()
         .filter(|part| part["kind"] != "code" && part["code"] != "Ok(())")
         .map(|part| {
-            let kind = part["kind"].as_str().unwrap().replace("child", "command");
+            let kind = part["kind"].as_str().expect("a kind").replace("child", "command");
             // In a loop, the name is the first part of a key.
             let name = part["name"].as_str().or_else(|| part["key"].as_str()?.split('"').nth(1));
             let name = name.filter(|_| !["if", "loop", "return"].contains(&kind.as_str()));
