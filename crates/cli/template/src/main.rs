@@ -34,6 +34,7 @@ fn services(builder: Builder) -> Builder {
 
 fn routes() -> Routes {
     Routes::new(NAME)
+        .version(env!("CARGO_PKG_VERSION"))
         .route("/orders", post::<PlaceOrder>())
         .route("/orders/{order}/payment", post::<PayOrder>())
         .route("/sales", get::<GetSales>())
