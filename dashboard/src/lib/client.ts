@@ -86,8 +86,8 @@ async function request<T>(
   if (response.ok && isJson) return (isFile ? text : parseJson(text)) as T;
   if (response.ok && isChange && !text) return undefined as T;
   const problem = problemOf(response.status, isJson ? text : '', path, isChange);
-  // A proxy's own 401 says nothing about the pass.
-  const isRejected = response.status === 401 && problem.code !== 'hidden';
+  // The 401 of a proxy, or of a node of a release without passes, says nothing about the pass.
+  const isRejected = response.status === 401 && problem.code.startsWith('pass-');
   if (isRejected && pass === credential.pass) credential.onRejected?.(problem);
   throw problem;
 }

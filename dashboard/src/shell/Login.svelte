@@ -26,7 +26,7 @@
   <div class="box stack">
     <Logo />
     <h1>{t('shell.login.title')}</h1>
-    {#if hasText(reason)}
+    {#if !session.pass && hasText(reason)}
       <Notice tone="warn">{t(reason)}</Notice>
     {:else if session.problem}
       <Problem problem={session.problem} />
