@@ -99,7 +99,8 @@ impl Recorder {
         }
     }
 
-    /// Records what has happened since the last sample in the step of `at_ms`.
+    /// Records what has happened since the last sample in the step of `at_ms`. A late sample, as after a stall,
+    /// goes to all steps that it covers: one step with all its seconds would lower the rates of the whole cluster.
     fn sample(&self, at_ms: u64, look: &Look, export_lags: &[(String, u64)]) {
         let mut reading = Reading::of(self.node.name().as_str(), &look.metrics);
         reading.add_levels(&look.report);
@@ -108,8 +109,13 @@ impl Recorder {
         }
         let (mut last, now) = (self.last.lock(), self.node.host().now());
         if let Some(saved) = &mut *self.saved.lock() {
-            let seconds = now.saturating_sub(last.1).as_secs_f32().max(0.001);
-            saved.store.record(at_ms, seconds, reading.since(&last.0));
+            let (end_ms, length) = (self.node.host().wall_ms(), now.saturating_sub(last.1));
+            let period = end_ms.saturating_sub(length.as_millis() as u64)..end_ms;
+            if FINE.is_about(at_ms, &period) {
+                saved.store.record(at_ms, length.as_secs_f32().max(0.001), reading.since(&last.0));
+            } else {
+                saved.store.spread(period, &Vec::from_iter(reading.since(&last.0)));
+            }
             *last = (reading, now);
         }
     }

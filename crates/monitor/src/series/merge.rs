@@ -46,7 +46,7 @@ pub struct ClusterSeries {
     pub changes: Vec<Change>,
     /// The members whose series are not included.
     pub missing: Vec<MissingNode>,
-    /// True if a node has left out series, since its answer was too large.
+    /// True if a node has left out series, since it has too many or its answer was too large.
     pub truncated: bool,
 }
 
@@ -91,7 +91,8 @@ impl NodeSeries {
         let (mut changes, mut left) =
             (changes.cloned().collect(), QUESTION.bytes_max - FRAME_BYTES);
         let omitted = fit(&mut changes, &mut left) + fit(&mut series, &mut left);
-        Self { now_ms, seconds: known(seconds), series, changes, is_truncated: omitted > 0 }
+        let is_truncated = omitted > 0 || store.has_dropped(query, now_ms);
+        Self { now_ms, seconds: known(seconds), series, changes, is_truncated }
     }
 }
 

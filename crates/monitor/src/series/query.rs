@@ -98,6 +98,10 @@ impl SeriesQuery {
         self
     }
 
+    pub(super) fn selects(&self, metric: Metric) -> bool {
+        self.selected.iter().take(Self::SELECTED_MAX).any(|it| it.0 == metric)
+    }
+
     /// The series of the result to which the series `key` is added.
     pub(super) fn groups_of(&self, key: &Key) -> BTreeSet<Key> {
         let is_wanted = self.subject.is_none() || self.subject == key.subject;

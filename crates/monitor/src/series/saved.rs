@@ -73,7 +73,7 @@ impl Saved {
     }
 
     pub(crate) fn encode(&self, node: &str) -> Vec<u8> {
-        let Store { heads, seconds, series } = &self.store;
+        let Store { heads, seconds, series, .. } = &self.store;
         let keys = series.keys().map(|key| serde_json::to_value(key).unwrap_or_default()).collect();
         let remembered = self.remembered.clone();
         let header = Header { node: node.to_owned(), heads: *heads, keys, remembered };
@@ -113,7 +113,7 @@ impl Saved {
         let seconds = all.next().ok_or(TRUNCATED)?;
         let keys = header.keys.into_iter().map(|key| Key::deserialize(key).ok());
         let series = keys.zip(all).filter_map(|(key, slots)| Some((key?, slots))).collect();
-        let store = Store { heads: header.heads, seconds, series };
+        let store = Store { heads: header.heads, seconds, series, ..Store::default() };
         Ok(Self { store, remembered: header.remembered })
     }
 }

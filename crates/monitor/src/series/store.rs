@@ -1,11 +1,12 @@
 //! The series of one node, in rings of a fixed size.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
 use super::SeriesQuery;
-use super::metric::{Key, sum};
+use super::metric::{Key, Metric, sum};
 use super::query::Layout;
 
 /// The most series of a node. With [`SLOTS`] values each, they take 5.2 MB.
@@ -16,6 +17,9 @@ const MESSAGES_MAX: usize = 50;
 
 /// The subject of all further messages.
 const OTHER: &str = "other";
+
+/// How far a sample may reach into the steps beside its own.
+const OVERLAP_MS: u64 = 500;
 
 /// The last hour.
 pub(crate) const FINE: Resolution = Resolution { ring: 0, step_ms: 10_000, first: 0, steps: 360 };
@@ -52,6 +56,8 @@ pub(crate) struct Store {
     /// The sampled time of each step.
     pub(super) seconds: Slots,
     pub(super) series: BTreeMap<Key, Slots>,
+    /// When each metric last had a value for which there was no room. It is not saved.
+    pub(super) dropped_ms: BTreeMap<Metric, u64>,
 }
 
 fn empty() -> Slots {
@@ -60,11 +66,24 @@ fn empty() -> Slots {
 
 impl Default for Store {
     fn default() -> Self {
-        Self { heads: Default::default(), seconds: empty(), series: BTreeMap::new() }
+        let (heads, series, dropped_ms) = Default::default();
+        Self { heads, seconds: empty(), series, dropped_ms }
     }
 }
 
 impl Resolution {
+    /// True if `period` is empty, or about within the step of `at_ms`.
+    pub(crate) fn is_about(self, at_ms: u64, period: &Range<u64>) -> bool {
+        let start_ms = at_ms - at_ms % self.step_ms;
+        period.is_empty()
+            || (period.start + OVERLAP_MS >= start_ms
+                && period.end <= start_ms + self.step_ms + OVERLAP_MS)
+    }
+
+    fn length_ms(self) -> u64 {
+        self.step_ms * self.steps as u64
+    }
+
     /// The slot of the step that is `age` steps before the head.
     fn slot(self, head: Head, age: usize) -> usize {
         self.first + (head.slot % self.steps + self.steps - age) % self.steps
@@ -101,8 +120,34 @@ impl Store {
                 for slot in newest {
                     slots[slot] = metric.combine(slots[slot], value);
                 }
+            } else if self.dropped_ms.insert(key.metric, at_ms).is_none() {
+                tracing::warn!(metric = ?key.metric, limit = SERIES_MAX, "this node has too many series; its charts lack the further ones");
             }
         }
+    }
+
+    /// Divides the counts of `values` evenly among the steps of `period`. The levels are known only for its end.
+    pub(crate) fn spread(&mut self, period: Range<u64>, values: &[(Key, f32)]) {
+        let mut at_ms = period.start.max(period.end.saturating_sub(COARSE.length_ms()));
+        while at_ms < period.end {
+            let is_old = period.end - at_ms > FINE.length_ms() + COARSE.step_ms;
+            let step_ms = if is_old { COARSE.step_ms } else { FINE.step_ms };
+            let end_ms = (at_ms - at_ms % step_ms + step_ms).min(period.end);
+            let length_ms = (end_ms - at_ms) as f32;
+            let share = length_ms / (period.end - period.start) as f32;
+            let known = values.iter().filter(|it| !it.0.metric.is_level() || end_ms == period.end);
+            let shares = known.map(|(key, value)| {
+                (key.clone(), if key.metric.is_level() { *value } else { value * share })
+            });
+            self.record(at_ms, length_ms / 1000.0, shares);
+            at_ms = end_ms;
+        }
+    }
+
+    /// True if there was no room for a series that `query` may select.
+    pub(crate) fn has_dropped(&self, query: &SeriesQuery, now_ms: u64) -> bool {
+        let start_ms = query.start_ms(now_ms);
+        self.dropped_ms.iter().any(|(&metric, &at_ms)| at_ms >= start_ms && query.selects(metric))
     }
 
     /// The messages that have series of their own.

@@ -99,6 +99,31 @@ fn each_command_counts_once_although_the_clocks_differ() {
 }
 
 #[test]
+fn a_follower_that_has_stalled_does_not_lower_the_rate_of_the_cluster() {
+    run(1, async |host| {
+        let site = Site::three(&host, |_| shop(), || Routes::new("Shop")).await;
+        let leader = site.leader();
+        let follower = site.cluster.host((leader + 1) % 3);
+        for second in 0..33 {
+            match second {
+                1 => follower.pause(),
+                25 => follower.resume(),
+                _ => {}
+            }
+            order(&site.nodes[leader], &format!("customer{second}")).await;
+            host.sleep(Duration::from_secs(1)).await;
+        }
+        let series = site[leader].json("/cluster/series?seconds=20&select=commands").await;
+        assert_eq!(series["missing"], json!([]));
+        for point in 0..2 {
+            let [count, seconds] = [&series["series"][0]["values"], &series["seconds"]]
+                .map(|values| values[point].as_f64().expect("it was sampled"));
+            assert!((0.75..1.25).contains(&(count / seconds)), "{series}");
+        }
+    });
+}
+
+#[test]
 fn series_outlast_a_deployment_with_a_gap_and_a_mark() {
     run(1, async |host| {
         let cluster = Single::with_orders(&host).await.stop().await;
@@ -196,7 +221,8 @@ fn messages_series_and_answers_are_bounded() {
         assert_eq!(messages[50].total(), 10.0);
         let systems = ask(Metric::DependencyCalls, 1);
         // Seven more are those of the states of sagas and sends.
-        assert_eq!((systems.series.len(), systems.truncated), (2000 - 51 - 7, false));
+        assert_eq!((systems.series.len(), systems.truncated), (2000 - 51 - 7, true));
+        assert!(!ask(Metric::Commands, 1).truncated, "none of these was dropped");
         let query = SeriesQuery::new(300, 30).select(Metric::DependencyCalls, Split::Subject);
         let large = monitor.series(&query).await;
         assert!(large.truncated && large.missing.is_empty() && !large.series.is_empty());
