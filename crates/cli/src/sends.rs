@@ -32,17 +32,25 @@ pub enum SendsCommand {
         /// Its name, as `list` shows it.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         name: String,
+        /// Only if it still has this version, as `show` prints it.
+        #[arg(long, value_name = "VERSION")]
+        if_version: Option<u64>,
     },
     /// Remove a send without running it.
     Discard {
         /// Its name, as `list` shows it.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         name: String,
+        /// Only if it still has this version, as `show` prints it.
+        #[arg(long, value_name = "VERSION")]
+        if_version: Option<u64>,
     },
 }
 
 pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
     let path = |name: &str| format!("/cluster/sends/{}", encoded(name));
+    let query =
+        |version: Option<u64>| version.map_or_else(String::new, |it| format!("?version={it}"));
     match command {
         SendsCommand::List { dead_letters, paging } => {
             let path = format!("/cluster/sends?deadLetters={dead_letters}&{}", paging.query());
@@ -50,15 +58,16 @@ pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
             target.list(&path, what, ["name", "command", "due", "attempts", "lastError"]).await
         }
         SendsCommand::Show { name } => {
-            let fields = ["name", "command", "payload", "due", "attempts", "lastError"];
+            let fields = ["name", "command", "payload", "due", "attempts", "lastError", "version"];
             target.show(&path(&name), |send| lines_of(send, &fields)).await
         }
-        SendsCommand::Retry { name } => {
-            let call = Call::post(path(&name) + "/retry", &());
+        SendsCommand::Retry { name, if_version } => {
+            let call = Call::post(path(&name) + "/retry" + &query(if_version), &());
             target.change(call, &format!("send {name} is due now")).await
         }
-        SendsCommand::Discard { name } => {
-            target.change(Call::delete(path(&name)), &format!("send {name} is discarded")).await
+        SendsCommand::Discard { name, if_version } => {
+            let call = Call::delete(path(&name) + &query(if_version));
+            target.change(call, &format!("send {name} is discarded")).await
         }
     }
 }

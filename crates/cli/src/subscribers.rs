@@ -14,9 +14,9 @@ pub enum SubscribersCommand {
     /// List the subscribers of the node, and those that no node runs.
     List,
     /// Resume a subscriber that is paused on the node.
-    Resume(Named),
+    Resume(Paused),
     /// Resume a subscriber that is paused on the node, after its event. With `each = "cluster"` the event becomes a dead letter.
-    Skip(Named),
+    Skip(Paused),
     /// Give the cursor and the dead letters of a subscriber that the program no longer has to its successor.
     HandOver {
         /// The former subscriber.
@@ -38,19 +38,56 @@ pub struct Named {
     name: String,
 }
 
+/// The pause that a command ends.
+#[derive(Debug, Args)]
+pub struct Paused {
+    #[command(flatten)]
+    subscriber: Named,
+    /// Only if it is paused at this event, as `list` shows it.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    event: Option<String>,
+    /// Only if the node that answers has this name.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    node: Option<String>,
+}
+
+impl Paused {
+    fn call(&self, verb: &str) -> Call {
+        let mut path = format!("{}/{verb}", path(&self.subscriber.name));
+        let given = [("event", &self.event), ("node", &self.node)].into_iter();
+        let given = given.filter_map(|(name, value)| Some((name, value.as_ref()?)));
+        for (separator, (name, value)) in ['?', '&'].into_iter().zip(given) {
+            path = format!("{path}{separator}{name}={}", encoded(value));
+        }
+        Call::post(path, &())
+    }
+}
+
+fn path(name: &str) -> String {
+    format!("/cluster/subscribers/{}", encoded(name))
+}
+
 pub(crate) async fn run(command: SubscribersCommand, target: &Target) -> Done {
-    let path = |name: &str| format!("/cluster/subscribers/{}", encoded(name));
     let (call, done) = match command {
         SubscribersCommand::List => {
-            let columns =
-                ["name", "each", "state", "behind", "deadLetters", "waiting", "deferred", "error"];
+            let columns = [
+                "name",
+                "each",
+                "state",
+                "behind",
+                "deadLetters",
+                "waiting",
+                "deferred",
+                "pausedAt",
+                "error",
+            ];
             return target.list("/cluster/subscribers", "subscribers", columns).await;
         }
-        SubscribersCommand::Resume(Named { name }) => {
-            (Call::post(path(&name) + "/resume", &()), format!("subscriber {name} is resumed"))
+        SubscribersCommand::Resume(paused) => {
+            (paused.call("resume"), format!("subscriber {} is resumed", paused.subscriber.name))
         }
-        SubscribersCommand::Skip(Named { name }) => {
-            (Call::post(path(&name) + "/skip", &()), format!("subscriber {name} skips its event"))
+        SubscribersCommand::Skip(paused) => {
+            (paused.call("skip"), format!("subscriber {} skips its event", paused.subscriber.name))
         }
         SubscribersCommand::HandOver { former: Named { name }, successor } => (
             Call::post(format!("{}/hand-over/{}", path(&name), encoded(&successor)), &()),

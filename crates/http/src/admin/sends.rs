@@ -34,6 +34,12 @@ const NAME: QueryParam = QueryParam {
     description: "Replaces the name in the path, where a browser would rewrite `..`",
 };
 
+const VERSION: QueryParam = QueryParam {
+    name: "version",
+    kind: Type::Integer,
+    description: "The `version` of the send; with another one the status is 409",
+};
+
 const LIST: BuiltIn = BuiltIn {
     method: Method::GET,
     path: "/cluster/sends",
@@ -69,6 +75,7 @@ const RETRY: BuiltIn = BuiltIn {
     path: "/cluster/sends/{name}/retry",
     name: "RetrySend",
     summary: "Retries a failed send immediately",
+    query: &[NAME, VERSION],
     status: "204",
     answer: "The request is recorded",
     reply: None,
@@ -114,6 +121,9 @@ struct SendBody {
     attempts: u32,
     /// The error of the last of them. A viewer does not get it.
     last_error: Option<String>,
+    /// Changes when it is replaced, becomes a dead letter, or is retried as one. A viewer does not get it.
+    #[schema(required = false)]
+    version: u64,
 }
 
 /// What a viewer gets of a [`SendBody`].
@@ -126,8 +136,8 @@ struct ViewerSend {
 
 impl From<SendStatus> for SendBody {
     fn from(send: SendStatus) -> Self {
-        let SendStatus { name, command, payload, due, attempts, last_error, .. } = send;
-        Self { name, command, payload, due, attempts, last_error }
+        let SendStatus { name, command, payload, due, attempts, last_error, version, .. } = send;
+        Self { name, command, payload, due, attempts, last_error, version }
     }
 }
 
@@ -166,13 +176,34 @@ async fn show(Path(name): Path<String>, mut request: AdminRequest) -> Response {
 }
 
 async fn retry(Path(name): Path<String>, mut request: AdminRequest) -> Response {
+    let version = version(&mut request);
     let (name, node) = (request.query.text(NAME.name).unwrap_or(name), &request.node);
-    request.recorded(async { node.sends().retry(&listed_name(node, name).await).await }).await
+    let retry = async {
+        let name = listed_name(node, name).await;
+        match version {
+            Some(version) => node.sends().retry_version(&name, version).await,
+            None => node.sends().retry(&name).await,
+        }
+    };
+    request.recorded(retry).await
 }
 
 async fn discard(Path(name): Path<String>, mut request: AdminRequest) -> Response {
+    let version = version(&mut request);
     let (name, node) = (request.query.text(NAME.name).unwrap_or(name), &request.node);
-    request.recorded(async { node.sends().discard(&listed_name(node, name).await).await }).await
+    let discard = async {
+        let name = listed_name(node, name).await;
+        match version {
+            Some(version) => node.sends().discard_version(&name, version).await,
+            None => node.sends().discard(&name).await,
+        }
+    };
+    request.recorded(discard).await
+}
+
+fn version(request: &mut AdminRequest) -> Option<u64> {
+    let parse = |text: &str| text.parse().map_err(|_| format!("`{text}` is not a version"));
+    request.query.one(VERSION.name, parse)
 }
 
 /// The name under which a send is listed: `name`, unless only the send whose name has that text exists.

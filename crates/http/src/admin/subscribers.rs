@@ -5,15 +5,16 @@ use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post};
 use catga_core::{Each, Fault, FaultCode};
-use catga_runtime::{OwnerlessSubscriber, SubscriberState, SubscriberStatus};
+use catga_runtime::{HistoryCursor, Node, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
 use serde::Serialize;
 use serde_json::json;
 use utoipa::ToSchema;
+use utoipa::openapi::schema::Type;
 
 use super::AdminState;
 use super::request::AdminRequest;
 use crate::Role;
-use crate::openapi::document::BuiltIn;
+use crate::openapi::document::{BuiltIn, QueryParam};
 use crate::openapi::schema::named;
 
 /// The OpenAPI description and the handler of each route.
@@ -28,6 +29,18 @@ pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 5] {
 }
 
 const SUBSCRIBER: (&str, &str) = ("subscriber", "The name of the subscriber");
+
+const EVENT: QueryParam = QueryParam {
+    name: "event",
+    kind: Type::String,
+    description: "Its `pausedAt`; unless it is paused at this event, the status is 409",
+};
+
+const NODE: QueryParam = QueryParam {
+    name: "node",
+    kind: Type::String,
+    description: "The `node` of the list; at any other node the status is 409",
+};
 
 const LIST: BuiltIn = BuiltIn {
     method: Method::GET,
@@ -72,6 +85,7 @@ const RESUME: BuiltIn = BuiltIn {
     path: "/cluster/subscribers/{subscriber}/resume",
     name: "ResumeSubscriber",
     summary: "Resumes a subscriber that is paused on this node",
+    query: &[EVENT, NODE],
     role: Some(Role::Operator),
     ..REMOVE
 };
@@ -89,6 +103,8 @@ const SKIP: BuiltIn = BuiltIn {
 struct Subscribers {
     /// Those of this node come first.
     items: Vec<Subscriber>,
+    /// The name of this node.
+    node: String,
 }
 
 /// A subscriber or a bridge. Its numbers are null unless this node delivers its events.
@@ -116,6 +132,8 @@ struct Subscriber {
     deferred: Option<usize>,
     /// The last error. A viewer does not get it.
     error: Option<String>,
+    /// The event at which it is paused on this node. A viewer does not get it.
+    paused_at: Option<String>,
 }
 
 /// What a viewer gets of a [`Subscriber`].
@@ -143,11 +161,12 @@ async fn list(request: AdminRequest) -> Response {
     let read = async {
         let ownerless = request.node.ownerless_subscribers().await?.into_iter().map(ownerless_item);
         let items: Vec<_> = request.node.subscribers().iter().map(item).chain(ownerless).collect();
+        let node = request.node.name().to_string();
         if request.is_viewer() {
             let items: Vec<_> = items.into_iter().map(ViewerSubscriber::from).collect();
-            return Ok(json!({ "items": items }));
+            return Ok(json!({ "items": items, "node": node }));
         }
-        Ok(json!(Subscribers { items }))
+        Ok(json!(Subscribers { items, node }))
     };
     request.found(read).await
 }
@@ -170,6 +189,7 @@ fn item(status: &SubscriberStatus) -> Subscriber {
         waiting: known(status.parked),
         deferred: known(status.deferred),
         error: error.or(status.deferred_error.as_ref().filter(|_| status.is_owner)).cloned(),
+        paused_at: status.paused_at.map(|event| event.to_string()),
     }
 }
 
@@ -183,6 +203,7 @@ fn ownerless_item(subscriber: OwnerlessSubscriber) -> Subscriber {
         waiting: Some(subscriber.parked),
         deferred: Some(0),
         error: None,
+        paused_at: None,
     }
 }
 
@@ -201,19 +222,64 @@ async fn hand_over(
     request.recorded(request.node.hand_over_subscriber(&name, &successor)).await
 }
 
-async fn resume(Path(name): Path<String>, request: AdminRequest) -> Response {
+async fn resume(Path(name): Path<String>, mut request: AdminRequest) -> Response {
+    let (seen, node) = (SeenPause::of(&mut request), &request.node);
     let resume = async {
-        match request.node.health().findings.into_iter().find(|it| it.code == "jobs-held") {
-            Some(held) => Err(Fault::new(FaultCode::WrongState, held.message)),
-            None => check_paused(request.node.resume_subscriber(&name), &name, "paused"),
+        seen.check_node(node)?;
+        if let Some(held) = node.health().findings.into_iter().find(|it| it.code == "jobs-held") {
+            return Err(Fault::new(FaultCode::WrongState, held.message));
+        }
+        match seen.event {
+            Some(event) => check_paused_at(node.resume_subscriber_at(&name, event), &name, event),
+            None => check_paused(node.resume_subscriber(&name), &name, "paused"),
         }
     };
     request.recorded(resume).await
 }
 
-async fn skip(Path(name): Path<String>, request: AdminRequest) -> Response {
-    let skip = async { check_paused(request.node.skip_event(&name), &name, "paused at an event") };
+async fn skip(Path(name): Path<String>, mut request: AdminRequest) -> Response {
+    let (seen, node) = (SeenPause::of(&mut request), &request.node);
+    let skip = async {
+        seen.check_node(node)?;
+        match seen.event {
+            Some(event) => check_paused_at(node.skip_event_at(&name, event), &name, event),
+            None => check_paused(node.skip_event(&name), &name, "paused at an event"),
+        }
+    };
     request.recorded(skip).await
+}
+
+/// The pause that the operator has seen. A request may arrive twice, late, or through a proxy at another node.
+struct SeenPause {
+    event: Option<HistoryCursor>,
+    node: Option<String>,
+}
+
+impl SeenPause {
+    fn of(request: &mut AdminRequest) -> Self {
+        let parse = |text: &str| text.parse().map_err(|error| format!("`{text}` is {error}"));
+        Self { event: request.query.one(EVENT.name, parse), node: request.query.text(NODE.name) }
+    }
+
+    fn check_node(&self, node: &Node) -> Result<(), Fault> {
+        let own = node.name();
+        match &self.node {
+            Some(wanted) if wanted != own.as_str() => {
+                let message = format!("this is the node `{own}`; send the request to `{wanted}`");
+                Err(Fault::new(FaultCode::WrongState, message))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn check_paused_at(was_paused: bool, name: &str, event: HistoryCursor) -> Result<(), Fault> {
+    was_paused.then_some(()).ok_or_else(|| {
+        let message = format!(
+            "no subscriber `{name}` is paused at the event {event} on this node; an earlier request may have ended the pause"
+        );
+        Fault::new(FaultCode::WrongState, message)
+    })
 }
 
 fn check_paused(was_paused: bool, name: &str, paused: &str) -> Result<(), Fault> {

@@ -119,6 +119,8 @@ pub struct SubscriberStatus {
     pub deferred_error: Option<String>,
     /// The state of the subscriber.
     pub state: SubscriberState,
+    /// The event at which it is paused on this node; none if its pause has another reason.
+    pub paused_at: Option<crate::HistoryCursor>,
 }
 
 impl SubscriberStatus {
@@ -135,6 +137,7 @@ impl SubscriberStatus {
             dead_letters: 0,
             parked: 0,
             deferred: 0,
+            paused_at: None,
             deferred_error: None,
             state,
         }

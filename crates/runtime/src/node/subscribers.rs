@@ -6,7 +6,7 @@ use super::Node;
 use crate::jobs::calls::origin;
 use crate::read::subscription::{DeadLetterRequest, SubscriberAdmin};
 use crate::read::tables::TableRequests;
-use crate::{DeadLetter, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
+use crate::{DeadLetter, HistoryCursor, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
 
 impl Node {
     /// The status of each subscriber.
@@ -28,6 +28,12 @@ impl Node {
         !self.0.commands.node.supervisor.is_held() && self.0.subscriptions.resume(name)
     }
 
+    /// As [`resume_subscriber`](Self::resume_subscriber), but only if it is [paused at](SubscriberStatus::paused_at)
+    /// `event`.
+    pub fn resume_subscriber_at(&self, name: &str, event: HistoryCursor) -> bool {
+        !self.0.commands.node.supervisor.is_held() && self.subscriber_admin().resume_at(name, event)
+    }
+
     /// Resumes a subscriber that is paused at an event, without delivering that event. Returns false if none of that
     /// name is paused at an event on this node.
     ///
@@ -37,6 +43,12 @@ impl Node {
     /// Neither need a subscriber whose event waits for an open breaker.
     pub fn skip_event(&self, subscriber: &str) -> bool {
         self.subscriber_admin().skip_event(subscriber)
+    }
+
+    /// As [`skip_event`](Self::skip_event), but only if it is [paused at](SubscriberStatus::paused_at) `event`. So a
+    /// repeated call skips no further event.
+    pub fn skip_event_at(&self, subscriber: &str, event: HistoryCursor) -> bool {
+        self.subscriber_admin().skip_event_at(subscriber, event)
     }
 
     /// Lists the dead letters of `subscriber` in the whole cluster, oldest first. No node needs to run it. If none does,

@@ -219,7 +219,7 @@ impl Subscription {
     }
 
     fn status(&self, applied: Offset) -> SubscriberStatus {
-        let mut status = self.status.lock().clone();
+        let mut status = self.status_with_pause();
         status.behind = match &self.target {
             SubscriptionTarget::Inbox(target) => target.monitor.behind(),
             _ if status.is_owner => applied.0.saturating_sub(status.cursor.0),

@@ -5,15 +5,18 @@
   let { sends, ondone }: { sends: Schemas['CatgaSend'][]; ondone: () => void } = $props();
   const count = $derived(sends.length);
   const command = $derived(sends[0]?.command);
-  const names = $derived(sends.flatMap((it) => it.name ?? []));
+  // With its version, a request cannot change another send that has taken the name.
+  const seen = $derived(sends.map(({ name, version }) => ({ name, version })));
+  const operands = $derived(seen.slice(0, 1).flatMap((it) => it.name ?? []));
+  const option = $derived(`--if-version=${seen[0]?.version}`);
 </script>
 
 <Action
   label={t('deliveries.discard', { count })}
   title={t('deliveries.discardSends', { count, command })}
-  args={['sends', 'discard']}
-  operands={names.slice(0, 1)}
-  jobs={() => names.map((name) => () => change('DELETE', '/cluster/sends/-', { name }))}
+  args={['sends', 'discard', option]}
+  {operands}
+  jobs={() => seen.map((send) => () => change('DELETE', '/cluster/sends/-', send))}
   typed={count}
   danger
   {ondone}
@@ -24,9 +27,9 @@
   <Action
     label={t('deliveries.retry', { count })}
     title={t('deliveries.retrySends', { count, command })}
-    args={['sends', 'retry']}
-    operands={names.slice(0, 1)}
-    jobs={() => names.map((name) => () => change('POST', '/cluster/sends/-/retry', { name }))}
+    args={['sends', 'retry', option]}
+    {operands}
+    jobs={() => seen.map((send) => () => change('POST', '/cluster/sends/-/retry', send))}
     primary
     {ondone}
   >

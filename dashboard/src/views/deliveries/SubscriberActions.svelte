@@ -7,39 +7,48 @@
   interface Props {
     name: string;
     state: string;
-    /** Only this node can resume it. */
-    pausedOn: string | undefined;
+    /** Its pause on the node that has listed it. Each request names it, and so can end no other. */
+    pause: { node: string; event?: string | null } | undefined;
+    /** The nodes that report it as paused. Only they can resume it. */
+    pausedOn: string[];
     ondone: () => void;
   }
 
-  let { name, state, pausedOn, ondone }: Props = $props();
+  let { name, state, pause, pausedOn, ondone }: Props = $props();
   const { who } = $derived(session);
   const there = $derived(
     who &&
-      linksElsewhere(who, base(), route, who.isLocal ? undefined : session.pass).find(
-        (it) => it.name === pausedOn,
+      linksElsewhere(who, base(), route, who.isLocal ? undefined : session.pass).find((it) =>
+        pausedOn.includes(it.name),
       ),
   );
-  const post = (verb: string) => [() => change('POST', path`/cluster/subscribers/${name}/${verb}`)];
+  const options = $derived(
+    Object.entries(pause ?? {}).flatMap(([name, value]) => (value ? `--${name}=${value}` : [])),
+  );
+  const post = (verb: string) => [
+    () => change('POST', path`/cluster/subscribers/${name}/${verb}`, pause),
+  ];
 </script>
 
-{#if pausedOn === session.node}
-  <Action
-    label={t('deliveries.skip')}
-    title={t('deliveries.skip.title', { name })}
-    args={['subscribers', 'skip']}
-    operands={[name]}
-    jobs={() => post('skip')}
-    typed={1}
-    danger
-    {ondone}
-  >
-    {t('deliveries.skip.effect')}
-  </Action>
+{#if pause}
+  {#if pause.event}
+    <Action
+      label={t('deliveries.skip')}
+      title={t('deliveries.skip.title', { name })}
+      args={['subscribers', 'skip', ...options]}
+      operands={[name]}
+      jobs={() => post('skip')}
+      typed={1}
+      danger
+      {ondone}
+    >
+      {t('deliveries.skip.effect')}
+    </Action>
+  {/if}
   <Action
     label={t('deliveries.resume')}
     title={t('deliveries.resume.title', { name })}
-    args={['subscribers', 'resume']}
+    args={['subscribers', 'resume', ...options]}
     operands={[name]}
     jobs={() => post('resume')}
     primary

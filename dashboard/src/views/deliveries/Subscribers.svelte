@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { format, session, t, tOr, type Resource, type Schemas, type Tone } from '../../lib';
+  import { format, t, tOr, type Resource, type Schemas, type Tone } from '../../lib';
   import { Badge, Card, Empty, Problem, T, Table, Text } from '../../ui';
   import type { Reader } from './reports';
   import SubscriberActions from './SubscriberActions.svelte';
@@ -106,7 +106,10 @@
               <SubscriberActions
                 {name}
                 {state}
-                pausedOn={here?.state === 'paused' ? session.node : reader?.pausedOn[0]}
+                pause={subscribers.data && here?.state === 'paused'
+                  ? { node: subscribers.data.node, event: here.pausedAt }
+                  : undefined}
+                pausedOn={reader?.pausedOn ?? []}
                 ondone={subscribers.refresh}
               />
             </td>

@@ -1,13 +1,14 @@
 //! The routes of the view Deliveries.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga::applications::{Import, MemoryCalls};
 use catga::http::{Role, Routes};
 use catga::prelude::*;
 use catga_host::Host;
-use catga_testkit::run;
-use catga_tests::shop::CreateOrder;
+use catga_testkit::{VirtualHost, run};
+use catga_tests::shop::{CreateOrder, OrderCreated, order, shop};
 use serde_json::json;
 
 use crate::fixture::Site;
@@ -52,6 +53,138 @@ impl Reminders {
     async fn mail(&self, _cmd: Mail, _tx: &mut Tx) -> Answer<()> {
         Ok(())
     }
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "reminder.plan-failing")]
+struct PlanFailing;
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "reminder.fail")]
+struct Fail;
+
+struct Failing;
+
+#[service]
+impl Failing {
+    async fn plan(&self, _cmd: PlanFailing, tx: &mut Tx) -> Answer<()> {
+        tx.send(Fail).named("r");
+        Ok(())
+    }
+
+    async fn fail(&self, _cmd: Fail, _tx: &mut Tx) -> Answer<()> {
+        Err(Fault::invalid("no address").into())
+    }
+}
+
+struct Printer;
+
+#[service]
+impl Printer {
+    #[subscriber(name = "print", each = "node", from = "now")]
+    async fn print(&self, _event: &OrderCreated) -> Result<(), String> {
+        Err("no paper".to_owned())
+    }
+
+    #[subscriber(name = "mail", each = "cluster", from = "now")]
+    async fn mail(&self, _event: &OrderCreated) -> Result<(), String> {
+        Err("no template".to_owned())
+    }
+}
+
+async fn with_two_failing_events(host: &Arc<VirtualHost>) -> Site {
+    let mut limits = catga::Limits::default();
+    limits.delivery_attempts = 1;
+    let builder = shop().service(|_| Printer).limits(limits);
+    let site = Site::one(host, builder, Routes::new("Shop")).await;
+    for customer in ["ann", "bo"] {
+        order(&site.nodes[0], customer).await;
+    }
+    host.sleep(Duration::from_secs(5)).await;
+    site
+}
+
+#[test]
+fn a_skip_that_arrives_twice_or_at_another_node_skips_no_other_event() {
+    run(1, async |host| {
+        let site = with_two_failing_events(&host).await;
+        let pause = async || {
+            host.sleep(Duration::from_secs(1)).await;
+            let list = site[0].json("/cluster/subscribers").await;
+            let mut items = list["items"].as_array().expect("a list").iter();
+            let print = items.find(|it| it["name"] == "print").expect("it is listed");
+            [&print["pausedAt"], &list["node"]].map(|it| it.as_str().expect("paused").to_owned())
+        };
+        let post = async |verb: &str, event: &str, node: &str| {
+            let path = format!("/cluster/subscribers/print/{verb}?event={event}&node={node}");
+            site[0].post(&path).await.status
+        };
+        let [first, node] = pause().await;
+        for verb in ["skip", "resume"] {
+            assert_eq!(post(verb, &first, "other").await, 409);
+            assert_eq!(post(verb, "first", &node).await, 400);
+        }
+        assert_eq!(post("resume", &first, &node).await, 204);
+        assert_eq!(pause().await[0], first);
+
+        assert_eq!(post("skip", &first, &node).await, 204);
+        let [second, _] = pause().await;
+        assert_ne!(second, first);
+        for verb in ["skip", "resume"] {
+            assert_eq!(post(verb, &first, &node).await, 409);
+        }
+        assert_eq!(pause().await[0], second);
+    });
+}
+
+#[test]
+fn a_discard_that_arrives_twice_takes_one_dead_letter() {
+    run(1, async |host| {
+        let site = with_two_failing_events(&host).await;
+        let path = "/cluster/subscribers/mail/dead-letters";
+        let before = site[0].json(path).await;
+        let event = before["deadLetters"][0]["event"].as_str().expect("a dead letter");
+        for _ in 0..2 {
+            site[0].delete(&format!("{path}/{event}")).await;
+        }
+        host.sleep(Duration::from_secs(1)).await;
+        assert_eq!(site[0].delete(&format!("{path}/{event}")).await.status, 404);
+        let after = site[0].json(path).await;
+        assert_eq!(after["deadLetters"].as_array().map(Vec::len), Some(1));
+        assert_eq!(after["deadLetters"][0]["event"], before["deadLetters"][1]["event"]);
+    });
+}
+
+#[test]
+fn the_version_of_a_dead_send_changes_neither_its_successor_nor_its_retry() {
+    run(1, async |host| {
+        let builder = Catga::builder().service(|_| Reminders).service(|_| Failing);
+        let site = Site::one(&host, builder, Routes::new("Reminders")).await;
+        let dead = async || {
+            host.sleep(Duration::from_secs(1)).await;
+            let page = site[0].json("/cluster/sends?deadLetters=true").await;
+            page["items"][0]["version"].as_u64().expect("a dead letter")
+        };
+        let retry = async |version: u64| {
+            let path = format!("/cluster/sends/r/retry?version={version}");
+            site[0].post(&path).await.status
+        };
+        let discard = async |version: u64| {
+            site[0].delete(&format!("/cluster/sends/r?version={version}")).await.status
+        };
+        site.nodes[0].send(PlanFailing).await.expect("planned");
+        let first = dead().await;
+        assert_eq!(retry(first).await, 204);
+        let second = dead().await;
+        assert_eq!((retry(first).await, discard(first).await), (409, 409));
+
+        site.nodes[0].send(Plan { name: "r".to_owned() }).await.expect("replaced");
+        assert_eq!(discard(second).await, 409);
+        assert_eq!(site[0].delete("/cluster/sends/r?version=x").await.status, 400);
+        let healthy = site[0].json("/cluster/sends/r").await;
+        assert_eq!(healthy["command"], "reminder.mail");
+        assert_eq!(discard(healthy["version"].as_u64().expect("a version")).await, 204);
+    });
 }
 
 #[test]

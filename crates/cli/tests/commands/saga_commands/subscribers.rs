@@ -45,6 +45,9 @@ async fn subscribers_are_resumed_handed_over_and_removed() -> Result<(), Box<dyn
     for command in ["resume", "skip"] {
         let is_paused = || node.json("subscribers list")["items"][1]["state"] == "paused";
         WAIT.until("it pauses", is_paused).await;
+        node.fails(&format!("subscribers {command} count --node other"), "to `other`");
+        let at_another = format!("subscribers {command} count --event 1-0-1.0");
+        node.fails(&at_another, "is paused at the event");
         node.prints(&format!("subscribers {command} count"), "subscriber count");
     }
     WAIT.until("it gives up", || node.0.subscribers()[0].dead_letters == 1).await;

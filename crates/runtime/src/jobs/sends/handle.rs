@@ -1,4 +1,4 @@
-use catga_core::{Fault, FaultCode, Timestamp};
+use catga_core::{Fault, FaultCode, Offset, Timestamp};
 use serde::Serialize;
 
 use super::stored::StoredSend;
@@ -40,6 +40,8 @@ pub struct SendStatus {
     pub attempts: u32,
     /// The error of the last of them.
     pub last_error: Option<String>,
+    /// Changes when another send replaces it, when it becomes a dead letter, and when that is retried.
+    pub version: u64,
 }
 
 impl Sends<'_> {
@@ -78,7 +80,7 @@ impl Sends<'_> {
         };
         let (payload, due) = (Some(payload_json(&send.record.command.payload)), send.due());
         let downtimes = Downtimes::read(&*self.0.commands.node.journal).await?;
-        Ok(SendStatus { payload, ..self.status(name, send.record, due, &downtimes) })
+        Ok(SendStatus { payload, ..self.status(name, (send.offset, send.record), due, &downtimes) })
     }
 
     /// Retries a failed send immediately, and then for another `limits.retry_period`.
@@ -86,7 +88,35 @@ impl Sends<'_> {
     /// # Errors
     /// `not-found`, or `wrong-state` if no attempt has failed.
     pub async fn retry(self, name: &str) -> Result<(), Fault> {
-        let (commands, mut send) = (&self.0.commands, self.read(name).await?);
+        self.retry_stored(name, self.read(name).await?).await
+    }
+
+    /// As [`retry`](Self::retry), but only if the send still has this [`version`](SendStatus::version).
+    ///
+    /// # Errors
+    /// Also `wrong-state` if it has another one.
+    pub async fn retry_version(self, name: &str, version: u64) -> Result<(), Fault> {
+        self.retry_stored(name, self.read_version(name, version).await?).await
+    }
+
+    /// Removes a send without running it.
+    ///
+    /// # Errors
+    /// `not-found` if it has run or never existed.
+    pub async fn discard(self, name: &str) -> Result<(), Fault> {
+        self.discard_stored(name, self.read(name).await?).await
+    }
+
+    /// As [`discard`](Self::discard), but only if the send still has this [`version`](SendStatus::version).
+    ///
+    /// # Errors
+    /// Also `wrong-state` if it has another one.
+    pub async fn discard_version(self, name: &str, version: u64) -> Result<(), Fault> {
+        self.discard_stored(name, self.read_version(name, version).await?).await
+    }
+
+    async fn retry_stored(self, name: &str, mut send: StoredSend) -> Result<(), Fault> {
+        let commands = &self.0.commands;
         if send.record.failures.attempts == 0 {
             let message = format!("cannot retry send {name}: no attempt has failed");
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
@@ -95,12 +125,7 @@ impl Sends<'_> {
         commands.request_writes(send.rewrite(commands, Some(Now::of(commands).ready()))).await
     }
 
-    /// Removes a send without running it.
-    ///
-    /// # Errors
-    /// `not-found` if it has run or never existed.
-    pub async fn discard(self, name: &str) -> Result<(), Fault> {
-        let mut send = self.read(name).await?;
+    async fn discard_stored(self, name: &str, mut send: StoredSend) -> Result<(), Fault> {
         self.0.commands.request_writes(send.removal()).await?;
         tracing::info!(send = name, command = send.record.command.name, "discarded a send");
         Ok(())
@@ -114,16 +139,16 @@ impl Sends<'_> {
     ) -> Result<Listing<SendStatus>, Fault> {
         let journal = self.0.commands.node.current_journal().await?;
         let downtimes = &Downtimes::read(journal).await?;
-        let item = |name: &str, record: SendRecord| {
+        let item = |name: &str, offset: Offset, record: SendRecord| {
             let (is_large, due) = (record.is_large(), record.due);
-            wanted(&record).then(|| (self.status(name, record, due, downtimes), is_large))
+            wanted(&record).then(|| (self.status(name, (offset, record), due, downtimes), is_large))
         };
-        let listed = RecordScan::new(journal, PREFIX, from).list(limit, item).await?;
+        let listed = RecordScan::new(journal, PREFIX, from).list_at(limit, item).await?;
         let mut items = Vec::new();
         for (mut status, is_large) in listed.items {
             if is_large && let Some(send) = StoredSend::read(journal, &status.name).await? {
                 let due = send.due();
-                status = self.status(&status.name, send.record, due, downtimes);
+                status = self.status(&status.name, (send.offset, send.record), due, downtimes);
             }
             items.push(status);
         }
@@ -139,13 +164,26 @@ impl Sends<'_> {
         })
     }
 
+    /// The writes of a change require the record that this has read, so the version holds for their effect.
+    async fn read_version(self, name: &str, version: u64) -> Result<StoredSend, Fault> {
+        let send = self.read(name).await?;
+        if send.record.version(send.offset) == version {
+            return Ok(send);
+        }
+        let message = format!(
+            "send {name} no longer has version {version}: it was replaced or retried, or has become a dead letter"
+        );
+        Err(Fault::new(FaultCode::WrongState, message).of_call())
+    }
+
     fn status(
         self,
         name: &str,
-        record: SendRecord,
+        (offset, record): (Offset, SendRecord),
         due: Option<Time>,
         downtimes: &Downtimes,
     ) -> SendStatus {
+        let version = record.version(offset);
         let Failures { attempts, mut last_error, .. } = record.failures;
         self.0.commands.node.error_texts.show(&mut last_error);
         SendStatus {
@@ -155,6 +193,7 @@ impl Sends<'_> {
             due: due.map(|due| Now::of(&self.0.commands).wall_at(downtimes.apply(due))),
             attempts,
             last_error: (attempts > 0).then_some(last_error),
+            version,
         }
     }
 }

@@ -99,6 +99,11 @@ impl SendRecord {
         self.due.is_none()
     }
 
+    /// The version of the record at `offset`. Failed attempts keep it, so that an operator need not outrun them.
+    pub(super) fn version(&self, offset: Offset) -> u64 {
+        self.sent_at.filter(|_| !self.is_dead_letter()).unwrap_or(offset.0)
+    }
+
     pub(super) fn pointer(&self, name: &str) -> Option<StreamName> {
         Some(JobKind::Send.pointer(self.due?, self.nonce, name))
     }

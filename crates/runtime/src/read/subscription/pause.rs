@@ -5,9 +5,9 @@ use parking_lot::Mutex;
 
 use super::SubscriberAdmin;
 use super::Subscription;
-use crate::SubscriberState;
 use crate::base::race::unless;
 use crate::base::supervisor::Work;
+use crate::{HistoryCursor, SubscriberState, SubscriberStatus};
 
 /// The reason for the pause of a subscriber on a node that was started with its jobs held.
 pub(super) const HELD: &str = "the jobs of this node are held";
@@ -17,6 +17,8 @@ pub(super) const HELD: &str = "the jobs of this node are held";
 pub(super) enum Skip {
     Impossible,
     Possible,
+    /// Possible, and the subscriber is paused at this event.
+    PausedAt(HistoryCursor),
     Requested,
 }
 
@@ -26,6 +28,11 @@ pub(super) struct Skippable<'a>(&'a Mutex<Skip>);
 impl<'a> Skippable<'a> {
     pub(super) fn new(skip: &'a Mutex<Skip>) -> Self {
         *skip.lock() = Skip::Possible;
+        Self(skip)
+    }
+
+    fn paused_at(skip: &'a Mutex<Skip>, event: HistoryCursor) -> Self {
+        *skip.lock() = Skip::PausedAt(event);
         Self(skip)
     }
 
@@ -55,9 +62,38 @@ impl SubscriberAdmin<'_> {
         }
         is_possible
     }
+
+    pub(crate) fn skip_event_at(&self, subscriber: &str, event: HistoryCursor) -> bool {
+        self.subscriptions.get(subscriber).is_some_and(|it| it.end_pause(event, Skip::Requested))
+    }
+
+    pub(crate) fn resume_at(&self, subscriber: &str, event: HistoryCursor) -> bool {
+        self.subscriptions.get(subscriber).is_some_and(|it| it.end_pause(event, Skip::Impossible))
+    }
 }
 
 impl Subscription {
+    /// The status, with the event to which its error belongs.
+    pub(super) fn status_with_pause(&self) -> SubscriberStatus {
+        let skip = self.skip.lock();
+        let mut status = self.status.lock().clone();
+        if let (Skip::PausedAt(event), SubscriberState::Paused { .. }) = (*skip, &status.state) {
+            status.paused_at = Some(event);
+        }
+        status
+    }
+
+    /// Ends the pause at `event`. False if there is none, or if another request has ended it.
+    fn end_pause(&self, event: HistoryCursor, next: Skip) -> bool {
+        let mut skip = self.skip.lock();
+        let is_paused = *skip == Skip::PausedAt(event);
+        if is_paused {
+            *skip = next;
+            self.resumed.notify_one();
+        }
+        is_paused
+    }
+
     /// Pauses until the subscriber is resumed.
     pub(super) async fn pause(&self, work: &Work, error: String) {
         self.paused(error);
@@ -72,7 +108,7 @@ impl Subscription {
             if error == HELD { "start it without the hold" } else { "resume the subscriber" };
         let stream = &event.meta.stream;
         let why = format!("{error}; {resume}, or skip its event {place} of `{stream}`");
-        let skippable = Skippable::new(&self.skip);
+        let skippable = Skippable::paused_at(&self.skip, HistoryCursor::from(&event.meta));
         self.paused(why);
         resting(work, self.resumed.notified()).await;
         self.running();
