@@ -12,7 +12,8 @@ const SYSTEM_DATABASES: [&str; 3] = ["admin", "config", "local"];
 
 const DATABASE_BYTES_MAX: usize = 63;
 
-const FORM: &str = "write it as mongodb://user:password@host:port/database, with `@:/?%` in the password percent-encoded";
+const FORM: &str = "write it as mongodb://user:password@host:port/database, with `@:/?%` in the password percent-encoded, \
+                    a port up to 65535, and no blank, `$` or `/` in the database";
 
 /// Where the replica set is, and how to log in. Neither `Display` nor `Debug` shows the password.
 pub(crate) struct Location {
@@ -67,15 +68,14 @@ impl Location {
                 "its option `{option}` could lose or miss records of the journal: remove it, or set `{option}={value}`"
             ));
         }
-        if database.len() > DATABASE_BYTES_MAX
-            || database.contains(['.', '$', '"', ' ', '/', '\\', '\0'])
-        {
+        // The driver has refused other characters.
+        if database.len() > DATABASE_BYTES_MAX || database.contains('.') {
             return Err(format!(
-                "the name of its database must have at most {DATABASE_BYTES_MAX} bytes, and no blank or any of `.$\"/\\`"
+                "the name of its database must have at most {DATABASE_BYTES_MAX} bytes, and no `.`"
             ));
         }
-        if database.contains('&') && database.contains('=') {
-            return Err("its first option must follow a `?`, and not a `&`".to_owned());
+        if database.contains('=') {
+            return Err("its first option must follow a `?`".to_owned());
         }
         if SYSTEM_DATABASES.contains(&&*database.to_ascii_lowercase()) {
             return Err(format!(
@@ -151,6 +151,8 @@ mod tests {
             ("mongodb://db/?loadBalanced=true", "set `loadBalanced=false`"),
             ("mongodb://db/shop.eu", "the name of its database"),
             ("mongodb://db/shop&replicaSet=rs0", "must follow a `?`"),
+            ("mongodb://db/replicaSet=rs0", "must follow a `?`"),
+            ("mongodb://db/my shop", "no blank"),
             ("mongodb://db/local", "`local` belongs to the server"),
             ("mongodb://app:secret@db/admin", "by `authSource`"),
         ] {

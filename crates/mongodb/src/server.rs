@@ -72,7 +72,11 @@ impl Server {
     /// that has once run without its replica set, never accepts the primary of a set that was initiated anew, and does not
     /// log in again on a connection that the server has logged out.
     pub(crate) async fn renew_client(&self) {
-        self.database.lock().await.take_if(|(_, since)| since.elapsed() >= CLIENT_AGE_MIN);
+        let mut database = self.database.lock().await;
+        if let Some(former) = database.take_if(|(_, since)| since.elapsed() >= CLIENT_AGE_MIN) {
+            self.topology.ignore_client();
+            drop(former);
+        }
     }
 
     async fn start(&self) -> mongodb::error::Result<Database> {

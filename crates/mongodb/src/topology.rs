@@ -49,6 +49,11 @@ impl Topology {
         })
     }
 
+    /// Ignores the present client from now on. When it is dropped, it reports that the set has no servers.
+    pub(crate) fn ignore_client(&self) {
+        self.clients.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// The replica set when it last had a primary, unless all its servers have left it since.
     pub(crate) fn last_set(&self) -> Option<ReplicaSet> {
         if self.members().is_empty() {

@@ -5,7 +5,7 @@ use catga_tape::{StoreError, WriteError};
 use futures_util::StreamExt;
 use mongodb::bson::doc;
 
-use crate::log::{TAPE, execute, record, set, store, url};
+use crate::log::{TAPE, execute, record, set, store, url, wait_until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_set_of_one_survives_repeated_crashes_in_the_middle_of_writes() {
@@ -104,11 +104,10 @@ async fn a_node_finds_the_survivor_of_a_forced_reconfiguration_that_its_url_lack
         let error = error.to_string();
         error.contains("cannot reach a primary") && !error.contains(&address)
     };
-    let mut tries = 0;
-    while !tape.ends().await.is_err_and(is_forgotten) {
-        tries += 1;
-        assert!(tries < 20, "the driver has not dropped the standalone server");
-    }
+    wait_until("the driver drops the standalone server", async || {
+        tape.ends().await.is_err_and(is_forgotten)
+    })
+    .await;
 
     survivor.restart().expect("started");
     let members = [doc! { "_id": i32::from(gone == 0), "host": &address }];
@@ -116,16 +115,8 @@ async fn a_node_finds_the_survivor_of_a_forced_reconfiguration_that_its_url_lack
     let config = doc! { "_id": name, "version": 9, "members": members.to_vec() };
     let admin = mongodb::Client::with_uri_str(direct).await.expect("a client").database("admin");
     // The member refuses it until it has loaded its former configuration.
-    while let Err(error) =
-        admin.run_command(doc! { "replSetReconfig": &config, "force": true }).await
-    {
-        tries += 1;
-        assert!(tries < 10_000, "{error}");
-    }
-    for _ in 0..20 {
-        if tape.ends().await.is_ok_and(|ends| ends.last == 1) {
-            return tape.write(2, vec![record(2)]).await.expect("written");
-        }
-    }
-    panic!("the node has not found the survivor: {:?}", tape.ends().await);
+    let force = doc! { "replSetReconfig": config, "force": true };
+    wait_until("it is reconfigured", async || admin.run_command(force.clone()).await.is_ok()).await;
+    wait_until("the node finds the survivor", async || tape.ends().await.is_ok()).await;
+    tape.write(2, vec![record(2)]).await.expect("written");
 }

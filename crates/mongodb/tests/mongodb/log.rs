@@ -1,4 +1,5 @@
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use catga_mongodb::Mongo;
 use catga_servers::MongoSet;
@@ -31,4 +32,13 @@ pub(crate) async fn execute(url: &str, database: &str, command: Document) -> Doc
     let answer = client.database(database).run_command(command).await.expect("executed");
     assert!(!answer.contains_key("writeErrors"), "{answer}");
     answer
+}
+
+/// It pauses between two checks, as a node does between its attempts.
+pub(crate) async fn wait_until(what: &str, holds: impl AsyncFn() -> bool) {
+    let since = Instant::now();
+    while !holds().await {
+        assert!(since.elapsed() < Duration::from_secs(90), "still waiting until {what}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
 }

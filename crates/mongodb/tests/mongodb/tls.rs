@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use catga_journal::Survives;
 use catga_servers::{Certificates, MongoSet};
-use catga_tape::Store;
 use futures_util::StreamExt;
 use mongodb::bson::doc;
 
-use crate::log::{assert_unusable, execute, record, store};
+use crate::log::{assert_unusable, execute, record, store, wait_until};
 
 #[tokio::test]
 async fn a_user_logs_in_over_tls_with_the_roles_that_the_messages_name() {
@@ -72,15 +71,5 @@ async fn a_user_logs_in_over_tls_with_the_roles_that_the_messages_name() {
     // The server logs the connections of the former user out, and keeps them open.
     execute(&root, "admin", doc! { "dropUser": "app" }).await;
     execute(&root, "admin", create_user("app", "readWriteAnyDatabase")).await;
-    wait_until_admitted(&*shop).await;
-}
-
-async fn wait_until_admitted(store: &dyn Store) {
-    for _ in 0..300 {
-        if store.pointer().await.is_ok() {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    panic!("the node has not logged in again: {:?}", store.pointer().await);
+    wait_until("the node logs in again", async || shop.pointer().await.is_ok()).await;
 }
