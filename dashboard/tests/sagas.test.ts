@@ -66,6 +66,60 @@ flow(
   },
 );
 
+flow(
+  'a repair leaves alone what has changed, also by its own repetition',
+  async ({ open, cluster }) => {
+    const [first] = await stuck(cluster);
+    const page = await open('#/sagas', { failures: true });
+    await page.getByRole('button', { name: `Retry all ${STUCK}` }).click();
+    const dialog = page.getByRole('dialog');
+    assert.match(await dialog.innerText(), new RegExp(`--seen=\\S+\\s+--count=${STUCK}`));
+    await cluster.ask(
+      'POST',
+      `/cluster/sagas/order.place/${first?.key}/retry?principal=${first?.principal}`,
+    );
+    const before = await stuck(cluster);
+    // Sends one request twice, as Chromium does if a connection closes before the answer.
+    await page.route(
+      /\/retry\?/,
+      async (route) => {
+        await route.fetch();
+        await route.fulfill({ response: await route.fetch() });
+      },
+      { times: 1 },
+    );
+    await dialog.getByRole('button', { name: `Retry all ${STUCK}` }).click();
+    await dialog.getByText(`Recorded: ${STUCK - 2}. Failed: 0.`).waitFor();
+    await dialog.getByText('2 had changed').waitFor();
+    assert.deepEqual(
+      (await stuck(cluster)).map((it) => it.version),
+      before.map((it, index) => it.version + (index ? 1 : 0)),
+    );
+  },
+);
+
+flow('an ended saga is read again, also if its key is empty', async ({ open, cluster }) => {
+  const [saga] = await stuck(cluster);
+  const run = await cluster.ask<Run>(
+    'GET',
+    `/cluster/sagas/order.place/${saga?.key}?principal=${saga?.principal}`,
+  );
+  const page = await open('#/sagas');
+  let reason = 'a secret';
+  await page.route(/\/sagas\/old\/-\?key=$/, (route) =>
+    route.fulfill({ json: { ...run, reason, ended: run.began, cause: undefined } }),
+  );
+  await page.evaluate(`location.hash = '#/sagas/run?command=old&key='`);
+  await page.getByText(reason).first().waitFor();
+  reason = 'withheld';
+  await page.evaluate(`{
+    const later = Date.now() + 31000;
+    Date.now = () => later;
+    document.dispatchEvent(new Event('visibilitychange'));
+  }`);
+  await page.getByText(reason).first().waitFor();
+});
+
 flow('sagas with odd keys are found, shown and cancelled', async ({ open, cluster }) => {
   const page = await open('#/sagas?command=order.place-on-account');
   await page.getByText('No saga of this command is blocked or failing.').waitFor();

@@ -2,7 +2,7 @@
 
 pub use catga_runtime::{
     Callee, DecodedSagaEvent, FailedAttempts, FoundSaga, FoundSagas, PlannedStep, SagaCount,
-    SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair,
+    SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair, SagasSeen,
 };
 pub use catga_runtime::{
     CertificateStatus, ClusterStatus, CompensationState, Finding, Health, LeaseStatus, MemberState,

@@ -115,7 +115,6 @@ pub struct SagaName {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     command: String,
     /// Its key, as `list` shows it. Write `--` before a key that begins with `-`.
-    #[arg(value_parser = NonEmptyStringValueParser::new())]
     key: String,
     /// The caller to whom the key belongs, if `list` shows one.
     #[arg(long)]
@@ -155,14 +154,20 @@ pub struct Selection {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     command: String,
     /// Its key, as `list` shows it. Write `--` before a key that begins with `-`.
-    #[arg(required_unless_present_any = ["all_paused", "cause"], value_parser = NonEmptyStringValueParser::new())]
+    #[arg(required_unless_present_any = ["all_paused", "cause"])]
     key: Option<String>,
     /// All paused sagas of the command; with --principal, only that caller's sagas.
     #[arg(long, conflicts_with = "key")]
     all_paused: bool,
-    /// All sagas of this group, as `groups` shows it.
+    /// All sagas of this group, as `groups` shows it. Only `retry` works without --seen and --count.
     #[arg(long, value_name = "ID", conflicts_with_all = ["key", "all_paused"], value_parser = NonEmptyStringValueParser::new())]
     cause: Option<String>,
+    /// The `seen` of the group. Sagas that have joined it or moved on since then are left as they are.
+    #[arg(long = "seen", value_name = "MOMENT", requires = "count", conflicts_with_all = ["key", "all_paused"], value_parser = NonEmptyStringValueParser::new())]
+    moment: Option<String>,
+    /// The `count` of the group. Do nothing if it has more sagas.
+    #[arg(long, value_name = "NUMBER", requires = "moment", conflicts_with_all = ["key", "all_paused"])]
+    count: Option<usize>,
     /// Do nothing unless the saga still has this version, which `status` shows.
     #[arg(long = "version", value_name = "NUMBER", conflicts_with_all = ["all_paused", "cause"])]
     seen: Option<u64>,
@@ -227,8 +232,8 @@ impl SagaName {
         let command = encoded(&self.command);
         let principal = encoded(self.principal.as_deref().unwrap_or_default());
         match &*self.key {
-            // A proxy would rewrite these in a path.
-            key @ ("." | "..") => {
+            // A proxy would rewrite these in a path, and no route has an empty segment.
+            key @ ("" | "." | "..") => {
                 format!("/cluster/sagas/{command}/-{end}?principal={principal}&key={key}")
             }
             key => format!("/cluster/sagas/{command}/{}{end}?principal={principal}", encoded(key)),
@@ -265,9 +270,23 @@ impl Selection {
 
     /// Repairs all selected sagas. Skips a saga to which the request does not apply, and stops at other errors.
     async fn repair_all(&self, request: &str, reason: Option<&str>, target: &Target) -> Done {
+        if self.cause.is_some() && self.moment.is_none() && request != "retry" {
+            return Err(format!(
+                "`{request}` cannot be undone, and the group may have changed; \
+                 add --seen and --count, as `sagas groups` shows them"
+            )
+            .into());
+        }
         let mut node = target.connect().await?;
-        let sagas = self.selected(&mut node).await?;
-        if sagas.is_empty() {
+        let mut sagas = self.selected(&mut node).await?;
+        let found = sagas.len();
+        let Some(changed) = self.count.unwrap_or(found).checked_sub(found) else {
+            return Err(
+                format!("changed nothing: the group has {found} sagas, more than --count").into()
+            );
+        };
+        sagas.retain(|it| self.principal.is_none() || it.name.principal == self.principal);
+        if sagas.is_empty() && changed == 0 {
             let command = &self.command;
             return Err(match self.all_paused {
                 true => format!("found no paused saga of `{command}`; see `sagas list`"),
@@ -275,7 +294,7 @@ impl Selection {
             }
             .into());
         }
-        let (mut recorded, mut rejected, count) = (0, Vec::new(), sagas.len());
+        let (mut recorded, mut rejected, count) = (0, Vec::new(), sagas.len() + changed);
         for saga in sagas {
             let stopped = |why: CommandError| {
                 why.within(&format!("stopped at {saga}, after {recorded} of {count}"))
@@ -288,25 +307,30 @@ impl Selection {
                 recorded += 1;
             }
         }
-        target.output.write(&json!({ "recorded": recorded, "rejected": rejected }), || {
+        let mut report = json!({ "recorded": recorded, "rejected": rejected });
+        if changed > 0 {
+            report["changed"] = changed.into();
+            rejected.push(format!("left as they are, since they have changed: {changed}"));
+        }
+        target.output.write(&report, || {
             format!("recorded `{request}` for {recorded} of {count} sagas\n{}", rejected.join("\n"))
         })?;
         Ok(rejected.is_empty())
     }
 
+    /// The sagas of all callers.
     async fn selected(&self, node: &mut Operator) -> Result<Vec<SeenSaga>, CommandError> {
         let filter = match &self.cause {
             Some(cause) => format!("cause={}&command={}", encoded(cause), encoded(&self.command)),
             None => "state=paused".to_owned(),
         };
+        let seen = parameter("seen", self.moment.as_deref());
         let (mut sagas, mut next) = (Vec::new(), Some(String::new()));
         while let Some(from) = next {
-            let path = format!("/cluster/sagas?{filter}&from={}", encoded(&from));
+            let path = format!("/cluster/sagas?{filter}{seen}&from={}", encoded(&from));
             let page: Page<SeenSaga> = node.get(&path).await?;
-            sagas.extend(page.items.into_iter().filter(|SeenSaga { name, .. }| {
-                name.command == self.command.trim()
-                    && (self.principal.is_none() || name.principal == self.principal)
-            }));
+            sagas
+                .extend(page.items.into_iter().filter(|it| it.name.command == self.command.trim()));
             next = page.next;
         }
         Ok(sagas)

@@ -50,7 +50,7 @@ pub use jobs::saga::{
 };
 pub use jobs::saga::{
     Callee, DecodedSagaEvent, FailedAttempts, FoundSaga, FoundSagas, PlannedStep, SagaCount,
-    SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair,
+    SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair, SagasSeen,
 };
 pub use jobs::schedule::{Missed, Schedule, ScheduleStatus};
 pub use jobs::sends::{SendStatus, Sends};

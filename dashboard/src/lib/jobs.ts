@@ -2,12 +2,17 @@ import { Problem } from './problem';
 
 export type Job = () => Promise<unknown>;
 
+/** The result of a job whose subject is no longer as the operator saw it. */
+export const CHANGED = Symbol('changed');
+
 const AT_ONCE = 8;
 const MOST_FAILURES = 10;
 
 export interface Progress {
   total: number;
   done: number;
+  /** The number of jobs with the result `CHANGED`. */
+  changed?: number;
   problems: Problem[];
 }
 
@@ -27,8 +32,8 @@ export async function runJobs(
     for (const job of waiting) {
       if (mustStop(progress)) return;
       try {
-        await job();
-        progress.done++;
+        if ((await job()) === CHANGED) progress.changed = (progress.changed ?? 0) + 1;
+        else progress.done++;
       } catch (error) {
         progress.problems.push(Problem.from(error));
       }

@@ -738,6 +738,8 @@ export interface components {
             example: components["schemas"]["CatgaSagaSummary"];
             /** @description The value for the parameter `cause`. */
             id: string;
+            /** @description The value for the parameter `seen`: the moment at which the group was read. */
+            seen: string;
             /** @description When the first of them was blocked. */
             since: string | null;
             /** @description `paused`, `stuck` or `failing`. */
@@ -919,6 +921,11 @@ export interface components {
             name?: string;
             /** @description The command; not in a list. */
             payload?: unknown;
+            /**
+             * Format: int64
+             * @description Changes when it is replaced, becomes a dead letter, or is retried as one. A viewer does not get it.
+             */
+            version?: number;
         };
         /** @description A page of the sends that have not run. */
         CatgaSends: {
@@ -947,7 +954,7 @@ export interface components {
              * @description The beginning of the first point, in milliseconds since 1970.
              */
             startMs: number;
-            /** @description True if a node has left out series, since its answer was too large. */
+            /** @description True if a node has left out series, since it has too many or its answer was too large. */
             truncated: boolean;
         };
         /** @description One series. */
@@ -1080,6 +1087,8 @@ export interface components {
             error?: string | null;
             /** @description Its name. */
             name: string;
+            /** @description The event at which it is paused on this node. A viewer does not get it. */
+            pausedAt?: string | null;
             /** @description `running`, `retrying`, `paused`, `idle`, or `ownerless` if no node has it. */
             state: string;
             /**
@@ -1092,6 +1101,8 @@ export interface components {
         CatgaSubscribers: {
             /** @description Those of this node come first. */
             items: components["schemas"]["CatgaSubscriber"][];
+            /** @description The name of this node. */
+            node: string;
         };
         /** @description Another system that a node calls. */
         CatgaSystem: {

@@ -6,7 +6,7 @@
   import Problem from './Problem.svelte';
 
   let { progress, running }: { progress: Progress; running: boolean } = $props();
-  const { total, done, problems } = $derived(progress);
+  const { total, done, changed = 0, problems } = $derived(progress);
   const unknown = $derived(problems.filter((it) => it.unknown).length);
   const distinct = $derived(
     problems.filter(
@@ -18,9 +18,10 @@
 </script>
 
 {#if running}
-  <progress max={total || 1} value={done + problems.length} aria-label={t('ui.running')}></progress>
+  <progress max={total || 1} value={done + changed + problems.length} aria-label={t('ui.running')}
+  ></progress>
   <p class="dim small">{t('ui.progress', { done, total })}</p>
-{:else if !problems.length}
+{:else if !problems.length && !changed}
   <Notice tone="good">{total ? t('ui.done', { count: done }) : t('ui.nothingLeft')}</Notice>
 {:else}
   {#if total > 1}
@@ -29,10 +30,11 @@
         done,
         failed: problems.length - unknown,
         unknown,
-        left: total - done - problems.length,
+        left: total - done - changed - problems.length,
       })}
     </p>
   {/if}
+  {#if changed}<Notice tone="warn">{t('ui.changed', { count: changed })}</Notice>{/if}
   {#each distinct as problem (problem)}<Problem {problem} />{/each}
 {/if}
 

@@ -24,7 +24,7 @@ pub(super) fn list(page: &Value, state: &str) -> String {
 pub(super) fn groups(found: &Value) -> String {
     let table = match found["groups"].as_array().filter(|groups| !groups.is_empty()) {
         Some(groups) => {
-            table_of(groups, ["id", "command", "state", "count", "code", "since", "cause"])
+            table_of(groups, ["id", "seen", "command", "state", "count", "code", "since", "cause"])
         }
         None => "no blocked or failing sagas were found".to_owned(),
     };

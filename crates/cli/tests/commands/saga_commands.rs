@@ -104,6 +104,25 @@ async fn sagas_are_found_by_key_and_repaired_by_group_or_at_a_version() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_group_is_skipped_only_as_it_was_seen() {
+    let node = Served::start(Shop::default().builder()).await;
+    ["m", "n"].into_iter().for_each(|key| node.place(key, ""));
+    node.lists(PAUSED, 2).await;
+    node.prints("sagas groups", "seen");
+    let group = &node.json("sagas groups")["groups"][0];
+    let [id, seen] = ["id", "seen"].map(|name| group[name].as_str().expect(name));
+    node.place("a", "");
+    node.lists(PAUSED, 3).await;
+
+    let skip = format!("sagas skip order.place --cause {id}");
+    node.fails(&skip, "add --seen and --count");
+    node.fails(&format!("{skip} --seen {seen} --count 1"), "the group has 2 sagas");
+    node.prints(&format!("{skip} --seen {seen} --count 2"), "2 of 2");
+    node.fails(&format!("{skip} --seen {seen} --count 2"), "since they have changed: 2");
+    assert_eq!(node.json("sagas status order.place a")["repairs"], json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn sends_are_shown_retried_and_discarded() -> Result<(), Box<dyn Error>> {
     let shop = Shop::default();
     let node = Served::start(shop.builder()).await;
@@ -115,6 +134,7 @@ async fn sends_are_shown_retried_and_discarded() -> Result<(), Box<dyn Error>> {
     node.prints("sends show bill/1", r#"{"amount":1}"#);
     node.fails("sends retry bill/1", "no attempt has failed");
     shop.is_bank_up.store(true, Relaxed);
+    node.fails("sends discard bill/1 --if-version 0", "no longer has version 0");
     node.prints("sends discard bill/1", "discarded");
     node.prints("sends retry bill/2", "due now");
     node.lists("sends list", 0).await;

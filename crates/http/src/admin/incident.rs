@@ -79,7 +79,9 @@ impl Selection {
         let position = |text: &str| {
             text.trim().parse::<Position>().map_err(|error| format!("`{text}` is {error}"))
         };
-        let saga = (query.text("command"), query.text("key"), query.text("principal"));
+        let command = query.text("command");
+        let key = query.text_or_empty("key").filter(|key| command.is_some() || !key.is_empty());
+        let saga = (command, key, query.text("principal"));
         let streams = query.texts("stream");
         let ends = ["position", "before"].map(|name| Some((name, query.one(name, position)?)));
         query.finish()?;

@@ -154,10 +154,12 @@ struct SagaPath {
 impl SagaPath {
     /// Returns the saga for this path and the parameters `key` and `principal`.
     async fn saga<'n>(&self, node: &'n Node, query: &mut Parameters) -> SagaHandle<'n> {
-        let key = query.one(KEY.name, |key| match &*self.key {
-            "-" => Ok(key.to_owned()),
-            _ => Err("needs `-` in place of the key in the path".to_owned()),
-        });
+        let key = match &*self.key {
+            "-" => query.text_or_empty(KEY.name),
+            _ => {
+                query.one(KEY.name, |_| Err("needs `-` in place of the key in the path".to_owned()))
+            }
+        };
         let key = key.as_ref().unwrap_or(&self.key);
         let of = |principal| node.sagas().get(self.command.trim(), key, principal);
         let principal = query.text(PRINCIPAL.name);

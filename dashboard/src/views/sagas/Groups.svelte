@@ -2,7 +2,7 @@
 <script lang="ts">
   import { clock, format, href, t, type Schemas } from '../../lib';
   import { Badge, Button, T, Text, Tile } from '../../ui';
-  import { sagaLink } from './links';
+  import { sagaLink, shownKey } from './links';
   import Reason from './Reason.svelte';
   import Repairs from './Repairs.svelte';
   import type { Group } from './run';
@@ -40,7 +40,7 @@
         {#if full}
           <p class="dim small">
             <a class="link" href={sagaLink(full.example)}>
-              <Text value={full.example.key} max={40} />
+              <Text value={shownKey(full.example.key)} max={40} />
             </a>
             <Reason text={full.example.reason ?? full.example.failures?.lastError ?? ''} />
           </p>

@@ -1,6 +1,7 @@
 <!-- @component The buttons that repair one saga, or the sagas of a group. -->
 <script lang="ts">
-  import { change, get, t, type Schemas } from '../../lib';
+  import { change, get, Problem, t, type Schemas } from '../../lib';
+  import { CHANGED, type Job } from '../../lib/jobs';
   import { Action, Text } from '../../ui';
   import { sagaPath, terminal } from './links';
   import type { Group, SagaName } from './run';
@@ -25,14 +26,17 @@
   let typedReason = $state('');
   const reason = $derived(typedReason.trim() || t('sagas.usualReason'));
 
+  /** Leaves out the sagas that have joined the group or moved on since it was read. */
   async function members(): Promise<Seen[]> {
     if (!('id' in of)) return [of];
-    const [found, { command, id }, most] = [[] as Seen[], of, count];
+    const [found, { command, id, seen }, most] = [[] as Seen[], of, count];
     let from: string | null = '';
-    for (let scan = 0; scan < SCANS && from !== null && found.length < most; scan++) {
+    for (let scan = 0; from !== null && found.length < most; scan++) {
+      if (scan === SCANS) throw new Problem(0, 'page', t('sagas.searchTooLong'));
       const page: Schemas['CatgaSagaPage'] = await get('/cluster/sagas', {
         command,
         cause: id,
+        seen,
         from,
         limit: most - found.length,
       });
@@ -42,21 +46,37 @@
     return found;
   }
 
-  async function jobs(action: string) {
-    const extra = action === 'cancel' ? { reason } : {};
-    return (await members()).map((saga) => {
-      const { key, principal, version } = saga;
-      return () =>
-        change('POST', `${sagaPath(saga)}/${action}`, { key, principal, version, ...extra });
+  async function repair(saga: Seen, action: string, extra: { reason?: string }) {
+    const { key, principal, version } = saga;
+    try {
+      return await change('POST', `${sagaPath(saga)}/${action}`, {
+        key,
+        principal,
+        version,
+        ...extra,
+      });
+    } catch (error) {
+      // A browser may send a request twice, so this does not mean that the repair has failed.
+      if (Problem.from(error).code === 'wrong-state') return CHANGED;
+      throw error;
+    }
+  }
+
+  async function jobs(action: string): Promise<Job[]> {
+    const [extra, length] = [action === 'cancel' ? { reason } : {}, count];
+    const found = await members();
+    return Array.from({ length }, (_, index) => {
+      const saga = found[index];
+      return async () => (saga ? repair(saga, action, extra) : CHANGED);
     });
   }
 
   function line(action: string) {
     const options =
       { cancel: [`--reason=${reason}`], replace: ['--with=COMMAND', '--json={}'] }[action] ?? [];
-    return 'id' in of
-      ? { args: ['sagas', action, `--cause=${of.id}`, ...options], operands: [of.command] }
-      : terminal(action, of, ...options);
+    if (!('id' in of)) return terminal(action, of, ...options);
+    const members = [`--cause=${of.id}`, `--seen=${of.seen}`, `--count=${of.count}`];
+    return { args: ['sagas', action, ...members, ...options], operands: [of.command] };
   }
 </script>
 

@@ -14,21 +14,23 @@
   } from '../../lib';
   import { Badge, Button, Card, Empty, Loaded, Notice, Page, T, Text } from '../../ui';
   import ExportDialog from '../incident/ExportDialog.svelte';
-  import { sagaLink, sagaPath } from './links';
+  import { sagaLink, sagaPath, shownKey } from './links';
   import Reason from './Reason.svelte';
   import Repairs from './Repairs.svelte';
   import { outcomeOf, STATE_TONES, type SagaName, type SagaRun } from './run';
   import Run from './Run.svelte';
 
   let { saga }: { saga: SagaName } = $props();
-  /** A run is read again after this many milliseconds for each step, and never once it has ended. */
+  /** A run is read again after this many milliseconds for each step. */
   const WAIT_PER_STEP = 2;
+  /** An ended run still changes: an erasure withholds its texts. */
+  const WAIT_ENDED = 30_000;
   let kept: { run: SagaRun; until: number } | undefined;
 
   async function read(): Promise<SagaRun> {
     if (kept && Date.now() < kept.until) return kept.run;
     const run = await get<SagaRun>(sagaPath(saga), { key: saga.key, principal: saga.principal });
-    kept = { run, until: run.ended ? Infinity : Date.now() + WAIT_PER_STEP * run.steps.length };
+    kept = { run, until: Date.now() + (run.ended ? WAIT_ENDED : WAIT_PER_STEP * run.steps.length) };
     return run;
   }
 
@@ -57,7 +59,7 @@
   crumbs={[
     { label: t('sagas.title'), href: href(['sagas']) },
     { label: saga.command, href: href(['sagas'], { command: saga.command }) },
-    { label: saga.key },
+    { label: shownKey(saga.key) },
   ]}
 >
   {#snippet actions()}
@@ -73,7 +75,8 @@
   {/snippet}
   <div class="row wrap title">
     <h1>
-      <Text value={saga.command} /> <span class="dim"><Text value={saga.key} max={120} /></span>
+      <Text value={saga.command} />
+      <span class="dim"><Text value={shownKey(saga.key)} max={120} /></span>
     </h1>
     {#if status.data}
       {const { state, principal, began, answer, answerCode, parent, run } = $derived(status.data)}

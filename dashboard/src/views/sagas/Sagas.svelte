@@ -11,7 +11,7 @@
   });
 </script>
 
-{#if route.path[1] === 'run' && saga.command && saga.key}
+{#if route.path[1] === 'run' && saga.command && route.query.key !== undefined}
   {#key sagaLink(saga)}<RunPage {saga} />{/key}
 {:else}
   <ListPage />

@@ -2,7 +2,7 @@
 <script lang="ts">
   import { format, get, href, load, route, setQuery, t, visible, type Schemas } from '../../lib';
   import { Badge, Button, Card, Choice, CommandLine, Empty, Loaded, Table, Text } from '../../ui';
-  import { sagaLink } from './links';
+  import { sagaLink, shownKey } from './links';
   import Reason from './Reason.svelte';
   import { STATE_TONES, type SagaState } from './run';
 
@@ -114,7 +114,9 @@
             {#each items as saga (sagaLink(saga))}
               <tr>
                 <th scope="row">
-                  <a class="link" href={sagaLink(saga)}><Text value={saga.key} max={40} /></a>
+                  <a class="link" href={sagaLink(saga)}>
+                    <Text value={shownKey(saga.key)} max={40} />
+                  </a>
                 </th>
                 <td><Text value={saga.command} max={40} /></td>
                 <td class="dim"><Text value={saga.principal} max={32} /></td>

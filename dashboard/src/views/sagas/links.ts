@@ -1,4 +1,4 @@
-import { href, path } from '../../lib';
+import { href, path, t } from '../../lib';
 import type { SagaName } from './run';
 
 /** The page of a saga's run. */
@@ -16,6 +16,11 @@ export function sagaLink(
     principal: principal ?? undefined,
     step: step?.toString(),
   });
+}
+
+/** A key as text. An empty one would leave nothing to click. */
+export function shownKey(key: string): string {
+  return key || t('sagas.emptyKey');
 }
 
 /** The route of a saga, which takes the key as a parameter. */

@@ -191,6 +191,75 @@ fn sagas_with_one_cause_form_a_group_of_which_a_viewer_sees_only_the_count() {
     });
 }
 
+/// The query for the sagas that the first group has now.
+async fn first_group(client: &Client) -> String {
+    let group = &client.json("/cluster/sagas?group=cause").await["groups"][0];
+    format!("cause={}&seen={}", group["id"], group["seen"]).replace('"', "")
+}
+
+#[test]
+fn a_group_as_it_was_seen_has_no_saga_that_has_joined_it_or_moved_on() {
+    run(1, async |host| {
+        let site = start(&host, &Agency::default(), &["m", "n"]).await;
+        let (admin, seen) = (&site[0], first_group(&site[0]).await);
+        site.nodes[0].send(Trip { number: 9, is_full: true }).key("a").await.expect_err("full");
+        assert_eq!(admin.post("/cluster/sagas/trip/m/skip").await.status, 204);
+        host.sleep(Duration::from_secs(1)).await;
+        assert_eq!(keys(admin, &seen).await, ["trip n"]);
+        assert_eq!(keys(admin, &first_group(admin).await).await, ["trip a", "trip m", "trip n"]);
+        for wrong in ["7", "1-0-1.0"] {
+            assert_eq!(admin.get(&format!("/cluster/sagas?seen={wrong}")).await.status, 400);
+        }
+    });
+}
+
+#[test]
+fn a_saga_that_keeps_failing_stays_in_the_group_as_it_was_seen() {
+    run(1, async |host| {
+        let agency = Agency::default();
+        let site = start(&host, &agency, &[]).await;
+        agency.outages.store(u32::MAX, Relaxed);
+        let fail = async |key: &str| {
+            let trip = site.nodes[0].send(Trip { number: 9, is_full: false }).key(key);
+            trip.deadline(Duration::from_secs(10)).await.expect_err("it retries");
+        };
+        fail("m").await;
+        let seen = first_group(&site[0]).await;
+        fail("a").await;
+        host.sleep(Duration::from_secs(600)).await;
+        assert_eq!(keys(&site[0], &seen).await, ["trip m"]);
+    });
+}
+
+#[test]
+fn a_retry_or_a_cancel_that_arrives_twice_counts_once() {
+    run(1, async |host| {
+        let site = start(&host, &Agency::default(), &["a"]).await;
+        for (saga, action) in [("trip/a", "retry?"), ("trip.wait/a", "cancel?reason=late&")] {
+            let path = format!("/cluster/sagas/{saga}");
+            let request =
+                format!("{path}/{action}version={}", site[0].json(&path).await["version"]);
+            assert_eq!(site[0].post(&request).await.status, 204);
+            host.sleep(Duration::from_secs(1)).await;
+            let once = site[0].json(&path).await;
+            assert_eq!(site[0].post(&request).await.status, 409);
+            assert_eq!(site[0].json(&path).await, once);
+        }
+    });
+}
+
+#[test]
+fn a_saga_with_an_empty_key_is_shown_exported_and_repaired() {
+    run(1, async |host| {
+        let site = start(&host, &Agency::default(), &["", "-"]).await;
+        assert_eq!(site[0].post("/cluster/sagas/trip/-/skip?key=").await.status, 204);
+        let empty = site[0].json("/cluster/sagas/trip/-?key=").await;
+        assert_eq!([&empty["key"], &empty["repairs"][0]["action"]], ["", "skip"]);
+        assert_eq!(site[0].json("/cluster/sagas/trip/-").await["repairs"], json!([]));
+        assert_eq!(site[0].get("/cluster/incident?command=trip&key=").await.status, 200);
+    });
+}
+
 #[test]
 fn two_clicks_skip_one_compensation_and_the_saga_records_the_operator() {
     run(1, async |host| {

@@ -72,6 +72,12 @@ impl Parameters {
         parsed.map_err(|why| self.invalid.push(Invalid::field(name, why))).ok()
     }
 
+    /// As [`text`](Self::text), for a parameter whose value may be empty.
+    pub(in crate::admin) fn text_or_empty(&mut self, name: &'static str) -> Option<String> {
+        self.text(name)
+            .or_else(|| self.given.iter().any(|(given, _)| given == name).then(String::new))
+    }
+
     /// True for `?name`, `?name=true` and `?name=1`.
     pub(in crate::admin) fn flag(&mut self, name: &'static str) -> bool {
         let parse = |text: &str| match &*text.to_ascii_lowercase() {

@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::Method;
 use axum::response::Response;
 use catga_core::Fault;
-use catga_runtime::{Node, SagaCount, SagaFilter, SagaGroups, SagaState};
+use catga_runtime::{Node, SagaCount, SagaFilter, SagaGroups, SagaState, SagasSeen};
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa::openapi::schema::Type;
@@ -34,6 +34,12 @@ const KEY: QueryParam =
 const CAUSE: QueryParam =
     QueryParam { name: "cause", kind: Type::String, description: "The `id` of their group" };
 
+const SEEN: QueryParam = QueryParam {
+    name: "seen",
+    kind: Type::String,
+    description: "The `seen` of their group. Leaves out the sagas that have joined it or moved on since",
+};
+
 const GROUP: QueryParam = QueryParam {
     name: "group",
     kind: Type::String,
@@ -48,7 +54,7 @@ pub(super) const OPERATION: BuiltIn = BuiltIn {
     for_operators: true,
     role: Some(Role::Viewer),
     params: &[],
-    query: &[STATE, COMMAND, KEY, CAUSE, GROUP, FROM, LIMIT],
+    query: &[STATE, COMMAND, KEY, CAUSE, SEEN, GROUP, FROM, LIMIT],
     takes_body: false,
     status: "200",
     answer: "A page, or with `group` the groups. A viewer always gets counts",
@@ -121,6 +127,7 @@ pub(super) async fn list(State(state): State<AdminState>, mut request: AdminRequ
         return request.found(groups(&state, filter)).await;
     }
     filter.cause = request.query.text(CAUSE.name).map(|id| id.trim().to_owned());
+    filter.seen = request.query.one(SEEN.name, parse_seen);
     let (from, limit) = page(&mut request.query);
     let found = async {
         let node = caught_up(&state).await?;
@@ -154,6 +161,10 @@ async fn caught_up(state: &AdminState) -> Result<Node, Fault> {
 fn parse_state(text: &str) -> Result<SagaState, String> {
     serde_json::from_value(text.trim().to_lowercase().into())
         .map_err(|_| format!("expected {}, got `{text}`", STATE.description))
+}
+
+fn parse_seen(text: &str) -> Result<SagasSeen, String> {
+    text.trim().parse().map_err(|fault: Fault| fault.message().to_owned())
 }
 
 fn parse_group(text: &str) -> Result<(), String> {

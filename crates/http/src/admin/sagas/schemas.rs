@@ -70,6 +70,8 @@ pub(super) struct Count {
 struct Group {
     /// The value for the parameter `cause`.
     id: String,
+    /// The value for the parameter `seen`: the moment at which the group was read.
+    seen: String,
     command: String,
     /// `paused`, `stuck` or `failing`.
     state: String,

@@ -19,7 +19,7 @@ pub(crate) struct Failures {
     pub(crate) attempts: u32,
     /// The journal time of the first failure.
     #[prost(uint64, tag = "2")]
-    since_ms: u64,
+    pub(crate) since_ms: u64,
     #[prost(string, tag = "3")]
     pub(crate) last_error: String,
     #[prost(message, required, tag = "4")]

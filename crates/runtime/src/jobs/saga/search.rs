@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::event::{ANSWERED, ENDED, SagaChange, SagaEvent, StoredResult};
 use super::status::{code_of, outcome_of};
-use super::{PREFIX, SagaId, SagaRecord, SagaState, SagaSummary, Sagas};
+use super::{PREFIX, SagaId, SagaRecord, SagaState, SagaSummary, Sagas, SagasSeen};
 use crate::base::race::yield_now;
 use crate::command::sends::ids::saga_stream;
 use crate::command::stored::decode;
@@ -37,6 +37,8 @@ pub struct SagaFilter {
     pub key: String,
     /// The id of their [`SagaGroup`].
     pub cause: Option<String>,
+    /// Only those that were blocked or failing at this [moment](SagaGroup::seen), and have not moved on since.
+    pub seen: Option<SagasSeen>,
 }
 
 /// A page of sagas: open ones by name, ended ones newest first.
@@ -100,6 +102,8 @@ pub struct SagaCount {
 pub struct SagaGroup {
     /// The value for [`SagaFilter::cause`].
     pub id: String,
+    /// The value for [`SagaFilter::seen`]. A repair needs it, since other sagas may join the group.
+    pub seen: SagasSeen,
     /// The name of the command.
     pub command: String,
     /// `paused`, `stuck`, or `failing` while a step is still retried.
@@ -132,7 +136,7 @@ impl Sagas<'_> {
     /// the `next` of the former page.
     ///
     /// # Errors
-    /// When the journal cannot be read, or `from` is of another list.
+    /// When the journal cannot be read, `from` is of another list, or `seen` is of another journal.
     pub async fn find(
         self,
         filter: &SagaFilter,
@@ -180,6 +184,7 @@ impl Sagas<'_> {
         is_spent: IsSpent<'_>,
     ) -> Result<SagaGroups, Fault> {
         let texts = &self.0.commands.node.error_texts;
+        let seen = SagasSeen::now(&self.0.commands);
         let (mut counts, mut is_cut) = (Vec::<SagaCount>::new(), false);
         let mut groups = BTreeMap::<String, SagaGroup>::new();
         let visit = |job: &str, record: &SagaRecord| {
@@ -192,7 +197,7 @@ impl Sagas<'_> {
             }
             if record.has_trouble() {
                 let saga = SagaSummary::of(&SagaId::of_job(job), record, false, texts);
-                is_cut |= !add_to_group(&mut groups, saga);
+                is_cut |= !add_to_group(&mut groups, saga, seen);
             }
             true
         };
@@ -207,8 +212,8 @@ impl Sagas<'_> {
         Ok(SagaGroups { counts, groups, complete })
     }
 
-    /// Visits the records with the state, the command and the key of `filter`, until `visit` returns false. Returns
-    /// the first saga that it has not dealt with.
+    /// Visits the records with the state, the command, the key and the moment of `filter`, until `visit` returns
+    /// false. Returns the first saga that it has not dealt with.
     async fn scan(
         self,
         filter: &SagaFilter,
@@ -217,6 +222,7 @@ impl Sagas<'_> {
         mut visit: impl FnMut(&str, &SagaRecord) -> bool,
     ) -> Result<Option<String>, Fault> {
         let journal = &*self.0.commands.node.journal;
+        filter.seen.map_or(Ok(()), |seen| seen.check(journal))?;
         let escaped = |command: &str| {
             saga_stream(command, &filter.key, None).as_str()[PREFIX.len()..].to_owned()
         };
@@ -225,21 +231,28 @@ impl Sagas<'_> {
         let key = first.trim_start_matches('/');
         let mut scan = RecordScan::new(journal, PREFIX, from.max(only.as_deref().unwrap_or("")));
         let mut is_first = true;
-        while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
+        while let Some(saga) = scan.next::<SagaRecord>().await? {
+            let ScannedRecord { name, record, .. } = &saga;
             if only.as_ref().is_some_and(|only| !name.starts_with(only)) {
                 break;
             }
             // Each page makes progress.
             if !std::mem::take(&mut is_first) && is_spent() {
-                return Ok(Some(name));
+                return Ok(Some(saga.name));
             }
-            let (command, rest) = name.split_once('/').unwrap_or((&name, ""));
+            let (command, rest) = name.split_once('/').unwrap_or((name, ""));
             if !rest.starts_with(key) {
                 // Jumps to the keys with the prefix, or past this command: `0` follows `/`.
                 let next = if rest < key { ["/", key] } else { ["0", ""] };
                 scan = RecordScan::new(journal, PREFIX, &[command, next[0], next[1]].concat());
-            } else if filter.state.is_none_or(|it| it == record.state()) && !visit(&name, &record) {
-                return Ok(Some(name));
+            } else if filter.state.is_none_or(|it| it == record.state()) {
+                let is_seen = match filter.seen {
+                    Some(seen) => seen.includes(journal, &saga).await?,
+                    None => true,
+                };
+                if is_seen && !visit(name, record) {
+                    return Ok(Some(saga.name));
+                }
             }
         }
         Ok(None)
@@ -301,6 +314,7 @@ impl Sagas<'_> {
         if filter.command.as_ref().is_some_and(|it| *it != command)
             || !key.starts_with(&filter.key)
             || filter.cause.is_some()
+            || filter.seen.is_some()
         {
             return Ok(None);
         }
@@ -332,7 +346,11 @@ impl Sagas<'_> {
 }
 
 /// Returns false if there is no room for its group.
-fn add_to_group(groups: &mut BTreeMap<String, SagaGroup>, saga: SagaSummary) -> bool {
+fn add_to_group(
+    groups: &mut BTreeMap<String, SagaGroup>,
+    saga: SagaSummary,
+    seen: SagasSeen,
+) -> bool {
     let (Some(id), is_full) = (saga.cause.clone(), groups.len() == CAUSES_MAX) else { return true };
     if let Some(group) = groups.get_mut(&id) {
         group.count += 1;
@@ -343,6 +361,7 @@ fn add_to_group(groups: &mut BTreeMap<String, SagaGroup>, saga: SagaSummary) -> 
         let (command, code, since) = (saga.command.clone(), saga.code.clone(), saga.blocked);
         let group = SagaGroup {
             id: id.clone(),
+            seen,
             command,
             state,
             cause,
