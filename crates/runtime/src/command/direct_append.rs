@@ -75,7 +75,7 @@ impl DirectAppend {
         // Before the lookup: a node that knows of the loss of a lease has applied all that was appended under it.
         let held = self.held_leases(node).await;
         let inspect = || PayloadShape { has_unordered_data: false, orders: [0; 2] };
-        let offset = match commands.admission.look_up(&call, &inspect).await? {
+        let offset = match commands.admission.look_up(&call, &inspect).await.map_err(advise)? {
             CommandLookup::Recorded(offset, _) => offset,
             CommandLookup::Run(_in_flight) => {
                 self.commit(commands, &mut call, context, held?).await?
@@ -203,4 +203,14 @@ impl DirectAppend {
             ),
         }
     }
+}
+
+/// A release may encode the same events in other bytes. The usual advice to take a new key would record them twice.
+fn advise(fault: Fault) -> Fault {
+    if fault.code() != FaultCode::PayloadMismatch {
+        return fault;
+    }
+    let message = "the key has recorded other events, or the same ones as another release encodes them; read the \
+                   stream before you append them under a new key";
+    Fault::new(FaultCode::PayloadMismatch, message).with_outcome(fault.outcome())
 }
