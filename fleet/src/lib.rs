@@ -17,8 +17,8 @@ mod servers;
 mod supervisor;
 mod terminal;
 
-pub use dashboard::dashboard_line;
 pub use catga_cli::Status;
+pub use dashboard::dashboard_line;
 
 pub use self::error::ServerError;
 pub use self::launcher::{Launcher, LocalCluster};

@@ -33,8 +33,20 @@ const OF_SERVICES: &str = "services";
 
 /// Checked here, so that a wrong name fails before the build.
 const NAMES: [&str; 14] = [
-    "local", "journal", "edge", "events", "growth", "start", "cluster", "failover", "tables",
-    "saga", "backends", "overload", "services", "dashboard",
+    "local",
+    "journal",
+    "edge",
+    "events",
+    "growth",
+    "start",
+    "cluster",
+    "failover",
+    "tables",
+    "saga",
+    "backends",
+    "overload",
+    "services",
+    "dashboard",
 ];
 
 /// Options of `cargo xtask bench`.

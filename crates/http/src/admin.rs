@@ -137,8 +137,12 @@ fn unreserved_routes() -> Vec<(BuiltIn, MethodRouter<AdminState>)> {
     let routes = routes.chain(passes::routes()).chain([who_am_i::route()]);
     let routes = routes.chain([incident::route()]);
     let routes = routes.chain(performance::routes()).chain([catalog::route()]);
-    let routes = routes.chain(monitoring::routes()).chain(sends::routes()).chain(schedules::routes());
-    routes.chain(applications::routes()).chain([designer::route(), leases::route(), resume::route()]).collect()
+    let routes =
+        routes.chain(monitoring::routes()).chain(sends::routes()).chain(schedules::routes());
+    routes
+        .chain(applications::routes())
+        .chain([designer::route(), leases::route(), resume::route()])
+        .collect()
 }
 
 /// The OpenAPI description and the handler of each route.

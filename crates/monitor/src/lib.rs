@@ -21,8 +21,8 @@ pub use history::{
 };
 pub use monitor::{Monitor, ServerFacts};
 pub use nodes::{
-    Build, ClusterNodes, ClusterReport, ClusterState, Jobs, Member, NodeFinding, NodeReport, Reader,
-    SagaCount, System, ViewerFinding, ViewerNodes,
+    Build, ClusterNodes, ClusterReport, ClusterState, Jobs, Member, NodeFinding, NodeReport,
+    Reader, SagaCount, System, ViewerFinding, ViewerNodes,
 };
 pub use performance::{AdviceList, ClusterPerformance, HotStreams, LastProfile, SlowCommands};
 pub use scans::{ScanBudget, Scans};

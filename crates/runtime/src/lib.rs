@@ -45,12 +45,12 @@ pub use jobs::saga::OpenSaga;
 #[doc(hidden)]
 pub use jobs::saga::hook::{AttemptFuture, DueAttempt, Moment, SagaHook};
 pub use jobs::saga::{
-    CompensationState, LostStep, Rehearsal, SagaAnswer, SagaHandle, SagaState, SagaStatus,
-    SagaSummary, Sagas, StepState, StepStatus,
-};
-pub use jobs::saga::{
     Callee, DecodedSagaEvent, FailedAttempts, FoundSaga, FoundSagas, PlannedStep, SagaCount,
     SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair, SagasSeen,
+};
+pub use jobs::saga::{
+    CompensationState, LostStep, Rehearsal, SagaAnswer, SagaHandle, SagaState, SagaStatus,
+    SagaSummary, Sagas, StepState, StepStatus,
 };
 pub use jobs::schedule::{Missed, Schedule, ScheduleStatus};
 pub use jobs::sends::{SendStatus, Sends};
@@ -74,11 +74,11 @@ pub use node::leases::singleton::SingletonResult;
 pub use node::modules::ModuleStatus;
 pub use node::outlines::SagaOutline;
 #[doc(hidden)]
-pub use node::questions::{Question, Questions, Responder};
+pub use node::pass_records::{PassRecord, PassRecords};
 #[doc(hidden)]
 pub use node::performance::Performance;
 #[doc(hidden)]
-pub use node::pass_records::{PassRecord, PassRecords};
+pub use node::questions::{Question, Questions, Responder};
 #[doc(hidden)]
 pub use node::route_keys::RouteKeys;
 #[doc(hidden)]
