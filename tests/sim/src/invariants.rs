@@ -46,7 +46,7 @@ pub(crate) use self::exactly_once::{
 pub(crate) use self::history_reads::{Pages, check_former_state, check_pages, former_states};
 pub(crate) use self::isolation::{TriggerOutcome, check_isolated, is_definite};
 pub(crate) use self::leaders::Leaders;
-pub(crate) use self::leases::{HOLDER_PREFIX, Holdings};
+pub(crate) use self::leases::{Claimed, HOLDER_PREFIX, Holdings};
 pub(crate) use self::liveness::{SERVE_WAIT, check_started, eventually};
 pub(crate) use self::members::{check_removal_noticed, check_removed_read, members_agree};
 pub(crate) use self::model::{check_model, check_refusals, check_repeated, missing_effect};

@@ -12,7 +12,7 @@ use super::WorkloadRun;
 use super::inspection::ask;
 use crate::cluster::machine::Machine;
 use crate::cluster::nemesis::Nemesis;
-use crate::invariants::HOLDER_PREFIX;
+use crate::invariants::{Claimed, HOLDER_PREFIX};
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
 use crate::workload::leases::{Contender, NAMES, SINGLETONS};
@@ -60,6 +60,29 @@ pub(super) async fn pause_holder(run: WorkloadRun<'_>, nemesis: &mut Nemesis<'_>
     for rival in machines.iter().filter(|it| it.number != holder.number) {
         start(run, rival, Contender::patient(SPARE, lease_time / 2));
     }
+}
+
+/// Pauses a holder until a rival has its lease, so that it resumes before it has seen that. Among other faults, the
+/// rivals seldom have a quorum for that long.
+pub(super) async fn displace_holder(run: WorkloadRun<'_>, rng: &mut Rng) {
+    let (host, machines) = (&run.simulation.host, run.simulation.machines_in_use());
+    let holder = &machines[rng.usize(..machines.len())];
+    let (lease_time, name) = (run.world().lease_time(holder.number), holder.name());
+    let wait_for_grant = async |is_holder: bool| {
+        let until = host.now() + 3 * lease_time;
+        let has_it = |claim: &Claimed| (claim.node == name) == is_holder && claim.holds(SPARE);
+        while host.now() < until && !run.world().holdings.claims().iter().any(has_it) {
+            host.sleep(Duration::from_millis(10)).await;
+        }
+    };
+    start(run, holder, Contender::patient(SPARE, lease_time));
+    wait_for_grant(true).await;
+    holder.host.pause();
+    for rival in machines.iter().filter(|it| it.number != holder.number) {
+        start(run, rival, Contender::patient(SPARE, lease_time / 2));
+    }
+    wait_for_grant(false).await;
+    holder.host.resume();
 }
 
 /// Fails unless all contenders have ended, each singleton runs, and all nodes have only the records of the singletons.

@@ -65,6 +65,9 @@ impl<'a> Disturbance<'a> {
         self.inject(&mut nemesis, ticks / 2, rollout_at).await?;
         *deployment.rollout.lock() = Rollout::Complete;
         self.heal(&mut nemesis).await?;
+        if deployment.world.has(Feature::Leases) && !deployment.is_single() && self.rng.bool() {
+            contention::displace_holder(self.run, &mut self.rng).await;
+        }
         deployment.world.mend();
         for machine in self.run.simulation.machines_in_use() {
             self.upgrade(machine).await;
