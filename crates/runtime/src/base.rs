@@ -6,6 +6,7 @@ pub(crate) mod error_texts;
 pub(crate) mod followers;
 pub(crate) mod guarded_tags;
 pub(crate) mod hex;
+pub(crate) mod history_cursor;
 pub(crate) mod incidents;
 pub(crate) mod late;
 pub(crate) mod lifecycle;

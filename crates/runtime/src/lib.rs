@@ -14,6 +14,7 @@ mod node;
 mod read;
 mod upkeep;
 
+pub use base::history_cursor::{HistoryCursor, ParseCursorError};
 pub use base::payload_json::payload_json;
 pub use base::peers::{PeerCalls, PeerRequests};
 pub use base::start_error::{StartError, StartFault};
@@ -85,10 +86,7 @@ pub use node::route_keys::RouteKeys;
 pub use node::trails::{Actor, Trail, Trails};
 pub use node::{Node, NodeHandle};
 pub use read::bridge::{EventSet, Inbox, MapError, Outbox};
-pub use read::events::{
-    At, EventPage, Events, HistoryCursor, LiveEvents, ParseCursorError, PastState, StateError,
-    StateHistory,
-};
+pub use read::events::{At, EventPage, Events, LiveEvents, PastState, StateError, StateHistory};
 pub use read::subscription::{CursorStore, DeadLetter, OwnerlessSubscriber};
 #[doc(hidden)]
 pub use read::subscription::{Delivered, EventReader};

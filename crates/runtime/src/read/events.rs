@@ -3,7 +3,6 @@
 //! In go a selection, such as a stream, a tag or a time, and the cursor of the last page. Out come the events that the
 //! journal still has. It records nothing, and keeps no state between calls.
 
-mod cursor;
 #[cfg(test)]
 mod fuzz;
 mod live;
@@ -19,11 +18,11 @@ use catga_core::{
 };
 use catga_journal::{EventScan, Journal, PAGE_BYTES, Search};
 
-pub use self::cursor::{HistoryCursor, ParseCursorError};
 pub use self::live::LiveEvents;
 pub(crate) use self::past_state::DELIVERY_WITH_TX;
 pub use self::past_state::{At, PastState, StateError, StateHistory};
 use self::selection::{EventKind, Selection};
+use crate::HistoryCursor;
 use crate::base::context::check_incarnation;
 use crate::base::followers::Follower;
 use crate::command::Running;

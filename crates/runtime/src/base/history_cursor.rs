@@ -37,36 +37,36 @@ impl HistoryCursor {
     }
 
     /// The index at which `scan` resumes, if this cursor points into its next effect.
-    pub(super) fn index_for(self, scan: &EventScan) -> Option<u32> {
+    pub(crate) fn index_for(self, scan: &EventScan) -> Option<u32> {
         let index = self.index.filter(|_| self.position.offset == scan.next_offset())?;
         Some(index.saturating_add((!scan.is_back).into()))
     }
 
     /// The cursor in the same journal that resumes where `scan` does.
-    pub(super) fn moved_to(self, scan: &EventScan) -> Self {
+    pub(crate) fn moved_to(self, scan: &EventScan) -> Self {
         let index = scan.index.and_then(|index| index.checked_sub((!scan.is_back).into()));
         let offset = if index.is_some() { scan.next_offset() } else { scan.at };
         Self { position: Position { offset, ..self.position }, index }
     }
 
     /// The exclusive lower bound as an offset. The range includes the cursor's effect if the cursor points into it.
-    pub(super) fn offset_after(self) -> Offset {
+    pub(crate) fn offset_after(self) -> Offset {
         self.index.map_or(self.position.offset, |_| previous(self.position.offset))
     }
 
     /// The inclusive upper bound as an offset.
-    pub(super) fn offset_upto(self) -> Offset {
+    pub(crate) fn offset_upto(self) -> Offset {
         self.index.map_or_else(|| previous(self.position.offset), |_| self.position.offset)
     }
 
     /// True if `event` comes after this, as a lower bound.
-    pub(super) fn is_before(self, event: &EventMeta) -> bool {
+    pub(crate) fn is_before(self, event: &EventMeta) -> bool {
         let last = (self.position.offset, self.index.unwrap_or(u32::MAX));
         (event.position.offset, event.index) > last
     }
 
     /// True if `event` comes before this, as an upper bound.
-    pub(super) fn is_after(self, event: &EventMeta) -> bool {
+    pub(crate) fn is_after(self, event: &EventMeta) -> bool {
         (event.position.offset, event.index) < (self.position.offset, self.index.unwrap_or(0))
     }
 }
