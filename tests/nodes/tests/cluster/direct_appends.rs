@@ -154,7 +154,7 @@ fn events_that_would_make_their_stream_unreadable_are_refused() {
 #[test]
 fn an_append_counts_only_under_its_lease_and_its_retry_also_later() {
     run(1, async |host| {
-        let cluster = TestCluster::in_memory(&host);
+        let cluster = TestCluster::on_raft(&host, 1, 3);
         let nodes = cluster.start_all(meters).await;
         nodes[0].append([Installed { meter: 1 }]).await.expect("installed");
         let lease = nodes[1].lease("reader").acquire().await.expect("free");
@@ -171,7 +171,7 @@ fn an_append_counts_only_under_its_lease_and_its_retry_also_later() {
 #[test]
 fn an_empty_key_is_refused_for_an_append_and_reported_for_a_command() {
     run(1, async |host| {
-        let cluster = TestCluster::in_memory(&host);
+        let cluster = TestCluster::on_raft(&host, 1, 3);
         let node = &cluster.start_all(meters).await[0];
         let install = |key| node.append([Installed { meter: 1 }]).key(key);
         assert_eq!(outcome(install("").await), Err(FaultCode::InvalidMessage));

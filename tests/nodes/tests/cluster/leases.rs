@@ -333,7 +333,7 @@ fn a_wrong_clock_does_not_reach_the_tokens() {
 #[test]
 fn each_node_reports_a_holder_whose_lease_time_is_hours() {
     run(1, async |host| {
-        let (cluster, mut mistyped) = (TestCluster::in_memory(&host), catga::Limits::default());
+        let (cluster, mut mistyped) = (TestCluster::on_raft(&host, 1, 3), catga::Limits::default());
         mistyped.lease_time = Duration::from_hours(30);
         let builder = |number| match number {
             1 => printer(number).limits(mistyped.clone()),
