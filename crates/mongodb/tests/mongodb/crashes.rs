@@ -95,10 +95,12 @@ async fn a_node_finds_the_survivor_of_a_forced_reconfiguration_that_its_url_lack
     let gone = set.elect().expect("a primary");
     let tape = store(&set.servers[gone].url()).create(1).await.expect("created");
     tape.write(1, vec![record(1)]).await.expect("written");
+    let address = set.servers[1 - gone].address();
+    let direct = format!("mongodb://{address}/?directConnection=true");
+    // Without a checkpoint, the member would want to repeat its initial sync.
+    execute(&direct, "admin", doc! { "fsync": 1 }).await;
     set.kill().expect("killed");
     let survivor = &mut set.servers[1 - gone];
-    let (address, direct) =
-        (survivor.address(), format!("{}/?directConnection=true", survivor.url()));
     survivor.restart_standalone().expect("started");
     let is_forgotten = |error: StoreError| {
         let error = error.to_string();
