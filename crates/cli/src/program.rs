@@ -34,6 +34,7 @@ struct Arguments {
 }
 
 #[derive(Subcommand)]
+#[allow(clippy::large_enum_variant, reason = "a process parses one")]
 pub(crate) enum AnyCommand {
     #[command(flatten)]
     Operator(Command),
