@@ -78,6 +78,20 @@ const MODULES: &[(&str, Tier)] = &[
     // More nodes, and more changes of the same kind.
     ("five_nodes_elect_a_leader_that_needs_a_slow_vote", Tier::Long),
     ("three_changes_in_a_row_fail_no_request", Tier::Long),
+    // Rare cases that need weeks of virtual time, thousands of sagas or long waits. Their modules test the usual ones.
+    ("a_node_finds_the_survivor_of_a_forced_reconfiguration", Tier::Long),
+    ("a_paused_saga_holds_the_event_that_it_waits_for_and_health_names_it", Tier::Long),
+    ("a_saga_beyond_the_limit_of_the_rehearsal_is_woken", Tier::Long),
+    ("nothing_is_forgotten_on_the_report_of_a_former_process", Tier::Long),
+    ("parallel_children_that_get_the_same_event", Tier::Long),
+    ("rounds_whose_events_are_all_there", Tier::Long),
+    ("the_key_of_a_forgotten_saga_is_refused_in_another_tenant", Tier::Long),
+    ("work_that_only_followers_have_is_a_finding_unless_the_release_is_quick", Tier::Long),
+    // The simulator's workload has the same faults, and downgrades too.
+    ("each_event_takes_effect_once_under_random_faults", Tier::Long),
+    ("membership_changes_under_faults_lose_no_orders", Tier::Long),
+    ("sagas_of_both_releases_end_after_a_downgrade", Tier::Long),
+    ("subscribers_continue_after_the_repair_of_the_history", Tier::Long),
 ];
 
 pub(super) fn is_quick(program: &str) -> bool {
