@@ -4,8 +4,10 @@
 
 use std::{
     env, fs, iter,
+    panic::resume_unwind,
     path::{Path, PathBuf},
     process::{Command, Stdio},
+    thread,
 };
 
 use anyhow::{Context, Result, ensure};
@@ -62,10 +64,14 @@ pub(crate) fn test(order_saga: &Path) -> Result<()> {
     );
     catga_servers::install_chromium_if_missing()?;
     let page = Page::with_packages()?;
-    for script in ["run lint", "run check", "test"] {
-        run(page.npm(script)?.env("ORDER_SAGA", order_saga).env_remove("DASHBOARD_FILES"))?;
-    }
-    Ok(())
+    let npm =
+        |script| run(page.npm(script)?.env("ORDER_SAGA", order_saga).env_remove("DASHBOARD_FILES"));
+    // The browser tests leave a core idle.
+    thread::scope(|scope| {
+        let checks = scope.spawn(|| npm("run lint").and_then(|()| npm("run check")));
+        let tested = npm("test");
+        checks.join().unwrap_or_else(|panic| resume_unwind(panic)).and(tested)
+    })
 }
 
 struct Page {

@@ -1356,15 +1356,15 @@ export interface components {
              */
             attempts: number;
             /** @description The error without numbers, ids and quoted parts. A viewer does not get it. */
-            cause?: string;
+            cause: string;
             /** @description The last error. A viewer does not get it. */
-            error?: string;
+            error: string;
             /** @description Its position, and its number within the effect. */
             event: string;
             /** @description Its name. */
             name: string;
             /** @description Its stream. A viewer does not get it. */
-            stream?: string;
+            stream: string;
             /**
              * Format: int64
              * @description The number of later events of its stream that wait behind it.

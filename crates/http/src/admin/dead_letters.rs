@@ -80,15 +80,12 @@ struct DeadLetterBody {
     /// Its name.
     name: String,
     /// Its stream. A viewer does not get it.
-    #[schema(required = false)]
     stream: String,
     /// The number of attempts to deliver it.
     attempts: u32,
     /// The last error. A viewer does not get it.
-    #[schema(required = false)]
     error: String,
     /// The error without numbers, ids and quoted parts. A viewer does not get it.
-    #[schema(required = false)]
     cause: String,
     /// The time of the last attempt.
     at: String,

@@ -215,7 +215,7 @@ async fn effect(
             let page = events.page(1000).await?;
             let is_wanted = |index| place.index().is_none_or(|wanted| wanted == index);
             let wanted = page.events.iter().filter(|event| is_wanted(event.meta.index));
-            found.extend(wanted.map(|event| views::Event::of(&state.node, event)));
+            found.extend(wanted.map(|event| views::Event::of(state.decoder(&request), event)));
             if !page.has_more {
                 break;
             }
@@ -269,8 +269,17 @@ impl AdminState {
         }
         let page = events.page(limit).await?;
         let next = next.with(if is_back { "before" } else { "after" }, page.next);
-        let events = page.events.iter().map(|event| views::Event::of(&self.node, event)).collect();
+        let events = page
+            .events
+            .iter()
+            .map(|event| views::Event::of(self.decoder(request), event))
+            .collect();
         Ok(Json(EventList { events, next, has_more: page.has_more }).into_response())
+    }
+
+    /// Only the routes below `/cluster/` decode the events of sagas. Clients of the older routes expect their bytes.
+    fn decoder(&self, request: &Parts) -> Option<&Node> {
+        request.uri.path().starts_with("/cluster/").then_some(&self.node)
     }
 
     fn respond(&self, response: Result<Response, Rejection>, request: &Parts) -> Response {

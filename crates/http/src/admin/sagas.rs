@@ -20,7 +20,7 @@ use super::history::rejection::Rejection;
 use super::request::AdminRequest;
 use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam};
-use crate::openapi::schema::named;
+use crate::openapi::schema::named_object;
 use crate::request::body;
 use crate::request::call_headers::CallHeaders;
 
@@ -88,7 +88,7 @@ const STATUS: BuiltIn = BuiltIn {
     role: Some(Role::Reader),
     query: &[KEY, PRINCIPAL],
     answer: "Its `state`, `reason`, `input`, `steps` and `answer`",
-    reply: Some(named::<schemas::Run>),
+    reply: Some(named_object::<schemas::Run>),
     ..list::OPERATION
 };
 

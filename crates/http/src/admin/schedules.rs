@@ -13,7 +13,7 @@ use super::AdminState;
 use super::request::AdminRequest;
 use crate::Role;
 use crate::openapi::document::BuiltIn;
-use crate::openapi::schema::named;
+use crate::openapi::schema::named_object;
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 2] {
@@ -32,7 +32,7 @@ const LIST: BuiltIn = BuiltIn {
     takes_body: false,
     status: "200",
     answer: "`items`, each with `name`, `cron`, `last` and `next`",
-    reply: Some(named::<Schedules>),
+    reply: Some(named_object::<Schedules>),
 };
 
 const REMOVE: BuiltIn = BuiltIn {

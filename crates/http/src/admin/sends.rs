@@ -15,7 +15,7 @@ use super::AdminState;
 use super::request::{AdminRequest, FROM, LIMIT, page};
 use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam};
-use crate::openapi::schema::named;
+use crate::openapi::schema::named_object;
 
 /// The OpenAPI description and the handler of each route.
 pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 4] {
@@ -52,7 +52,7 @@ const LIST: BuiltIn = BuiltIn {
     takes_body: false,
     status: "200",
     answer: "A page: `items`, and `next` unless it is the last",
-    reply: Some(named::<Sends>),
+    reply: Some(named_object::<Sends>),
 };
 
 const SHOW: BuiltIn = BuiltIn {
@@ -65,7 +65,7 @@ const SHOW: BuiltIn = BuiltIn {
     )],
     query: &[NAME],
     answer: "The send with its payload",
-    reply: Some(named::<SendBody>),
+    reply: Some(named_object::<SendBody>),
     role: Some(Role::Reader),
     ..LIST
 };

@@ -1,5 +1,6 @@
 use utoipa::openapi::schema::{
-    AdditionalProperties, ArrayItems, KnownFormat, Object, Schema, SchemaFormat, SchemaType, Type,
+    AdditionalProperties, AllOfBuilder, ArrayItems, KnownFormat, Object, Schema, SchemaFormat,
+    SchemaType, Type,
 };
 use utoipa::openapi::{Ref, RefOr};
 use utoipa::{Number, ToSchema};
@@ -30,6 +31,12 @@ pub(crate) fn named<T: ToSchema>(schemas: &mut Schemas) -> RefOr<Schema> {
             RefOr::Ref(Ref::from_schema_name(name))
         }
     }
+}
+
+/// As [`named`], for a reply that earlier releases have described as any object. It still says that it is one.
+pub(crate) fn named_object<T: ToSchema>(schemas: &mut Schemas) -> RefOr<Schema> {
+    let object = AllOfBuilder::new().schema_type(SchemaType::Type(Type::Object));
+    RefOr::T(Schema::AllOf(object.item(named::<T>(schemas)).build()))
 }
 
 /// The schema without the fields `names`, also without those of flattened structs.

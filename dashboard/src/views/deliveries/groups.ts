@@ -1,6 +1,8 @@
 import type { Schemas } from '../../lib/view';
 
-export type Letter = Schemas['Letter'];
+/** A viewer gets no stream, error or cause. */
+export type Letter = Omit<Schemas['Letter'], Data> & Partial<Pick<Schemas['Letter'], Data>>;
+type Data = 'stream' | 'error' | 'cause';
 
 /** The dead letters of one subscriber that have the same cause. A viewer gets no causes, and so groups by event. */
 export interface Group {

@@ -83,15 +83,15 @@ impl LiveHistory {
                 return None;
             }
             if let Ok(event) = timeout(&**self.node.host(), LOOK, self.events.next()).await {
-                return Some(event?.map(|event| message(&self.node, &event)));
+                return Some(event?.map(|event| message(&event)));
             }
         }
         Some(Ok(sse::COMMENT.to_owned()))
     }
 }
 
-fn message(node: &Node, event: &RecordedEvent) -> String {
+fn message(event: &RecordedEvent) -> String {
     let data =
-        serde_json::to_string(&views::Event::of(node, event)).expect("an event is written as JSON");
+        serde_json::to_string(&views::Event::of(None, event)).expect("an event is written as JSON");
     sse::message(HistoryCursor::from(event), &data)
 }

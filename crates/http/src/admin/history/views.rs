@@ -76,8 +76,9 @@ pub(super) struct Event {
 }
 
 impl Event {
-    pub(super) fn of(node: &Node, event: &RecordedEvent) -> Self {
-        let of_saga = node.sagas().decode(event);
+    /// The event of a saga is hexadecimal, unless there is a `decoder`.
+    pub(super) fn of(decoder: Option<&Node>, event: &RecordedEvent) -> Self {
+        let of_saga = decoder.and_then(|node| node.sagas().decode(event));
         let meta = &event.meta;
         Self {
             position: meta.position.to_string(),

@@ -17,7 +17,7 @@ use crate::admin::AdminState;
 use crate::admin::history::rejection::Rejection;
 use crate::admin::request::{AdminRequest, FROM, LIMIT, page};
 use crate::openapi::document::{BuiltIn, QueryParam};
-use crate::openapi::schema::named;
+use crate::openapi::schema::named_object;
 
 const STATE: QueryParam = QueryParam {
     name: "state",
@@ -58,7 +58,7 @@ pub(super) const OPERATION: BuiltIn = BuiltIn {
     takes_body: false,
     status: "200",
     answer: "A page, or with `group` the groups. A viewer always gets counts",
-    reply: Some(named::<schemas::Found>),
+    reply: Some(named_object::<schemas::Found>),
 };
 
 /// The open sagas as a viewer sees them.
