@@ -32,7 +32,7 @@ pub(super) struct Reader<'r> {
 #[derive(Default)]
 struct Earlier<'e> {
     statements: &'e [Stmt],
-    /// The index of the first one that belongs to the node of that later statement.
+    /// The index of the first statement that belongs to the outline node of that later statement.
     used: Option<usize>,
 }
 
