@@ -6,12 +6,14 @@ use catga_host::{BoxFuture, Host};
 use catga_journal::{
     EngineVersions, Log, MemberState, MemberStatus, MembershipChange, MembershipError,
 };
-use openraft::async_runtime::WatchReceiver;
+use openraft::AsyncRuntime;
+use openraft::async_runtime::{Select2, WatchReceiver};
 use openraft::errors::Fatal;
 
+use super::bootstrap::BootstrapError;
 use super::change::MembershipChanger;
 use super::join::lag;
-use crate::{Address, LinkState, NodeId, RaftLog, Recipient, TypeConfig};
+use crate::{Address, LinkState, NodeId, RaftLog, Recipient, Rt, TypeConfig};
 
 impl RaftLog {
     /// The members as this node sees them, itself included, sorted by name.
@@ -64,8 +66,25 @@ impl RaftLog {
     ) -> BoxFuture<'a, Result<(), MembershipError>> {
         // Boxed, so that it is compiled once here instead of in each application.
         Box::pin(async move {
-            MembershipChanger::of(self).make(host, change, timeout, || self.unavailable()).await
+            let changer = MembershipChanger::of(self);
+            let made = changer.make(host, change, timeout, || self.unavailable());
+            match Rt::select2(made, self.until_removed_by(change)).await {
+                Select2::First(made) => made,
+                Select2::Second(()) => Ok(()),
+            }
         })
+    }
+
+    /// Ends when this node learns that `change` has removed it. The leader accepts no further
+    /// request of it, so it cannot ask again after a lost answer.
+    async fn until_removed_by(&self, change: &MembershipChange) {
+        if let MembershipChange::Remove(name) = change {
+            let removal = Some(BootstrapError::Removed { name: name.clone() }.into());
+            if self.rejected.subscribe().wait_for(|fault| *fault == removal).await.is_ok() {
+                return;
+            }
+        }
+        std::future::pending().await
     }
 
     /// Why a node without a quorum rejects commands, and which members it cannot reach.

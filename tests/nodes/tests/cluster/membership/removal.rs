@@ -42,6 +42,27 @@ fn removed_node_learns_of_it_from_a_later_leader() {
     });
 }
 
+#[test]
+fn node_that_removes_itself_learns_of_it_without_the_answer() {
+    for delay in [15, 35, 55] {
+        catga_testkit::run(1, async |test| {
+            let cluster = TestCluster::on_raft(&test, 1, 3);
+            let nodes = cluster.start_all(|_| shop()).await;
+            nodes[0].cluster().lead("node1").await.expect("it leads");
+            order(&nodes[2], "alice").await;
+            cluster.network().set_latency(ms(10)..=ms(10));
+            let lose_answer = async {
+                tokio::time::sleep(ms(delay)).await;
+                cluster.network().reset("node1", "node3");
+            };
+            let view = nodes[2].cluster();
+            let (removed, ()) = tokio::join!(view.remove("node3"), lose_answer);
+            removed.expect("it is taken out");
+            assert_eq!(voters(&nodes[0]), ["node1", "node2"]);
+        });
+    }
+}
+
 /// Counts connections to the former port of machine `number`.
 async fn dials(cluster: &TestCluster, number: usize) -> Arc<AtomicUsize> {
     let host = cluster.host(number);
