@@ -1,178 +1,198 @@
 //! Failpoints: deliberate bugs that the simulator must detect. They need the feature `failpoints`, and
 //! are inactive until a test activates one.
 
-/// A deliberate bug.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum Failpoint {
+/// Declares the failpoints, each with its name.
+macro_rules! failpoints {
+    ($($(#[$doc:meta])* $failpoint:ident = $name:literal,)*) => {
+        /// A deliberate bug.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        #[non_exhaustive]
+        pub enum Failpoint {
+            $($(#[$doc])* $failpoint,)*
+        }
+
+        impl Failpoint {
+            /// The name on command lines and in tables.
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$failpoint => $name,)*
+                }
+            }
+        }
+    };
+}
+
+failpoints! {
     /// An append is acknowledged before it is synced.
-    AckBeforeSync,
+    AckBeforeSync = "ack-before-sync",
     /// A log segment gets records while it is still being filled with zeros.
-    ZerosAfterRoll,
+    ZerosAfterRoll = "zeros-after-roll",
     /// A vote is made durable before earlier entries are.
-    VoteAroundAppends,
+    VoteAroundAppends = "vote-around-appends",
     /// A frame with a wrong checksum is accepted.
-    TornTailAccepted,
+    TornTailAccepted = "torn-tail-accepted",
     /// The log is trimmed before the checkpoint is synced.
-    CheckpointNotSynced,
+    CheckpointNotSynced = "checkpoint-not-synced",
     /// The leader counts an entry as replicated once it was sent.
-    AckBeforeQuorum,
+    AckBeforeQuorum = "ack-before-quorum",
     /// A follower passes appends to Raft in the order of their tasks, not of their arrival.
-    AppendOvertakes,
+    AppendOvertakes = "append-overtakes",
     /// A restarted leader continues in its old term.
-    LeaderRestore,
+    LeaderRestore = "leader-restore",
     /// A read index is returned without a quorum's confirmation of the leader.
-    ReadIndexUnconfirmed,
+    ReadIndexUnconfirmed = "read-index-unconfirmed",
     /// The response to an earlier append counts as the response to a later heartbeat, and confirms the leader.
-    ReadConfirmedByEarlierAppend,
+    ReadConfirmedByEarlierAppend = "read-confirmed-by-earlier-append",
     /// A snapshot lacks the ids and keys that have counted.
-    DedupNotInSnapshot,
+    DedupNotInSnapshot = "dedup-not-in-snapshot",
     /// A vote is granted without being stored.
-    VoteNotPersisted,
+    VoteNotPersisted = "vote-not-persisted",
     /// A start from a checkpoint skips the first entry after it.
-    EntrySkippedAtStart,
+    EntrySkippedAtStart = "entry-skipped-at-start",
     /// An older read index is returned for later requests.
-    ReadIndexReused,
+    ReadIndexReused = "read-index-reused",
     /// Commands that were forwarded in one batch get each other's answers.
-    AnswersSwapped,
+    AnswersSwapped = "answers-swapped",
     /// Effects are proposed without their conditions.
-    ConditionsDropped,
+    ConditionsDropped = "conditions-dropped",
     /// The batcher keeps waiting for answered callers after such waits have timed out.
-    WaitNeverGivenUp,
+    WaitNeverGivenUp = "wait-never-given-up",
     /// A removed member is told that it is still a member.
-    RemovedBelongs,
+    RemovedBelongs = "removed-belongs",
     /// A cancelled wait for a command is never removed.
-    WaitKept,
+    WaitKept = "wait-kept",
     /// A lost connection to a peer leaks a task.
-    LinkTaskKept,
+    LinkTaskKept = "link-task-kept",
     /// A command whose handler panicked stays in flight.
-    PanicStaysUnderWay,
+    PanicStaysUnderWay = "panic-stays-under-way",
     /// A snapshot lacks the latest wall time.
-    WallNotInSnapshot,
+    WallNotInSnapshot = "wall-not-in-snapshot",
     /// A new engine version is activated before all members support it.
-    RulesTooEarly,
+    RulesTooEarly = "rules-too-early",
     /// Commands are deduplicated by client instead of by id.
-    DedupByClient,
+    DedupByClient = "dedup-by-client",
     /// Ids and keys expire by each node's own wall clock.
-    ExpiryByWallClock,
+    ExpiryByWallClock = "expiry-by-wall-clock",
     /// A dead letter is recorded after the cursor that has passed its event.
-    DeadLetterAfterCursor,
+    DeadLetterAfterCursor = "letter-after-cursor",
     /// A subscriber's cursor is recorded before its event is delivered.
-    CursorBeforeDelivery,
+    CursorBeforeDelivery = "cursor-before-delivery",
     /// The name lookup of a peer counts against the connection timeout.
-    LookupInConnect,
+    LookupInConnect = "lookup-in-connect",
     /// An unrecorded answer is returned before the effect whose state it read has a verdict.
-    UndecidedStateAnswered,
+    UndecidedStateAnswered = "undecided-state-answered",
     /// The state after an effect is cached although the effect did not count.
-    UncountedStateCached,
+    UncountedStateCached = "uncounted-state-cached",
     /// A step of a saga begins before its plan is recorded.
-    StepBeforePlan,
+    StepBeforePlan = "step-before-plan",
     /// Steps are compensated in start order instead of in reverse.
-    CompensationInOrder,
+    CompensationInOrder = "compensation-in-order",
     /// The compensation of a command with a `Tx` is sent once more.
-    TxCompensatedTwice,
+    TxCompensatedTwice = "tx-compensated-twice",
     /// A saga reads a stream before its wait for the event is recorded.
-    WaitAfterRead,
+    WaitAfterRead = "wait-after-read",
     /// A snapshot lacks the pointers of the agenda.
-    AgendaNotInSnapshot,
+    AgendaNotInSnapshot = "agenda-not-in-snapshot",
     /// Durations are measured by the wall clock.
-    TimerByWallClock,
+    TimerByWallClock = "timer-by-wall-clock",
     /// A step that has timed out is not compensated if the saga replies.
-    TimedOutStepStands,
+    TimedOutStepStands = "timed-out-step-stands",
     /// An external step that was rejected is not compensated.
-    RejectedStepStands,
+    RejectedStepStands = "rejected-step-stands",
     /// A command with a `Tx` is compensated although it had no effect.
-    UncountedTxCompensated,
+    UncountedTxCompensated = "uncounted-tx-compensated",
     /// A saga neither cancels its children nor waits for them.
-    ChildOutlivesParent,
+    ChildOutlivesParent = "child-outlives-parent",
     /// All runs of a saga get the same ids.
-    OneIdForTwoRuns,
+    OneIdForTwoRuns = "one-id-for-two-runs",
     /// The wake-ups of a saga share one pointer, so that two are removed as one.
-    WakeUpsMerged,
+    WakeUpsMerged = "wake-ups-merged",
     /// A pointer that is written below the cursor of its scanner is missed.
-    PointerBelowCursor,
+    PointerBelowCursor = "pointer-below-cursor",
     /// A send takes effect although a newer send with the same name has replaced it.
-    ReplacedSendRuns,
+    ReplacedSendRuns = "replaced-send-runs",
     /// A command of a peer is decoded as the current version, whichever it has.
-    PastVersionAsCurrent,
+    PastVersionAsCurrent = "past-version-as-current",
     /// The condition on a tag begins at the applied offset, although the handler has read an older view.
-    GuardIgnoresViews,
+    GuardIgnoresViews = "guard-ignores-views",
     /// A saga that a send begins counts events from its own start, not from its cause.
-    EventsSinceSend,
+    EventsSinceSend = "events-since-send",
     /// Events are forgotten although a subscriber has not read them.
-    ForgetsBeforeSubscribers,
+    ForgetsBeforeSubscribers = "forgets-before-subscribers",
     /// Events are forgotten although a projection or a table has not stored them.
-    ForgetsBeforeViews,
+    ForgetsBeforeViews = "forgets-before-views",
     /// A view that has missed forgotten events is no finding.
-    IncompleteViewUnreported,
+    IncompleteViewUnreported = "incomplete-view-unreported",
     /// A paused saga is no finding.
-    PausedSagaUnreported,
+    PausedSagaUnreported = "paused-saga-unreported",
     /// A node with root keys records error texts without encrypting them.
-    ErrorTextInClear,
+    ErrorTextInClear = "error-text-in-clear",
     /// Timers do not count the time in which no node runs.
-    DowntimeNotCounted,
+    DowntimeNotCounted = "downtime-not-counted",
     /// Each failed attempt of a send records its payload again.
-    PayloadWithEachFailure,
+    PayloadWithEachFailure = "payload-with-each-failure",
     /// A tape record is chained to the preceding record, even if that record is void.
-    ChainOverVoidRecords,
+    ChainOverVoidRecords = "chain-over-void-records",
     /// A restarted node uses the leadership claim of its previous process.
-    ClaimOutlivesProcess,
+    ClaimOutlivesProcess = "claim-outlives-process",
     /// A leader that finds another record at its write position immediately writes its entries again.
-    WriteOnAfterMismatch,
+    WriteOnAfterMismatch = "write-on-after-mismatch",
     /// A node that resumes reading before its applied position delivers the entries in between again.
-    ResumeAtEarlierPlace,
+    ResumeAtEarlierPlace = "resume-at-earlier-place",
     /// A node compares only its last record with the tape.
-    LastRecordCompared,
+    LastRecordCompared = "last-record-compared",
     /// A node claims the leadership without asking how far its peers have read.
-    ClaimWithoutAsking,
+    ClaimWithoutAsking = "claim-without-asking",
     /// A record that was delivered on its acknowledgement is not compared when it is read.
-    EarlyDeliveryUncompared,
+    EarlyDeliveryUncompared = "early-delivery-uncompared",
     /// The parts of an abandoned write are prepended to the next entry.
-    PartsJoinedAcrossRewrite,
+    PartsJoinedAcrossRewrite = "parts-joined-across-rewrite",
     /// A deposed leader rejects its pending entries although the store may lose the new leader's claim.
-    RejectionByLostClaim,
+    RejectionByLostClaim = "refusal-by-lost-claim",
     /// A node takes the genesis record from the tape, where trimming may have removed it.
-    BirthOnlyOnTape,
+    BirthOnlyOnTape = "birth-only-on-tape",
     /// The key of a job for another application changes with each attempt.
-    JobKeyOfAttempt,
+    JobKeyOfAttempt = "job-key-of-attempt",
     /// The key of a direct call omits its owner.
-    CallKeyWithoutOwner,
+    CallKeyWithoutOwner = "call-key-without-owner",
     /// A step of another application is compensated without a withdrawal.
-    CompensatedWithoutWithdrawal,
+    CompensatedWithoutWithdrawal = "compensated-without-withdrawal",
     /// A compensation of another application is replaced without a withdrawal.
-    ReplacedWithoutWithdrawal,
+    ReplacedWithoutWithdrawal = "replaced-without-withdrawal",
     /// A withdrawal looks its key up, and records nothing.
-    WithdrawalUnrecorded,
+    WithdrawalUnrecorded = "withdrawal-unrecorded",
     /// A rejection that the callee has not recorded ends a job.
-    UnrecordedRejectionEndsJob,
+    UnrecordedRejectionEndsJob = "unrecorded-rejection-ends-job",
     /// A callee runs a job whose key it may have forgotten.
-    JobTimeUnchecked,
+    JobTimeUnchecked = "job-time-unchecked",
     /// The saga of a job begins without recording the key of that job.
-    SagaWithoutJobKey,
+    SagaWithoutJobKey = "saga-without-job-key",
     /// A call is reported as not executed because its last attempt was not sent.
-    NotSentHidesDoubt,
+    NotSentHidesDoubt = "not-sent-hides-doubt",
     /// The retry of a compensation that another application has rejected keeps its key.
-    RejectedCompensationKeepsKey,
+    RejectedCompensationKeepsKey = "rejected-compensation-keeps-key",
     /// A command of another application is not upcast.
-    CallNotUpcast,
+    CallNotUpcast = "call-not-upcast",
     /// The cursor of a copy moves without its condition.
-    CopyWithoutCondition,
+    CopyWithoutCondition = "copy-without-condition",
     /// A copy moves past the events that only another release imports.
-    CopySkipsName,
+    CopySkipsName = "copy-skips-name",
     /// Events are forgotten before an importer has copied them.
-    ForgetsPastImporter,
+    ForgetsPastImporter = "forgets-past-importer",
     /// A job runs on a callee that was restored.
-    IncarnationIgnored,
+    IncarnationIgnored = "incarnation-ignored",
     /// The new application of a move keeps the jobs that were not handed over.
-    JobOnBothSides,
+    JobOnBothSides = "job-on-both-sides",
     /// The leases of a holder expire although it has renewed them meanwhile.
-    ExpiryWithoutCondition,
+    ExpiryWithoutCondition = "expiry-without-condition",
     /// A holder renews leases that have expired.
-    RenewalWithoutCondition,
+    RenewalWithoutCondition = "renewal-without-condition",
     /// A holder counts the time of its leases from the response to a renewal.
-    LeaseCountsFromResponse,
+    LeaseCountsFromResponse = "lease-counts-from-response",
     /// Fencing tokens ignore the wall clock, so they fall after a restore.
-    TokenIgnoresClock,
+    TokenIgnoresClock = "token-ignores-clock",
+    /// A pass of the dashboard works after a restore.
+    PassOutlivesRestore = "pass-outlives-restore",
 }
 
 impl Failpoint {
@@ -282,96 +302,6 @@ impl Failpoint {
         Self::DowntimeNotCounted,
         Self::PayloadWithEachFailure,
     ];
-
-    /// The name on command lines and in tables.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::AckBeforeSync => "ack-before-sync",
-            Self::ZerosAfterRoll => "zeros-after-roll",
-            Self::VoteAroundAppends => "vote-around-appends",
-            Self::TornTailAccepted => "torn-tail-accepted",
-            Self::CheckpointNotSynced => "checkpoint-not-synced",
-            Self::AckBeforeQuorum => "ack-before-quorum",
-            Self::AppendOvertakes => "append-overtakes",
-            Self::LeaderRestore => "leader-restore",
-            Self::ReadIndexUnconfirmed => "read-index-unconfirmed",
-            Self::ReadConfirmedByEarlierAppend => "read-confirmed-by-earlier-append",
-            Self::DedupNotInSnapshot => "dedup-not-in-snapshot",
-            Self::VoteNotPersisted => "vote-not-persisted",
-            Self::EntrySkippedAtStart => "entry-skipped-at-start",
-            Self::ReadIndexReused => "read-index-reused",
-            Self::AnswersSwapped => "answers-swapped",
-            Self::ConditionsDropped => "conditions-dropped",
-            Self::WaitNeverGivenUp => "wait-never-given-up",
-            Self::RemovedBelongs => "removed-belongs",
-            Self::WaitKept => "wait-kept",
-            Self::LinkTaskKept => "link-task-kept",
-            Self::PanicStaysUnderWay => "panic-stays-under-way",
-            Self::WallNotInSnapshot => "wall-not-in-snapshot",
-            Self::RulesTooEarly => "rules-too-early",
-            Self::DedupByClient => "dedup-by-client",
-            Self::ExpiryByWallClock => "expiry-by-wall-clock",
-            Self::DeadLetterAfterCursor => "letter-after-cursor",
-            Self::CursorBeforeDelivery => "cursor-before-delivery",
-            Self::LookupInConnect => "lookup-in-connect",
-            Self::UndecidedStateAnswered => "undecided-state-answered",
-            Self::UncountedStateCached => "uncounted-state-cached",
-            Self::StepBeforePlan => "step-before-plan",
-            Self::CompensationInOrder => "compensation-in-order",
-            Self::TxCompensatedTwice => "tx-compensated-twice",
-            Self::WaitAfterRead => "wait-after-read",
-            Self::AgendaNotInSnapshot => "agenda-not-in-snapshot",
-            Self::TimerByWallClock => "timer-by-wall-clock",
-            Self::TimedOutStepStands => "timed-out-step-stands",
-            Self::RejectedStepStands => "rejected-step-stands",
-            Self::UncountedTxCompensated => "uncounted-tx-compensated",
-            Self::ChildOutlivesParent => "child-outlives-parent",
-            Self::OneIdForTwoRuns => "one-id-for-two-runs",
-            Self::WakeUpsMerged => "wake-ups-merged",
-            Self::PointerBelowCursor => "pointer-below-cursor",
-            Self::ReplacedSendRuns => "replaced-send-runs",
-            Self::PastVersionAsCurrent => "past-version-as-current",
-            Self::GuardIgnoresViews => "guard-ignores-views",
-            Self::EventsSinceSend => "events-since-send",
-            Self::ForgetsBeforeSubscribers => "forgets-before-subscribers",
-            Self::ForgetsBeforeViews => "forgets-before-views",
-            Self::IncompleteViewUnreported => "incomplete-view-unreported",
-            Self::PausedSagaUnreported => "paused-saga-unreported",
-            Self::ErrorTextInClear => "error-text-in-clear",
-            Self::DowntimeNotCounted => "downtime-not-counted",
-            Self::PayloadWithEachFailure => "payload-with-each-failure",
-            Self::ChainOverVoidRecords => "chain-over-void-records",
-            Self::ClaimOutlivesProcess => "claim-outlives-process",
-            Self::WriteOnAfterMismatch => "write-on-after-mismatch",
-            Self::ResumeAtEarlierPlace => "resume-at-earlier-place",
-            Self::LastRecordCompared => "last-record-compared",
-            Self::ClaimWithoutAsking => "claim-without-asking",
-            Self::EarlyDeliveryUncompared => "early-delivery-uncompared",
-            Self::PartsJoinedAcrossRewrite => "parts-joined-across-rewrite",
-            Self::RejectionByLostClaim => "refusal-by-lost-claim",
-            Self::BirthOnlyOnTape => "birth-only-on-tape",
-            Self::JobKeyOfAttempt => "job-key-of-attempt",
-            Self::CallKeyWithoutOwner => "call-key-without-owner",
-            Self::CompensatedWithoutWithdrawal => "compensated-without-withdrawal",
-            Self::ReplacedWithoutWithdrawal => "replaced-without-withdrawal",
-            Self::WithdrawalUnrecorded => "withdrawal-unrecorded",
-            Self::UnrecordedRejectionEndsJob => "unrecorded-rejection-ends-job",
-            Self::JobTimeUnchecked => "job-time-unchecked",
-            Self::SagaWithoutJobKey => "saga-without-job-key",
-            Self::NotSentHidesDoubt => "not-sent-hides-doubt",
-            Self::RejectedCompensationKeepsKey => "rejected-compensation-keeps-key",
-            Self::CallNotUpcast => "call-not-upcast",
-            Self::CopyWithoutCondition => "copy-without-condition",
-            Self::CopySkipsName => "copy-skips-name",
-            Self::ForgetsPastImporter => "forgets-past-importer",
-            Self::IncarnationIgnored => "incarnation-ignored",
-            Self::JobOnBothSides => "job-on-both-sides",
-            Self::ExpiryWithoutCondition => "expiry-without-condition",
-            Self::RenewalWithoutCondition => "renewal-without-condition",
-            Self::LeaseCountsFromResponse => "lease-counts-from-response",
-            Self::TokenIgnoresClock => "token-ignores-clock",
-        }
-    }
 
     /// True if the failpoint is active on this thread.
     #[inline]

@@ -27,7 +27,8 @@ struct DetectedFailpoint {
 
 /// The failpoints of all scenarios.
 pub(crate) fn all() -> impl Iterator<Item = Failpoint> {
-    Failpoint::ALL.into_iter().chain(Failpoint::OF_CALLS).chain(Failpoint::OF_LEASES)
+    let later = Failpoint::OF_LEASES.into_iter().chain([Failpoint::PassOutlivesRestore]);
+    Failpoint::ALL.into_iter().chain(Failpoint::OF_CALLS).chain(later)
 }
 
 /// Returns the number of nodes and simulated milliseconds for `bug`. A single node exposes storage bugs sooner.
@@ -150,6 +151,7 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
         Failpoint::TokenIgnoresClock => {
             "tokens ignore the wall clock, so they fall after a restore"
         }
+        Failpoint::PassOutlivesRestore => "a pass of the dashboard works after a restore",
         _ => return None,
     })
 }

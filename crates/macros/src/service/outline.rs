@@ -3,6 +3,8 @@
 //! The result is one string, so no function can make it a compile error. `crates/http/src/admin/designer.rs`
 //! documents the fields.
 
+#[cfg(test)]
+mod fuzz;
 mod node;
 mod reader;
 mod shapes;

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_host::timeout;
 use catga_journal::Journal;
+use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
 use crate::Node;
@@ -158,7 +159,8 @@ fn key(id: &str) -> StreamName {
 /// Reads the pass `id`, unless it is from before a restore.
 async fn current(journal: &dyn Journal, id: &str) -> Result<Option<(Offset, PassRecord)>, Fault> {
     let found = read::<PassRecord>(journal, &key(id)).await?;
-    Ok(found.filter(|(_, pass)| pass.incarnation == journal.incarnation()))
+    let outlives = Failpoint::PassOutlivesRestore.is_active();
+    Ok(found.filter(|(_, pass)| pass.incarnation == journal.incarnation() || outlives))
 }
 
 async fn all(journal: &dyn Journal) -> Result<Vec<ScannedRecord<PassRecord>>, Fault> {

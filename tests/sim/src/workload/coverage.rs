@@ -74,6 +74,8 @@ cases! {
     StartedSingleton: "starts of singletons", Some(Singletons);
     DirectAppend: "direct appends", Some(Appends);
     WrongVersion: "wrong expected versions", Some(Appends);
+    ValidPass: "valid passes", Some(Passes);
+    RevokedPass: "revoked passes", Some(Passes);
     FileFault: "faults of files", None;
     OutlivedFileFault: "outlived faults of files", None;
     LostTail: "lost tails", None;

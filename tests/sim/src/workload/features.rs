@@ -29,10 +29,12 @@ pub(crate) enum Feature {
     Singletons,
     /// Events that the clients append without a handler.
     Appends,
+    /// Passes of the dashboard, of which some are revoked.
+    Passes,
 }
 
 impl Feature {
-    pub(crate) const ALL: [Self; 19] = [
+    pub(crate) const ALL: [Self; 20] = [
         Self::Accounts,
         Self::Guards,
         Self::Subscribers,
@@ -52,6 +54,7 @@ impl Feature {
         Self::Leases,
         Self::Singletons,
         Self::Appends,
+        Self::Passes,
     ];
 }
 

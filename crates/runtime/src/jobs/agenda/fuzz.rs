@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use catga_core::StreamName;
+use catga_core::{Offset, Position, StreamName};
 use catga_fuzz::Choices;
 use prost::Message;
 
@@ -7,9 +7,9 @@ use super::downtime::{Downtimes, Reading};
 use super::pointer::{JobKind, PointerValue, parse};
 use super::time::{Clock, Time};
 use crate::command::stored::{decode, encode};
-use crate::jobs::saga::SagaRecord;
 use crate::jobs::saga::event::SagaEvent;
 use crate::jobs::saga::run_history::RunHistory;
+use crate::jobs::saga::{SagaRecord, SagasSeen};
 use crate::jobs::schedule::ScheduleRecord;
 use crate::jobs::sends::SendRecord;
 use crate::jobs::sends::stored::SendFailures;
@@ -61,6 +61,24 @@ fn records_and_events_of_the_agenda_round_trip_or_are_rejected() {
                 RunHistory::default().apply_remaining(event.clone());
                 history.apply(event);
             }
+        }
+    });
+}
+
+#[test]
+fn what_an_operator_has_seen_round_trips_or_is_rejected() {
+    catga_fuzz::target!(2_000, 64, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let (incarnation, offset) = (choices.number(), Offset(choices.number()));
+        let text =
+            format!("{}.{}", Position { incarnation, partition: 0, offset }, choices.number());
+        assert_eq!(text.parse::<SagasSeen>().map(|seen| seen.to_string()), Ok(text.clone()));
+        let mut bytes = text.into_bytes();
+        choices.change(&mut bytes);
+        let text = String::from_utf8_lossy(&bytes);
+        match text.parse::<SagasSeen>() {
+            Ok(seen) => assert_eq!(seen.to_string().parse(), Ok(seen)),
+            Err(fault) => assert!(fault.to_string().contains("expected the `seen`"), "{fault}"),
         }
     });
 }

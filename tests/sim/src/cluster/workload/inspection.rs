@@ -25,6 +25,7 @@ use crate::invariants::{
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
 use crate::workload::history::Happened;
+use crate::workload::passes::check_passes;
 use crate::workload::program::OUTBOX;
 use crate::workload::requests::{Request, Response};
 use crate::workload::shop::client::ShopClient;
@@ -90,6 +91,9 @@ impl Inspection<'_> {
             world().count(Case::ForgottenEvent, self.until_ok(events).await??);
             let people = |node| check_people(node, world(), erased.clone());
             self.until_ok(|| ask(self.run, machine, people)).await??;
+            let (issued, is_restored) = (&self.answers.passes, self.restored_ms().is_some());
+            let passes = |node| check_passes(node, world(), issued.clone(), is_restored);
+            self.until_ok(|| ask(self.run, machine, passes)).await??;
             check_no_secret(&machine.name(), machine.host.disk())?;
         }
         simulation.oracle.verdict()

@@ -12,6 +12,7 @@ use crate::invariants::AnsweredAppend;
 use crate::workload::features::{Feature, Features};
 use crate::workload::leases::Contender;
 use crate::workload::meters::{Append, version_of};
+use crate::workload::passes::IssuedPass;
 use crate::workload::requests::{Request, Response};
 use crate::workload::shop::client::{AnsweredOrder, ShopClient};
 
@@ -29,11 +30,14 @@ const CONTEST_INTERVAL_MS: u64 = 200;
 
 const BACKUPS: usize = 3;
 
+const PASSES: u64 = 6;
+
 pub(super) struct Answers {
     pub(super) requests: Vec<(Request, Response)>,
     pub(super) orders: Vec<AnsweredOrder>,
     pub(super) appends: Vec<AnsweredAppend>,
     pub(super) backups: Vec<MadeBackup>,
+    pub(super) passes: Vec<IssuedPass>,
 }
 
 pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) -> Answers {
@@ -93,9 +97,18 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
         let at = ticks.mul_f64(rng.f64());
         [2 * pair, 2 * pair + 1].map(|token| Box::pin(append(run, token, at, rng.fork())))
     });
-    let (requests, orders, _, appends, backups) =
-        join5(join_all(requests), orders, unanswered, join_all(appends), backups).await;
-    Answers { requests, orders, appends, backups: backups.into_iter().flatten().collect() }
+    let passes = count(Feature::Passes, PASSES).map(|_| {
+        let (at, lifetime) = (ticks.mul_f64(rng.f64()), ticks.mul_f64(rng.f64() / 4.0));
+        let lifetime = rng.bool().then_some(lifetime);
+        Box::pin(async move {
+            host.sleep(at).await;
+            IssuedPass::issue(nodes, lifetime).await
+        })
+    });
+    let of_operator = join(backups, join_all(passes));
+    let (requests, orders, _, appends, (backups, passes)) =
+        join5(join_all(requests), orders, unanswered, join_all(appends), of_operator).await;
+    Answers { requests, orders, appends, backups: backups.into_iter().flatten().collect(), passes }
 }
 
 async fn append(run: WorkloadRun<'_>, token: u64, at: Duration, mut rng: Rng) -> AnsweredAppend {

@@ -68,4 +68,5 @@ searches! {
     detects_renewal_without_condition: RenewalWithoutCondition violates Leases;
     detects_lease_counts_from_response: LeaseCountsFromResponse violates Leases;
     detects_token_ignores_clock: TokenIgnoresClock violates Leases;
+    detects_pass_outlives_restore: PassOutlivesRestore violates Durability;
 }
