@@ -174,8 +174,8 @@ impl fmt::Debug for StreamName {
 ///
 /// `#[derive(Id)]` implements it for a newtype.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` cannot be the key of a stream",
-    note = "use text, an integer, a `Uuid`, a tuple of them, or a newtype with `#[derive(Id)]`"
+    message = "`{Self}` cannot be the key of a stream or the name of a step",
+    note = "use text, an integer of a fixed width (`u64`, not `usize`), a `Uuid`, a tuple of them, or a newtype with `#[derive(Id)]`"
 )]
 pub trait StreamKey {
     /// Calls `part` with each part of the key, in order.
