@@ -1,12 +1,14 @@
+use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::Request;
 use axum::http::Method;
-use axum::http::request::Parts;
-use axum::routing::{MethodFilter, MethodRouter, on};
+use axum::response::Response;
+use axum::routing::{MethodFilter, MethodRouter, on_service};
 use catga_core::{Command, Query};
+use catga_host::BoxFuture;
 
 use crate::Rate;
 use crate::auth::access::Policy;
@@ -64,11 +66,37 @@ fn serve<M: catga_core::Request, D: Dispatch<M>>(
     filter: MethodFilter,
     endpoint: Arc<Endpoint<M>>,
 ) -> MethodRouter {
-    on(filter, move |request: Request| async move { endpoint.call::<D>(request).await })
+    let handler = move |request| -> Responding {
+        let endpoint = Arc::clone(&endpoint);
+        Box::pin(async move { Ok(endpoint.call::<D>(request).await) })
+    };
+    method_router(filter, Arc::new(handler))
 }
 
 fn serve_answer<M: Command>(endpoint: Arc<Endpoint<M>>) -> MethodRouter {
-    on(MethodFilter::GET, move |parts: Parts| async move { endpoint.get_answer(parts).await })
+    let handler = move |request: Request| -> Responding {
+        let endpoint = Arc::clone(&endpoint);
+        Box::pin(async move { Ok(endpoint.get_answer(request.into_parts().0).await) })
+    };
+    method_router(MethodFilter::GET, Arc::new(handler))
+}
+
+fn serve_live<M: Query>(endpoint: Arc<Endpoint<M>>) -> MethodRouter {
+    let handler = move |request| -> Responding {
+        let endpoint = Arc::clone(&endpoint);
+        Box::pin(async move { Ok(endpoint.call_live(request).await) })
+    };
+    method_router(MethodFilter::GET, Arc::new(handler))
+}
+
+type Responding = BoxFuture<'static, Result<Response, Infallible>>;
+
+/// Not generic: for each layer of axum around a handler, the compiler proves again that its future is `Send`.
+fn method_router(
+    filter: MethodFilter,
+    handler: Arc<dyn Fn(Request) -> Responding + Send + Sync>,
+) -> MethodRouter {
+    on_service(filter, tower::service_fn(move |request| handler(request)))
 }
 
 impl<M: Query> Route<M> {
@@ -77,8 +105,7 @@ impl<M: Query> Route<M> {
     ///
     /// The query runs again after each recorded effect, at most ten times in a second.
     pub fn live(mut self) -> Self {
-        self.mount =
-            |endpoint| on(MethodFilter::GET, move |request: Request| endpoint.call_live(request));
+        self.mount = serve_live;
         self.is_live = true;
         self
     }
