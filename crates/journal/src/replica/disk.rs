@@ -23,7 +23,7 @@ use crate::storage::heads::Heads;
 use crate::storage::history::History;
 use crate::storage::index::Index;
 use crate::storage::segment::SegmentError;
-use crate::storage::summaries::{CauseSummary, Summaries, Summary};
+use crate::storage::summaries::{Causes, Summaries, Terms};
 use crate::{ArchivedSegments, CheckpointStatus, Delivered, LogIndex, Watermark};
 
 /// The durable state of a replica, and the progress of its checkpoints.
@@ -60,8 +60,8 @@ pub(super) struct ReplicaDisk {
     pub(super) scrub: HistoryScrub,
     pub(super) leftover_callers: LeftoverCallers,
     pub(super) index_repair: IndexRepair,
-    pub(super) summaries: Summaries<Summary>,
-    pub(super) cause_summaries: Summaries<CauseSummary>,
+    pub(super) summaries: Summaries<Terms>,
+    pub(super) cause_summaries: Summaries<Causes>,
     pub(super) archived: Option<ArchivedSegments>,
 }
 

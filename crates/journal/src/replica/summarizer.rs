@@ -10,7 +10,7 @@ use super::pieces::disk;
 use super::shared::{ReplicaShared, durable_state};
 use crate::storage::checkpoint::{decode, storage_fault};
 use crate::storage::record::Record;
-use crate::storage::summaries::{CauseSummary, Collect, Summaries, Summarize, Summary};
+use crate::storage::summaries::{Block, Causes, Summaries, SummaryBuilder, Terms};
 
 /// The minimum change in the size of the history that starts a background run. A smaller history is scanned in
 /// milliseconds.
@@ -44,8 +44,7 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
 }
 
 /// The incomplete summaries at the end of the history.
-type Begun =
-    (Option<<Summary as Summarize>::Builder>, Option<<CauseSummary as Summarize>::Builder>);
+type Begun = (Option<SummaryBuilder<Terms>>, Option<SummaryBuilder<Causes>>);
 
 /// Fills the gaps between the summaries of both kinds, and continues after the last ones. A record that both lack is
 /// read once.
@@ -74,17 +73,17 @@ async fn summarize(
 }
 
 /// The summary that is being built for the first effects that have none.
-struct Gap<S: Summarize> {
-    builder: S::Builder,
+struct Gap<B: Block> {
+    builder: SummaryBuilder<B>,
     /// The last offset of the gap, if a summary follows.
     last: Option<u64>,
 }
 
-impl<S: Summarize> Gap<S> {
-    fn first_of(summaries: &Summaries<S>, begun: Option<S::Builder>) -> Self {
+impl<B: Block> Gap<B> {
+    fn first_of(summaries: &Summaries<B>, begun: Option<SummaryBuilder<B>>) -> Self {
         let (first, last) = summaries.first_gap();
         let begun = begun.filter(|begun| begun.first() == first);
-        Self { builder: begun.unwrap_or_else(|| S::Builder::new(first)), last }
+        Self { builder: begun.unwrap_or_else(|| SummaryBuilder::new(first)), last }
     }
 
     fn is_filled(&self) -> bool {
@@ -93,12 +92,12 @@ impl<S: Summarize> Gap<S> {
 
     fn offer(&mut self, offset: Offset, record: &Record) {
         if self.builder.last().next() == offset {
-            self.builder.push(record);
+            self.builder.push(&record.effect);
         }
     }
 
     /// Stores the summary if it is complete, and otherwise returns it.
-    async fn store(self, summaries: &Summaries<S>) -> Result<Option<S::Builder>, Fault> {
+    async fn store(self, summaries: &Summaries<B>) -> Result<Option<SummaryBuilder<B>>, Fault> {
         if !self.is_filled() {
             return Ok(Some(self.builder));
         }

@@ -4,6 +4,7 @@
 
 mod causes;
 mod summary;
+mod terms;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,64 +14,30 @@ use catga_core::Offset;
 use catga_host::Files;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::storage::record::Record;
 use crate::storage::segment::{FileKind, SegmentError, read_whole, write_whole};
 use crate::{EffectSearch, Search};
 
-pub(crate) use self::causes::CauseSummary;
-pub(crate) use self::summary::Summary;
+pub(crate) use self::causes::Causes;
+use self::summary::Summary;
+pub(crate) use self::summary::{Block, SummaryBuilder};
+pub(crate) use self::terms::Terms;
 
 /// The extension of summaries without times, which earlier builds write. They are deleted and built again.
 const FORMER_EXTENSION: &str = ".summary";
 
-/// A kind of summary of a range of effects.
-pub(crate) trait Summarize: Sized {
-    type Builder: Collect<Self>;
-
-    /// The kinds share a directory, in which a build ignores the files with other extensions.
-    const EXTENSION: &'static str;
-
-    fn first(&self) -> u64;
-
-    fn last(&self) -> u64;
-
-    fn encode(&self) -> Vec<u8>;
-
-    /// None if the bytes are not a summary.
-    fn decode(bytes: &[u8]) -> Option<Self>;
-}
-
-/// Collects a summary, record by record.
-pub(crate) trait Collect<S> {
-    fn new(first: u64) -> Self;
-
-    fn first(&self) -> u64;
-
-    /// The offset of the last record that was added.
-    fn last(&self) -> Offset;
-
-    fn is_full(&self) -> bool;
-
-    /// Adds the next record.
-    fn push(&mut self, record: &Record);
-
-    /// The summary of at least one record.
-    fn finish(self) -> S;
-}
-
 /// The files of one kind of summary.
 #[derive(Debug)]
-pub(crate) struct Summaries<S> {
+pub(crate) struct Summaries<B> {
     files: Arc<dyn Files>,
     dir: PathBuf,
     incarnation: u64,
     /// The last offset of each file, by its first. Listed at the first use, so that a start does not wait for it.
     ranges: OnceLock<Mutex<BTreeMap<u64, u64>>>,
     /// The summary that was read last: a reader queries it again after each page.
-    recent: Mutex<Option<Arc<S>>>,
+    recent: Mutex<Option<Arc<Summary<B>>>>,
 }
 
-impl Summaries<Summary> {
+impl Summaries<Terms> {
     /// See [`Journal::skip_after`](crate::Journal::skip_after).
     pub(crate) fn skip_after(&self, after: Offset, search: &Search) -> Offset {
         let summary = (!search.is_for_all()).then(|| self.with(after.0.saturating_add(1)));
@@ -84,7 +51,7 @@ impl Summaries<Summary> {
     }
 }
 
-impl Summaries<CauseSummary> {
+impl Summaries<Causes> {
     /// Takes effects that cannot match out of `search`, which is not done. It reads at most one file.
     pub(crate) fn narrow(&self, search: &mut EffectSearch) {
         if !search.is_for_all()
@@ -95,7 +62,7 @@ impl Summaries<CauseSummary> {
     }
 }
 
-impl<S: Summarize> Summaries<S> {
+impl<B: Block> Summaries<B> {
     /// The summaries of the replica in `dir`.
     pub(crate) fn open(files: Arc<dyn Files>, dir: &Path, incarnation: u64) -> Self {
         let (ranges, recent) = (OnceLock::new(), Mutex::default());
@@ -115,7 +82,7 @@ impl<S: Summarize> Summaries<S> {
     }
 
     /// Stores a summary.
-    pub(crate) async fn add(&self, builder: S::Builder) -> Result<(), SegmentError> {
+    pub(crate) async fn add(&self, builder: SummaryBuilder<B>) -> Result<(), SegmentError> {
         let summary = builder.finish();
         let (first, last) = (summary.first(), summary.last());
         self.files.create_dir(&self.dir).await.map_err(|e| SegmentError::io(&self.dir, e))?;
@@ -126,7 +93,7 @@ impl<S: Summarize> Summaries<S> {
     }
 
     /// The summary that covers `offset`, if there is one.
-    fn with(&self, offset: u64) -> Option<Arc<S>> {
+    fn with(&self, offset: u64) -> Option<Arc<Summary<B>>> {
         let recent = || self.recent.lock();
         let known = recent().clone().filter(|it| (it.first()..=it.last()).contains(&offset));
         known.or_else(|| {
@@ -138,14 +105,14 @@ impl<S: Summarize> Summaries<S> {
     }
 
     /// Reads a summary. One that is missing or corrupt leaves a gap, which is summarized again.
-    fn read(&self, first: u64, last: u64) -> Option<S> {
+    fn read(&self, first: u64, last: u64) -> Option<Summary<B>> {
         let path = self.path(first, last);
         let found = match read_whole(&*self.files, &path, FileKind::Summary) {
             Err(error) if error.is_temporary() => return None,
             found => found.ok().flatten(),
         };
         let summary = found.filter(|(incarnation, _)| *incarnation == self.incarnation);
-        let summary = summary.and_then(|(_, payload)| S::decode(&payload));
+        let summary = summary.and_then(|(_, payload)| Summary::decode(&payload));
         let summary = summary.filter(|summary| (summary.first(), summary.last()) == (first, last));
         if summary.is_none() {
             tracing::warn!(path = %path.display(), "cannot read a summary of the history; building it again");
@@ -157,7 +124,7 @@ impl<S: Summarize> Summaries<S> {
     }
 
     fn path(&self, first: u64, last: u64) -> PathBuf {
-        self.dir.join(format!("{first:016x}-{last:016x}{}", S::EXTENSION))
+        self.dir.join(format!("{first:016x}-{last:016x}{}", B::EXTENSION))
     }
 
     fn ranges(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
@@ -169,7 +136,7 @@ impl<S: Summarize> Summaries<S> {
             }
             let number = |text| u64::from_str_radix(text, 16).ok();
             let ranges = names.iter().filter_map(|name| {
-                let (first, last) = name.strip_suffix(S::EXTENSION)?.split_once('-')?;
+                let (first, last) = name.strip_suffix(B::EXTENSION)?.split_once('-')?;
                 Some((number(first)?, number(last)?))
             });
             Mutex::new(ranges.collect())

@@ -1,0 +1,109 @@
+//! The first kind of summary: a Bloom filter of the names, tags and correlation ids in each block, after the latest
+//! time of its events.
+
+use bytes::{Buf, BufMut};
+use catga_core::{Offset, payload_hash};
+use catga_engine::Effect;
+
+use super::summary::{Block, Summary, filter_of, put_filter, take_filter};
+use crate::Search;
+use crate::storage::index::bloom_filter::BloomFilter;
+
+#[derive(Debug)]
+pub(crate) struct Terms {
+    /// The latest wall time of its events. Times are in no order, since clocks differ and may be set back.
+    latest_ms: u64,
+    filter: BloomFilter,
+}
+
+/// The kinds of terms. A hash is rotated by the number of its kind, which is part of the format.
+#[derive(Clone, Copy)]
+enum Term {
+    Name = 0,
+    Tag = 21,
+    Correlation = 42,
+}
+
+impl Term {
+    fn hash(self, text: &str) -> u64 {
+        payload_hash(text.as_bytes()).rotate_left(self as u32)
+    }
+}
+
+impl Terms {
+    fn may_match(&self, search: &Search) -> bool {
+        let has = |term: Term, text: &str| self.filter.may_contain(term.hash(text));
+        (search.names.is_empty() || search.names.iter().any(|name| has(Term::Name, name)))
+            && search.tags.iter().all(|tag| has(Term::Tag, tag.as_str()))
+            && search.correlation.as_ref().is_none_or(|id| has(Term::Correlation, id))
+            && search.since.is_none_or(|since| self.latest_ms >= since.as_millis())
+    }
+}
+
+impl Block for Terms {
+    /// The latest time, and the hashes of the terms.
+    type Open = (u64, Vec<u64>);
+
+    const EXTENSION: &'static str = ".summary2";
+
+    fn add((latest_ms, terms): &mut Self::Open, effect: &Effect) {
+        for event in &effect.events {
+            *latest_ms = effect.at.as_millis().max(*latest_ms);
+            terms.push(Term::Name.hash(&event.name));
+            terms.extend(event.tags.iter().map(|tag| Term::Tag.hash(tag.as_str())));
+        }
+        let correlation = effect.metadata.correlation.iter().filter(|_| !effect.events.is_empty());
+        terms.extend(correlation.map(|id| Term::Correlation.hash(id)));
+    }
+
+    fn end((latest_ms, terms): Self::Open) -> Self {
+        Self { latest_ms, filter: filter_of(terms) }
+    }
+
+    fn encode(&self, bytes: &mut Vec<u8>) {
+        bytes.put_u64_le(self.latest_ms);
+        put_filter(bytes, &self.filter);
+    }
+
+    fn decode(bytes: &mut &[u8]) -> Option<Self> {
+        Some(Self { latest_ms: bytes.try_get_u64_le().ok()?, filter: take_filter(bytes)? })
+    }
+}
+
+impl Summary<Terms> {
+    /// Skips the blocks without a match, from the one with the effect after `after`.
+    pub(super) fn skip_after(&self, after: Offset, search: &Search) -> Offset {
+        let later = self.blocks.iter().filter(|(last, _)| *last > after.0);
+        let skipped = later.take_while(|(_, terms)| !terms.may_match(search));
+        skipped.last().map_or(after, |(last, _)| Offset(*last))
+    }
+
+    /// Skips the blocks without a match, back from the one with the effect before `before`.
+    pub(super) fn skip_before(&self, before: Offset, search: &Search) -> Offset {
+        let earlier =
+            (0..self.blocks.len()).rev().filter(|index| self.before(*index) + 1 < before.0);
+        let skipped = earlier.take_while(|index| !self.blocks[*index].1.may_match(search));
+        skipped.last().map_or(before, |index| Offset(self.before(index) + 1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn summary_round_trips_or_is_rejected() {
+        catga_fuzz::target!(4_000, 256, |input: &[u8]| {
+            // Small numbers, as they are in a summary.
+            let wide = |byte: &u8| u64::from(byte % 24).to_le_bytes();
+            for bytes in [input.to_vec(), input.iter().flat_map(wide).collect()] {
+                let Some(summary) = Summary::<Terms>::decode(&bytes) else { continue };
+                assert_eq!(summary.encode(), bytes);
+                let search = Search { names: vec!["thing.made".into()], ..Search::default() };
+                let (first, last) = (Offset(summary.first()), Offset(summary.last()));
+                assert!(summary.skip_after(Offset(first.0 - 1), &search) <= last);
+                assert!(summary.skip_before(last, &search) >= first);
+            }
+        });
+    }
+}
