@@ -1,0 +1,134 @@
+//! Passes each command to the module that runs it.
+
+use std::pin::Pin;
+use std::process::ExitCode;
+
+use super::Command;
+use crate::config::{self, ConfigCommand};
+use crate::data_dir::{data_dir, data_dirs};
+use crate::events::{self, EventsCommand};
+use crate::letters::{self, LettersCommand};
+use crate::members::{self, MembersCommand};
+use crate::passes::{self, PassesCommand};
+use crate::{
+    Done, Output, Program, applications, backups, call, certificates, enroll, history, inspect,
+    join_token, keys, leases, people, performance, sagas, schedules, sends, status, subscribers,
+};
+
+impl Command {
+    /// Runs the command for `program`. Errors are written to standard error.
+    ///
+    /// # Cancel safety
+    /// After dropping the future, a node may or may not have executed the request.
+    pub fn run(self, program: &Program) -> Pin<Box<dyn Future<Output = ExitCode> + '_>> {
+        // Boxed, so that it is compiled once in this crate and not in each program.
+        Box::pin(async move {
+            let (output, done) = (self.output(), self.perform(program).await);
+            if program.report(done, output) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+        })
+    }
+
+    /// The format of the result, which an error has too.
+    pub(crate) fn output(&self) -> Output {
+        match self {
+            Self::Members { output, .. }
+            | Self::Status { output, .. }
+            | Self::Letters { output, .. }
+            | Self::People { output, .. }
+            | Self::Backup { output, .. }
+            | Self::Backups { output, .. }
+            | Self::Restore { output, .. }
+            | Self::Verify { output, .. }
+            | Self::Keys { output, .. }
+            | Self::Contract { output, .. }
+            | Self::Config { command: ConfigCommand::Print { output } }
+            | Self::Events {
+                command: EventsCommand::Check { output, .. } | EventsCommand::Sample { output, .. },
+            } => *output,
+            Self::Sagas { target, .. }
+            | Self::History { target, .. }
+            | Self::Sends { target, .. }
+            | Self::Schedules { target, .. }
+            | Self::Leases { target, .. }
+            | Self::Performance { target, .. }
+            | Self::Dashboard { target, .. }
+            | Self::Passes { target, .. }
+            | Self::Subscribers { target, .. }
+            | Self::Imports { target, .. }
+            | Self::Exports { target, .. }
+            | Self::Resume { target } => target.output,
+            Self::Call(call) => call.output,
+            Self::Events { command: EventsCommand::Export(export) } => export.target.output,
+            Self::Dump { .. }
+            | Self::LostEntries { .. }
+            | Self::Certificates { .. }
+            | Self::Token { .. }
+            | Self::Enroll(_)
+            | Self::Completions { .. } => Output::default(),
+        }
+    }
+
+    pub(crate) async fn perform(self, program: &Program) -> Done {
+        if !matches!(self, Self::Completions { .. }) {
+            program.load_config()?;
+        }
+        match self {
+            Self::Config { command } => config::run(program, command),
+            Self::Members { at, output, command } => {
+                let command = command.unwrap_or(MembersCommand::List);
+                members::run(program, command, &at, &data_dirs()?, output).await
+            }
+            Self::Status { at, output } => status::show(&at, output).await,
+            Self::Dashboard { target, link } => passes::print_link(program, link, &target).await,
+            Self::Passes { target, command } => {
+                passes::run(command.unwrap_or(PassesCommand::List), &target).await
+            }
+            Self::Letters { subscriber, at, output, command } => {
+                let command = command.unwrap_or(LettersCommand::Causes);
+                letters::run(&subscriber, command, &at, &data_dirs()?, output).await
+            }
+            Self::Subscribers { target, command } => subscribers::run(command, &target).await,
+            Self::Sagas { target, command } => sagas::run(program, command, &target).await,
+            Self::History { target, command } => history::run(command, &target).await,
+            Self::Sends { target, command } => sends::run(command, &target).await,
+            Self::Schedules { target, command } => schedules::run(command, &target).await,
+            Self::Leases { target, paging } => leases::list(&paging, &target).await,
+            Self::Performance { target, command } => performance::run(command, &target).await,
+            Self::Imports { target, command } => {
+                applications::imports(program, command, &target).await
+            }
+            Self::Exports { target, command } => applications::exports(command, &target).await,
+            Self::Call(command) => call::run(*command).await,
+            Self::Contract { output, command } => call::contract(command, output).await,
+            Self::Resume { target } => backups::resume(&target).await,
+            Self::People { at, output, command } => {
+                people::run(command, &at, &data_dirs()?, output).await
+            }
+            Self::Backup { stopped: Some(dir), into: Some(into), output, .. } => {
+                backups::make_of_stopped(&dir, &into, output).await
+            }
+            Self::Backup { at, output, .. } => backups::make(&at, &data_dirs()?, output).await,
+            Self::Backups { dir, output } => {
+                let dir =
+                    dir.map_or_else(|| config::settings().backup.dir.get(), |dir| Ok(Some(dir)));
+                let dir = dir?.ok_or("name the directory of the backups, or set BACKUP_DIR")?;
+                backups::list(&dir, output)
+            }
+            Self::Restore { from, into, name, which, to, output } => {
+                backups::restore(program, (&from, which), (&into, &name), to.as_deref(), output)
+                    .await
+            }
+            Self::Verify { dir, output } => inspect::verify(&data_dir(dir)?, output),
+            Self::Dump { dir } => inspect::dump(&data_dir(dir)?),
+            Self::LostEntries { dir } => inspect::lost_entries(&data_dir(dir)?),
+            Self::Events { command } => events::run(program, command).await,
+            Self::Certificates { dir, keep_ca_key, names } => {
+                certificates::make_for_development(program, &dir, &names, keep_ca_key)
+            }
+            Self::Token { command } => join_token::run(command, &data_dirs()?).await,
+            Self::Keys { output, command } => keys::run(command, output),
+            Self::Enroll(enroll) => enroll::run(program, enroll).await,
+            Self::Completions { shell } => program.complete(shell),
+        }
+    }
+}
