@@ -26,7 +26,7 @@ jobs:
         steps:
           - format,tidy,clippy,budget --long
           - packages,documentation,doctests --long
-          - servers,tests,dashboard
+          - servers,tests,page,dashboard
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/toolchain

@@ -61,7 +61,7 @@ export class Tab {
       colorScheme: options.dark ? 'dark' : 'light',
       locale: options.pseudo ? 'en-XA' : 'en-US',
     });
-    context.setDefaultTimeout(30_000);
+    context.setDefaultTimeout(60_000);
     const tab = new Tab(await context.newPage(), options);
     tab.#watch([base, ...cluster.nodes].map((url) => new URL(url).origin));
     // A build of the page can be tried without compiling the node that would embed it.

@@ -4,10 +4,8 @@
 
 use std::{
     env, fs, iter,
-    panic::resume_unwind,
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    thread,
 };
 
 use anyhow::{Context, Result, ensure};
@@ -55,7 +53,13 @@ pub(crate) fn install_tools() -> Result<()> {
     Page::with_packages().map(drop)
 }
 
-/// Checks the sources of the page, and drives the files that `order_saga` embeds in a browser.
+/// Runs the linter and the type checker of the page.
+pub(crate) fn check_sources() -> Result<()> {
+    let page = Page::with_packages()?;
+    ["run lint", "run check"].into_iter().try_for_each(|script| run(&mut page.npm(script)?))
+}
+
+/// Drives the files that `order_saga` embeds in a browser.
 pub(crate) fn test(order_saga: &Path) -> Result<()> {
     ensure!(
         order_saga.is_file(),
@@ -63,15 +67,8 @@ pub(crate) fn test(order_saga: &Path) -> Result<()> {
         order_saga.display()
     );
     catga_servers::install_chromium_if_missing()?;
-    let page = Page::with_packages()?;
-    let npm =
-        |script| run(page.npm(script)?.env("ORDER_SAGA", order_saga).env_remove("DASHBOARD_FILES"));
-    // The browser tests leave a core idle.
-    thread::scope(|scope| {
-        let checks = scope.spawn(|| npm("run lint").and_then(|()| npm("run check")));
-        let tested = npm("test");
-        checks.join().unwrap_or_else(|panic| resume_unwind(panic)).and(tested)
-    })
+    let mut tests = Page::with_packages()?.npm("test")?;
+    run(tests.env("ORDER_SAGA", order_saga).env_remove("DASHBOARD_FILES"))
 }
 
 struct Page {

@@ -1,5 +1,6 @@
 //! `cargo xtask test`: runs everything that must pass. It needs only a Rust toolchain.
 
+mod linter;
 mod tier;
 
 use std::{
@@ -9,7 +10,7 @@ use std::{
 
 use anyhow::Result;
 
-use self::tier::Tier;
+use self::{linter::Linter, tier::Tier};
 use crate::{
     budget, dashboard, docs, package, prerequisites,
     step::{Step, cargo, run_all, run_beside},
@@ -42,6 +43,9 @@ pub(crate) struct Args {
     /// Also the budget, rustdoc, the packages, more repetitions, a second Kafka broker, the searches for injected bugs, and campaigns with fresh seeds
     #[arg(long)]
     long: bool,
+    /// Compile with clippy, in place of a step of its own. It is faster for a fresh clone, but other builds cannot use the results
+    #[arg(long, conflicts_with = "quick")]
+    lint_in_build: bool,
     /// Only these steps, one after the other, such as `clippy,tests`
     #[arg(long, value_name = "STEP,…", value_delimiter = ',')]
     only: Vec<String>,
@@ -54,23 +58,22 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         (_, true) => Tier::Long,
         _ => Tier::Standard,
     };
-    let tests = tests(tier, &Workspace::load()?.test_programs(), prerequisites::has_nextest());
+    let linter = if args.lint_in_build { Linter::InBuild } else { Linter::OwnStep };
+    let programs = Workspace::load()?.test_programs();
+    let tests = tests(tier, linter, &programs, prerequisites::has_nextest());
     let (start, this) = (Instant::now(), env::current_exe()?);
-    let stages = stages(tier, tests, &this)?;
+    let stages = stages(tier, linter, tests, &this)?;
     if !args.only.is_empty() {
         return run_all(chosen(stages, &args.only)?);
     }
-    for Stage { steps, beside, has_priority } in stages {
+    for Stage { steps, beside } in stages {
         if beside.is_empty() {
             run_all(steps)?;
         } else {
             let names: Vec<_> = beside.iter().map(Step::name).collect();
-            let is_nice = has_priority && cfg!(unix);
-            let mut other = Command::new(if is_nice { Path::new("nice") } else { &this });
-            if is_nice {
-                other.args(["-n", "5"]).arg(&this);
-            }
+            let mut other = Command::new(&this);
             other.args(["test", "--only", &names.join(",")]).args(args.long.then_some("--long"));
+            other.args(args.lint_in_build.then_some("--lint-in-build"));
             run_beside(steps, other)?;
         }
     }
@@ -83,39 +86,40 @@ struct Stage {
     steps: Vec<Step>,
     /// They run meanwhile, since they would leave cores idle, and do not wait for the lock of the same build directory.
     beside: Vec<Step>,
-    /// The steps beside get a smaller share of the cores, so that they delay no test with a timeout.
-    has_priority: bool,
 }
 
 /// Returns the steps. `this` is the path of this program.
-fn stages(tier: Tier, tests: Command, this: &Path) -> Result<[Stage; 4]> {
-    let stage = |steps| Stage { steps, beside: Vec::new(), has_priority: false };
+fn stages(tier: Tier, linter: Linter, tests: Command, this: &Path) -> Result<[Stage; 4]> {
+    let stage = |steps| Stage { steps, beside: Vec::new() };
     let texts = stage(vec![
         Step::program("format", arguments("fmt --all --check")),
         Step::check("tidy", tidy::run),
     ]);
     let clippy = arguments("clippy --workspace --all-targets --locked -- -D warnings");
-    let (clippy, mut checks) = (Step::program("clippy", clippy), stage(Vec::new()));
-    let mut tests = Stage { has_priority: true, ..stage(vec![Step::program("tests", tests)]) };
+    let (mut checks, mut tests) = (stage(Vec::new()), stage(vec![Step::program("tests", tests)]));
     let mut campaigns = stage(Vec::new());
     if tier == Tier::Quick {
-        checks.steps.push(clippy);
+        checks.steps.push(Step::program("clippy", clippy));
     } else {
-        let build = arguments("test --workspace --locked --tests --no-run --quiet");
+        let build = linter.cargo("test --workspace --locked --tests --no-run --quiet");
         checks.steps.push(Step::program("build", build));
         checks.beside.push(Step::check("servers", catga_servers::install_missing));
         checks.beside.push(Step::check("browser", dashboard::install_tools));
-        tests.beside.push(Step::program("doctests", arguments("test --doc --workspace --locked")));
-        // It uses the time in which tests wait. It comes second, since the tests need its lock to begin.
-        tests.beside.push(clippy);
+        checks.beside.push(Step::check("page", dashboard::check_sources));
         let order_saga = this.with_file_name(format!("order-saga{}", env::consts::EXE_SUFFIX));
+        // It comes first, since the tests need the lock of the build directory to begin.
         tests.beside.push(Step::check("dashboard", move || dashboard::test(&order_saga)));
+        let doctests = linter.cargo("test --doc --workspace --locked");
+        tests.beside.push(Step::program("doctests", yielding(doctests)));
+        if linter == Linter::OwnStep {
+            tests.beside.push(Step::program("clippy", yielding(clippy)));
+        }
     }
     if tier == Tier::Long {
         // It needs an optimized build.
         checks.beside.push(Step::check("budget", || budget::run(&budget::Args::default())));
         checks.beside.push(Step::check("tansu", catga_servers::Tansu::install_if_missing));
-        // Each compiles all libraries once more. Clippy has found missing documentation, and the doctests have run.
+        // Each compiles all libraries once more.
         tests.beside.extend([docs::step(), package::step(package::Depth::Check)]);
         // Features that no crate of the workspace switches on.
         let srv = "check --locked --package catga --features mongodb-srv";
@@ -151,10 +155,10 @@ fn chosen(stages: [Stage; 4], names: &[String]) -> Result<Vec<Step>> {
 /// Returns the command that runs the unit tests, and the tests of `programs` that belong to `tier`.
 ///
 /// It always names the whole workspace: with fewer packages, cargo would choose other features and build again.
-fn tests(tier: Tier, programs: &[String], nextest: bool) -> Command {
+fn tests(tier: Tier, linter: Linter, programs: &[String], nextest: bool) -> Command {
     let runner = if nextest { "nextest run" } else { "test --no-fail-fast" };
     let targets = if tier == Tier::Quick { "--lib --bins" } else { "--tests" };
-    let mut tests = arguments(&format!("{runner} --workspace --locked {targets}"));
+    let mut tests = linter.cargo(&format!("{runner} --workspace --locked {targets}"));
     for program in programs.iter().filter(|it| tier == Tier::Quick && tier::is_quick(it)) {
         tests.args(["--test", program]);
     }
@@ -180,13 +184,29 @@ fn arguments(line: &str) -> Command {
     command
 }
 
+/// Gives `command` a smaller share of the cores, so that it delays no test with a timeout.
+fn yielding(command: Command) -> Command {
+    if !cfg!(unix) {
+        return command;
+    }
+    let mut nice = Command::new("nice");
+    nice.args(["-n", "5"]).arg(command.get_program()).args(command.get_args());
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => nice.env(name, value),
+            None => nice.env_remove(name),
+        };
+    }
+    nice
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn names(tier: Tier, only: &[&str]) -> Result<Vec<&'static str>> {
         let only: Vec<_> = only.iter().map(|&name| name.to_owned()).collect();
-        Ok(chosen(stages(tier, cargo(), Path::new("xtask"))?, &only)?
+        Ok(chosen(stages(tier, Linter::OwnStep, cargo(), Path::new("xtask"))?, &only)?
             .iter()
             .map(Step::name)
             .collect())
@@ -194,7 +214,7 @@ mod tests {
 
     fn line(tier: Tier, nextest: bool) -> String {
         let programs = ["model", "processes"].map(str::to_owned);
-        let command = tests(tier, &programs, nextest);
+        let command = tests(tier, Linter::OwnStep, &programs, nextest);
         command.get_args().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
     }
 
