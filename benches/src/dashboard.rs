@@ -2,14 +2,16 @@
 //!
 //! The cases alternate, each on new nodes, and are compared with nodes that have no operator routes.
 
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+mod large;
+mod operator;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
+use self::operator::Operator;
 use crate::harness::{Figures, Goal, Measurement, Options, Report, busy, take_turns_by};
 use crate::orders::PAYLOAD_BYTES;
 use crate::process_cluster::{Backend, Load, NODES, ProcessCluster, Workload};
@@ -59,11 +61,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         clients: Some(CLIENTS),
         round: Box::new(move || round(case, load)),
     });
-    let rows = take_turns_by(options, options.pick(3, 9), measurements.into(), |_, _| true)?;
+    let mut rows = take_turns_by(options, options.pick(3, 9), measurements.into(), |_, _| true)?;
+    let (large, note) = large::run(options)?;
+    rows.extend(large);
     let notes = vec![
         "Closed loop in the leader's process. Half of the pages show Overview and half Performance, spread over the \
          nodes. A loss below the spread of its rounds is noise."
             .to_owned(),
+        note,
         before,
     ];
     let payload_bytes = Some(PAYLOAD_BYTES);
@@ -97,7 +102,7 @@ fn round(case: &str, load: Load) -> Result<Figures> {
     thread::scope(|scope| {
         let pages = pages.iter().enumerate();
         let pages =
-            Vec::from_iter(pages.map(|(page, it)| scope.spawn(move || it.poll(page, is_over))));
+            Vec::from_iter(pages.map(|(page, it)| scope.spawn(move || poll(it, page, is_over))));
         let figures = cluster.load(leader, load);
         is_over.store(true, Ordering::Relaxed);
         pages.into_iter().try_for_each(|page| page.join().expect("a page does not panic"))?;
@@ -105,32 +110,12 @@ fn round(case: &str, load: Load) -> Result<Figures> {
     })
 }
 
-/// A client of the operator routes of one node.
-struct Operator {
-    address: SocketAddr,
-    token: String,
-}
-
-impl Operator {
-    fn poll(&self, page: usize, is_over: &AtomicBool) -> Result<()> {
-        thread::sleep(POLL * page as u32 / PAGES as u32);
-        while !is_over.load(Ordering::Relaxed) {
-            VIEWS[page % VIEWS.len()].iter().try_for_each(|path| self.ask("GET", path))?;
-            thread::sleep(POLL);
-        }
-        Ok(())
+/// Asks what the page number `page` shows, until the round is over.
+fn poll(operator: &Operator, page: usize, is_over: &AtomicBool) -> Result<()> {
+    thread::sleep(POLL * page as u32 / PAGES as u32);
+    while !is_over.load(Ordering::Relaxed) {
+        VIEWS[page % VIEWS.len()].iter().try_for_each(|path| operator.ask("GET", path))?;
+        thread::sleep(POLL);
     }
-
-    fn ask(&self, method: &str, path: &str) -> Result<()> {
-        let (mut stream, token) = (TcpStream::connect(self.address)?, &self.token);
-        let request = format!(
-            "{method} /cluster/{path} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer {token}\r\n\
-             content-length: 0\r\nconnection: close\r\n\r\n"
-        );
-        stream.write_all(request.as_bytes())?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        ensure!(answer.starts_with("HTTP/1.1 2"), "{method} /cluster/{path}: {answer}");
-        Ok(())
-    }
+    Ok(())
 }

@@ -1,20 +1,9 @@
 import assert from 'node:assert/strict';
 import type { Schemas } from '../src/lib/view';
-import type { Cluster } from './cluster';
 import { flow, STUCK, until } from './harness';
+import { fakeLongRun, LONG_RUN, stuck } from './sagas';
 
 type Run = Schemas['CatgaSagaRun'];
-
-/** Waits until all the example's sagas are stuck. The flows leave them so. */
-function stuck(cluster: Cluster) {
-  return until(async () => {
-    const { items } = await cluster.ask<Schemas['CatgaSagaPage']>(
-      'GET',
-      '/cluster/sagas?state=stuck',
-    );
-    return items.length === STUCK ? items : undefined;
-  });
-}
 
 flow(
   'the sagas of one cause are retried together, and each records the operator',
@@ -138,6 +127,7 @@ flow('sagas with odd keys are found, shown and cancelled', async ({ open, cluste
     await page.getByRole('group', { name: 'Graph' }).getByText('event, open').waitFor();
     await page.getByRole('button', { name: 'Cancel saga' }).click();
     await page.getByRole('dialog').getByLabel('Reason').fill('a mistake');
+    await page.getByRole('dialog').getByLabel('Type 1 to confirm').fill('1');
     await page.getByRole('dialog').getByRole('button', { name: 'Cancel saga' }).click();
     await page.getByText('operator: a mistake').waitFor();
     await page.goBack();
@@ -145,23 +135,9 @@ flow('sagas with odd keys are found, shown and cancelled', async ({ open, cluste
 });
 
 flow('of a run with 10,000 steps only the visible ones are drawn', async ({ open, cluster }) => {
-  const [saga] = await stuck(cluster);
-  const run = await cluster.ask<Run>(
-    'GET',
-    `/cluster/sagas/order.place/${saga?.key}?principal=${saga?.principal}`,
-  );
-  const steps = Array.from({ length: 10_000 }, (_, index) => ({
-    ...run.steps[0],
-    name: `step-${index}`,
-    firstVersion: 2 * index,
-    lastVersion: 2 * index + 1,
-    compensationBegan: undefined,
-  }));
   const page = await open('#/sagas');
-  await page.route(/\/sagas\/long\//, (route) =>
-    route.fulfill({ json: { ...run, steps, cause: undefined } }),
-  );
-  await page.evaluate(`location.hash = '#/sagas/run?command=long&key=k&step=9999'`);
+  await fakeLongRun(cluster, page);
+  await page.evaluate(`location.hash = '${LONG_RUN}'`);
   for (const name of ['Graph', 'Timeline']) {
     const drawing = page.getByRole('group', { name, exact: true });
     await drawing.getByText('step-9999').waitFor();

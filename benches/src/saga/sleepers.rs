@@ -25,7 +25,8 @@ pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
         let dir = dir.path().join(subject);
         let round = Box::new(move || {
             if !dir.exists() {
-                Runtime::new()?.block_on(fill(&dir, count))?;
+                let runtime = Runtime::new()?;
+                runtime.block_on(runtime.block_on(fill(&dir, count))?.shutdown());
             }
             restart(&dir, settle)
         });
@@ -44,7 +45,8 @@ pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
     Ok((rows, note))
 }
 
-async fn fill(dir: &Path, count: u64) -> Result<()> {
+/// Starts a node in `dir`, and returns it once it has `count` sleeping sagas.
+pub(crate) async fn fill(dir: &Path, count: u64) -> Result<Node> {
     let builder = with_service(Catga::builder().data_dir(dir));
     let node = builder.service(|_| Sagas::default()).start().await?;
     let first = node.host().wall_ms() + SLEEP_MS;
@@ -54,8 +56,7 @@ async fn fill(dir: &Path, count: u64) -> Result<()> {
         ensure!(start.elapsed().as_secs() < 120, "not all of the {count} sagas sleep");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    node.shutdown().await;
-    Ok(())
+    Ok(node)
 }
 
 async fn count_waiting(node: &Node) -> Result<u64> {
