@@ -340,11 +340,14 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         };
         let retention = Retention { agenda: node.0.agenda.clone(), readers };
         let retention = node.0.context.host.spawn("retention", Box::pin(retention.run()));
-        let checks = keep_checking(node.0.context.host.clone(), Arc::downgrade(&node.0));
-        let checks = node.0.context.host.spawn("health", Box::pin(checks));
+        // The test of a saga reads no health, and the checks would be most of the cost of its virtual time.
+        let checks = node.0.agenda.hook.is_none().then(|| {
+            let checks = keep_checking(node.0.context.host.clone(), Arc::downgrade(&node.0));
+            node.0.context.host.spawn("health", Box::pin(checks))
+        });
         let downtime = last_reading.map(|it| report_if_uncounted(node.0.agenda.clone(), it));
         let downtime = downtime.map(|check| node.0.context.host.spawn("downtime", Box::pin(check)));
-        let tasks = rehearsals.into_iter().chain(downtime).chain([agenda, retention, checks]);
+        let tasks = rehearsals.into_iter().chain(downtime).chain([agenda, retention]).chain(checks);
         node.0.tasks.lock().extend(tasks);
         let tasks = applications::start(&node.0).await;
         node.0.tasks.lock().extend(tasks);
