@@ -3,12 +3,12 @@
 mod end;
 mod faults;
 mod injector;
+mod panics;
 mod report;
 mod scenario;
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -193,14 +193,9 @@ impl<S: Service, C: Command> SagaTest<S, C> {
             let mut status = None;
             let end = block_on(Box::pin(self.run(&injector, &described, &mut status)));
             let observed = injector.finish();
-            let checked = end.and_then(|end| {
-                catch_unwind(AssertUnwindSafe(|| check(&end))).map_err(|panic| {
-                    let text = panic.downcast_ref::<String>().map(String::as_str);
-                    text.or(panic.downcast_ref::<&str>().copied())
-                        .unwrap_or("the check panicked")
-                        .to_owned()
-                })
-            });
+            // The report has the later failures.
+            let is_quiet = first_failure.is_some();
+            let checked = end.and_then(|end| panics::caught(is_quiet, || check(&end)));
             let why = checked.err();
             if let (None, Some(why)) = (&first_failure, &why) {
                 first_failure = Some(format!("saga `{}` fails {described}:\n  {why}", C::NAME));
@@ -249,6 +244,7 @@ impl<S: Service, C: Command> SagaTest<S, C> {
             &scenario.given,
             recorded.unwrap_or(first_answer),
             &events,
+            status.as_ref().map(|status| status.steps.as_slice()).unwrap_or_default(),
             service,
             faults,
         ))

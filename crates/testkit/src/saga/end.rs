@@ -1,7 +1,10 @@
 use std::fmt;
 use std::sync::Arc;
 
-use catga_core::{Aggregate, Answer, Command, Projection, RecordedEvent, Staged, StreamKey};
+use catga_core::{
+    Aggregate, Answer, Command, Projection, RecordedEvent, Staged, StreamKey, StreamName,
+};
+use catga_runtime::{StepState, StepStatus};
 
 use crate::encoded_event::{reader, unrecorded};
 use crate::{Given, IntoEvents, Then};
@@ -10,6 +13,8 @@ use crate::{Given, IntoEvents, Then};
 pub struct SagaEnd<S, C: Command> {
     /// Its `given` has the events of the run too.
     then: Then<C::Reply, C::Error>,
+    /// The names of the steps that a `keep` has made final.
+    kept: Vec<String>,
     service: Arc<S>,
     faults: String,
 }
@@ -19,6 +24,7 @@ impl<S, C: Command> SagaEnd<S, C> {
         given: &Given,
         answer: Answer<C::Reply, C::Error>,
         events: &[RecordedEvent],
+        steps: &[StepStatus],
         service: Arc<S>,
         faults: &str,
     ) -> Self {
@@ -28,7 +34,7 @@ impl<S, C: Command> SagaEnd<S, C> {
             then.staged.events.push(unrecorded(event));
             then.given.past.record(unrecorded(event), event.meta.at);
         }
-        Self { then, service, faults: faults.to_owned() }
+        Self { then, kept: kept(steps), service, faults: faults.to_owned() }
     }
 
     /// The answer of the saga. After a cancel it is the fault `saga-cancelled`.
@@ -47,6 +53,15 @@ impl<S, C: Command> SagaEnd<S, C> {
         C::Reply: fmt::Debug,
     {
         self.then.expect_events("events", &expected.into_events());
+    }
+
+    /// True if the step `name` had succeeded when this run reached `saga.keep()`. The first parts of a name are enough:
+    /// `"label"` also finds the step `("label", 2)`.
+    pub fn is_kept(&self, name: &(impl StreamKey + ?Sized)) -> bool {
+        // The parts of a step's name are escaped and joined like those of a key.
+        let name = StreamName::new("", name);
+        let parts: Vec<_> = name.as_str().split('/').skip(1).collect();
+        self.kept.iter().any(|kept| kept.split('/').take(parts.len()).eq(parts.iter().copied()))
     }
 
     /// The state of an aggregate; none if its stream has no events.
@@ -76,6 +91,13 @@ impl<S, C: Command> SagaEnd<S, C> {
     pub fn faults(&self) -> &str {
         &self.faults
     }
+}
+
+fn kept(steps: &[StepStatus]) -> Vec<String> {
+    let Some(keep) = steps.iter().rfind(|step| step.kind == "keep") else { return Vec::new() };
+    let is_before = |step: &StepStatus| step.last_version.is_some_and(|it| it < keep.first_version);
+    let kept = steps.iter().filter(|step| step.state == StepState::Done && is_before(step));
+    kept.map(|step| step.name.clone()).collect()
 }
 
 impl<S, C: Command> fmt::Debug for SagaEnd<S, C> {
