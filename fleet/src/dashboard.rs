@@ -1,6 +1,7 @@
 //! Tells the user how to open the dashboard of the nodes on this machine.
 
 use std::io::{self, IsTerminal};
+use std::path::{self, Path};
 use std::time::Duration;
 
 use catga::Environment;
@@ -55,5 +56,14 @@ pub async fn dashboard_line(server: &Server, access: &StatusAccess) -> String {
     {
         return format!("  the dashboard  {at}/cluster/dashboard/#pass={pass}\n");
     }
-    format!("  the dashboard  `{program} dashboard --at {at}` prints a link\n")
+    let options = server.options();
+    // A program that `cargo run` has started is not in `PATH`.
+    let program = if program == "catga" { program } else { quoted(&options.program) };
+    let dir = quoted(&path::absolute(&options.dir).unwrap_or_else(|_| options.dir.clone()));
+    format!("  the dashboard  `DATA_DIR={dir} {program} dashboard --at {at}` prints a link\n")
+}
+
+/// `path` as one word of a shell.
+fn quoted(path: &Path) -> String {
+    format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"))
 }

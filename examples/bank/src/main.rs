@@ -23,6 +23,7 @@ async fn main() -> catga::Result<()> {
         .start()
         .await?;
     let routes = Routes::new("Bank")
+        .version(env!("CARGO_PKG_VERSION"))
         .route("/accounts", post::<OpenAccount>())
         .route("/accounts/{account}/close", post::<CloseAccount>())
         .route("/accounts/{account}/deposits", post::<Deposit>())

@@ -19,7 +19,7 @@ pub fn monolith() -> (Builder, Routes) {
         .module("inventory", inventory::module)
         .module("notifications", notifications::module);
     let all = [orders::routes, payments::routes, inventory::routes, notifications::routes];
-    (builder, all.into_iter().fold(Routes::new("Shop"), |routes, add| add(routes)))
+    (builder, all.into_iter().fold(titled("Shop"), |routes, add| add(routes)))
 }
 
 /// The next release of the monolith, which is the application `shop`. An import takes the place of payments.
@@ -30,7 +30,7 @@ pub fn shop_without_payments(calls: impl CallTransport) -> (Builder, Routes) {
         .module("inventory", inventory::module)
         .module("notifications", notifications::module);
     let all = [orders::routes, inventory::routes, notifications::routes];
-    (builder, all.into_iter().fold(Routes::new("Shop"), |routes, add| add(routes)))
+    (builder, all.into_iter().fold(titled("Shop"), |routes, add| add(routes)))
 }
 
 /// The application `orders`. Imports take the place of the two modules that its saga uses.
@@ -40,7 +40,7 @@ pub fn orders(calls: impl CallTransport + Clone) -> (Builder, Routes) {
         .import(Import::new("payments", calls.clone()).contract::<PaymentsApi>())
         .import(Import::new("inventory", calls.clone()).contract::<InventoryApi>())
         .export(Export::new().events::<OrderEvents>().caller("notifications").over(calls));
-    (builder, orders::routes(Routes::new("Orders")))
+    (builder, orders::routes(titled("Orders")))
 }
 
 /// The application `payments`.
@@ -65,7 +65,7 @@ fn export_payments(
         .export(commands().trusted_caller("orders").caller("backoffice").over(calls.clone()))
         .export(commands().events::<PaymentEvents>().trusted_caller("shop").over(calls.clone()))
         .export(Export::new().events::<PaymentEvents>().caller("notifications").over(calls));
-    (builder, payments::routes(Routes::new("Payments")))
+    (builder, payments::routes(titled("Payments")))
 }
 
 /// The application `inventory`.
@@ -73,7 +73,7 @@ pub fn inventory(calls: impl CallTransport) -> (Builder, Routes) {
     let builder = Catga::builder()
         .module("inventory", inventory::module)
         .export(Export::new().contract::<InventoryApi>().trusted_caller("orders").over(calls));
-    (builder, inventory::routes(Routes::new("Inventory")))
+    (builder, inventory::routes(titled("Inventory")))
 }
 
 /// The application `notifications`. It copies the events of two others into its journal.
@@ -82,5 +82,9 @@ pub fn notifications(calls: impl CallTransport + Clone) -> (Builder, Routes) {
         .module("notifications", notifications::module)
         .import(Import::new("orders", calls.clone()).events::<OrderEvents>())
         .import(Import::new("payments", calls).events::<PaymentEvents>());
-    (builder, notifications::routes(Routes::new("Notifications")))
+    (builder, notifications::routes(titled("Notifications")))
+}
+
+fn titled(title: &str) -> Routes {
+    Routes::new(title).version(env!("CARGO_PKG_VERSION"))
 }

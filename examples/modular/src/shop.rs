@@ -26,6 +26,7 @@ pub fn builder(config: &Config) -> Result<Builder, ConfigError> {
 /// Routes the messages that clients may send. All other messages are internal to the modules.
 pub fn routes() -> Routes {
     Routes::new("Shop")
+        .version(env!("CARGO_PKG_VERSION"))
         .route("/stock/{sku}", post::<inventory::Restock>())
         .route("/stock/{sku}", get::<inventory::GetStock>())
         .route("/orders", post::<orders::PlaceOrder>())

@@ -10,6 +10,7 @@ use crate::order::Order;
 /// Returns the routes of the service.
 pub fn routes() -> Routes {
     Routes::new("Order service")
+        .version(env!("CARGO_PKG_VERSION"))
         .route("/orders", post::<CreateOrder>().created(|it| format!("/orders/{}", it.order_id)))
         .route("/orders/{orderId}", get::<GetOrder>())
         .route(
@@ -33,6 +34,7 @@ pub fn routes_of_callers() -> Routes {
     let list = get::<GetOrderPage>().operation("GetCustomerOrders");
     let cancel = post::<CancelOwnOrder>().operation("CancelOrder");
     Routes::new("Order service")
+        .version(env!("CARGO_PKG_VERSION"))
         .route("/orders", create.caller_is(CUSTOMER))
         .route("/orders/{orderId}", get::<GetOwnOrder>().operation("GetOrder").caller_is(CUSTOMER))
         .route("/orders/customer/{customerId}", list.caller_is(CUSTOMER))

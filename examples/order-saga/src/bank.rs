@@ -167,6 +167,7 @@ impl Bank {
 
 pub(crate) fn routes() -> Routes {
     Routes::new("Bank")
+        .version(env!("CARGO_PKG_VERSION"))
         .route("/charges", post::<Charge>())
         .route("/refunds", post::<Refund>())
         .route("/refund-stops", post::<StopRefunds>())

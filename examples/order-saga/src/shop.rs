@@ -136,6 +136,7 @@ async fn load(tx: &mut Tx, order: u64) -> Answer<Loaded<Order>, ShopError> {
 pub(crate) fn routes() -> Routes {
     let location = |order: &Order| format!("/orders/{}", order.order);
     Routes::new("Shop")
+        .version(env!("CARGO_PKG_VERSION"))
         .route("/orders", post::<PlaceOrder>().created(location))
         .route("/orders-on-account", post::<PlaceOnAccount>().created(location))
         .route("/baskets", post::<PlaceBasket>().created(location))

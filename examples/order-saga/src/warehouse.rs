@@ -159,6 +159,7 @@ async fn add_stock(tx: &mut Tx, sku: String, pieces: u32) -> Answer<()> {
 
 pub(crate) fn routes() -> Routes {
     Routes::new("Warehouse")
+        .version(env!("CARGO_PKG_VERSION"))
         .route("/deliveries", post::<Deliver>())
         .route("/reservations", post::<Reserve>())
         .route("/releases", post::<Release>())

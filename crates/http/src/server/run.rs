@@ -124,7 +124,13 @@ impl Server {
         }
         if settings.admin.is_some() && settings.dashboard.has_page {
             let program = crate::admin::program();
-            tracing::info!("`{program} dashboard --at {endpoint}` prints a link to the dashboard");
+            // The command finds the admin token in the data directory.
+            let dir = node.data_dir().and_then(|dir| std::path::absolute(dir).ok());
+            let dir = dir.map(|dir| dir.to_string_lossy().replace('\'', r"'\''"));
+            let dir = dir.map(|dir| format!("DATA_DIR='{dir}' ")).unwrap_or_default();
+            tracing::info!(
+                "`{dir}{program} dashboard --at {endpoint}` prints a link to the dashboard"
+            );
         }
         connections.report_to(&node);
         node.set_endpoint(endpoint);

@@ -10,15 +10,17 @@ fn a_link_works_at_each_node_until_it_is_revoked_and_no_log_contains_it() {
     let dir = tempfile::tempdir().expect("a directory");
     let (runner, output) = Program::start_all(&dir);
     let at = format!("http://localhost:{}", runner.port);
-    let advice = format!("`order-cluster dashboard --at {at}` prints a link");
-    assert!(output.contains(&advice) && !output.contains("pass="), "{output}");
+    assert!(!output.contains("pass="), "{output}");
+    let advice = output.split('`').find(|it| it.contains(" dashboard --at ")).expect("a command");
+    let advised = command("sh", &["-c", advice], &[], None).output().expect("it runs");
+    let link = format!("{at}/cluster/dashboard/#pass=");
+    assert!(advised.stdout.starts_with(link.as_bytes()), "{advice}: {advised:?}");
     let operate = |arguments: &str| {
         let arguments: Vec<_> = arguments.split(' ').chain(["--at", &at]).collect();
         let ended = command(PROGRAM, &arguments, &[], Some(dir.path())).output().expect("it runs");
         assert!(ended.status.success(), "{ended:?}");
         String::from_utf8(ended.stdout).expect("UTF-8 output")
     };
-    assert!(operate("dashboard").starts_with(&format!("{at}/cluster/dashboard/#pass=")));
     let pass = operate("dashboard --name anna --for 2d --url https://ops.example/eu/shop/ -o json");
     let pass: Value = serde_json::from_str(&pass).expect("JSON");
     let [id, secret, link] = ["id", "pass", "link"].map(|it| pass[it].as_str().expect("a text"));
