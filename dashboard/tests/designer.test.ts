@@ -68,3 +68,24 @@ flow('a step is added to a saga of the example', async ({ open }) => {
   await button(page, 'Revert').click();
   await added.waitFor({ state: 'detached' });
 });
+
+flow('two tabs keep the changes of each other, and errors block the download', async ({ open }) => {
+  const first = await open('#/designer');
+  await first.getByLabel('Name of the saga').fill('trip.book');
+  await button(first, 'Start drawing').click();
+  await add(first, 'Add the first part', 'Call a system', 'charge');
+  // A window that a page opens has a copy of its pass.
+  const opening = first.context().waitForEvent('page');
+  await first.evaluate('void window.open(location.href)');
+  const second = await opening;
+  await add(second, 'Add after charge', 'Call a system', 'flight');
+  await region(first, 'Code').getByText('"flight"').first().waitFor();
+  await second.close();
+  await first.getByText('Another tab has changed this draft').waitFor();
+
+  await add(first, 'Add after flight', 'Call a system', 'charge');
+  await first.reload();
+  await region(first, 'Checks').getByText('Two steps are named charge').waitFor();
+  await button(first, 'Add after flight').waitFor();
+  assert.ok(await button(first, 'Download trip.rs with its test').isDisabled());
+});

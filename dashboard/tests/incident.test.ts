@@ -22,11 +22,11 @@ flow('a paused saga is exported with a test that has no data', async ({ open }) 
   await page.getByRole('button', { name: 'Export as a test' }).click();
   const dialog = page.getByRole('dialog');
   await dialog.getByText('No erasure reaches this copy.').waitFor();
-  await dialog.getByLabel('Type of your service').fill('Baskets');
+  await dialog.getByLabel('Builder with your services').fill('role::shop()');
   const [name, incident] = await download(page);
   assert.match(incident.saga?.reason ?? '', /two steps are called/);
   const test = await dialog.locator('pre').innerText();
-  assert.ok(test.includes(`/${name}")`) && test.includes('when_replayed(Baskets::default)'), test);
+  assert.ok(test.includes(`/${name}")`) && test.includes('when_replayed_on(role::shop())'), test);
   assert.doesNotMatch(test, /o-1013|dora/);
 });
 

@@ -2,7 +2,7 @@
 <script lang="ts">
   import { get, href, load, route, t, type Schemas } from '../../lib';
   import { Button, Empty, Loaded, Page } from '../../ui';
-  import { draftOfSaga, drafts } from './drafts';
+  import { draftOf, draftOfSaga } from './drafts';
   import { fromOutline } from './existing';
   import Start from './Start.svelte';
   import Workbench from './Workbench.svelte';
@@ -15,7 +15,7 @@
     const saga = sagas.find((saga) => saga.command === command);
     return saga && fromOutline(saga, sagas);
   });
-  const drawing = $derived(drafts().find((draft) => draft.id === id)?.drawing ?? original);
+  const drawing = $derived(draftOf(id ?? '') ?? original);
   const crumbs = $derived([{ label: t('designer.title'), href: href(['designer']) }]);
 </script>
 

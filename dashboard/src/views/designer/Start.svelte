@@ -28,6 +28,8 @@
   }
 </script>
 
+<svelte:window onstorage={() => (saved = drafts())} />
+
 <Page crumbs={[{ label: t('designer.title') }]}>
   <div>
     <h1>{t('designer.heading')}</h1>
@@ -105,7 +107,7 @@
                 <td>
                   <a class="link" href={linkOf(draft)}><Text value={draft.drawing.name} /></a>
                 </td>
-                <td>{format.ago(Math.min(draft.at, clock.now), clock.now)}</td>
+                <td>{format.ago(Math.min(draft.at, clock.local), clock.local)}</td>
                 <td class="num">{format.number(steps(draft.drawing))}</td>
                 <td class="num">
                   <Button

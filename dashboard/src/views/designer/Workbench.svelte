@@ -56,10 +56,11 @@
   }
 </script>
 
-<svelte:window {onkeydown} ondragover={onfile} ondrop={onfile} />
+<svelte:window {onkeydown} ondragover={onfile} ondrop={onfile} onstorage={editor.adopt} />
 
 <Page {crumbs} fill>
   {#snippet actions()}
+    {#if editor.isBroken}<Badge tone="bad">{t('designer.broken')}</Badge>{/if}
     {#if !editor.isSaved}
       <Badge tone="warn" icon="alert">{t('designer.unsaved')}</Badge>
     {:else if isDraft}
@@ -78,13 +79,14 @@
       <Button
         icon={copied === 'copied' ? 'check' : 'copy'}
         primary={!editor.module}
+        disabled={editor.isBroken}
         onclick={copyFunction}
       >
         {copied ? t(`ui.${copied}`) : t('designer.copy')}
       </Button>
     {/if}
     {#if editor.module}
-      <Button primary icon="save" onclick={editor.download}>
+      <Button primary icon="save" disabled={editor.isBroken} onclick={editor.download}>
         {t('designer.download', { file: `${editor.module.name}.rs` })}
       </Button>
     {/if}
@@ -105,9 +107,10 @@
         />
         {#if editor.isTrying && editor.report}<FaultChoice {editor} report={editor.report} />{/if}
       </div>
-      {#if editor.isReadOnly || existing?.isCut || isBehind}
+      {#if editor.isReadOnly || existing?.isCut || isBehind || editor.isAdopted}
         <div class="notes stack">
           {#if editor.isReadOnly}<Notice icon="lock">{t('designer.readOnly')}</Notice>{/if}
+          {#if editor.isAdopted}<Notice tone="warn">{t('designer.adopted')}</Notice>{/if}
           {#if existing?.isCut}<Notice>{t('designer.cut')}</Notice>{/if}
           {#if original && isBehind}
             <Notice tone="warn">

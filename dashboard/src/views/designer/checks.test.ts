@@ -14,7 +14,7 @@ test('a call needs a compensation before or beside a step that can fail', () => 
   assert.deepEqual(found(call('a'), call('b', 'undo')), ['uncompensated a']);
   const all: Sketch = { kind: 'all', lanes: lanes(call('a', 'undo'), call('b')) };
   assert.deepEqual(found(all), ['uncompensated b']);
-  assert.deepEqual(found(call('a'), { kind: 'keep' }, call('b', 'undo')), []);
+  assert.deepEqual(found(call('a'), { kind: 'keep' }, call('b', 'undo')), ['unanswered a']);
   assert.deepEqual(found(call('a')), ['unanswered a']);
 });
 
@@ -31,6 +31,7 @@ test('names must differ unless only one of the steps runs', () => {
 });
 
 test('a duration has a unit and at most 100 years', () => {
+  assert.deepEqual(found({ ...timer, code: '500 ms' }), []);
   for (const code of ['48', '', '0 s', '1.5 h', '36501 days']) {
     assert.deepEqual(found({ ...timer, code }), ['duration term']);
   }

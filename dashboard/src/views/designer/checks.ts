@@ -1,8 +1,9 @@
 // Finds what the compiler would not: mistakes that show only when a saga runs.
 
-import { isAction, isStep, keptSteps, leaves, partsOf, within } from './drawing';
+import { isAction, isStep, leaves, partsOf, within } from './drawing';
 import type { Drawing, Lane, Part } from './drawing';
-import { seconds } from './rust';
+import { labelOf } from './faultTests';
+import { millis } from './rust';
 
 export interface Check {
   code:
@@ -25,7 +26,8 @@ export interface Check {
   name?: string;
 }
 
-const NAME_BYTES_MAX = 512;
+/** Of the 512 bytes of a name, the rest is for the turns of loops. */
+const NAME_BYTES_MAX = 450;
 
 const canFail = (part: Part) =>
   isAction(part) ||
@@ -67,7 +69,7 @@ function ids(code: string): string[] {
 export function checksOf(drawing: Drawing, code: string): Check[] {
   const { body, existing } = drawing;
   const [parts, found] = [partsOf(body), [] as Check[]];
-  const [atRisk, kept] = [exposed(body), new Set(keptSteps(body))];
+  const atRisk = exposed(body);
   const lanes = [body, ...parts.flatMap((part) => part.lanes)];
   const hasDeadline = parts.some((part) => part.kind === 'deadline');
   const looped = new Set(parts.filter((part) => part.kind === 'loop').flatMap(within));
@@ -94,7 +96,7 @@ export function checksOf(drawing: Drawing, code: string): Check[] {
     };
     if (isAction(part) && !part.compensation.trim() && !part.isHarmless) {
       note('uncompensated', false, atRisk.has(part) && (kind === 'call' || !existing));
-      note('unanswered', false, !atRisk.has(part) && !existing && !kept.has(part));
+      note('unanswered', false, !atRisk.has(part) && !existing);
     }
     note(
       'endless',
@@ -116,9 +118,9 @@ export function checksOf(drawing: Drawing, code: string): Check[] {
       ...(part.within.trim() ? [part.within] : []),
     ];
     const isTime = (text: string) =>
-      seconds(text) || (existing && !/^\s*\d[\d.,]*\s*\w*\s*$/.test(text));
+      millis(text) || (existing && !/^\s*\d[\d.,]*\s*\w*\s*$/.test(text));
     note('unnamed', true, name === '' && (kind === 'call' || !existing));
-    note('longName', true, new TextEncoder().encode(name).length > NAME_BYTES_MAX);
+    note('longName', true, new TextEncoder().encode(labelOf(name)).length > NAME_BYTES_MAX);
     note('equalNames', true, name !== '' && parts.slice(0, index).some(twin));
     note(
       'repeatedName',

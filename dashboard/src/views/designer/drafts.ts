@@ -16,12 +16,19 @@ export interface Draft {
 /** The draft of an existing saga has this id. */
 export const draftOfSaga = (command: string) => `saga ${command}`;
 
-/** The drafts while the browser refuses to store them. */
-let unsaved: string | undefined;
+/** The changes that the browser has refused to store, by the id of their draft. */
+const unsaved = new Map<string, Draft | undefined>();
 
 export function drafts(): Draft[] {
+  const own = [...unsaved.values()].filter((draft) => draft !== undefined);
+  return [...own.reverse(), ...storedDrafts().filter(({ id }) => !unsaved.has(id))];
+}
+
+export const draftOf = (id: string) => drafts().find((draft) => draft.id === id)?.drawing;
+
+function storedDrafts(): Draft[] {
   try {
-    const all = JSON.parse(unsaved ?? stored('localStorage', KEY) ?? '[]') as Draft[];
+    const all = JSON.parse(stored('localStorage', KEY) ?? '[]') as Draft[];
     return all.filter(({ drawing }) => partsOf(drawing.body) && typeof drawing.name === 'string');
   } catch {
     return [];
@@ -30,9 +37,9 @@ export function drafts(): Draft[] {
 
 /** Saves a draft, or removes it. Returns false if the browser has refused. */
 export function saveDraft(id: string, drawing: Drawing | undefined): boolean {
-  const others = drafts().filter((draft) => draft.id !== id);
-  const text = JSON.stringify(drawing ? [{ id, drawing, at: Date.now() }, ...others] : others);
+  unsaved.set(id, drawing && { id, drawing, at: Date.now() });
+  const text = JSON.stringify(drafts());
   store('localStorage', KEY, text);
-  unsaved = stored('localStorage', KEY) === text ? undefined : text;
-  return unsaved === undefined;
+  if (stored('localStorage', KEY) === text) unsaved.clear();
+  return unsaved.size === 0;
 }

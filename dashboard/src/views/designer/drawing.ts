@@ -215,19 +215,6 @@ export function move(drawing: Drawing, id: number, to: Place): void {
   insert(drawing, { ...to, index: to.index - Number(isLater) }, part);
 }
 
-/** The steps of a new saga that a `keep` makes final although the saga can still fail. */
-export function keptSteps(body: Lane): Part[] {
-  const last = body.parts.findLastIndex(
-    (part, index) =>
-      within(part).some((inner) => inner.kind === 'keep') &&
-      (part.kind !== 'keep' || index < body.parts.length - 1),
-  );
-  return body.parts
-    .slice(0, last + 1)
-    .flatMap(within)
-    .filter(isAction);
-}
-
 /** False if each way through the lane ends the function, or leaves its loop. */
 export function goesOn(lane: Lane): boolean {
   const last = lane.parts.at(-1);

@@ -2,7 +2,7 @@
 
 import { download, t } from '../../lib';
 import { checksOf } from './checks';
-import { saveDraft } from './drafts';
+import { draftOf, saveDraft } from './drafts';
 import * as tree from './drawing';
 import type { Drawing, Kind, Part, Place } from './drawing';
 import { functionOf } from './existing';
@@ -23,6 +23,8 @@ export class Editor {
   /** Counts the requests to type into the chosen part. */
   prompts = $state(0);
   isSaved = $state(true);
+  /** The last change came from another tab. */
+  isAdopted = $state(false);
   isTrying = $state(false);
   report = $state.raw<Report>();
   run = $state.raw<FaultRun>();
@@ -35,6 +37,8 @@ export class Editor {
   #typed: string | undefined;
   /** The code when the report was read. */
   #reported = $state<string>();
+  /** The draft as this tab has last read or saved it, in JSON. */
+  #known: string | undefined;
   readonly #id: string;
 
   readonly part = $derived(tree.find(this.drawing, this.chosen));
@@ -43,12 +47,15 @@ export class Editor {
   readonly code = $derived(this.#function());
   readonly lines = $derived(linesOf(this.#function(this.chosen)));
   readonly checks = $derived(checksOf(this.drawing, this.code));
+  /** A new module with errors would not compile, or would pause. */
+  readonly isBroken = $derived(this.module !== undefined && this.checks.some((it) => it.isError));
   readonly isReportOld = $derived(this.#reported !== (this.module?.text ?? this.code));
   readonly canUndo = $derived(this.#past.length > 0);
   readonly canRedo = $derived(this.#future.length > 0);
 
   constructor(id: string, drawing: Drawing) {
     this.#id = id;
+    this.#known = JSON.stringify(draftOf(id));
     this.drawing = drawing;
   }
 
@@ -57,10 +64,24 @@ export class Editor {
     return existing ? functionOf(body, existing, chosen) : moduleOf(this.drawing, chosen).function;
   }
 
+  /** Shows the draft if another tab has changed it, and returns whether it has. Undo goes back. */
+  adopt = (): boolean => {
+    const draft = draftOf(this.#id);
+    const text = JSON.stringify(draft);
+    if (!draft || text === this.#known) return false;
+    if (!this.isAdopted) this.#past = [...this.#past, this.drawing].slice(-UNDO_MAX);
+    [this.drawing, this.#known, this.isAdopted] = [draft, text, true];
+    [this.#future, this.#typed, this.carried, this.menu] = [[], undefined, undefined, undefined];
+    return true;
+  };
+
   #show(drawing: Drawing): void {
-    this.drawing = drawing;
+    [this.drawing, this.isAdopted] = [drawing, false];
+    // A suspended tab misses the events of the storage.
+    if (this.adopt()) return;
     const isOriginal = this.code === drawing.existing?.text;
     this.isSaved = saveDraft(this.#id, isOriginal ? undefined : drawing) || isOriginal;
+    this.#known = JSON.stringify(draftOf(this.#id));
   }
 
   replace(drawing: Drawing, field?: string): void {

@@ -136,10 +136,10 @@ export function fromOutline(saga: OutlinedSaga, sagas: OutlinedSaga[]): Drawing 
 export function functionOf(body: Lane, existing: Existing, chosen?: number): string {
   const { saga, error, text, opening } = existing;
   if (text === null) return '';
-  const defaults: Record<string, string> = {
+  const defaults = (pattern: string): Record<string, string> => ({
     call: `|| async { Answer::<(), ${error}>::Ok(()) }`,
-    loop: 'for item in /* … */',
-  };
+    loop: `for ${pattern} in (0_u32..).zip(/* … */)`,
+  });
   const writer = new Writer(
     {
       saga,
@@ -148,9 +148,9 @@ export function functionOf(body: Lane, existing: Existing, chosen?: number): str
       // The imports of the module are unknown, but it has those that the function uses.
       path: (parent, name) =>
         new RegExp(`(?<![:.\\w])${name}(::|\\()`).test(text) ? name : `${parent}::${name}`,
-      fill: ({ kind, code, event, compensation }) => ({
+      fill: ({ kind, code, event, compensation }, _key, pattern) => ({
         before: [],
-        code: code.trim() || (defaults[kind] ?? '/* … */'),
+        code: code.trim() || (defaults(pattern)[kind] ?? '/* … */'),
         event: event.trim(),
         compensation: compensation.trim(),
       }),

@@ -1,22 +1,14 @@
 // Writes the tests of a new saga, which run it under every fault.
 
-import {
-  isAction,
-  keptSteps,
-  leaves,
-  partsOf,
-  type Drawing,
-  type Lane,
-  type Part,
-} from './drawing';
+import { isAction, leaves, partsOf, type Drawing, type Lane, type Part } from './drawing';
 import type { Items } from './module';
 import * as rust from './rust';
 import { literal, STEP } from './rust';
 
-/** The items of each list in a test. */
-const LIST = ['a', 'b'];
+/** The items of each list in a test. They are equal, since a list may have an item twice. */
+const LIST = ['a', 'a'];
 /** `SagaTest` gives up after 60 days. */
-const PATIENCE = 50 * 86_400;
+const PATIENCE = 50 * rust.DAY;
 
 /** The label of a step in the status of a saga. */
 export const labelOf = (name: string) => name.replaceAll('%', '%25').replaceAll('/', '%2F');
@@ -31,7 +23,7 @@ class Way {
   readonly waits: Part[] = [];
   /** The labels of the steps that each run without a fault takes. */
   readonly steps: string[] = [];
-  seconds = 0;
+  millis = 0;
   readonly #isMain: boolean;
 
   constructor(body: Lane, isMain: boolean) {
@@ -44,11 +36,11 @@ class Way {
     const times = LIST.length ** loops;
     for (const part of parts) {
       if (part.kind === 'wait') this.waits.push(...Array<Part>(times).fill(part));
-      if (part.kind === 'timer') this.seconds += times * (rust.seconds(part.code) ?? 0);
-      this.seconds += times * (rust.seconds(part.within) ?? 0);
+      if (part.kind === 'timer') this.millis += times * (rust.millis(part.code) ?? 0);
+      this.millis += times * (rust.millis(part.within) ?? 0);
       // A child is rejected by its own call, which has its name and is in no loop.
-      const item = part.kind === 'child' ? '' : `/${LIST[0]}`.repeat(loops);
-      if (isAction(part) && isSure) this.steps.push(labelOf(part.name) + item);
+      const turns = part.kind === 'child' ? '' : '/0'.repeat(loops);
+      if (isAction(part) && isSure) this.steps.push(labelOf(part.name) + turns);
       const taken = this.#taken(part);
       const ends = part.lanes.map((lane, index) => {
         // An event that is not published loses its race.
@@ -88,13 +80,13 @@ function test(drawing: Drawing, items: Items, isMain: boolean, check: string): s
     all.length > 0
       ? rust.list(indent, `let command = ${items.input} {`, all, '};')
       : `let command = ${items.input} {};`;
-  const days = Math.ceil(way.seconds / 86_400) + 30;
+  const days = Math.ceil(way.millis / rust.DAY) + 30;
   const links = [
     `.when_saga(${items.service}::default, command)`,
     ...way.waits.map(
       (wait) => `.publish_after(Duration::from_millis(10), ${items.event(wait)} { ${key} })`,
     ),
-    ...(way.seconds > PATIENCE ? [`.within(Duration::${rust.duration(days * 86_400)})`] : []),
+    ...(way.millis > PATIENCE ? [`.within(Duration::${rust.duration(days * rust.DAY)})`] : []),
     ...way.steps.map((step) => `.with_rejection(${literal(step)}, ${items.error}::Refused)`),
     '.with_every_fault()',
     `.report_to(${literal(reportOf(items.module, isMain))})`,
@@ -113,11 +105,10 @@ export function faultTests(drawing: Drawing, items: Items, hasFakes: boolean): s
   const tests = (isForked ? [true, false] : [true]).map((isMain) =>
     test(drawing, items, isMain, check),
   );
-  const kept = keptSteps(drawing.body).map((step) => literal(step.name));
+  const hasKeep = parts.some(({ kind }) => kind === 'keep');
   const body = [
     'let fakes = end.service().fakes.0.lock().expect("no fake panics");',
-    ...(kept.length > 0 ? [rust.list(STEP + STEP, 'let kept = [', kept, '];')] : []),
-    `let left: Vec<_> = fakes.values().flatten()${kept.length > 0 ? '.filter(|it| !kept.contains(it))' : ''}.collect();`,
+    `let left: Vec<_> = fakes.values().flatten()${hasKeep ? '.filter(|it| !end.is_kept(it))' : ''}.collect();`,
     'assert!(end.answer().is_ok() || left.is_empty(), "not compensated: {left:?}");',
   ];
   const parameter = `end: &SagaEnd<${items.service}, ${items.input}>`;

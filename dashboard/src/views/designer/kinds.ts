@@ -3,7 +3,7 @@
 import { format, t } from '../../lib';
 import type { IconName } from '../../ui/icons';
 import { isStep, type Kind, type Part } from './drawing';
-import { seconds } from './rust';
+import { millis } from './rust';
 
 export const ICONS: Record<Kind, IconName> = {
   call: 'call',
@@ -40,8 +40,8 @@ export function titleOf(part: Part): string {
 
 /** A duration in the user's language, or its Rust. */
 export function timeOf(text: string): string {
-  const total = seconds(text);
-  return total ? format.duration(total * 1000) : text;
+  const total = millis(text);
+  return total ? format.duration(total) : text;
 }
 
 export const nameOf = (part: Part) => titleOf(part) || t(`designer.kind.${part.kind}`);

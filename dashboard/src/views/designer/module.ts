@@ -1,6 +1,6 @@
 // Writes a new saga as one Rust module: its messages, its service, fakes for its calls, and tests.
 
-import { isAction, type Drawing, type Part } from './drawing';
+import { isAction, isStep, type Drawing, type Lane, type Part } from './drawing';
 import { faultTests } from './faultTests';
 import * as rust from './rust';
 import { kebab, literal, pascal, snake, STEP, words } from './rust';
@@ -20,13 +20,16 @@ export interface Module {
 
 /** The types and the variants that the module or its macros name. */
 const TYPES = `Answer BTreeMap Box Clone Command Debug Default Deserialize DomainError Duration
-  Either Err Event Failure Fakes Fault Mutex MutexGuard None Ok Option Registrar Result Saga SagaEnd
+  Either Err Event Failure Fakes Fault FieldFaults Mutex MutexGuard None Ok Option Registrar Result Saga SagaEnd
   Send Serialize Sized Some String Sync Tx Uuid Vec`.split(/\s+/);
 const VARIABLES = `cmd saga drop select item item2 item3 item4 try_join try_join3 try_join4
   try_join5`.split(/\s+/);
 const METHODS = ['clone', 'default', 'drop', 'handle', 'messages', 'new', 'register'];
 /** Crates, and the modules that a program of `catga new` has. */
 const MODULES = 'catga core lib main order sales serde shop std tests thiserror tokio'.split(' ');
+
+/** Half of the steps that a run may have, which leaves room for their bytes and for later changes. */
+const STEPS_MAX = 5000;
 
 const DERIVE = '#[derive(Command, Serialize, Deserialize)]';
 
@@ -84,7 +87,7 @@ export class Items implements Dialect {
     return this.#types.of(`event ${part.name}`, words(part.name), 'signal');
   }
 
-  fill(part: Part, key: string, item: string): Filled {
+  fill(part: Part, key: string, pattern: string): Filled {
     const filled = { before: [], code: part.code.trim(), event: '', compensation: '' };
     const name = words(part.name);
     if (isAction(part)) return this.#action(part, key);
@@ -109,7 +112,8 @@ export class Items implements Dialect {
     const isFlag = part.kind === 'if';
     const field = this.#fields.of(`${part.kind} ${part.name}`, name, isFlag ? 'flag' : 'list');
     this.fields.set(field, isFlag ? 'bool' : 'Vec<String>');
-    return { ...filled, code: isFlag ? `cmd.${field}` : `for ${item} in &cmd.${field}` };
+    const code = isFlag ? `cmd.${field}` : `for ${pattern} in (0_u32..).zip(&cmd.${field})`;
+    return { ...filled, code };
   }
 
   #message(key: string, name: string[]): string {
@@ -199,7 +203,41 @@ function implementation(type: string, methods: Iterable<string>): string {
   return `impl ${type} {\n${[...methods].map((method) => STEP + method).join('\n\n')}\n}`;
 }
 
-function messages(name: string, items: Items): string[] {
+/** The most steps that a lane takes if each list has `length` items. */
+function stepsOf({ head, parts }: Lane, length: number): number {
+  const counts = parts.map((part) => {
+    const inner = part.lanes.reduce((sum, lane) => sum + stepsOf(lane, length), 0);
+    return (
+      Number(isStep(part) || part.kind === 'keep') + inner * (part.kind === 'loop' ? length : 1)
+    );
+  });
+  return counts.reduce((sum, count) => sum + count, head ? 1 : 0);
+}
+
+/** The function that rejects an input whose lists would pause the saga. Empty if it has no list. */
+function listCheck(body: Lane, items: Items): string {
+  const most =
+    [1000, 500, 200, 100, 50, 20, 10, 5].find((it) => stepsOf(body, it) <= STEPS_MAX) ?? 2;
+  const lists = [...items.fields].filter(([, type]) => type !== 'bool');
+  if (lists.length === 0) return '';
+  const lines = lists.map(([field]) => {
+    const rule = [
+      `cmd.${field}.len() <= ${most}`,
+      `"${field}"`,
+      `"must have at most ${most} items"`,
+    ];
+    return rust.list(STEP, 'faults.require(', rule, ');');
+  });
+  const head = rust.list(
+    '',
+    'fn check_lists(',
+    [`cmd: &${items.input}`, 'faults: &mut FieldFaults'],
+    ')',
+  );
+  return `/// A saga pauses at 10,000 steps, so longer lists need \`saga.again\`.\n${head} ${rust.block('', lines)}`;
+}
+
+function messages({ name, body }: Drawing, items: Items): string[] {
   const { input, error, stream } = items;
   const own = [...items.fields].map(([field, type]) => `pub(crate) ${field}: ${type}`);
   const key = [
@@ -208,6 +246,8 @@ function messages(name: string, items: Items): string[] {
   ];
   const declared = items.events.size > 0 ? [...key, ...own] : own;
   const options = [`name = ${literal(name.replace(/\s+/g, '-'))}`, `error = ${error}`];
+  const check = listCheck(body, items);
+  if (check) options.push('check = check_lists');
   const variants = [...items.rejections].flatMap(([variant, text]) => [
     `#[error(${text})]`,
     `${variant},`,
@@ -218,6 +258,7 @@ function messages(name: string, items: Items): string[] {
   ];
   return [
     `${DERIVE}\n${attribute('command', options)}\npub(crate) struct ${input} ${fields(declared)}`,
+    ...(check ? [check] : []),
     `#[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]\npub(crate) enum ${error} ${rust.block('', variants)}`,
     ...items.commands.values(),
     ...items.events.values(),
@@ -262,7 +303,7 @@ export function moduleOf(drawing: Drawing, chosen?: number): Module {
   const uses = (name: string) =>
     [handlers, ...items.calls.values()].join().includes(`self.fakes.${name}(`);
   const hasFakes = uses('apply') || uses('undo');
-  const declared = messages(drawing.name, items).join('\n\n');
+  const declared = messages(drawing, items).join('\n\n');
   const faked = fakes(items, uses).join('\n\n');
   const own = `#[derive(Default)]\npub(crate) struct ${service} ${fields(hasFakes ? ['fakes: Fakes'] : [])}`;
   const code = [declared, own, handlers, faked].filter(Boolean).join('\n\n');

@@ -60,34 +60,40 @@ export function mentions(code: string, word: string): boolean {
   return new RegExp(`\\b${word}\\b`).test(code.replace(/"(?:\\.|[^"\\])*"|\/\/.*/g, ''));
 }
 
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+export const DAY = 24 * HOUR;
+
 const UNITS: [RegExp, number][] = [
-  [/^(s|secs?|seconds?)$/, 1],
-  [/^(m|mins?|minutes?)$/, 60],
-  [/^(h|hours?)$/, 3600],
-  [/^(d|days?)$/, 86_400],
-  [/^(w|weeks?)$/, 604_800],
+  [/^(ms|millis|milliseconds?)$/, 1],
+  [/^(s|secs?|seconds?)$/, 1000],
+  [/^(m|mins?|minutes?)$/, MINUTE],
+  [/^(h|hours?)$/, HOUR],
+  [/^(d|days?)$/, DAY],
+  [/^(w|weeks?)$/, 7 * DAY],
 ];
 
-/** The seconds of a text such as "48 h" or "2 days", up to the 100 years that a timer may have. */
-export function seconds(text: string): number | undefined {
+/** The milliseconds of a text such as "48 h" or "2 days", up to the 100 years that a timer may have. */
+export function millis(text: string): number | undefined {
   const [, count, unit] = /^(\d+)\s*([a-z]+)$/.exec(text.trim().toLowerCase()) ?? [];
   const total = Number(count) * (UNITS.find(([names]) => names.test(unit ?? ''))?.[1] ?? NaN);
-  return total > 0 && total <= 100 * 365 * 86_400 ? total : undefined;
+  return total > 0 && total <= 100 * 365 * DAY ? total : undefined;
 }
 
-/** The constructor of `Duration` for a number of seconds. */
+/** The constructor of `Duration` for a number of milliseconds. */
 export function duration(total: number): string {
-  if (total > 2 * 86_400 && total % 86_400 === 0) return `from_hours(${total / 86_400} * 24)`;
-  if (total % 3600 === 0) return `from_hours(${total / 3600})`;
-  return total % 60 === 0 ? `from_mins(${total / 60})` : `from_secs(${total})`;
+  if (total > 2 * DAY && total % DAY === 0) return `from_hours(${total / DAY} * 24)`;
+  if (total % HOUR === 0) return `from_hours(${total / HOUR})`;
+  if (total % MINUTE === 0) return `from_mins(${total / MINUTE})`;
+  return total % 1000 === 0 ? `from_secs(${total / 1000})` : `from_millis(${total})`;
 }
 
 /** `Duration::from_hours(48)` as "48 h". Other code stays as it is. */
 export function readable(code: string): string {
   const [, unit, count] =
-    /^(?:std::time::)?Duration::from_(secs|mins|hours)\((\d+)\)$/.exec(code) ?? [];
-  const text = `${count} ${{ secs: 's', mins: 'min', hours: 'h' }[unit ?? '']}`;
-  return seconds(text) ? text : code;
+    /^(?:std::time::)?Duration::from_(millis|secs|mins|hours)\((\d+)\)$/.exec(code) ?? [];
+  const text = `${count} ${{ millis: 'ms', secs: 's', mins: 'min', hours: 'h' }[unit ?? '']}`;
+  return millis(text) ? text : code;
 }
 
 /** Whether `line` fits after `indent`. Wide characters count twice. */

@@ -24,8 +24,8 @@ export interface Dialect {
   variables: rust.Namespace;
   /** How the module names the item `name` of `parent`. */
   path(parent: string, name: string): string;
-  /** `key` is the name of the step as Rust, and `item` the variable of a loop. */
-  fill(part: Part, key: string, item: string): Filled;
+  /** `key` is the name of the step as Rust, and `pattern` has the variables of a loop. */
+  fill(part: Part, key: string, pattern: string): Filled;
 }
 
 const FUTURES = 'futures_util::future';
@@ -34,8 +34,8 @@ const METHODS: Record<string, string> = { call: 'run', wait: 'next', timer: 'sle
 export class Writer {
   readonly #dialect: Dialect;
   readonly #chosen: number | undefined;
-  /** The variables of the generated loops around the current part. */
-  readonly #items: string[] = [];
+  /** The counters of the generated loops around the current part. Items may repeat, so these name the steps. */
+  readonly #turns: string[] = [];
 
   constructor(dialect: Dialect, chosen?: number) {
     this.#dialect = dialect;
@@ -157,18 +157,18 @@ export class Writer {
     if (part.isKey) return part.name;
     // Tuples of up to four parts are keys.
     let parts = [rust.literal(part.name)];
-    for (const item of this.#items) {
-      parts = parts.length < 4 ? [...parts, item] : [`(${parts.join(', ')})`, item];
+    for (const turn of this.#turns) {
+      parts = parts.length < 4 ? [...parts, turn] : [`(${parts.join(', ')})`, turn];
     }
     return parts.length > 1 ? `&(${parts.join(', ')})` : parts.join('');
   }
 
-  #fill(part: Part, item = ''): Filled {
-    return this.#dialect.fill(part, this.#key(part), item);
+  #fill(part: Part, pattern = ''): Filled {
+    return this.#dialect.fill(part, this.#key(part), pattern);
   }
 
   #duration(text: string): string {
-    const total = rust.seconds(text);
+    const total = rust.millis(text);
     return total ? `${this.#dialect.path('std::time', 'Duration')}::${rust.duration(total)}` : text;
   }
 
@@ -222,11 +222,15 @@ export class Writer {
       }
       case 'loop': {
         if (part.code) return [`${part.code} ${this.#block(first, indent)}`];
-        const item = `item${this.#items.length > 0 ? this.#items.length + 1 : ''}`;
-        this.#items.push(item);
+        const depth = this.#turns.length;
+        const turn = this.#dialect.variables.of(`turn ${depth}`, [`turn${depth ? depth + 1 : ''}`]);
+        this.#turns.push(turn);
         const body = this.#block(first, indent);
-        this.#items.pop();
-        return [`${this.#fill(part, rust.mentions(body, item) ? item : `_${item}`).code} ${body}`];
+        this.#turns.pop();
+        const names = [turn, `item${depth ? depth + 1 : ''}`].map((name) =>
+          rust.mentions(body, name) ? name : `_${name}`,
+        );
+        return [`${this.#fill(part, `(${names.join(', ')})`).code} ${body}`];
       }
       case 'keep':
         return [`${this.#dialect.saga}.keep();`];

@@ -5,7 +5,7 @@
   import { freeze } from '../../lib/resource.svelte';
   import { Button, Choice, CommandLine, Copy, Dialog, Notice, T, Text } from '../../ui';
   import Failure from '../../ui/Problem.svelte';
-  import { DIRECTORY, fileOf, nameOf, testOf } from './snippet';
+  import { DIRECTORY, exampleOf, fileOf, nameOf, testOf } from './snippet';
 
   interface Props {
     saga?: { command: string; key: string; principal?: string | null };
@@ -101,10 +101,11 @@
       <div class="row wrap">
         <span class="dim small"><T key="incident.paste" params={{ directory: DIRECTORY }} /></span>
         <label class="row end dim small">
-          {t('incident.service')}
+          {t(saga ? 'incident.builder' : 'incident.service')}
           <input
             class="mono"
-            size="14"
+            size="40"
+            placeholder={exampleOf(saga !== undefined)}
             autocomplete="off"
             spellcheck="false"
             bind:value={service}
@@ -159,7 +160,11 @@
   legend {
     padding: 0 0 4px;
   }
+  label {
+    min-width: 0;
+  }
   input {
+    min-width: 0;
     color: var(--text);
   }
   .part {

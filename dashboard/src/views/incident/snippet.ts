@@ -14,11 +14,16 @@ export function fileOf(name: string): string {
   return `${name.replaceAll('_', '-')}.json`;
 }
 
-export function testOf(name: string, service: string, isSaga: boolean): string {
-  const type = service.trim() || 'YourService';
+/** What makes the services in a program of `catga new`: its builder for a saga, or else one service. */
+export const exampleOf = (isSaga: boolean) =>
+  isSaga ? 'crate::services(catga::Catga::builder())' : 'Shop::default()';
+
+/** `services` is an expression like that of `exampleOf`. */
+export function testOf(name: string, services: string, isSaga: boolean): string {
+  const made = services.trim() || exampleOf(isSaga);
   const rest = isSaga
-    ? [`.when_replayed(${type}::default)`, '.then_continues();']
-    : [`.when(&${type}::default(), YourCommand { /* … */ })`, '.then_events([/* … */]);'];
+    ? [`.when_replayed_on(${made})`, '.then_continues();']
+    : [`.when(&${made}, YourCommand { /* … */ })`, '.then_events([/* … */]);'];
   const calls = [`.incident("${DIRECTORY}/${fileOf(name)}")`, ...rest];
   return [
     '#[test]',

@@ -9,10 +9,15 @@ mod drawn;
 mod edited;
 mod written;
 
+use std::collections::BTreeMap;
+
+use catga::FaultCode;
 use catga::http::{Role, Routes};
 use catga::prelude::*;
 use serde_json::Value;
 
+use self::drawn::each::{EachService, RunEach};
+use self::drawn::keep::{KeepService, RunKeep};
 use crate::fixture::Site;
 
 const OUTLINES: &str = "/cluster/designer/outlines";
@@ -77,6 +82,29 @@ fn an_edited_saga_runs() {
     catga_testkit::given()
         .when_saga(|| edited::Written, edited::Run(2))
         .then_each(|end| assert_eq!(end.answer(), &Ok(0)));
+}
+
+#[test]
+fn a_step_is_kept_only_in_the_runs_that_reach_the_keep() {
+    let mut kept = BTreeMap::new();
+    catga_testkit::given()
+        .when_saga(KeepService::default, RunKeep {})
+        .with_every_fault()
+        .then_each(|end| {
+            assert!(!end.is_kept("sen") && !end.is_kept("pause"));
+            kept.insert(end.faults().to_owned(), end.is_kept("send"));
+        });
+    assert!(kept["when it is cancelled at its first wait"]);
+    assert!(!kept["when step `send` takes effect and never answers"]);
+}
+
+#[test]
+fn a_list_that_is_too_long_for_a_run_is_invalid() {
+    let command = RunEach { seats: vec![String::new(); 10_001] };
+    catga_testkit::given().when_saga(EachService::default, command).then_each(|end| {
+        let Err(Failure::Fault(fault)) = end.answer() else { panic!("{:?}", end.answer()) };
+        assert_eq!(fault.code(), FaultCode::InvalidMessage);
+    });
 }
 
 #[derive(Command, Serialize, Deserialize)]

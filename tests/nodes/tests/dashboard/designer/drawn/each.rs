@@ -4,9 +4,14 @@
 use catga::prelude::*;
 
 #[derive(Command, Serialize, Deserialize)]
-#[command(name = "each.run", error = EachError)]
+#[command(name = "each.run", error = EachError, check = check_lists)]
 pub(crate) struct RunEach {
     pub(crate) seats: Vec<String>,
+}
+
+/// A saga pauses at 10,000 steps, so longer lists need `saga.again`.
+fn check_lists(cmd: &RunEach, faults: &mut FieldFaults) {
+    faults.require(cmd.seats.len() <= 1000, "seats", "must have at most 1000 items");
 }
 
 #[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
@@ -21,9 +26,9 @@ pub(crate) struct EachService {}
 #[service]
 impl EachService {
     async fn run(&self, cmd: RunEach, saga: &Saga) -> Answer<(), EachError> {
-        for item in &cmd.seats {
-            let ask_id = saga.id(&("ask", item));
-            saga.run(&("ask", item), || self.ask(ask_id)).await?;
+        for (turn, _item) in (0_u32..).zip(&cmd.seats) {
+            let ask_id = saga.id(&("ask", turn));
+            saga.run(&("ask", turn), || self.ask(ask_id)).await?;
         }
         Ok(())
     }
@@ -44,10 +49,10 @@ mod tests {
 
     #[test]
     fn survives_every_fault() {
-        let command = RunEach { seats: vec!["a".into(), "b".into()] };
+        let command = RunEach { seats: vec!["a".into(), "a".into()] };
         given()
             .when_saga(EachService::default, command)
-            .with_rejection("ask/a", EachError::Refused)
+            .with_rejection("ask/0", EachError::Refused)
             .with_every_fault()
             .report_to("target/each.faults.json")
             .then_each(|_| ());

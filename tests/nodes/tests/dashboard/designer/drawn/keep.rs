@@ -17,6 +17,12 @@ pub(crate) enum KeepError {
     Refused,
 }
 
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "keep.recall")]
+struct Recall {
+    id: Uuid,
+}
+
 #[derive(Default)]
 pub(crate) struct KeepService {
     fakes: Fakes,
@@ -26,9 +32,14 @@ pub(crate) struct KeepService {
 impl KeepService {
     async fn run(&self, _cmd: RunKeep, saga: &Saga) -> Answer<(), KeepError> {
         let send_id = saga.id("send");
-        saga.run("send", || self.send(send_id)).await?;
+        saga.run("send", || self.send(send_id)).compensate(Recall { id: send_id }).await?;
         saga.keep();
         saga.sleep(Duration::from_secs(1)).named("pause").await;
+        Ok(())
+    }
+
+    async fn recall(&self, cmd: Recall) -> Answer<()> {
+        self.fakes.undo(cmd.id);
         Ok(())
     }
 }
@@ -49,6 +60,11 @@ impl Fakes {
     fn apply(&self, id: Uuid, step: &'static str) {
         self.0.lock().expect("no fake panics").entry(id).or_insert(Some(step));
     }
+
+    /// Keeps the id, so that a late request has no effect.
+    fn undo(&self, id: Uuid) {
+        self.0.lock().expect("no fake panics").insert(id, None);
+    }
 }
 
 #[cfg(test)]
@@ -59,8 +75,7 @@ mod tests {
 
     fn leaves_nothing_if_it_fails(end: &SagaEnd<KeepService, RunKeep>) {
         let fakes = end.service().fakes.0.lock().expect("no fake panics");
-        let kept = ["send"];
-        let left: Vec<_> = fakes.values().flatten().filter(|it| !kept.contains(it)).collect();
+        let left: Vec<_> = fakes.values().flatten().filter(|it| !end.is_kept(it)).collect();
         assert!(end.answer().is_ok() || left.is_empty(), "not compensated: {left:?}");
     }
 

@@ -6,12 +6,18 @@ use std::time::Duration;
 use catga::prelude::*;
 
 #[derive(Command, Serialize, Deserialize)]
-#[command(name = "nested.run", error = NestedError)]
+#[command(name = "nested.run", error = NestedError, check = check_lists)]
 pub(crate) struct RunNested {
     /// Names the stream of the events that the saga waits for.
     pub(crate) key: String,
     pub(crate) rooms: Vec<String>,
     pub(crate) days: Vec<String>,
+}
+
+/// A saga pauses at 10,000 steps, so longer lists need `saga.again`.
+fn check_lists(cmd: &RunNested, faults: &mut FieldFaults) {
+    faults.require(cmd.rooms.len() <= 50, "rooms", "must have at most 50 items");
+    faults.require(cmd.days.len() <= 50, "days", "must have at most 50 items");
 }
 
 #[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
@@ -40,10 +46,10 @@ pub(crate) struct NestedService {}
 #[service]
 impl NestedService {
     async fn run(&self, cmd: RunNested, saga: &Saga) -> Answer<(), NestedError> {
-        for item in &cmd.days {
-            for item2 in &cmd.rooms {
+        for (turn, _item) in (0_u32..).zip(&cmd.days) {
+            for (turn2, _item2) in (0_u32..).zip(&cmd.rooms) {
                 saga.next::<Cleaned>(&cmd.key)
-                    .named(&("cleaned", item, item2))
+                    .named(&("cleaned", turn, turn2))
                     .within(Duration::from_mins(1))
                     .await?;
             }
@@ -64,8 +70,8 @@ mod tests {
     fn survives_every_fault() {
         let command = RunNested {
             key: "test".into(),
-            rooms: vec!["a".into(), "b".into()],
-            days: vec!["a".into(), "b".into()],
+            rooms: vec!["a".into(), "a".into()],
+            days: vec!["a".into(), "a".into()],
         };
         given()
             .when_saga(NestedService::default, command)

@@ -108,7 +108,7 @@ mod tests {
 
     fn leaves_nothing_if_it_fails(end: &SagaEnd<TripService, BookTrip>) {
         let fakes = end.service().fakes.0.lock().expect("no fake panics");
-        let left: Vec<_> = fakes.values().flatten().collect();
+        let left: Vec<_> = fakes.values().flatten().filter(|it| !end.is_kept(it)).collect();
         assert!(end.answer().is_ok() || left.is_empty(), "not compensated: {left:?}");
     }
 
