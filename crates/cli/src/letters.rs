@@ -1,30 +1,23 @@
 //! Shows, retries and discards the dead letters of a subscriber or a table.
 
+mod queue;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 use clap::Subcommand;
-use hyper::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tokio::time::sleep;
 
-use crate::client::Call;
-use crate::failure::CommandError;
-use crate::node::{NodeApi, expect, rejection};
+use self::queue::Queue;
+use crate::node::NodeApi;
 use crate::output::table;
 use crate::{Done, Output};
 
 /// How long a node may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The interval at which retried dead letters are polled.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
-
-/// How long a retry may take: all attempts of one event with the waits between them.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The commands for dead letters.
 #[derive(Clone, Debug, Subcommand)]
@@ -36,7 +29,7 @@ pub enum LettersCommand {
     List,
     /// Retry dead letters: one first, and then the rest. Stops when one fails again.
     Retry {
-        /// Only these events, as `list` shows them.
+        /// Only these events, as `list` shows them. `EVENT@3` is left as it is unless it still has 3 attempts.
         events: Vec<String>,
         /// Only the dead letters whose cause contains this text.
         #[arg(long, conflicts_with = "events")]
@@ -45,11 +38,14 @@ pub enum LettersCommand {
         #[arg(long, default_value = "10", value_parser = clap::value_parser!(u32).range(1..=1000))]
         rate: u32,
     },
-    /// Discard dead letters. The events that wait behind them are then delivered.
+    /// Discard dead letters that are not being retried. The events that wait behind them are then delivered.
     Discard {
-        /// The events, as `list` shows them.
+        /// The events, as `list` shows them. `EVENT@3` is left as it is unless it still has 3 attempts.
         #[arg(required = true)]
         events: Vec<String>,
+        /// Also those that are being retried. An attempt that is running may still complete.
+        #[arg(long)]
+        force: bool,
     },
 }
 
@@ -65,6 +61,23 @@ struct DeadLetter {
     cause: String,
     at: String,
     waiting: usize,
+    #[serde(default)]
+    running: bool,
+}
+
+/// A dead letter that a command changes.
+#[derive(Debug)]
+struct Chosen {
+    event: String,
+    attempts: u32,
+    /// True if the operator has named the attempts.
+    is_pinned: bool,
+}
+
+impl From<&DeadLetter> for Chosen {
+    fn from(letter: &DeadLetter) -> Self {
+        Self { event: letter.event.clone(), attempts: letter.attempts, is_pinned: false }
+    }
 }
 
 /// Runs `command` for `subscriber` at the node `at`, whose token is in `data_dirs` or below it.
@@ -79,9 +92,8 @@ pub(crate) async fn run(
         "/cluster/subscribers/{}/dead-letters",
         utf8_percent_encode(subscriber, NON_ALPHANUMERIC)
     );
-    let mut queue =
-        Queue { api: NodeApi::new(at, TIMEOUT).await?, path, data_dirs, is_held: false };
-    let letters = queue.list().await?;
+    let mut queue = Queue { api: NodeApi::new(at, TIMEOUT).await?, path, data_dirs };
+    let letters = queue.list("").await?.dead_letters;
     match command {
         LettersCommand::Causes => show_causes(&letters, output),
         LettersCommand::List => show(&letters, output),
@@ -89,132 +101,13 @@ pub(crate) async fn run(
             let chosen = choose(&letters, &events, cause.as_deref())?;
             queue.retry(chosen, rate, output).await
         }
-        LettersCommand::Discard { events } => {
+        LettersCommand::Discard { events, force } => {
             let chosen = choose(&letters, &events, None)?;
-            for letter in &chosen {
-                let call = Call::delete(format!("{}/{}", queue.path, letter.event));
-                queue.change(call).await?;
+            if force && chosen.iter().any(|it| it.is_pinned) {
+                return Err("with --force, name the events without their attempts".into());
             }
-            output.write(&json!({ "discarded": chosen.len() }), || {
-                format!("{} discarded", chosen.len())
-            })
+            queue.discard(&chosen, force, output).await
         }
-    }
-}
-
-/// The dead letters of one subscriber, at a node.
-struct Queue<'a> {
-    api: NodeApi,
-    path: String,
-    data_dirs: &'a Path,
-    /// True if the last list said that the node holds its jobs.
-    is_held: bool,
-}
-
-/// The state of a dead letter after a retry request.
-#[derive(Debug, PartialEq)]
-enum Retried {
-    Waiting,
-    Delivered,
-    Failed(String),
-}
-
-impl Queue<'_> {
-    async fn list(&mut self) -> Result<Vec<DeadLetter>, CommandError> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct DeadLetters {
-            dead_letters: Vec<DeadLetter>,
-            #[serde(default)]
-            held: bool,
-        }
-        let answer = self.api.send_as_operator(Call::get(&*self.path), self.data_dirs).await?;
-        let letters = answer.json::<DeadLetters>().filter(|_| answer.status == StatusCode::OK);
-        self.is_held = letters.as_ref().is_some_and(|letters| letters.held);
-        letters.map(|letters| letters.dead_letters).ok_or_else(|| rejection(&answer))
-    }
-
-    async fn change(&mut self, call: Call) -> Result<(), CommandError> {
-        let answer = self.api.send_as_operator(call, self.data_dirs).await?;
-        expect(answer, StatusCode::ACCEPTED).map(drop)
-    }
-
-    /// Retries `letters`, `rate` a second, until one fails again.
-    async fn retry(&mut self, letters: Vec<DeadLetter>, rate: u32, output: Output) -> Done {
-        let count = letters.len();
-        let mut delivered = 0;
-        let mut waiting: Vec<DeadLetter> = Vec::new();
-        let mut failed = None;
-        for (number, letter) in letters.into_iter().enumerate() {
-            self.change(Call::post(format!("{}/{}/retry", self.path, letter.event), &())).await?;
-            waiting.push(letter);
-            // Wait for the first retry alone, to see whether the cause is gone.
-            let room = if number == 0 { 0 } else { rate as usize };
-            failed = self.settle(&mut waiting, &mut delivered, room).await?;
-            if failed.is_some() {
-                break;
-            }
-            sleep(Duration::from_secs(1) / rate).await;
-        }
-        if failed.is_none() {
-            failed = self.settle(&mut waiting, &mut delivered, 0).await?;
-        }
-        let json = json!({ "chosen": count, "delivered": delivered, "failed": failed });
-        output.write(&json, || match &failed {
-            None => format!("{delivered} delivered"),
-            Some(error) => format!("stopped after {delivered} of {count}: {error}"),
-        })?;
-        Ok(failed.is_none())
-    }
-
-    /// Waits until at most `room` of the retried dead letters are `waiting`. Returns the error if one failed again.
-    async fn settle(
-        &mut self,
-        waiting: &mut Vec<DeadLetter>,
-        delivered: &mut usize,
-        room: usize,
-    ) -> Result<Option<String>, CommandError> {
-        let mut polls = RETRY_TIMEOUT.as_millis() / POLL_INTERVAL.as_millis();
-        while waiting.len() > room {
-            let now = self.list().await?;
-            let mut failed = None;
-            waiting.retain(|letter| match state(letter, &now) {
-                Retried::Waiting => true,
-                Retried::Delivered => {
-                    *delivered += 1;
-                    false
-                }
-                Retried::Failed(error) => {
-                    failed = Some(error);
-                    false
-                }
-            });
-            if failed.is_some() {
-                return Ok(failed);
-            }
-            if self.is_held && !waiting.is_empty() {
-                let why = "the node holds its jobs: one retry is recorded, and runs after a start without CATGA_HOLD_JOBS";
-                return Ok(Some(why.to_owned()));
-            }
-            polls -= 1;
-            if polls == 0 {
-                let why = "no retry has ended for 5 minutes: see /health of each node";
-                return Ok(Some(why.to_owned()));
-            }
-            if waiting.len() > room {
-                sleep(POLL_INTERVAL).await;
-            }
-        }
-        Ok(None)
-    }
-}
-
-/// Derives the state of a retry from the dead letter before it and the current dead letters.
-fn state(letter: &DeadLetter, now: &[DeadLetter]) -> Retried {
-    match now.iter().find(|now| now.event == letter.event) {
-        None => Retried::Delivered,
-        Some(now) if now.attempts > letter.attempts => Retried::Failed(now.error.clone()),
-        Some(_) => Retried::Waiting,
     }
 }
 
@@ -223,11 +116,20 @@ fn choose(
     letters: &[DeadLetter],
     events: &[String],
     cause: Option<&str>,
-) -> Result<Vec<DeadLetter>, String> {
+) -> Result<Vec<Chosen>, String> {
     if !events.is_empty() {
         let find = |event: &String| {
+            if let Some((event, attempts)) = event.trim().split_once('@') {
+                let is_event = event.chars().all(|it| it.is_ascii_hexdigit() || "-.".contains(it));
+                let attempts = attempts.parse().ok().filter(|_| is_event && event.contains('-'));
+                let why = || "write an event with its attempts as in `1a2b-0-ff.0@3`".to_owned();
+                let attempts = attempts.ok_or_else(why)?;
+                return Ok(Chosen { event: event.to_owned(), attempts, is_pinned: true });
+            }
             let found = letters.iter().find(|letter| letter.event == event.trim());
-            found.cloned().ok_or_else(|| format!("{event} is not a dead letter: see `list`"))
+            found
+                .map(Chosen::from)
+                .ok_or_else(|| format!("{event} is not a dead letter: see `list`"))
         };
         return events.iter().map(find).collect();
     }
@@ -235,7 +137,7 @@ fn choose(
     let is_wanted = |letter: &&DeadLetter| {
         wanted.as_ref().is_none_or(|wanted| letter.cause.to_lowercase().contains(wanted))
     };
-    let chosen: Vec<_> = letters.iter().filter(is_wanted).cloned().collect();
+    let chosen: Vec<_> = letters.iter().filter(is_wanted).map(Chosen::from).collect();
     match (chosen.is_empty(), cause) {
         (true, Some(cause)) => Err(format!("no dead letter has a cause with `{cause}`")),
         (true, None) => Err("there are no dead letters".to_owned()),
@@ -247,7 +149,9 @@ fn show(letters: &[DeadLetter], output: Output) -> Done {
     output.write(&serde_json::to_value(letters)?, || {
         let mut table = table(["event", "name", "stream", "attempts", "waiting", "error"]);
         for letter in letters {
-            let (attempts, waiting) = (letter.attempts.to_string(), letter.waiting.to_string());
+            let retried = if letter.running { ", being retried" } else { "" };
+            let attempts = format!("{}{retried}", letter.attempts);
+            let waiting = letter.waiting.to_string();
             table.add_row([
                 &letter.event,
                 &letter.name,
@@ -295,7 +199,7 @@ fn show_causes(letters: &[DeadLetter], output: Output) -> Done {
 mod tests {
     use super::*;
 
-    fn letter(event: &str, attempts: u32, error: &str) -> DeadLetter {
+    pub(super) fn letter(event: &str, attempts: u32, error: &str) -> DeadLetter {
         DeadLetter {
             event: event.to_owned(),
             name: "order.placed".to_owned(),
@@ -305,6 +209,7 @@ mod tests {
             cause: error.to_owned(),
             at: "2026-01-01T00:00:00Z".to_owned(),
             waiting: 0,
+            running: false,
         }
     }
 
@@ -320,16 +225,9 @@ mod tests {
         assert_eq!(chosen(&[], None).expect("all").len(), 2);
         assert_eq!(chosen(&[" 1-0-2.0 "], None).expect("one"), ["1-0-2.0"]);
         assert_eq!(chosen(&[], Some("connection ")).expect("one"), ["1-0-1.0"]);
+        assert_eq!(chosen(&["1-0-3.0@2"], None).expect("the node checks it"), ["1-0-3.0"]);
+        assert!(chosen(&["1-0-2.0@"], None).is_err() && chosen(&["../x@1"], None).is_err());
         assert!(chosen(&["1-0-3.0"], None).expect_err("unknown").contains("1-0-3.0"));
         assert!(chosen(&[], Some("timeout")).expect_err("unknown").contains("timeout"));
-    }
-
-    #[test]
-    fn retried_letter_is_delivered_once_it_is_gone_and_failed_after_more_attempts() {
-        let before = letter("1-0-1.0", 3, "no");
-        assert_eq!(state(&before, &[]), Retried::Delivered);
-        assert_eq!(state(&before, &[letter("1-0-1.0", 3, "no")]), Retried::Waiting);
-        let failed = letter("1-0-1.0", 6, "still not");
-        assert_eq!(state(&before, &[failed]), Retried::Failed("still not".to_owned()));
     }
 }

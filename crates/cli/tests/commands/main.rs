@@ -252,7 +252,9 @@ async fn an_operator_delivers_dead_letters_again() -> Result<(), Box<dyn Error>>
     let unknown = letters(&["discard", "1-0-1.0"]);
     assert!(String::from_utf8(unknown.stderr)?.contains("1-0-1.0 is not a dead letter"));
     let first = listed()[0]["event"].as_str().map(str::to_owned).expect("an event");
-    assert!(letters(&["discard", &first]).status.success());
+    // Three streams have failed, so the subscriber probes with each dead letter.
+    assert!(String::from_utf8(letters(&["discard", &first]).stdout)?.contains("--force"));
+    assert!(letters(&["discard", "--force", &first]).status.success());
     is_repaired.store(true, Ordering::Relaxed);
     WAIT.until("one is gone", || listed().as_array().is_some_and(|it| it.len() <= 2)).await;
     let done = letters(&["retry", "--rate", "100"]);

@@ -7,11 +7,12 @@ use catga_core::{Fault, FaultCode, Position};
 use catga_runtime::{DeadLetter, HistoryCursor};
 use serde::Serialize;
 use utoipa::ToSchema;
+use utoipa::openapi::schema::Type;
 
 use super::AdminState;
 use super::request::AdminRequest;
 use crate::Role;
-use crate::openapi::document::BuiltIn;
+use crate::openapi::document::{BuiltIn, QueryParam};
 use crate::openapi::schema::named;
 use crate::response::problem::Problem;
 
@@ -23,6 +24,24 @@ pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 3] {
 const SUBSCRIBER: (&str, &str) = ("subscriber", "The name of the subscriber");
 const EVENT: (&str, &str) = ("event", "The event, as the list has it: `1a2b-0-ff.0`");
 
+const DISCARDED: QueryParam = QueryParam {
+    name: "discarded",
+    kind: Type::Boolean,
+    description: "Also lists the events that were discarded lately",
+};
+
+const ATTEMPTS: QueryParam = QueryParam {
+    name: "attempts",
+    kind: Type::Integer,
+    description: "The `attempts` of the dead letter; the status is 409 if it has changed or another request is unfinished",
+};
+
+const FORCE: QueryParam = QueryParam {
+    name: "force",
+    kind: Type::Boolean,
+    description: "Discards it although a retry may be running, which may still complete. Not with `attempts`",
+};
+
 const LIST: BuiltIn = BuiltIn {
     method: Method::GET,
     path: "/cluster/subscribers/{subscriber}/dead-letters",
@@ -31,7 +50,7 @@ const LIST: BuiltIn = BuiltIn {
     for_operators: true,
     role: Some(Role::Viewer),
     params: &[SUBSCRIBER],
-    query: &[],
+    query: &[DISCARDED],
     takes_body: false,
     status: "200",
     answer: "The dead letters, oldest first",
@@ -44,6 +63,7 @@ const RETRY: BuiltIn = BuiltIn {
     name: "RetryDeadLetter",
     summary: "Delivers a dead letter again, and then the events that wait behind it",
     params: &[SUBSCRIBER, EVENT],
+    query: &[ATTEMPTS],
     status: "202",
     answer: "The request is recorded; the node that owns the subscriber handles it",
     reply: None,
@@ -56,6 +76,7 @@ const DISCARD: BuiltIn = BuiltIn {
     path: "/cluster/subscribers/{subscriber}/dead-letters/{event}",
     name: "DiscardDeadLetter",
     summary: "Discards a dead letter, and delivers the events that wait behind it",
+    query: &[ATTEMPTS, FORCE],
     ..RETRY
 };
 
@@ -68,6 +89,9 @@ struct DeadLetters {
     /// True if this node holds its jobs, and so makes no retry.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     held: bool,
+    /// The events that were discarded lately, if they were asked for; for a table, their effects. A viewer does not get them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    discarded: Option<Vec<String>>,
 }
 
 /// An event that a subscriber could not process.
@@ -91,6 +115,9 @@ struct DeadLetterBody {
     at: String,
     /// The number of later events of its stream that wait behind it.
     waiting: usize,
+    /// True while it is being retried, so that an attempt may be running.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    running: bool,
 }
 
 /// What a viewer gets of [`DeadLetters`].
@@ -108,11 +135,14 @@ struct ViewerLetter {
     attempts: u32,
     at: String,
     waiting: usize,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    running: bool,
 }
 
 impl From<DeadLetterBody> for ViewerLetter {
-    fn from(DeadLetterBody { event, name, attempts, at, waiting, .. }: DeadLetterBody) -> Self {
-        Self { event, name, attempts, at, waiting }
+    fn from(letter: DeadLetterBody) -> Self {
+        let DeadLetterBody { event, name, attempts, at, waiting, running, .. } = letter;
+        Self { event, name, attempts, at, waiting, running }
     }
 }
 
@@ -127,13 +157,28 @@ impl From<DeadLetter> for DeadLetterBody {
             error: letter.error,
             at: letter.at.to_string(),
             waiting: letter.parked,
+            running: letter.is_retried,
         }
     }
 }
 
-async fn list(Path(subscriber): Path<String>, request: AdminRequest) -> Response {
-    match request.node.dead_letters(&subscriber).await {
-        Ok(letters) => {
+async fn list(Path(subscriber): Path<String>, mut request: AdminRequest) -> Response {
+    let (with_discarded, node) = (request.query.flag(DISCARDED.name), &request.node);
+    let read = async {
+        let letters = node.dead_letters(&subscriber).await?;
+        if !with_discarded {
+            return Ok((letters, None));
+        }
+        // After the list, so that it has each discard that has removed a letter.
+        let discarded = node.discarded_dead_letters(&subscriber).await?.into_iter();
+        let discarded = discarded.map(|(position, index)| match index {
+            Some(index) => format!("{position}.{index}"),
+            None => position.to_string(),
+        });
+        Ok::<_, Fault>((letters, Some(discarded.collect::<Vec<_>>())))
+    };
+    match Box::pin(read).await {
+        Ok((letters, discarded)) => {
             let letters = letters.into_iter().map(DeadLetterBody::from);
             // A hold does not stop tables.
             let held = request.node.subscribers().iter().any(|it| it.name == subscriber)
@@ -142,7 +187,7 @@ async fn list(Path(subscriber): Path<String>, request: AdminRequest) -> Response
                 let dead_letters = letters.map(ViewerLetter::from).collect();
                 return Json(ViewerLetters { dead_letters, held }).into_response();
             }
-            Json(DeadLetters { dead_letters: letters.collect(), held }).into_response()
+            Json(DeadLetters { dead_letters: letters.collect(), held, discarded }).into_response()
         }
         Err(fault) => problem(&fault, request.trace),
     }
@@ -150,36 +195,53 @@ async fn list(Path(subscriber): Path<String>, request: AdminRequest) -> Response
 
 async fn retry(
     Path((subscriber, event)): Path<(String, String)>,
-    request: AdminRequest,
+    mut request: AdminRequest,
 ) -> Response {
-    let retry =
-        async |position, index| request.node.retry_dead_letter(&subscriber, position, index).await;
-    change(&event, request.trace, retry).await
+    let (attempts, node) = (attempts(&mut request), &request.node);
+    let retry = async |position, index| match attempts {
+        Some(seen) => node.retry_idle_dead_letter(&subscriber, position, index, seen).await,
+        None => node.retry_dead_letter(&subscriber, position, index).await,
+    };
+    change(&event, &request, retry).await
 }
 
 async fn discard(
     Path((subscriber, event)): Path<(String, String)>,
-    request: AdminRequest,
+    mut request: AdminRequest,
 ) -> Response {
-    let discard = async |position, index| {
-        request.node.discard_dead_letter(&subscriber, position, index).await
+    let (attempts, is_forced) = (attempts(&mut request), request.query.flag(FORCE.name));
+    if is_forced && attempts.is_some() {
+        return request.reject(Fault::invalid("give `force` or `attempts`, not both"));
+    }
+    let node = &request.node;
+    let discard = async |position, index| match is_forced {
+        true => node.discard_dead_letter(&subscriber, position, index).await,
+        false => node.discard_idle_dead_letter(&subscriber, position, index, attempts).await,
     };
-    change(&event, request.trace, discard).await
+    change(&event, &request, discard).await
+}
+
+fn attempts(request: &mut AdminRequest) -> Option<u32> {
+    let parse = |text: &str| text.parse().map_err(|_| format!("`{text}` is not a number"));
+    request.query.one(ATTEMPTS.name, parse)
 }
 
 /// Requests a change of the dead letter `event`, which is text from the path.
 async fn change(
     event: &str,
-    trace: u128,
+    request: &AdminRequest,
     change: impl AsyncFnOnce(Position, u32) -> Result<(), Fault>,
 ) -> Response {
+    if let Err(invalid) = request.query.clone().finish() {
+        return request.reject(invalid);
+    }
     let changed = match parse(event) {
-        Ok((position, index)) => change(position, index).await,
+        Ok((position, index)) => Box::pin(change(position, index)).await,
         Err(why) => Err(Fault::new(FaultCode::InvalidMessage, why)),
     };
     match changed {
         Ok(()) => StatusCode::ACCEPTED.into_response(),
-        Err(fault) => problem(&fault, trace),
+        Err(fault) => problem(&fault, request.trace),
     }
 }
 

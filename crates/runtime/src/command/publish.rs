@@ -62,7 +62,8 @@ impl Commands {
         self.append_on(event, records, Vec::new()).await
     }
 
-    async fn append_on(
+    /// As [`append_with_records`](Self::append_with_records); fails with `Contention` unless `conditions` hold.
+    pub(crate) async fn append_on(
         &self,
         event: NewEvent,
         records: Vec<RecordWrite>,

@@ -4,7 +4,7 @@ use catga_core::{Fault, Position};
 
 use super::Node;
 use crate::jobs::calls::origin;
-use crate::read::subscription::{DeadLetterRequest, SubscriberAdmin};
+use crate::read::subscription::{DeadLetterRequest, Expected, SubscriberAdmin};
 use crate::read::tables::TableRequests;
 use crate::{DeadLetter, HistoryCursor, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
 
@@ -85,7 +85,8 @@ impl Node {
     }
 
     /// Requests that the dead letter at `position` and `index` is discarded. The events that wait behind it
-    /// are then delivered.
+    /// are then delivered. A [retry](DeadLetter::is_retried) that has begun may still deliver it; see
+    /// [`discard_idle_dead_letter`](Self::discard_idle_dead_letter).
     ///
     /// When this returns, the request is durable, as with a [retry](Self::retry_dead_letter).
     ///
@@ -101,6 +102,60 @@ impl Node {
         index: u32,
     ) -> Result<(), Fault> {
         self.request(subscriber, position, index, DeadLetterRequest::Discard).await
+    }
+
+    /// As [`retry_dead_letter`](Self::retry_dead_letter), but only if the dead letter still has this number of
+    /// [`attempts`](DeadLetter::attempts), and no other request for it is unfinished. So a repeated call retries once.
+    ///
+    /// # Errors
+    /// Also `WrongState` if that does not hold.
+    pub async fn retry_idle_dead_letter(
+        &self,
+        subscriber: &str,
+        position: Position,
+        index: u32,
+        attempts: u32,
+    ) -> Result<(), Fault> {
+        let expected = Expected { attempts: Some(attempts) };
+        self.request_if(subscriber, (position, index), DeadLetterRequest::Retry, expected).await
+    }
+
+    /// As [`discard_dead_letter`](Self::discard_dead_letter), but only if the dead letter is not being
+    /// [retried](DeadLetter::is_retried), and still has the number of `attempts`, if one is given.
+    ///
+    /// # Errors
+    /// Also `WrongState` if that does not hold.
+    pub async fn discard_idle_dead_letter(
+        &self,
+        subscriber: &str,
+        position: Position,
+        index: u32,
+        attempts: Option<u32>,
+    ) -> Result<(), Fault> {
+        let expected = Expected { attempts };
+        self.request_if(subscriber, (position, index), DeadLetterRequest::Discard, expected).await
+    }
+
+    /// Lists the dead letters whose discard is among the last 1,000 requests for `subscriber`, as positions with
+    /// indexes. A table discards whole effects, which have no index.
+    ///
+    /// # Errors
+    /// When no leader confirms the head of the journal.
+    pub async fn discarded_dead_letters(
+        &self,
+        subscriber: &str,
+    ) -> Result<Vec<(Position, Option<u32>)>, Fault> {
+        let position = |offset| self.0.context.position(offset);
+        if let Some(table) = self.table_requests(subscriber) {
+            return Ok(table
+                .discarded()
+                .await?
+                .into_iter()
+                .map(|it| (position(it), None))
+                .collect());
+        }
+        let events = self.subscriber_admin().discarded(subscriber).await?;
+        Ok(events.into_iter().map(|(offset, index)| (position(offset), Some(index))).collect())
     }
 
     /// Lists the subscribers and bridges that have a cursor, and that neither this node nor a running balanced node
@@ -165,6 +220,24 @@ impl Node {
             }
             None => self.subscriber_admin().request(subscriber, position, index, request).await,
         }
+    }
+
+    async fn request_if(
+        &self,
+        subscriber: &str,
+        (position, index): (Position, u32),
+        request: DeadLetterRequest,
+        expected: Expected,
+    ) -> Result<(), Fault> {
+        let Some(table) = self.table_requests(subscriber) else {
+            let admin = self.subscriber_admin();
+            return admin.request_if(subscriber, (position, index), request, expected).await;
+        };
+        // The list of a table waits for the earlier requests.
+        let letters = table.list().await?;
+        let letter = letters.iter().find(|it| it.position == position && it.index == index);
+        expected.check(letter, request)?;
+        table.record(position, index, request == DeadLetterRequest::Discard).await
     }
 
     fn subscriber_admin(&self) -> SubscriberAdmin<'_> {

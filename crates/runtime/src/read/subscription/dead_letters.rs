@@ -1,14 +1,15 @@
-use std::sync::Arc;
-
-use catga_core::{Fault, FaultCode, Position, StreamName, Timestamp};
+use catga_core::{Fault, FaultCode, Offset, Position, StreamName, Timestamp};
 
 use super::Subscriptions;
 use super::cause::cause;
 use super::cursor::EventPosition;
-use super::progress::read_queue;
-use super::requests::DeadLetterRequest;
+use super::progress::read_progress;
+use super::requests::{DeadLetterRequest, latest_discards, requests_after, unchanged_requests};
 use crate::base::context::check_incarnation;
 use crate::command::Commands;
+
+/// How often a request is checked anew, if requests for other dead letters of the subscriber are recorded first.
+const CHECKS_MAX: usize = 100;
 
 /// An event that a subscriber with `each = "cluster"` failed to process in all attempts, or that a table could not
 /// store.
@@ -31,6 +32,10 @@ pub struct DeadLetter {
     pub at: Timestamp,
     /// The number of later events of its stream that wait behind it.
     pub parked: usize,
+    /// True if an attempt may be running: a retry has not ended, or the subscriber probes an outage with this event.
+    pub is_retried: bool,
+    /// The request that the owner has not finished.
+    pub(crate) request: Option<DeadLetterRequest>,
 }
 
 impl DeadLetter {
@@ -43,6 +48,43 @@ impl DeadLetter {
     }
 }
 
+/// What must hold of a dead letter for a request, besides that it is idle.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Expected {
+    pub(crate) attempts: Option<u32>,
+}
+
+impl Expected {
+    /// Checks the `letter` that `request` names; none if it is not listed.
+    pub(crate) fn check(
+        self,
+        letter: Option<&DeadLetter>,
+        request: DeadLetterRequest,
+    ) -> Result<(), Fault> {
+        let is_seen = self.attempts.is_some();
+        let why = match letter {
+            None if is_seen => {
+                "the event is no longer a dead letter: it was delivered or discarded"
+            }
+            None => return Ok(()),
+            Some(it) if it.request == Some(DeadLetterRequest::Discard) => match is_seen {
+                true => "a discard of the dead letter is recorded already",
+                false => return Ok(()),
+            },
+            Some(it) if it.is_retried && request == DeadLetterRequest::Discard => {
+                "the dead letter is being retried, so an attempt may be running. Wait until the retry has ended, or \
+                 use `letters NAME discard --force`, after which the attempt may still complete"
+            }
+            Some(it) if it.request.is_some() => "the dead letter is being retried already",
+            Some(it) if self.attempts.is_some_and(|seen| seen != it.attempts) => {
+                "the dead letter has another number of attempts: it was retried, and has failed again"
+            }
+            Some(_) => return Ok(()),
+        };
+        Err(Fault::new(FaultCode::WrongState, why).of_call())
+    }
+}
+
 /// Carries out the requests of operators that concern subscribers, on any node.
 pub(crate) struct SubscriberAdmin<'a> {
     pub(crate) commands: &'a Commands,
@@ -52,28 +94,77 @@ pub(crate) struct SubscriberAdmin<'a> {
 impl SubscriberAdmin<'_> {
     pub(crate) async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
         self.commands.node.confirmed_head(self.commands.node.limits.deadline).await?;
-        let queue = read_queue(&*self.commands.node.journal, subscriber).await?;
-        if !self.subscriptions.has_cluster_wide(subscriber) && queue.is_none() {
+        let journal = &*self.commands.node.journal;
+        let progress = read_progress(journal, subscriber).await?;
+        if !self.subscriptions.has_cluster_wide(subscriber) && progress.is_none() {
             let message =
                 format!("no subscriber with `each = \"cluster\"` is called `{subscriber}`");
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
+        let Some((_, progress)) = progress.filter(|(_, it)| !it.queue().is_empty()) else {
+            return Ok(Vec::new());
+        };
         let is_run = self.subscriptions.is_run(subscriber, self.commands);
-        let dead_letters = queue.unwrap_or_default().entries.into_iter().filter_map(|entry| {
-            let entry = Arc::unwrap_or_clone(entry);
-            let failed = entry.dead_letter.filter(|failed| !(failed.is_deferred && is_run))?;
+        let (queue, is_outage) = (progress.queue(), progress.queue().is_outage());
+        let unhandled = requests_after(journal, subscriber, progress.requests_upto).await?;
+        let dead_letters = queue.entries.iter().filter_map(|entry| {
+            let failed = entry.dead_letter.as_ref().filter(|it| !(it.is_deferred && is_run))?;
+            let is_requested = |request| unhandled.contains(&(request, failed.position));
+            let is_retried = failed.attempts_left > 0 || is_requested(DeadLetterRequest::Retry);
             Some(DeadLetter {
-                event: failed.event_name,
+                event: failed.event_name.clone(),
                 position: self.commands.node.position(failed.position.offset),
                 index: failed.position.index,
-                stream: entry.stream,
+                stream: entry.stream.clone(),
                 attempts: failed.attempts,
-                error: failed.last_error,
+                error: failed.last_error.clone(),
                 at: failed.at,
                 parked: entry.parked.count(),
+                is_retried: is_run && (is_retried || (failed.is_doubtful && is_outage)),
+                request: match is_requested(DeadLetterRequest::Discard) {
+                    true => Some(DeadLetterRequest::Discard),
+                    false => (is_run && is_retried).then_some(DeadLetterRequest::Retry),
+                },
             })
         });
         Ok(dead_letters.collect())
+    }
+
+    /// The events whose discard is among the latest requests.
+    pub(crate) async fn discarded(&self, subscriber: &str) -> Result<Vec<(Offset, u32)>, Fault> {
+        let journal = self.commands.node.current_journal().await?;
+        let events = latest_discards(journal, subscriber).await?;
+        Ok(events.into_iter().map(|it| (it.offset, it.index)).collect())
+    }
+
+    /// Records `request` if the dead letter is as `expected`, on condition that no other request has come between.
+    pub(crate) async fn request_if(
+        &self,
+        subscriber: &str,
+        (position, index): (Position, u32),
+        request: DeadLetterRequest,
+        expected: Expected,
+    ) -> Result<(), Fault> {
+        let node = &self.commands.node;
+        check_incarnation(&*node.journal, position)?;
+        let event = request.event(subscriber, EventPosition { offset: position.offset, index });
+        for checks in 1.. {
+            let unchanged = unchanged_requests(node.current_journal().await?, subscriber).await?;
+            let letters = self.dead_letters(subscriber).await?;
+            let letter = letters.iter().find(|it| it.position == position && it.index == index);
+            expected.check(letter, request)?;
+            if letter.is_none() || !self.subscriptions.is_run(subscriber, self.commands) {
+                break;
+            }
+            match self.commands.append_on(event.clone(), Vec::new(), vec![unchanged]).await {
+                Err(fault) if fault.code() == FaultCode::Contention && checks < CHECKS_MAX => {}
+                // A leader of an earlier build rejects the condition.
+                Err(fault) if fault.code() == FaultCode::InvalidMessage => break,
+                appended => return appended,
+            }
+        }
+        // This also says why there is no such dead letter.
+        self.request(subscriber, position, index, request).await
     }
 
     pub(crate) async fn request(

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use catga_core::{NewEvent, RecordedEvent, StreamName};
-use catga_journal::Filter;
+use catga_core::{Condition, Fault, NewEvent, Offset, RecordedEvent, StreamName};
+use catga_journal::{Filter, Journal};
 
 use super::PAGE;
 use super::cursor::EventPosition;
@@ -14,6 +14,7 @@ use super::inbox::discard_failed_message;
 use super::outcome::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
 use super::records::{CATEGORY, decode_position, encode_position};
+use crate::base::context::last_event;
 use crate::command::commit::Writes;
 
 const RETRY: &str = "catga.dead-letter.retry-requested";
@@ -21,7 +22,10 @@ const DISCARD: &str = "catga.dead-letter.discard-requested";
 
 const REQUESTS: Filter = Filter::Names(&[RETRY, DISCARD]);
 
-#[derive(Clone, Copy, Debug)]
+/// The most requests that are read for an operator.
+const LISTED_MAX: usize = 1000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DeadLetterRequest {
     Retry,
     Discard,
@@ -42,6 +46,49 @@ impl DeadLetterRequest {
             payload: encode_position(position),
         }
     }
+
+    fn decode(event: &RecordedEvent) -> Option<(Self, EventPosition)> {
+        let request = match &*event.name {
+            RETRY => Self::Retry,
+            DISCARD => Self::Discard,
+            _ => return None,
+        };
+        Some((request, decode_position(&event.payload)?))
+    }
+}
+
+/// The requests for `subscriber` after the offset `after`, oldest first.
+pub(super) async fn requests_after(
+    journal: &dyn Journal,
+    subscriber: &str,
+    after: Offset,
+) -> Result<Vec<(DeadLetterRequest, EventPosition)>, Fault> {
+    let stream = StreamName::new(CATEGORY, subscriber);
+    let page = journal.stream_page(&stream, after, LISTED_MAX).await?;
+    Ok(page.events.iter().filter_map(DeadLetterRequest::decode).collect())
+}
+
+/// The events whose discard is among the latest requests for `subscriber`.
+pub(super) async fn latest_discards(
+    journal: &dyn Journal,
+    subscriber: &str,
+) -> Result<Vec<EventPosition>, Fault> {
+    let stream = StreamName::new(CATEGORY, subscriber);
+    let page = journal.stream_page_before(&stream, Offset(u64::MAX), LISTED_MAX).await?;
+    let requests = page.events.iter().filter_map(DeadLetterRequest::decode);
+    Ok(requests.filter(|it| it.0 == DeadLetterRequest::Discard).map(|it| it.1).collect())
+}
+
+/// The condition that `subscriber` has no further request.
+pub(super) async fn unchanged_requests(
+    journal: &dyn Journal,
+    subscriber: &str,
+) -> Result<Condition, Fault> {
+    let stream = StreamName::new(CATEGORY, subscriber);
+    Ok(match last_event(journal, &stream).await? {
+        Some(last) => Condition::StreamAt { stream, version: last.meta.version },
+        None => Condition::StreamAbsent { stream },
+    })
 }
 
 impl OwnershipEpoch<'_> {

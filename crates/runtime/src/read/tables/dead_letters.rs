@@ -229,6 +229,8 @@ impl DeadLetters {
                 error: failure.error.clone(),
                 at: Timestamp::from_millis(failure.at_ms),
                 parked: behind.collect::<BTreeSet<_>>().len(),
+                is_retried: false,
+                request: None,
             })
         };
         self.effects.iter().filter_map(letter).collect()

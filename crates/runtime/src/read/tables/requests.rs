@@ -111,6 +111,13 @@ impl TableRequests<'_> {
         Ok(self.table.dead_letters().list(head.incarnation))
     }
 
+    /// The effects whose discard was requested.
+    pub(crate) async fn discarded(&self) -> Result<Vec<Offset>, Fault> {
+        let journal = self.commands.node.current_journal().await?;
+        let requests = Request::all(journal, &self.table.definition).await?.into_iter();
+        Ok(requests.filter_map(|(_, it)| it.is_discard.then_some(it.effect)).collect())
+    }
+
     /// Records the request to retry or to discard a dead letter.
     pub(crate) async fn record(
         &self,
