@@ -15,7 +15,7 @@ mod read;
 mod upkeep;
 
 pub use base::history_cursor::{HistoryCursor, ParseCursorError};
-pub use base::payload_json::payload_json;
+pub use base::payload_json::{payload_json, payload_json_in};
 pub use base::peers::{PeerCalls, PeerRequests};
 pub use base::start_error::{StartError, StartFault};
 pub use base::status::{

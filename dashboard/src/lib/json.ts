@@ -1,4 +1,4 @@
-import { isSafeNumber, LosslessNumber, parse } from 'lossless-json';
+import { isSafeNumber, LosslessNumber } from 'lossless-json';
 
 /** A number whose digits a double cannot hold. `String` gives all of them; arithmetic rounds. */
 export class Exact extends LosslessNumber {
@@ -10,12 +10,20 @@ export class Exact extends LosslessNumber {
 /** Matches every number that a double could round, and some text that is no number. */
 const MAY_ROUND = /[\d.]{16}|\d[eE][+-]?\d{3}/;
 
+const TEXT_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+
+/** The library's own parser would drop a field `__proto__`. */
 export function parseJson(text: string): unknown {
   if (!MAY_ROUND.test(text)) return JSON.parse(text);
-  return parse(text, null, {
-    parseNumber: (digits) => (keepsDigits(digits) ? Number(digits) : new Exact(digits)),
-    onDuplicateKey: ({ newValue }) => newValue,
-  });
+  const mark = `exact ${crypto.getRandomValues(new Uint32Array(4)).join()} `;
+  const marked = text.replace(TEXT_OR_NUMBER, (token) =>
+    token.startsWith('"') || keepsDigits(token) ? token : `"${mark}${token}"`,
+  );
+  return JSON.parse(marked, (_, value: unknown) =>
+    typeof value === 'string' && value.startsWith(mark)
+      ? new Exact(value.slice(mark.length))
+      : value,
+  );
 }
 
 function keepsDigits(digits: string): boolean {

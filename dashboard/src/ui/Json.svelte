@@ -1,14 +1,19 @@
 <!-- @component A JSON value as a tree. Large and deep parts are folded, and drawn only when they are opened. -->
 <script lang="ts">
-  import { stringifyJson } from '../lib';
+  import { stringifyJson, t } from '../lib';
   import Copy from './Copy.svelte';
   import JsonValue from './JsonValue.svelte';
 
   let { value }: { value: unknown } = $props();
+  const hasSixteenBytes = $derived(/"[\da-f]{32}"/.test(JSON.stringify(value ?? null)));
 </script>
 
 <div class="well mono">
-  <div class="tree"><JsonValue {value} depth={0} budget={60} /></div>
+  <div class="tree">
+    <JsonValue {value} depth={0} budget={60} />{#if hasSixteenBytes}<p class="dim small">
+        {t('ui.sixteenBytes')}
+      </p>{/if}
+  </div>
   <Copy text={() => stringifyJson(value, 2)} />
 </div>
 

@@ -13,6 +13,7 @@ mod origins;
 pub(crate) mod parameters;
 pub(super) mod rejection;
 mod searches;
+mod state_json;
 mod states;
 mod views;
 

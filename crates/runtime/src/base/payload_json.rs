@@ -2,7 +2,10 @@ use rmpv::Value as MsgPack;
 use serde_json::{Map, Number, Value};
 
 /// Decodes a payload of MessagePack or JSON without its type, to show it. Bytes, and payloads of any other
-/// format, are returned as hexadecimal digits.
+/// format, are returned as hexadecimal digits. So is a 128-bit integer in MessagePack, which is stored as 16 bytes.
+/// An integer in JSON that needs more than 64 bits becomes a string.
+///
+/// A payload of one digit is valid in both formats, and is read as MessagePack; see [`payload_json_in`].
 ///
 /// ```
 /// use catga_runtime::payload_json;
@@ -16,9 +19,10 @@ pub fn payload_json(payload: &[u8]) -> Value {
     if payload.is_empty() {
         return Value::Null;
     }
-    // These begin a JSON object, array or string, and no MessagePack payload.
-    if matches!(payload[0], b'{' | b'[' | b'"')
-        && let Ok(value) = serde_json::from_slice(payload)
+    // In MessagePack, an ASCII byte is a complete value.
+    if payload.len() > 1
+        && payload[0].is_ascii()
+        && let Ok(value) = serde_json::from_slice(&with_wide_integers_quoted(payload))
     {
         return value;
     }
@@ -27,6 +31,38 @@ pub fn payload_json(payload: &[u8]) -> Value {
         Ok(value) if rest.is_empty() => from_msgpack(value),
         _ => hex(payload),
     }
+}
+
+/// As [`payload_json`], for a payload in the format with this name. If the format is not known and the value depends
+/// on it, the result is a text with both values.
+#[doc(hidden)]
+pub fn payload_json_in(format: Option<&str>, payload: &[u8]) -> Value {
+    let &[byte @ b'0'..=b'9'] = payload else { return payload_json(payload) };
+    match format {
+        Some("msgpack") => byte.into(),
+        Some("json") => (byte - b'0').into(),
+        _ => format!("{byte} in MessagePack, or {} in JSON", byte - b'0').into(),
+    }
+}
+
+/// Quotes the integers that a [`Value`] would round.
+fn with_wide_integers_quoted(json: &[u8]) -> Vec<u8> {
+    let is_numeric = |byte: &u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
+    let (mut quoted, mut is_in_text, mut is_escaped) = (Vec::new(), false, false);
+    for token in json.chunk_by(|a, b| is_numeric(a) && is_numeric(b)) {
+        let is_wide = !is_in_text && str::from_utf8(token).is_ok_and(is_wide_integer);
+        let quote = is_wide.then_some(&b'"');
+        quoted.extend(quote.into_iter().chain(token).chain(quote));
+        is_in_text ^= token == b"\"" && !is_escaped;
+        is_escaped = token == b"\\" && !is_escaped;
+    }
+    quoted
+}
+
+fn is_wide_integer(text: &str) -> bool {
+    let digits = text.strip_prefix('-').unwrap_or(text);
+    let is_integer = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    is_integer && text.parse::<u64>().is_err() && text.parse::<i64>().is_err()
 }
 
 fn from_msgpack(value: MsgPack) -> Value {
@@ -38,7 +74,8 @@ fn from_msgpack(value: MsgPack) -> Value {
             (_, Some(value)) => value.into(),
             _ => Value::Null,
         },
-        MsgPack::F32(value) => from_float(value.into()),
+        // A conversion would add digits: 19.99 would become 19.989999771118164.
+        MsgPack::F32(value) => from_float(value.to_string().parse().unwrap_or(f64::from(value))),
         MsgPack::F64(value) => from_float(value),
         MsgPack::String(value) => String::from_utf8_lossy(value.as_bytes()).into(),
         MsgPack::Binary(bytes) => hex(&bytes),

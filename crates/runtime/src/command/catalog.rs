@@ -75,11 +75,15 @@ pub(crate) struct SagaHandler {
     pub(crate) start: Box<StartSaga>,
     /// The views of its service, which `saga.run` may read.
     pub(crate) views: Views,
+    /// The name of the format of the results of `saga.run`.
+    call_format: &'static str,
 }
 
 pub(crate) struct CatalogEntry {
     pub(crate) handler: Handler,
     rust_name: &'static str,
+    /// The name of the format of the command and its answers.
+    format: &'static str,
     pub(crate) schemas: CommandSchemas,
     /// Caches [`reply_since`], which iterates over all past versions.
     pub(crate) reply_since: LazyLock<u32>,
@@ -160,7 +164,7 @@ impl Catalog {
                 StepResult::of::<M::Format, _, _>(answer)
             })
         });
-        self.add::<M>(Handler::Saga(SagaHandler { start, views }));
+        self.add::<M>(Handler::Saga(SagaHandler { start, views, call_format: F::NAME }));
     }
 
     pub(crate) fn add_imported<M: Request>(&mut self, application: String) {
@@ -182,6 +186,7 @@ impl Catalog {
         let entry = CatalogEntry {
             handler,
             rust_name: type_name::<M>(),
+            format: M::Format::NAME,
             schemas: CommandSchemas::of::<M>(),
             reply_since: LazyLock::new(reply_since::<M>),
             check: |payload| decode::<M>(payload).map(drop),
@@ -212,6 +217,29 @@ impl Catalog {
         self.0
             .get(name)
             .ok_or_else(|| format!("no service of this node handles the command `{name}`"))
+    }
+
+    /// The name of the format of `command` and its answers, if this build has it.
+    pub(crate) fn format_of(&self, command: &str) -> Option<&'static str> {
+        self.0.get(command).map(|entry| entry.format)
+    }
+
+    /// The name of the format in which `saga` records the results of its calls.
+    pub(crate) fn call_format_of(&self, saga: &str) -> Option<&'static str> {
+        match &self.0.get(saga)?.handler {
+            Handler::Saga(handler) => Some(handler.call_format),
+            _ => None,
+        }
+    }
+
+    /// The name of the format of all results of the steps of `saga`, if there can be only one.
+    pub(crate) fn step_format_of(&self, saga: &str) -> Option<&'static str> {
+        self.call_format_of(saga).filter(|format| self.0.values().all(|it| it.format == *format))
+    }
+
+    /// Decodes the payload of `command`, to show it.
+    pub(crate) fn json_of(&self, command: &StoredCommand) -> serde_json::Value {
+        crate::payload_json_in(self.format_of(&command.name), &command.payload)
     }
 
     /// The entry of a command that this build can decode and run, and its payload in the current schema.

@@ -94,7 +94,7 @@ impl<A: Aggregate + Serialize> StateReader for SerializedState<A> {
 }
 
 pub(super) fn state_json<A: Aggregate + Serialize>(state: &A) -> Result<Value, Fault> {
-    serde_json::to_value(state).map_err(|error| {
+    super::state_json::to_json(state).map_err(|error| {
         let category = A::CATEGORY;
         Fault::internal(format!("the state of `{category}` cannot be written as JSON: {error}"))
     })

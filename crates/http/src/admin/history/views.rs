@@ -1,5 +1,5 @@
 use catga_core::{RecordedEvent, StreamName, TraceContext};
-use catga_runtime::{Node, payload_json};
+use catga_runtime::{Node, payload_json, payload_json_in};
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -79,6 +79,10 @@ impl Event {
     /// The event of a saga is hexadecimal, unless there is a `decoder`.
     pub(super) fn of(decoder: Option<&Node>, event: &RecordedEvent) -> Self {
         let of_saga = decoder.and_then(|node| node.sagas().decode(event));
+        let untyped = || match decoder {
+            Some(_) => payload_json_in(None, &event.payload),
+            None => payload_json(&event.payload),
+        };
         let meta = &event.meta;
         Self {
             position: meta.position.to_string(),
@@ -89,7 +93,7 @@ impl Event {
             schema: event.schema,
             at: meta.at.to_string(),
             tags: event.tags.iter().map(ToString::to_string).collect(),
-            data: of_saga.map_or_else(|| payload_json(&event.payload), |decoded| decoded.json),
+            data: of_saga.map_or_else(untyped, |decoded| decoded.json),
             message_id: meta.message_id.to_string(),
             correlation: meta.correlation.as_deref().map(str::to_owned),
             causation: meta.causation.map(|id| id.to_string()),

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use super::event::{PLANNED, Plan, SagaChange, SagaEvent, StepKind, StoredResult};
 use super::{Callee, FailedAttempts, SagaAnswer, SagaName, Sagas};
 use crate::command::stored::{StoredCommand, decode};
-use crate::payload_json;
+use crate::payload_json_in;
 
 /// The most events that are read to find an earlier one of the same saga.
 const EVENTS_BACK_MAX: usize = 2000;
@@ -101,7 +101,8 @@ impl Sagas<'_> {
             "failures": failures,
             "operator": note.and_then(|it| it.operator.as_ref()).filter(|name| !name.is_empty()),
         });
-        let fields = [shared, self.fields(change)].into_iter().flat_map(|fields| match fields {
+        let own = self.fields(&decoded.saga.command, change);
+        let fields = [shared, own].into_iter().flat_map(|fields| match fields {
             Value::Object(fields) => fields,
             _ => Map::new(),
         });
@@ -146,11 +147,12 @@ impl Sagas<'_> {
         Ok(None)
     }
 
-    fn fields(self, change: &SagaChange) -> Value {
+    fn fields(self, saga: &str, change: &SagaChange) -> Value {
+        let catalog = &self.0.catalog;
         let command =
-            |it: &StoredCommand| json!({ "command": it.name, "input": payload_json(&it.payload) });
-        let result = |result: &StoredResult| {
-            let mut result = SagaAnswer::of(result);
+            |it: &StoredCommand| json!({ "command": it.name, "input": catalog.json_of(it) });
+        let result = |result: &StoredResult, format: Option<&str>| {
+            let mut result = SagaAnswer::of(result, format);
             if let SagaAnswer::Fault(text) = &mut result {
                 self.0.commands.node.error_texts.show(text);
             }
@@ -160,20 +162,21 @@ impl Sagas<'_> {
         match change {
             SagaChange::Began(began) => json!({
                 "command": began.input.name,
-                "input": payload_json(&began.input.payload),
+                "input": catalog.json_of(&began.input),
                 "run": began.run,
             }),
             SagaChange::Planned(plan) => json!({
                 "name": plan.label(),
                 "kind": plan.kind().as_str(),
-                "input": payload_json(&plan.input),
+                "input": payload_json_in(catalog.format_of(&plan.operation), &plan.input),
                 "target": Some(&plan.target).filter(|it| !it.is_empty()),
                 "compensation": plan.compensation.as_ref().map(command),
                 "keeps": Some(&plan.kept).filter(|it| !it.is_empty()),
             }),
-            SagaChange::Completed(it) | SagaChange::Deferred(it) | SagaChange::Answered(it) => {
-                result(it)
+            SagaChange::Completed(it) | SagaChange::Deferred(it) => {
+                result(it, catalog.step_format_of(saga))
             }
+            SagaChange::Answered(it) => result(it, catalog.format_of(saga)),
             SagaChange::Continued(it) | SagaChange::CompensationReplaced(it) => command(it),
             SagaChange::ChildEnded(has_replied) => json!({ "hasReplied": has_replied }),
             SagaChange::Called(job) => json!({ "command": job.command }),

@@ -17,7 +17,7 @@ use crate::command::schemas::CommandSchemas;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::time::Now;
-use crate::payload_json;
+use crate::payload_json_in;
 
 /// A saga with the steps of its current run, from [`SagaHandle::status`](super::SagaHandle::status).
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -84,6 +84,7 @@ impl SagaStatus {
         let (history, texts) = (&saga.history, &agenda.commands.node.error_texts);
         let state = if saga.has_ended() { SagaState::Ended } else { saga.record.state() };
         let (now, catalog) = (Now::of(&agenda.commands), &agenda.catalog);
+        let format = catalog.format_of(&history.began.input.name);
         let mut status = Self {
             summary: SagaSummary {
                 state,
@@ -94,11 +95,11 @@ impl SagaStatus {
             run: history.began.run,
             input: match history.is_forgotten {
                 true => Value::Null,
-                false => payload_json(&history.began.input.payload),
+                false => catalog.json_of(&history.began.input),
             },
             forgotten: history.is_forgotten,
             steps: StepStatus::all(saga, &details, catalog, now),
-            answer: history.answer().map(SagaAnswer::of),
+            answer: history.answer().map(|answer| SagaAnswer::of(answer, format)),
             answer_code: history
                 .answer()
                 .and_then(|answer| code_of(catalog, Some(&saga.id.parts().0), answer)),
@@ -149,12 +150,12 @@ impl SagaStatus {
 }
 
 impl SagaAnswer {
-    pub(super) fn of(result: &StoredResult) -> Self {
+    pub(super) fn of(result: &StoredResult, format: Option<&str>) -> Self {
         match result.to_result("") {
             StepResult::Reply(_) | StepResult::Event(_) => {
-                Self::Reply(payload_json(&result.payload))
+                Self::Reply(payload_json_in(format, &result.payload))
             }
-            StepResult::Rejection(error) => Self::Rejection(payload_json(&error)),
+            StepResult::Rejection(error) => Self::Rejection(payload_json_in(format, &error)),
             StepResult::Fault(_) => Self::Fault(result.whole_fault().to_string()),
         }
     }

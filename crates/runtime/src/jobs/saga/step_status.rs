@@ -12,7 +12,7 @@ use super::status::{code_of, fault_text};
 use super::{Callee, FailedAttempts, SagaAnswer, SagaName};
 use crate::command::catalog::Catalog;
 use crate::jobs::agenda::time::Now;
-use crate::payload_json;
+use crate::payload_json_in;
 
 /// The state of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -142,7 +142,7 @@ impl StepStatus {
         let steps = saga.history.steps.iter().zip(&details.steps).zip(0..);
         steps
             .map(|((step, own), number)| {
-                let mut status = Self::of(saga, (step, own), number, now);
+                let mut status = Self::of(saga, (step, own), number, catalog, now);
                 status.code = step.completion.as_ref().and_then(|completion| {
                     // The error type of a call is not known, unless the saga has answered with its error.
                     let answer =
@@ -192,11 +192,16 @@ impl StepStatus {
         saga: &Instance,
         (step, own): (&RecordedStep, &StepDetails),
         number: u32,
+        catalog: &Catalog,
         now: Now,
     ) -> Self {
         let (history, plan, failures) = (&saga.history, &step.plan, saga.failures.get(number));
         let block = saga.record.block.as_ref().filter(|block| block.step == Some(number));
         let job = step.remote.as_ref().and_then(|it| it.job.as_ref());
+        let format = match plan.kind() {
+            StepKind::Call => catalog.call_format_of(&history.began.input.name),
+            _ => plan.command().and_then(|command| catalog.format_of(command)),
+        };
         let is_over = history.outcome.is_some() || step.is_abandoned;
         let compensation_state = step.compensation.unwrap_or(match &history.outcome {
             Some(_) if block.is_some() => CompensationState::Stuck,
@@ -238,8 +243,8 @@ impl StepStatus {
             unsettled: step.remote.as_ref().is_some_and(|it| {
                 it.is_unsettled || (it.undo.is_some() && step.compensation.is_none())
             }),
-            input: (!plan.input.is_empty()).then(|| payload_json(&plan.input)),
-            result: step.completion.as_ref().map(|completion| SagaAnswer::of(&completion.result)),
+            input: (!plan.input.is_empty()).then(|| payload_json_in(format, &plan.input)),
+            result: step.completion.as_ref().map(|it| SagaAnswer::of(&it.result, format)),
             code: None,
             failures: own.own.failures.clone(),
             child: (plan.kind() == StepKind::Child).then(|| SagaName::of_job(&plan.target)),
@@ -247,10 +252,7 @@ impl StepStatus {
             attempts: failures.map_or(0, |failures| failures.attempts),
             last_error: failures.map(|it| &it.last_error).or(block.map(|it| &it.reason)).cloned(),
             compensation: plan.compensation.as_ref().map(|command| command.name.clone()),
-            compensation_input: plan
-                .compensation
-                .as_ref()
-                .map(|command| payload_json(&command.payload)),
+            compensation_input: plan.compensation.as_ref().map(|command| catalog.json_of(command)),
             compensation_state: plan.compensation.is_some().then_some(compensation_state),
             compensation_began: own.compensated.map(|(began, _)| began),
             compensation_ended: own.compensated.map(|(_, ended)| ended),
