@@ -921,6 +921,8 @@ export interface components {
             name?: string;
             /** @description The command; not in a list. */
             payload?: unknown;
+            /** @description True if an attempt may be running. A viewer does not get it. */
+            running?: boolean;
             /**
              * Format: int64
              * @description Changes when it is replaced, becomes a dead letter, or is retried as one. A viewer does not get it.
@@ -1140,6 +1142,8 @@ export interface components {
             name: string;
             /** @description The name of this node. */
             node: string;
+            /** @description The id of the pass, if the request has one. */
+            passId?: string | null;
             /** @description The first word of the operator commands. */
             program: string;
             role: components["schemas"]["CatgaRole"];
@@ -1193,6 +1197,8 @@ export interface components {
         DeadLetters: {
             /** @description Oldest first. */
             deadLetters: components["schemas"]["Letter"][];
+            /** @description The events that were discarded lately, if they were asked for; for a table, their effects. A viewer does not get them. */
+            discarded?: string[] | null;
             /** @description True if this node holds its jobs, and so makes no retry. */
             held?: boolean;
         };
@@ -1363,6 +1369,8 @@ export interface components {
             event: string;
             /** @description Its name. */
             name: string;
+            /** @description True while it is being retried, so that an attempt may be running. */
+            running?: boolean;
             /** @description Its stream. A viewer does not get it. */
             stream: string;
             /**

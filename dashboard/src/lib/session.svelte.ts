@@ -14,6 +14,8 @@ class Session {
   problem = $state.raw<Problem>();
   /** True if the pass outlasts the tab. */
   isRemembered = $state(false);
+  /** The last logout, and whether the node has revoked its pass. */
+  logout = $state.raw<{ state: 'running' | 'done' | 'failed'; id: string; problem?: Problem }>();
 
   readonly role: Role = $derived(this.who?.role ?? 'viewer');
   /** The name of the binary, for command lines. */
@@ -46,6 +48,17 @@ class Session {
     }
   };
 
+  /** Forgets the pass, and revokes it, since the browser's history keeps its link. */
+  logOut = async (): Promise<void> => {
+    const [id, revoked] = [this.who?.passId ?? 'ID', change('POST', '/cluster/logout')];
+    this.end();
+    const running = (this.logout = { state: 'running', id });
+    const problem = await revoked.then(() => undefined, Problem.from);
+    if (this.logout !== running) return;
+    const hasEnded = !problem || ['pass-revoked', 'pass-expired'].includes(problem.code);
+    this.logout = hasEnded ? { state: 'done', id } : { state: 'failed', id, problem };
+  };
+
   end(problem?: Problem): void {
     store('sessionStorage', 'pass', undefined);
     this.remember(false);
@@ -74,7 +87,7 @@ class Session {
 
   #use(pass: string | undefined): void {
     credential.pass = this.pass = pass;
-    this.who = this.problem = undefined;
+    this.who = this.problem = this.logout = undefined;
     this.isRemembered = pass !== undefined && stored('localStorage', 'pass') === pass;
   }
 }

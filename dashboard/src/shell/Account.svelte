@@ -48,10 +48,11 @@
   <Choice label={t('shell.theme')} options={themes} value={theme.choice} onchange={theme.choose} />
   <p class="dim small">{t('shell.share')}</p>
   <CommandLine args={['dashboard', '--role', 'viewer', '--name', 'NAME']} />
+  <p class="dim small">{t('shell.logOut.effect')}</p>
   <a class="link small" href="licenses.txt" target="_blank">{t('shell.licences')}</a>
   {#snippet actions()}
     <Button onclick={onkeys}>{t('shell.keys')}</Button>
-    <Button icon="leave" onclick={() => session.end()}>{t('shell.logOut')}</Button>
+    <Button icon="leave" onclick={session.logOut}>{t('shell.logOut')}</Button>
   {/snippet}
 </Dialog>
 

@@ -2,7 +2,7 @@
 <script lang="ts">
   import { hasText, session, t } from '../lib';
   import { parseFragment } from '../lib/fragment';
-  import { Button, CommandLine, Notice, Problem, T } from '../ui';
+  import { Button, CommandLine, Notice, Problem, T, Text } from '../ui';
   import Logo from './Logo.svelte';
 
   let link = $state('');
@@ -26,6 +26,14 @@
   <div class="box stack">
     <Logo />
     <h1>{t('shell.login.title')}</h1>
+    {#if session.logout}
+      {const { state, id, problem } = $derived(session.logout)}
+      <Notice tone={state === 'done' ? 'good' : problem ? 'bad' : 'warn'}>
+        {t(`shell.logOut.${state}`)}
+        {#if problem}<p class="dim small"><Text value={problem.detail} /></p>{/if}
+      </Notice>
+      {#if problem}<CommandLine args={['passes', 'revoke', id]} />{/if}
+    {/if}
     {#if !session.pass && hasText(reason)}
       <Notice tone="warn">{t(reason)}</Notice>
     {:else if session.problem}

@@ -1,11 +1,13 @@
-//! The routes that create, list and revoke passes. None of them admits a pass, so a pass never creates another.
+//! The routes that create, list and revoke passes. A pass may only revoke itself, so it never creates another.
 
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::{Path, State};
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post};
+use catga_core::Fault;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa::openapi::schema::Type;
@@ -24,8 +26,8 @@ const LIFETIME_OF_CALLERS_MAX: Duration = Duration::from_hours(1);
 
 const NAME_BYTES_MAX: usize = 100;
 
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 3] {
-    [(LIST, get(list)), (CREATE, post(create)), (REVOKE, delete(revoke))]
+pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 4] {
+    [(LIST, get(list)), (CREATE, post(create)), (REVOKE, delete(revoke)), (LOG_OUT, post(log_out))]
 }
 
 const LIST: BuiltIn = BuiltIn {
@@ -80,6 +82,16 @@ const REVOKE: BuiltIn = BuiltIn {
     answer: "Done",
     reply: None,
     ..LIST
+};
+
+const LOG_OUT: BuiltIn = BuiltIn {
+    method: Method::POST,
+    path: "/cluster/logout",
+    name: "RevokeOwnDashboardPass",
+    summary: "Revokes the pass of this request",
+    role: Some(Role::Viewer),
+    params: &[],
+    ..REVOKE
 };
 
 /// The passes that work at a node.
@@ -139,6 +151,17 @@ async fn revoke(
         Ok(())
     };
     request.recorded(revoked).await
+}
+
+async fn log_out(
+    state: State<AdminState>,
+    pass: Option<Extension<Pass>>,
+    request: AdminRequest,
+) -> Response {
+    match pass {
+        Some(Extension(pass)) => revoke(state, Path(pass.id), request).await,
+        None => request.reject(Fault::invalid("the request has no pass to revoke")),
+    }
 }
 
 fn lifetime(text: &str) -> Result<Duration, String> {

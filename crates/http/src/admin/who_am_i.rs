@@ -94,6 +94,9 @@ struct WhoAmI {
     /// The name of the pass, the id of the caller, or `admin-token`.
     name: String,
     role: Role,
+    /// The id of the pass, if the request has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pass_id: Option<String>,
     /// The end of the pass, if the request has one.
     #[schema(required, format = DateTime)]
     expires_at: Option<String>,
@@ -140,6 +143,7 @@ async fn show(
     let reply = WhoAmI {
         name: request.operator().to_owned(),
         role: request.sender.role,
+        pass_id: pass.as_ref().map(|pass| pass.id.clone()),
         expires_at: pass.as_ref().map(|pass| pass.expires_at.to_string()),
         is_local: pass.is_some_and(|pass| pass.is_local),
         application: title.clone(),

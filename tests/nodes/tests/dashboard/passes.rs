@@ -50,6 +50,21 @@ fn seconds_left(pass: &Value, node: &Node) -> u64 {
 }
 
 #[test]
+fn a_pass_revokes_itself_and_no_other() {
+    run(1, async |host| {
+        let site = Site::one(&host, Catga::builder(), routes()).await;
+        let (own, other) = (create(&site[0], "role=viewer").await, create(&site[0], "").await);
+        let holder = site[0].with_pass(text(&own, "pass"));
+        assert_eq!(holder.json("/cluster/whoami").await["passId"], own["id"]);
+        assert_eq!(revoke(&holder, &other).await, 403);
+        assert_eq!(site[0].post("/cluster/logout").await.json["code"], "invalid-message");
+        assert_eq!(holder.post("/cluster/logout").await.status, 204);
+        assert_eq!(state(&site[0], &own).await, "pass-revoked");
+        assert_eq!(state(&site[0], &other).await, "ok");
+    });
+}
+
+#[test]
 fn a_pass_works_at_every_node_until_it_is_revoked_or_expires() {
     run(1, async |host| {
         let site = Site::three(&host, |_| Catga::builder(), routes).await;

@@ -197,7 +197,10 @@ fn values(parameter: &str) -> &'static [&'static str] {
 fn each_operator_route_refuses_the_roles_below_its_own() {
     run(1, async |host| {
         let site = Site::one(&host, notes(&host), routes()).await;
-        let operations = Operation::all(&site[0]).await;
+        let mut operations = Operation::all(&site[0]).await;
+        // It ends the pass, and changes nothing else.
+        let is_logout = |it: &Operation| it.template == "/cluster/logout";
+        operations.sort_by_key(is_logout);
         for role in ROLES {
             let client = site[0].as_role(role).await;
             for operation @ Operation { method, template, least, .. } in &operations {
@@ -212,7 +215,8 @@ fn each_operator_route_refuses_the_roles_below_its_own() {
             let reply = site[0].anonymous().send(&operation.method, &operation.path(), None).await;
             assert_eq!(reply.status, 401, "{}", operation.template);
         }
-        let is_change = |it: &&Operation| it.method != "GET" && it.least.is_some();
+        let is_change =
+            |it: &&Operation| it.method != "GET" && it.least.is_some() && !is_logout(it);
         let changes = operations
             .iter()
             .filter(is_change)
@@ -299,7 +303,8 @@ fn no_response_to_a_viewer_contains_data() {
         }
         assert_eq!(json!(found[1]), json!([]), "a viewer sees data");
         // An error would hide what a route shows.
-        for operation in operations.iter().filter(|it| it.least == Some(Role::Viewer)) {
+        let is_shown = |it: &&Operation| it.method == "GET" && it.least == Some(Role::Viewer);
+        for operation in operations.iter().filter(is_shown) {
             let is_answered = operation.targets().iter().any(|target| answered.contains(&target));
             assert!(is_answered, "a viewer gets only errors at {}", operation.template);
         }
