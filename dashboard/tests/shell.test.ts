@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
-import { flow } from './harness';
+import type { Route } from 'playwright-core';
+import { flow, STUCK, until } from './harness';
 import { startProxy } from './proxy';
+import { stuck } from './sagas';
 
 flow('a pass leaves the address, and its end keeps the view', async ({ open, check, cluster }) => {
   const { pass, id } = await cluster.pass('reader', 'anna');
@@ -59,3 +61,47 @@ flow(
     await page.close();
   },
 );
+
+flow(
+  'going back stops a change of many items, and shows how far it came',
+  async ({ open, cluster }) => {
+    await stuck(cluster);
+    const page = await open('#/overview');
+    const held: Route[] = [];
+    await page.route(/\/retry\?/, (route) => void held.push(route));
+    await page.getByRole('navigation').getByRole('link', { name: 'Sagas' }).click();
+    const retry = { name: `Retry all ${STUCK}` };
+    await page.getByRole('button', retry).click();
+    await page.getByRole('dialog').getByRole('button', retry).click();
+    await until(() => held.length === 8);
+    await page.goBack();
+    await page.getByText('No further request is sent.').waitFor();
+    for (const route of held) await route.fulfill({ status: 204 });
+    await page.getByText(`Recorded: 8. Failed: 0. Unknown: 0. Not sent: ${STUCK - 8}.`).waitFor();
+    await page.getByRole('button', { name: 'Close' }).click();
+
+    await page.evaluate(`location.hash = '#/sagas?key=eu-'`);
+    await page.getByText('not only those of your search').waitFor();
+    assert.equal(await page.getByRole('button', retry).count(), 0);
+    await page.close();
+  },
+);
+
+flow('logging out revokes the pass, or says that it could not', async ({ open, cluster }) => {
+  const { pass, id } = await cluster.pass('viewer', 'ben');
+  const page = await open(`#/cluster?pass=${pass}`, { role: null, failures: true });
+  const logOut = async () => {
+    await page.getByRole('button', { name: 'ben' }).click();
+    await page.getByRole('button', { name: 'Log out' }).click();
+  };
+  const openLink = () => page.evaluate(`location.hash = '#pass=${pass}'`);
+  await page.route('**/logout', (route) => route.abort(), { times: 1 });
+  await logOut();
+  await page.getByText(`catga passes revoke ${id}`).waitFor();
+  await openLink();
+  await logOut();
+  await page.getByText('the link no longer works').waitFor();
+  await openLink();
+  await page.getByText('Your pass was revoked.').waitFor();
+  await page.close();
+});

@@ -3,7 +3,9 @@ import { Problem } from './problem';
 export type Job = () => Promise<unknown>;
 
 /** The result of a job whose subject is no longer as the operator saw it. */
-export const CHANGED = Symbol('changed');
+export class Changed {
+  constructor(readonly reason?: string) {}
+}
 
 const AT_ONCE = 8;
 const MOST_FAILURES = 10;
@@ -11,8 +13,9 @@ const MOST_FAILURES = 10;
 export interface Progress {
   total: number;
   done: number;
-  /** The number of jobs with the result `CHANGED`. */
+  /** The number of jobs whose result is `Changed`, and the first reason that a node has given. */
   changed?: number;
+  reason?: string;
   problems: Problem[];
 }
 
@@ -32,8 +35,11 @@ export async function runJobs(
     for (const job of waiting) {
       if (mustStop(progress)) return;
       try {
-        if ((await job()) === CHANGED) progress.changed = (progress.changed ?? 0) + 1;
-        else progress.done++;
+        const result = await job();
+        if (result instanceof Changed) {
+          progress.changed = (progress.changed ?? 0) + 1;
+          progress.reason ??= result.reason;
+        } else progress.done++;
       } catch (error) {
         progress.problems.push(Problem.from(error));
       }

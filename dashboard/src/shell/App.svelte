@@ -1,6 +1,7 @@
 <script lang="ts">
   import { session } from '../lib';
   import { followAddress } from '../lib/route.svelte';
+  import Interrupted from './Interrupted.svelte';
   import Login from './Login.svelte';
   import Shell from './Shell.svelte';
 
@@ -19,3 +20,4 @@
 {:else if !session.pass || session.problem}
   <Login />
 {/if}
+<Interrupted />

@@ -1,9 +1,10 @@
 <!-- @component A button for operators. Its dialog explains a change, shows its command line and runs it. -->
 <script lang="ts">
-  import type { Snippet } from 'svelte';
-  import { Problem, session, t } from '../lib';
-  import { runJobs, type Job, type Progress } from '../lib/jobs';
+  import { onDestroy, type Snippet } from 'svelte';
+  import { session, t } from '../lib';
+  import type { Job } from '../lib/jobs';
   import { freeze } from '../lib/resource.svelte';
+  import { Run } from '../lib/runs.svelte';
   import Button from './Button.svelte';
   import CommandLine from './CommandLine.svelte';
   import Dialog from './Dialog.svelte';
@@ -14,8 +15,8 @@
     /** The verb on the buttons. */
     label: string;
     title: string;
-    /** The command line that does the same. */
-    args: string[];
+    /** The command line that does exactly the same, if there is one. */
+    args?: string[];
     operands?: string[];
     /** The requests. Without them, only the command line can make this change. */
     jobs?: () => Job[] | Promise<Job[]>;
@@ -46,34 +47,42 @@
   }: Props = $props();
   let open = $state(false);
   let answer = $state('');
-  let progress = $state<Progress>();
-  let running = $state(false);
+  let shown = $state<Run>();
+  /** The last run, which is stopped however the dialog goes. */
+  let started: Run | undefined;
   const isConfirmed = $derived(
     typed === undefined || answer.replace(/[\s,.]/g, '') === String(typed),
   );
+  let isMounted = true;
+
+  onDestroy(() => (isMounted = false));
 
   // The operator confirms what was on the screen, and the result outlasts the row that it removes.
-  $effect(() => (open ? freeze() : undefined));
+  $effect(() => {
+    if (!open) return;
+    const thaw = freeze();
+    // Another address may give this component another subject.
+    addEventListener('hashchange', close);
+    return () => {
+      thaw();
+      removeEventListener('hashchange', close);
+      started?.stop();
+    };
+  });
 
   async function run() {
-    if (!jobs || !isConfirmed || progress) return;
-    progress = { total: 0, done: 0, problems: [] };
-    const own = progress;
-    running = true;
-    try {
-      await runJobs(await jobs(), own, () => progress !== own);
-    } catch (error) {
-      own.problems.push(Problem.from(error));
-    }
-    if (progress !== own) return;
-    running = false;
-    if (own.total === 1 && own.done === 1) close();
+    if (!jobs || !isConfirmed || shown) return;
+    const own = (shown = started = new Run(title));
+    await own.start(jobs);
+    if (!isMounted) return;
+    if (shown !== own) ondone?.();
+    else if (own.progress.total === 1 && own.progress.done === 1) close();
   }
 
   function close() {
-    const hasRun = progress !== undefined;
-    [open, answer, progress, running] = [false, '', undefined, false];
-    if (hasRun) ondone?.();
+    const hasEnded = shown?.isRunning === false;
+    [open, answer, shown] = [false, '', undefined];
+    if (hasEnded) ondone?.();
   }
 </script>
 
@@ -83,12 +92,12 @@
   </Button>
   <Dialog {title} bind:open onclose={close}>
     {#if children}<div>{@render children()}</div>{/if}
-    <div>
-      <p class="dim small">{t(jobs ? 'ui.sameInTerminal' : 'ui.onlyInTerminal')}</p>
-      <CommandLine {args} {operands} />
-    </div>
-    {#if progress}
-      <Outcome {progress} {running} />
+    {#if args}<div>
+        <p class="dim small">{t(jobs ? 'ui.sameInTerminal' : 'ui.onlyInTerminal')}</p>
+        <CommandLine {args} {operands} />
+      </div>{/if}
+    {#if shown}
+      <Outcome progress={shown.progress} running={shown.isRunning} />
     {:else if jobs && typed !== undefined}
       <label class="row">
         {t('ui.typeCount', { count: typed })}
@@ -104,7 +113,7 @@
       </label>
     {/if}
     {#snippet actions()}
-      {#if jobs && !progress}<Button primary {danger} disabled={!isConfirmed} onclick={run}>
+      {#if jobs && !shown}<Button primary {danger} disabled={!isConfirmed} onclick={run}>
           {label}
         </Button>{/if}
     {/snippet}

@@ -1,6 +1,6 @@
 <!-- @component The blocked and the failing sagas by cause, with their repairs. A viewer gets counts and codes. -->
 <script lang="ts">
-  import { clock, format, href, t, type Schemas } from '../../lib';
+  import { clock, format, href, route, t, type Schemas } from '../../lib';
   import { Badge, Button, T, Text, Tile } from '../../ui';
   import { sagaLink, shownKey } from './links';
   import Reason from './Reason.svelte';
@@ -18,6 +18,14 @@
 </script>
 
 <ul>
+  {#if route.query.key}
+    <li class="row wrap">
+      <b class="words">{t('sagas.group.allKeys')}</b>
+      <Button href={href(['sagas'], { command: route.query.command })}>
+        {t('sagas.group.clearKey')}
+      </Button>
+    </li>
+  {/if}
   {#each showsAll ? found.groups : found.groups.slice(0, FIRST) as group, index ('id' in group ? group.id : index)}
     {const state = $derived(group.state as 'stuck' | 'paused' | 'failing')}
     {const full = $derived('id' in group ? (group as Group) : undefined)}
@@ -51,12 +59,12 @@
           <Button quiet href={href(['sagas'], { command: group.command, cause: full.id })}>
             {t('sagas.group.list')}
           </Button>
-          <Repairs
-            of={full}
-            actions={full.example.actions.filter((it) => it !== 'replace')}
-            primary
-            {ondone}
-          />
+          {#if !route.query.key}<Repairs
+              of={full}
+              actions={full.example.actions.filter((it) => it !== 'replace')}
+              primary
+              {ondone}
+            />{/if}
         </div>
       {/if}
     </li>

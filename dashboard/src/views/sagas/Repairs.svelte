@@ -1,8 +1,9 @@
 <!-- @component The buttons that repair one saga, or the sagas of a group. -->
 <script lang="ts">
-  import { change, get, Problem, t, type Schemas } from '../../lib';
-  import { CHANGED, type Job } from '../../lib/jobs';
-  import { Action, Text } from '../../ui';
+  import { get, Problem, t, type Schemas } from '../../lib';
+  import { Changed, type Job } from '../../lib/jobs';
+  import { repair } from '../../lib/repair';
+  import { Action, CommandLine, Text } from '../../ui';
   import { sagaPath, terminal } from './links';
   import type { Group, SagaName } from './run';
 
@@ -23,6 +24,7 @@
   const ORDER = ['cancel', 'skip', 'replace', 'accept', 'retry'] as const;
   const group = $derived('id' in of ? of : undefined);
   const count = $derived(Math.min(group?.count ?? 1, MOST));
+  const isPart = $derived(group !== undefined && group.count > count);
   let typedReason = $state('');
   const reason = $derived(typedReason.trim() || t('sagas.usualReason'));
 
@@ -46,28 +48,16 @@
     return found;
   }
 
-  async function repair(saga: Seen, action: string, extra: { reason?: string }) {
-    const { key, principal, version } = saga;
-    try {
-      return await change('POST', `${sagaPath(saga)}/${action}`, {
-        key,
-        principal,
-        version,
-        ...extra,
-      });
-    } catch (error) {
-      // A browser may send a request twice, so this does not mean that the repair has failed.
-      if (Problem.from(error).code === 'wrong-state') return CHANGED;
-      throw error;
-    }
-  }
-
   async function jobs(action: string): Promise<Job[]> {
     const [extra, length] = [action === 'cancel' ? { reason } : {}, count];
     const found = await members();
     return Array.from({ length }, (_, index) => {
       const saga = found[index];
-      return async () => (saga ? repair(saga, action, extra) : CHANGED);
+      return async () => {
+        if (!saga) return new Changed();
+        const { key, principal, version } = saga;
+        return repair('POST', `${sagaPath(saga)}/${action}`, { key, principal, version, ...extra });
+      };
     });
   }
 
@@ -87,9 +77,9 @@
       ? t(`sagas.all.${action}`, { count })
       : t(`sagas.one.${action}`)}
     title={t(`sagas.ask.${action}`, { count, command: of.command })}
-    {...line(action)}
+    {...isPart && action !== 'replace' ? {} : line(action)}
     jobs={action === 'replace' ? undefined : () => jobs(action)}
-    typed={group && isFinal ? count : undefined}
+    typed={isFinal ? count : undefined}
     danger={isFinal}
     primary={primary && action === 'retry'}
     {ondone}
@@ -97,9 +87,10 @@
     <div class="stack">
       <p>{t(`sagas.explain.${action}`)}</p>
       {#if group}<p class="well small"><Text value={group.cause} /></p>{/if}
-      {#if group && group.count > count}<p>
-          {t('sagas.onlyFirst', { count, total: group.count })}
-        </p>{/if}
+      {#if group && isPart && action !== 'replace'}
+        <p>{t('sagas.onlyFirst', { count, total: group.count })}</p>
+        <CommandLine {...line(action)} />
+      {/if}
       {#if action === 'cancel'}
         <label class="row">
           {t('sagas.reason')}<input
