@@ -17,6 +17,10 @@ flow(
     process.kill(cluster.pids.get(`node${dying}`) ?? assert.fail('no process id'), 'SIGKILL');
     await page.getByText(`node${dying}, which serves this page, does not answer.`).waitFor();
     assert.ok(await row.isVisible());
+    await page.keyboard.type('go');
+    await page.getByText('It is unknown which nodes answer').waitFor();
+    await page.goBack();
+    await page.getByRole('heading', { level: 1 }).waitFor();
 
     await page.getByRole('link', { name: `Open at node${other}` }).click();
     await page.getByText(`via node${other}`).waitFor();

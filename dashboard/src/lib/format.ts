@@ -1,6 +1,7 @@
 /** Numbers and times in the user's language. A missing value is a dash, never zero. */
 import { Exact } from './json';
 import { language, translated } from './text';
+import { nodeTime } from './time';
 
 type Amount = number | Exact | null | undefined;
 /** Milliseconds since 1970, or a time in RFC 3339. */
@@ -81,7 +82,7 @@ export function clock(at: Moment): string {
 /** The time of day, with the date unless it is today. */
 export function time(at: Moment, seconds = true): string {
   return moment(at, (date) => {
-    const today = new Date();
+    const today = new Date(nodeTime());
     const options: Intl.DateTimeFormatOptions = { ...CLOCK };
     if (seconds) options.second = '2-digit';
     if (date.toDateString() !== today.toDateString())
@@ -92,7 +93,7 @@ export function time(at: Moment, seconds = true): string {
 }
 
 /** How long ago `at` was, or how soon it is. With `clock.now` as `now`, the text stays current. */
-export function ago(at: Moment, now = Date.now()): string {
+export function ago(at: Moment, now = nodeTime()): string {
   return moment(at, (date) => {
     const ms = date.getTime() - now;
     const units = [

@@ -10,6 +10,7 @@ import { parseJson, stringifyJson } from './json';
 import { Problem } from './problem';
 import { commandLine } from './quote';
 import { parts, t, tOr } from './text';
+import { nodeTime, noteNodeTime } from './time';
 
 const KEYS = [
   'a/b',
@@ -131,4 +132,17 @@ test('changes run eight at a time, and stop after ten failures or an unknown out
   assert.deepEqual(await run(), [100, 8, 100]);
   assert.deepEqual(await run(new Problem(409, 'wrong-state', '')), [17, 8, 0]);
   assert.deepEqual(await run(new Problem(0, 'unreachable', '', true)), [8, 8, 0]);
+});
+
+test('a field named __proto__ stays beside a long number', () => {
+  const text = '{"__proto__":"a\\"18446744073709551615","n":18446744073709551615}';
+  assert.equal(stringifyJson(parseJson(text)), text);
+});
+
+test('the time follows the node, but not the age of its answers', () => {
+  noteNodeTime(600_000, 0, 100);
+  assert.equal(nodeTime(100), 600_000);
+  noteNodeTime(601_000, 2000, 2100);
+  assert.equal(nodeTime(100), 600_000);
+  noteNodeTime(0, 0, 0);
 });

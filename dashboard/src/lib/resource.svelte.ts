@@ -1,5 +1,6 @@
 import { untrack } from 'svelte';
 import { Problem } from './problem';
+import { nodeTime } from './time';
 
 type Ask<T> = () => Promise<T> | undefined;
 
@@ -15,10 +16,9 @@ export function freeze(): () => void {
 export class Resource<T> {
   data = $state.raw<T>();
   problem = $state.raw<Problem>();
-  /** When `data` arrived. */
-  at = $state<number>();
   loading = $state(false);
 
+  #at = $state<number>();
   readonly #ask: Ask<T>;
   readonly #every: number | undefined;
   /** Counts the questions, so that a late answer to a former one is dropped. */
@@ -31,10 +31,15 @@ export class Resource<T> {
     this.#every = every;
   }
 
+  /** When `data` arrived, by the clock of the node. */
+  get at(): number | undefined {
+    return this.#at === undefined ? undefined : nodeTime(this.#at);
+  }
+
   /** Asks as long as the calling component exists, and anew when the state that the question reads changes. */
   follow(): this {
     $effect(() => {
-      [this.data, this.problem, this.at] = [undefined, undefined, undefined];
+      [this.data, this.problem, this.#at] = [undefined, undefined, undefined];
       this.#isFollowed = true;
       void this.#run();
       const wake = () => {
@@ -65,8 +70,8 @@ export class Resource<T> {
       if (!answer) return;
       const data = await answer;
       if (turn !== this.#turn) return;
-      if (!freezes || this.at === undefined)
-        [this.data, this.problem, this.at] = [data, undefined, Date.now()];
+      if (!freezes || this.#at === undefined)
+        [this.data, this.problem, this.#at] = [data, undefined, Date.now()];
     } catch (error) {
       if (turn !== this.#turn) return;
       this.problem = Problem.from(error);

@@ -1,6 +1,6 @@
 <!-- @component One member: its findings with their remedies, and the command lines that change it. -->
 <script lang="ts">
-  import { format, t } from '../../lib';
+  import { cluster, format, t } from '../../lib';
   import { Card, CommandLine, Notice, Text, Tile } from '../../ui';
   import { isGone, type Member, type Nodes } from '../overview/nodes';
   import { remedyOf, titleOf } from '../overview/problems';
@@ -47,7 +47,7 @@
       </span>
     </div>
   {:else}
-    {#if report}<p class="row">
+    {#if report && !cluster.problem}<p class="row">
         <Tile tone="good" icon="check" />{t('cluster.healthy', params)}
       </p>{/if}
   {/each}

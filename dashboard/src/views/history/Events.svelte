@@ -1,6 +1,18 @@
 <!-- @component The events of a stream, of a correlation id or of all streams, the newest first. -->
 <script lang="ts">
-  import { format, get, href, load, path, poll, route, setQuery, t, type Schemas } from '../../lib';
+  import {
+    format,
+    get,
+    href,
+    load,
+    path,
+    poll,
+    Problem,
+    route,
+    setQuery,
+    t,
+    type Schemas,
+  } from '../../lib';
   import { Button, CommandLine, Dot, Empty, Loaded, Page, Table, Text } from '../../ui';
   import ExportDialog from '../incident/ExportDialog.svelte';
   import EventPanel from './EventPanel.svelte';
@@ -43,17 +55,24 @@
     return known;
   }
 
+  async function effectAt(place: string): Promise<Schemas['HistoryEffect']> {
+    try {
+      return await get(path`/cluster/history/events/${place}`);
+    } catch (error) {
+      // Only the route of the causes has a code for each way in which a position is wrong.
+      if (Problem.from(error).code === 'invalid-message')
+        await get(path`/cluster/history/causes/${place}`);
+      throw error;
+    }
+  }
+
   // The search for a correlation id is a scan.
   // svelte-ignore state_referenced_locally
   const feed = (correlation ? load : poll)(read);
   const at = $derived(route.query.at);
   const listed = $derived(feed.data?.events.find((event) => cursor(event) === at));
   const isUnlisted = $derived(at !== undefined && feed.data !== undefined && !listed);
-  const unlisted = load(() =>
-    isUnlisted
-      ? get<Schemas['HistoryEffect']>(path`/cluster/history/events/${at ?? ''}`)
-      : undefined,
-  );
+  const unlisted = load(() => (isUnlisted ? effectAt(at ?? '') : undefined));
   const chosen = $derived(listed ?? unlisted.data?.events[0]);
   const title = $derived(stream ?? correlation ?? t('history.newEvents'));
   const isAll = $derived(!stream && !correlation);

@@ -16,8 +16,10 @@
   {const count = $derived(nodes.nodes.length + nodes.unasked)}
   <span class="row dim small">
     <Dot tone={cluster.problem ? 'bad' : answered < count ? 'warn' : 'good'} />
-    {age < FRESH_MS
-      ? t('overview.answered', { answered, count })
-      : t('overview.answered.old', { answered, count, age: format.duration(age) })}
+    {cluster.problem
+      ? t('overview.answered.unknown')
+      : age < FRESH_MS
+        ? t('overview.answered', { answered, count })
+        : t('overview.answered.old', { answered, count, age: format.duration(age) })}
   </span>
 {/if}

@@ -81,15 +81,16 @@ function describe(nodes: Nodes, id: string, finding: Finding, others: Finding[])
   };
 }
 
-/** The title of a finding on `node`. Without a text, or without its parameters, it names the code. */
+/** The title of a finding on `node`. Without a text, or without its parameters, it has the words of the code. */
 export function titleOf(
   { code, parameters }: Pick<Finding, 'code' | 'parameters'>,
   node: string,
   counts: Params = {},
 ): string {
   const params = { ...parameters, ...counts, node };
+  const words = code.replaceAll('-', ' ').replace(/^./, (first) => first.toUpperCase());
   const plain =
-    tOr(`overview.finding.${code}`, params, '') || t('overview.finding', { code, node });
+    tOr(`overview.finding.${code}`, params, '') || t('overview.finding', { words, node });
   return tOr(`overview.counted.${code}`, params, '') || plain;
 }
 

@@ -2,6 +2,7 @@
 <script lang="ts">
   import { format, t } from '../../lib';
   import { Card, Choice, Icon, Text } from '../../ui';
+  import { nodeTime } from '../../lib/time';
   import { compensationTone, KIND_ICONS, toneOf, type SagaRun, type Selected } from './run';
   import { rowsOf, scaleOf, type Row } from './timeline';
   import Viewport from './Viewport.svelte';
@@ -20,7 +21,7 @@
   const TICK_SHARE = 0.15;
   let isFolded = $state(true);
 
-  const spans = $derived(rowsOf(run, live ? Date.now() : 0));
+  const spans = $derived(rowsOf(run, live ? nodeTime() : 0));
   const scale = $derived(scaleOf(spans, isFolded));
   // A heading precedes the compensations.
   const rows = $derived(
