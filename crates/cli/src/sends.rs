@@ -36,7 +36,7 @@ pub enum SendsCommand {
         #[arg(long, value_name = "VERSION")]
         if_version: Option<u64>,
     },
-    /// Remove a send without running it.
+    /// Remove a send, unless an attempt may be running.
     Discard {
         /// Its name, as `list` shows it.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
@@ -44,6 +44,9 @@ pub enum SendsCommand {
         /// Only if it still has this version, as `show` prints it.
         #[arg(long, value_name = "VERSION")]
         if_version: Option<u64>,
+        /// Also if an attempt may be running. That attempt may still complete.
+        #[arg(long)]
+        force: bool,
     },
 }
 
@@ -65,9 +68,14 @@ pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
             let call = Call::post(path(&name) + "/retry" + &query(if_version), &());
             target.change(call, &format!("send {name} is due now")).await
         }
-        SendsCommand::Discard { name, if_version } => {
-            let call = Call::delete(path(&name) + &query(if_version));
-            target.change(call, &format!("send {name} is discarded")).await
+        SendsCommand::Discard { name, if_version, force } => {
+            let mut path = path(&name) + &query(if_version);
+            let mut done = format!("send {name} is discarded");
+            if force {
+                path += if if_version.is_some() { "&force=true" } else { "?force=true" };
+                done += "; an attempt that was running may still complete";
+            }
+            target.change(Call::delete(path), &done).await
         }
     }
 }

@@ -40,6 +40,12 @@ const VERSION: QueryParam = QueryParam {
     description: "The `version` of the send; with another one the status is 409",
 };
 
+const FORCE: QueryParam = QueryParam {
+    name: "force",
+    kind: Type::Boolean,
+    description: "Discards it although an attempt may be running, which may still complete",
+};
+
 const LIST: BuiltIn = BuiltIn {
     method: Method::GET,
     path: "/cluster/sends",
@@ -87,7 +93,8 @@ const DISCARD: BuiltIn = BuiltIn {
     method: Method::DELETE,
     path: "/cluster/sends/{name}",
     name: "DiscardSend",
-    summary: "Removes a send without running it",
+    summary: "Removes a send; the status is 409 while an attempt may be running",
+    query: &[NAME, VERSION, FORCE],
     ..RETRY
 };
 
@@ -124,6 +131,9 @@ struct SendBody {
     /// Changes when it is replaced, becomes a dead letter, or is retried as one. A viewer does not get it.
     #[schema(required = false)]
     version: u64,
+    /// True if an attempt may be running. A viewer does not get it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    running: bool,
 }
 
 /// What a viewer gets of a [`SendBody`].
@@ -136,8 +146,10 @@ struct ViewerSend {
 
 impl From<SendStatus> for SendBody {
     fn from(send: SendStatus) -> Self {
-        let SendStatus { name, command, payload, due, attempts, last_error, version, .. } = send;
-        Self { name, command, payload, due, attempts, last_error, version }
+        let SendStatus {
+            name, command, payload, due, attempts, last_error, version, running, ..
+        } = send;
+        Self { name, command, payload, due, attempts, last_error, version, running }
     }
 }
 
@@ -189,11 +201,12 @@ async fn retry(Path(name): Path<String>, mut request: AdminRequest) -> Response 
 }
 
 async fn discard(Path(name): Path<String>, mut request: AdminRequest) -> Response {
-    let version = version(&mut request);
+    let (version, is_forced) = (version(&mut request), request.query.flag(FORCE.name));
     let (name, node) = (request.query.text(NAME.name).unwrap_or(name), &request.node);
     let discard = async {
         let name = listed_name(node, name).await;
         match version {
+            _ if !is_forced => node.sends().discard_idle(&name, version).await,
             Some(version) => node.sends().discard_version(&name, version).await,
             None => node.sends().discard(&name).await,
         }

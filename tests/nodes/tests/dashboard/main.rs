@@ -10,5 +10,7 @@ mod page;
 mod passes;
 mod performance;
 mod roles;
+mod running_repairs;
 mod sagas;
 mod series;
+mod values;

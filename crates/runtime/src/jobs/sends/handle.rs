@@ -1,14 +1,20 @@
+use std::time::Duration;
+
 use catga_core::{Fault, FaultCode, Offset, Timestamp};
 use serde::Serialize;
 
 use super::stored::StoredSend;
 use super::{PREFIX, SendRecord};
+use crate::Listing;
+use crate::command::balance::Workload;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::agenda::time::{Now, Time};
-use crate::{Listing, payload_json};
+
+/// A send counts as running this long before it is due, since the clock of a follower lags and a commit takes time.
+const MARGIN: Duration = Duration::from_secs(1);
 
 /// The sends that have not run, from [`Node::sends`](crate::Node::sends). It works on any node, and its reads are linearizable.
 ///
@@ -42,6 +48,9 @@ pub struct SendStatus {
     pub last_error: Option<String>,
     /// Changes when another send replaces it, when it becomes a dead letter, and when that is retried.
     pub version: u64,
+    /// True if an attempt may be running: the send is due within a second, and is not held.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub running: bool,
 }
 
 impl Sends<'_> {
@@ -78,15 +87,17 @@ impl Sends<'_> {
             }
             send => (name, send?),
         };
-        let (payload, due) = (Some(payload_json(&send.record.command.payload)), send.due());
+        let (payload, due) = (Some(self.0.catalog.json_of(&send.record.command)), send.due());
         let downtimes = Downtimes::read(&*self.0.commands.node.journal).await?;
-        Ok(SendStatus { payload, ..self.status(name, (send.offset, send.record), due, &downtimes) })
+        let running = self.may_run(&send, MARGIN).await?;
+        let status = self.status(name, (send.offset, send.record), due, &downtimes);
+        Ok(SendStatus { payload, running, ..status })
     }
 
     /// Retries a failed send immediately, and then for another `limits.retry_period`.
     ///
     /// # Errors
-    /// `not-found`, or `wrong-state` if no attempt has failed.
+    /// `not-found`, or `wrong-state` if no attempt has failed or the next one is due already.
     pub async fn retry(self, name: &str) -> Result<(), Fault> {
         self.retry_stored(name, self.read(name).await?).await
     }
@@ -99,7 +110,7 @@ impl Sends<'_> {
         self.retry_stored(name, self.read_version(name, version).await?).await
     }
 
-    /// Removes a send without running it.
+    /// Removes a send. An attempt that is running may still complete; see [`discard_idle`](Self::discard_idle).
     ///
     /// # Errors
     /// `not-found` if it has run or never existed.
@@ -115,10 +126,57 @@ impl Sends<'_> {
         self.discard_stored(name, self.read_version(name, version).await?).await
     }
 
+    /// As [`discard`](Self::discard), but only if no attempt may be [`running`](SendStatus::running), and the send
+    /// still has the `version`, if one is given.
+    ///
+    /// # Errors
+    /// Also `wrong-state` if either does not hold.
+    pub async fn discard_idle(self, name: &str, version: Option<u64>) -> Result<(), Fault> {
+        let send = match version {
+            Some(version) => self.read_version(name, version).await?,
+            None => self.read(name).await?,
+        };
+        if self.may_run(&send, MARGIN).await? {
+            let message = format!(
+                "cannot discard send {name}: it is due, so an attempt may be running. Wait until that has ended, or \
+                 use `sends discard --force`, after which the attempt may still complete"
+            );
+            return Err(Fault::new(FaultCode::WrongState, message).of_call());
+        }
+        self.discard_stored(name, send).await
+    }
+
+    /// True if an attempt may be running, or may begin `within` this time. The journal does not record attempts.
+    async fn may_run(self, send: &StoredSend, within: Duration) -> Result<bool, Fault> {
+        let downtimes = Downtimes::read(&*self.0.commands.node.journal).await?;
+        let SendRecord { command, incarnation, .. } = &send.record;
+        Ok(self.is_due(send.due(), within, &downtimes)
+            && !self.is_held(&command.name, *incarnation).await?)
+    }
+
+    fn is_due(self, due: Option<Time>, within: Duration, downtimes: &Downtimes) -> bool {
+        due.is_some_and(|due| {
+            Now::of(&self.0.commands).sleep_before(downtimes.apply(due)) <= within
+        })
+    }
+
+    /// True if no node attempts the send. Only its owner knows whether the owner holds its jobs.
+    async fn is_held(self, command: &str, incarnation: u64) -> Result<bool, Fault> {
+        let commands = &self.0.commands;
+        let is_held_here =
+            commands.node.supervisor.is_held() && commands.balancer.owns(Workload::Sends(command));
+        Ok(is_held_here || self.0.holds(incarnation).await?)
+    }
+
     async fn retry_stored(self, name: &str, mut send: StoredSend) -> Result<(), Fault> {
         let commands = &self.0.commands;
         if send.record.failures.attempts == 0 {
             let message = format!("cannot retry send {name}: no attempt has failed");
+            return Err(Fault::new(FaultCode::WrongState, message).of_call());
+        }
+        if self.may_run(&send, Duration::ZERO).await? {
+            let message =
+                format!("cannot retry send {name}: it is due, so an attempt may be running");
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
         send.record.failures = Failures::default();
@@ -140,16 +198,17 @@ impl Sends<'_> {
         let journal = self.0.commands.node.current_journal().await?;
         let downtimes = &Downtimes::read(journal).await?;
         let item = |name: &str, offset: Offset, record: SendRecord| {
-            let (is_large, due) = (record.is_large(), record.due);
-            wanted(&record).then(|| (self.status(name, (offset, record), due, downtimes), is_large))
+            let (stored, due) = ((record.is_large(), record.incarnation), record.due);
+            wanted(&record).then(|| (self.status(name, (offset, record), due, downtimes), stored))
         };
         let listed = RecordScan::new(journal, PREFIX, from).list_at(limit, item).await?;
         let mut items = Vec::new();
-        for (mut status, is_large) in listed.items {
+        for (mut status, (is_large, incarnation)) in listed.items {
             if is_large && let Some(send) = StoredSend::read(journal, &status.name).await? {
                 let due = send.due();
                 status = self.status(&status.name, (send.offset, send.record), due, downtimes);
             }
+            status.running = status.running && !self.is_held(&status.command, incarnation).await?;
             items.push(status);
         }
         Ok(Listing { items, next: listed.next })
@@ -159,8 +218,8 @@ impl Sends<'_> {
         let journal = self.0.commands.node.current_journal().await?;
         let found = StoredSend::read(journal, name).await?;
         found.ok_or_else(|| {
-            Fault::new(FaultCode::NotFound, format!("there is no send {name}; it may have run"))
-                .of_call()
+            let message = format!("there is no send {name}; it may have run or been discarded");
+            Fault::new(FaultCode::NotFound, message).of_call()
         })
     }
 
@@ -194,6 +253,7 @@ impl Sends<'_> {
             attempts,
             last_error: (attempts > 0).then_some(last_error),
             version,
+            running: self.is_due(due, MARGIN, downtimes),
         }
     }
 }

@@ -7,8 +7,8 @@ use catga_core::{Context, Failure, Fault, NO_CONTEXT, StreamName};
 use parking_lot::Mutex;
 use tracing::Instrument;
 
-use super::remote;
 use super::stored::{StoredSend, failures_key};
+use super::{SendRecord, remote};
 use crate::base::supervisor::{Interrupted, Setback, Subject, Work};
 use crate::command::balance::Workload;
 use crate::command::catalog::{AttemptResult, Handler};
@@ -224,11 +224,30 @@ impl DueSend<'_> {
         }
         if let Some(writes) = uncommitted {
             // Only the commit is retried, so that a full disk does not rerun the handler.
-            let commit = || agenda.commands.committer.commit_writes(writes.clone(), &self.context);
+            let commit = || self.commit_success(writes.clone());
             let committed = agenda.retrying(self.work, commit).await.flatten();
             committed.ok_or_else(|| AttemptError::Transient(changed_meanwhile().to_string()))?;
         }
         Ok(rejection)
+    }
+
+    /// Commits the `writes` that end the send; none after a conflict. An operator's retry may have rewritten the record
+    /// as the attempt began. A handler without a `Tx` has had its effect, so that record is removed too.
+    async fn commit_success(&self, writes: Writes) -> Result<Option<()>, Fault> {
+        let (commands, own) = (&self.agenda.commands, &self.send.record);
+        if commands.committer.commit_writes(writes, &self.context).await?.is_some() {
+            return Ok(Some(()));
+        }
+        let entry = self.agenda.catalog.get(&own.command.name);
+        let is_plain = entry.is_ok_and(|it| matches!(it.handler, Handler::Plain(_)));
+        let now = Box::pin(StoredSend::read(&*commands.node.journal, self.name)).await?;
+        let Some(mut now) = now.filter(|it| {
+            let SendRecord { id, sent_at, job, .. } = &it.record;
+            is_plain && job.is_none() && *id == own.id && *sent_at == own.sent_at
+        }) else {
+            return Ok(None);
+        };
+        Ok(commands.committer.commit_writes(now.removal(), &self.context).await?.map(drop))
     }
 
     async fn call_handler(&self) -> Result<Handled, AttemptError> {

@@ -1,0 +1,183 @@
+//! Retries and discards of sends and dead letters whose attempt is running, or that have changed.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use catga::http::Routes;
+use catga::prelude::*;
+use catga_host::Host;
+use catga_testkit::{VirtualHost, run};
+use catga_tests::shop::{OrderCreated, order, shop};
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+
+use crate::fixture::Site;
+
+const LETTERS: &str = "/cluster/subscribers/mail/dead-letters";
+const ATTEMPT: Duration = Duration::from_secs(5);
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "payout.plan")]
+struct Plan;
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "payout.pay")]
+struct Pay;
+
+/// Another system. Its first calls fail, and the later ones are slow.
+struct Partner {
+    host: Arc<VirtualHost>,
+    failures: u32,
+    begun: AtomicU32,
+    completed: AtomicU32,
+}
+
+struct Payouts(Arc<Partner>);
+
+#[service]
+impl Payouts {
+    async fn plan(&self, _cmd: Plan, tx: &mut Tx) -> Answer<()> {
+        tx.send(Pay).named("p");
+        Ok(())
+    }
+
+    async fn pay(&self, _cmd: Pay) -> Answer<()> {
+        Ok(self.0.call(Fault::internal("the bank is down")).await?)
+    }
+
+    #[subscriber(name = "mail", each = "cluster", from = "start")]
+    async fn mail(&self, _event: &OrderCreated) -> Result<(), Fault> {
+        self.0.call(Fault::invalid("no such mailbox")).await
+    }
+}
+
+impl Partner {
+    fn new(host: &Arc<VirtualHost>, failures: u32) -> Arc<Self> {
+        let (begun, completed) = Default::default();
+        Arc::new(Self { host: host.clone(), failures, begun, completed })
+    }
+
+    async fn call(&self, failure: Fault) -> Result<(), Fault> {
+        if self.begun.fetch_add(1, Relaxed) < self.failures {
+            return Err(failure);
+        }
+        self.host.sleep(ATTEMPT).await;
+        self.completed.fetch_add(1, Relaxed);
+        Ok(())
+    }
+}
+
+/// Starts three nodes, and returns the number of a follower too.
+async fn start(host: &Arc<VirtualHost>, failures: u32) -> (Site, usize, Arc<Partner>) {
+    let partner = Partner::new(host, failures);
+    let builder = |_| {
+        let partner = partner.clone();
+        shop().service(move |_| Payouts(partner.clone()))
+    };
+    let site = Site::three(host, builder, || Routes::new("Shop")).await;
+    let follower = (site.leader() + 1) % 3;
+    (site, follower, partner)
+}
+
+async fn letters(site: &Site, host: &VirtualHost) -> Vec<Value> {
+    host.sleep(Duration::from_secs(1)).await;
+    site[0].json(LETTERS).await["deadLetters"].as_array().expect("a list").clone()
+}
+
+fn path_of(letter: &Value) -> String {
+    format!("{LETTERS}/{}", letter["event"].as_str().expect("an event"))
+}
+
+#[test]
+fn a_running_send_is_not_retried_and_is_discarded_only_by_force() {
+    run(1, async |host| {
+        let (site, follower, partner) = start(&host, 1).await;
+        for (begun, is_forced) in [(2, false), (3, true)] {
+            site.nodes[0].send(Plan).await.expect("planned");
+            site.cluster.wait_until("it runs", || partner.begun.load(Relaxed) == begun).await;
+            host.sleep(Duration::from_secs(1)).await;
+            for client in [&site[follower], &site[site.leader()]] {
+                assert_eq!(client.json("/cluster/sends").await["items"][0]["running"], true);
+                assert_eq!(client.post("/cluster/sends/p/retry").await.status, 409);
+                let refused = client.delete("/cluster/sends/p").await;
+                assert!(refused.status == 409 && refused.text.contains("--force"), "{refused:?}");
+            }
+            if is_forced {
+                assert_eq!(site[follower].delete("/cluster/sends/p?force=true").await.status, 204);
+            }
+            host.sleep(3 * ATTEMPT).await;
+            assert_eq!(partner.completed.load(Relaxed), begun - 1);
+            assert_eq!(site[0].json("/cluster/sends").await["items"], json!([]));
+        }
+    });
+}
+
+#[test]
+fn a_retry_that_is_committed_as_an_attempt_begins_does_not_repeat_its_success() {
+    run(1, async |host| {
+        let partner = Partner::new(&host, 1);
+        let service = Payouts(partner.clone());
+        let site = Site::one(&host, shop().service(|_| service), Routes::new("Shop")).await;
+        let (sends, clock) = (site.nodes[0].sends(), site.cluster.host(0));
+        site.nodes[0].send(Plan).await.expect("planned");
+        let due = loop {
+            let send = sends.get("p").await.expect("it has not run");
+            if send.attempts == 1 {
+                break send.due.expect("it is retried").as_millis();
+            }
+            host.sleep(Duration::from_millis(1)).await;
+        };
+        host.sleep(Duration::from_millis(due - clock.wall_ms() - 1)).await;
+        sends.retry("p").await.expect("it is not due yet");
+        assert!(clock.wall_ms() >= due, "the commit must outlast the wait");
+        host.sleep(3 * ATTEMPT).await;
+        assert_eq!(partner.completed.load(Relaxed), 1);
+    });
+}
+
+#[test]
+fn a_dead_letter_that_is_being_retried_is_discarded_only_by_force() {
+    run(1, async |host| {
+        let (site, follower, partner) = start(&host, 1).await;
+        order(&site.nodes[0], "ann").await;
+        let (path, client) = (path_of(&letters(&site, &host).await[0]), &site[follower]);
+        let retry = format!("{path}/retry?attempts=1");
+        let twice = join_all([0, 1].map(|node| site[node].post(&retry))).await;
+        assert_eq!(twice[0].status + twice[1].status, 202 + 409, "{twice:?}");
+        for _ in 0..2 {
+            let refused = client.delete(&path).await;
+            assert!(refused.status == 409 && refused.text.contains("--force"), "{refused:?}");
+            assert_eq!(letters(&site, &host).await[0]["running"], true);
+        }
+        assert_eq!(client.delete(&format!("{path}?force=true&attempts=1")).await.status, 400);
+        assert_eq!(client.delete(&format!("{path}?force=true")).await.status, 202);
+        host.sleep(2 * ATTEMPT).await;
+        assert_eq!(partner.begun.load(Relaxed), 2);
+        let list = client.json(&format!("{LETTERS}?discarded=true")).await;
+        assert_eq!(list, json!({ "deadLetters": [], "discarded": [path.rsplit('/').next()] }));
+    });
+}
+
+#[test]
+fn a_repair_of_a_dead_letter_holds_only_for_the_attempts_that_it_names() {
+    run(1, async |host| {
+        let (site, follower, _) = start(&host, u32::MAX).await;
+        for number in 0..8 {
+            order(&site.nodes[0], &format!("customer {number}")).await;
+        }
+        let paths: Vec<_> = letters(&site, &host).await.iter().map(path_of).collect();
+        let (retries, client) =
+            (paths.iter().map(|it| format!("{it}/retry?attempts=1")), &site[follower]);
+        let replies = join_all(retries.map(async |path| client.post(&path).await.status)).await;
+        assert_eq!(replies, [202; 8]);
+        assert!(letters(&site, &host).await.iter().all(|it| it["attempts"] == 2));
+        let path = &paths[0];
+        assert_eq!(client.post(&format!("{path}/retry?attempts=1")).await.status, 409);
+        for (attempts, status) in [("1", 409), ("x", 400), ("2", 202), ("2", 409)] {
+            assert_eq!(client.delete(&format!("{path}?attempts={attempts}")).await.status, status);
+        }
+        assert_eq!(letters(&site, &host).await.len(), 7);
+    });
+}
