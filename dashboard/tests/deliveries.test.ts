@@ -7,7 +7,8 @@ flow(
   'a group of dead letters is retried and discarded, and a lost answer repeats nothing',
   async ({ open, check, cluster }) => {
     const letters = async () =>
-      (await cluster.ask<{ deadLetters: { at: string }[] }>('GET', LETTERS)).deadLetters;
+      (await cluster.ask<{ deadLetters: { event: string; at: string }[] }>('GET', LETTERS))
+        .deadLetters;
     await until(async () => (await letters()).length === 2);
     const before = await letters();
     const page = await open('#/deliveries', { failures: true });
@@ -16,7 +17,7 @@ flow(
 
     await page.getByRole('button', { name: 'Retry all 2' }).click();
     const line = await dialog.locator('code').innerText();
-    assert.match(line, /^order-saga letters confirmations retry '--cause=[^']+' --at=http/);
+    assert.match(line, /^order-saga letters confirmations retry --at=\S+( [\da-f.-]+@\d+){2}$/);
     await dialog.getByRole('button', { name: 'Retry all 2' }).click();
     await dialog.getByText('All 2 changes are recorded.').waitFor();
     await page.keyboard.press('Escape');
@@ -25,7 +26,7 @@ flow(
     );
 
     let lost = 0;
-    await page.route('**/retry', (route) => (lost++, route.abort()));
+    await page.route('**/retry?*', (route) => (lost++, route.abort()));
     await page.getByRole('button', { name: 'could not process' }).click();
     await page.getByRole('button', { name: 'Retry', exact: true }).first().click();
     await dialog.getByRole('button', { name: 'Retry' }).click();
@@ -33,6 +34,18 @@ flow(
     assert.equal(await dialog.getByRole('button', { name: 'Retry' }).count(), 0);
     await check(page);
     await page.keyboard.press('Escape');
+
+    // A colleague retries the letter while the dialog is open.
+    const [first] = await letters();
+    await page.getByRole('button', { name: 'Discard', exact: true }).first().click();
+    await cluster.ask('POST', `${LETTERS}/${first?.event}/retry`);
+    await dialog.getByRole('textbox').fill('1');
+    await page.keyboard.press('Enter');
+    await dialog.getByText('had changed since you saw it').waitFor();
+    await until(async () => (await letters())[0]?.at !== first?.at);
+    const reread = page.waitForResponse(`**${LETTERS}`);
+    await page.keyboard.press('Escape');
+    await (await reread).finished();
 
     await page.getByRole('button', { name: 'Discard all 2' }).click();
     await dialog.getByRole('textbox').fill('1');

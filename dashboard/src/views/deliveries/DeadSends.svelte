@@ -1,23 +1,28 @@
 <!-- @component The sends that are no longer retried, by their command and cause. -->
 <script lang="ts">
   import { untrack } from 'svelte';
-  import { get, load, route, setQuery, t, type Schemas } from '../../lib';
+  import { cluster, get, load, route, setQuery, t, type Schemas } from '../../lib';
   import { Loaded, T, Text } from '../../ui';
   import GroupRow from './GroupRow.svelte';
   import { causeOf, grouped } from './groups';
+  import { jobsOf } from './reports';
   import SendActions from './SendActions.svelte';
   import SendTable from './SendTable.svelte';
 
   let { count }: { count: number } = $props();
 
-  // The node reads all sends to find these, so it is asked again only when their number changes.
   const sends = load(() =>
     get<Schemas['CatgaSends']>('/cluster/sends', { deadLetters: true, limit: 1000 }),
   );
-  let loadedFor = untrack(() => count);
+  // A send may be retried and die again between two counts. But the node reads all sends to find these, so with
+  // an equal count the page waits a millisecond for each of them.
+  let asked = { count: untrack(() => count), at: Date.now() };
   $effect(() => {
-    if (count !== loadedFor) void sends.refresh();
-    loadedFor = count;
+    const pause = 1000 + count + (jobsOf(cluster.data)?.waitingSends ?? 0);
+    const isOld = Date.now() - asked.at > pause && !untrack(() => sends.loading);
+    if (count === asked.count && !isOld) return;
+    asked = { count, at: Date.now() };
+    void sends.refresh();
   });
 </script>
 

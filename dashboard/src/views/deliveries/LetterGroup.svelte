@@ -10,6 +10,7 @@
   const open = $derived(
     route.query.subscriber === subscriber && (route.query.cause ?? cause) === cause,
   );
+  const running = $derived(letters.filter((it) => it.running).length);
   const mayRead = $derived(session.may('reader'));
 </script>
 
@@ -22,18 +23,13 @@
     <span>
       <T key="deliveries.group" params={{ count: letters.length, subscriber }} />
       {#if waiting}<Badge tone="warn">{t('deliveries.waitBehind', { count: waiting })}</Badge>{/if}
+      {#if running}<Badge>{t('deliveries.beingRetried', { count: running })}</Badge>{/if}
       {#if isHeld}<Badge icon="pause">{t('deliveries.held')}</Badge>{/if}
     </span>
     <span class="dim"><Text mono value={cause} max={240} /></span>
   {/snippet}
   {#snippet actions()}
-    <LetterActions
-      {subscriber}
-      {letters}
-      cause={group.isDistinct ? cause : undefined}
-      isGroup
-      {ondone}
-    />
+    <LetterActions {subscriber} {letters} isGroup {ondone} />
   {/snippet}
   <Table label={t('deliveries.letters')}>
     <thead>
@@ -69,7 +65,10 @@
           {/if}
           <td class="num">{format.number(letter.attempts)}</td>
           <td class="num">{format.number(letter.waiting)}</td>
-          <td class="num">{format.time(letter.at)}</td>
+          <td class="num">
+            {#if letter.running}<Badge>{t('deliveries.running')}</Badge>{/if}
+            {format.time(letter.at)}
+          </td>
           <td class="num"><LetterActions {subscriber} letters={[letter]} {ondone} /></td>
         </tr>
       {/each}

@@ -1,7 +1,8 @@
 <!-- @component The send that the address names, with its payload. -->
 <script lang="ts">
   import { format, get, load, route, setQuery, t, type Schemas } from '../../lib';
-  import { Dialog, Json, Loaded, Text } from '../../ui';
+  import { Badge, Dialog, Json, Loaded, Text } from '../../ui';
+  import { shownName } from './groups';
   import SendActions from './SendActions.svelte';
 
   const name = $derived(route.query.send);
@@ -13,14 +14,17 @@
 
 <Dialog title={t('deliveries.send')} bind:open={() => name !== undefined, close}>
   <Loaded of={send}>
-    {#snippet children({ command, due, attempts, lastError, payload })}
+    {#snippet children({ command, due, attempts, lastError, payload, running })}
       <dl>
         <dt>{t('deliveries.name')}</dt>
-        <dd><Text mono value={name} /></dd>
+        <dd><Text mono value={shownName(name ?? '')} /></dd>
         <dt>{t('deliveries.command')}</dt>
         <dd><Text value={command} /></dd>
         <dt>{t('deliveries.due')}</dt>
-        <dd>{due ? format.time(due) : t('deliveries.deadLetter')}</dd>
+        <dd>
+          {due ? format.time(due) : t('deliveries.deadLetter')}
+          {#if running}<Badge>{t('deliveries.running')}</Badge>{/if}
+        </dd>
         <dt>{t('deliveries.failedAttempts')}</dt>
         <dd>{format.number(attempts)}</dd>
         {#if lastError}

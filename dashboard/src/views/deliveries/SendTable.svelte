@@ -1,6 +1,7 @@
 <script lang="ts">
   import { clock, format, href, route, session, t, type Schemas } from '../../lib';
   import { Badge, Table, Text } from '../../ui';
+  import { shownName } from './groups';
 
   let { sends }: { sends: Schemas['CatgaSend'][] } = $props();
   const hasErrors = $derived(sends.some((it) => it.lastError));
@@ -17,19 +18,20 @@
     </tr>
   </thead>
   <tbody>
-    {#each sends as { name, command, lastError, attempts, due }, index (name ?? index)}
+    {#each sends as { name, command, lastError, attempts, due, running }, index (name ?? index)}
       <tr>
         <th><Text value={command} /></th>
         {#if name !== undefined}
           <td>
             <a class="link" href={href(route.path, { ...route.query, send: name })}>
-              <Text mono value={name} max={48} />
+              <Text mono value={shownName(name)} max={48} />
             </a>
           </td>
         {/if}
         {#if hasErrors}<td class="wrap"><Text value={lastError} max={160} /></td>{/if}
         <td class={['num', { warn: attempts }]}>{format.number(attempts)}</td>
         <td class="num" title={format.time(due)}>
+          {#if running}<Badge>{t('deliveries.running')}</Badge>{/if}
           {#if due}{format.ago(due, clock.now)}{:else}<Badge tone="warn">
               {t('deliveries.deadLetter')}
             </Badge>{/if}

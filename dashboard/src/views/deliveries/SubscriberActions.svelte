@@ -1,7 +1,9 @@
 <script lang="ts">
-  import { change, path, route, session, t } from '../../lib';
+  import { path, Problem, route, session, t } from '../../lib';
   import { base } from '../../lib/client';
   import { linksElsewhere } from '../../lib/elsewhere';
+  import { Changed } from '../../lib/jobs';
+  import { repair } from '../../lib/repair';
   import { Action, Button } from '../../ui';
 
   interface Props {
@@ -26,7 +28,13 @@
     Object.entries(pause ?? {}).flatMap(([name, value]) => (value ? `--${name}=${value}` : [])),
   );
   const post = (verb: string) => [
-    () => change('POST', path`/cluster/subscribers/${name}/${verb}`, pause),
+    async () => {
+      const result = await repair('POST', path`/cluster/subscribers/${name}/${verb}`, { ...pause });
+      // Held jobs and a request at another node are conflicts too, but nothing has changed.
+      if (result instanceof Changed && !result.reason?.includes('an earlier request'))
+        throw new Problem(409, 'wrong-state', result.reason ?? '');
+      return result;
+    },
   ];
 </script>
 

@@ -11,8 +11,6 @@ export interface Group {
   letters: Letter[];
   /** The events that wait behind them. */
   waiting: number;
-  /** True if `letters retry --cause`, which matches a part, would select no others. */
-  isDistinct: boolean;
 }
 
 /** Groups `items` by `key`, the largest group first. */
@@ -30,8 +28,14 @@ export function groupsOf(subscriber: string, all: readonly Letter[]): Group[] {
     cause,
     letters,
     waiting: letters.reduce((sum, it) => sum + it.waiting, 0),
-    isDistinct: cause !== '' && all.every((it) => it.cause === cause || !it.cause?.includes(cause)),
   }));
+}
+
+/** The name of a send as the program has written it. A part with `/`, which is stored escaped, is quoted. */
+export function shownName(name: string): string {
+  const shown = (part: string) =>
+    /%2[5F]|"/.test(part) ? JSON.stringify(part.replace(/%2[5F]/g, decodeURIComponent)) : part;
+  return name.split('/').map(shown).join('/');
 }
 
 /** The command of a send, and its error without numbers, ids and quoted parts. */

@@ -1,27 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Schemas } from '../../lib/view';
-import { groupsOf } from './groups';
+import { shownName } from './groups';
 import { importsOf, readersOf, troubleOf } from './reports';
 
-test('a cause that is part of another does not select its group', () => {
-  const letters = ['timeout', 'timeout of #', 'timeout of #'].map((cause) => ({
-    event: '',
-    name: '',
-    at: '',
-    attempts: 1,
-    waiting: 2,
-    cause,
-  }));
-  const groups = groupsOf('mail', letters).map(({ cause, waiting, isDistinct }) => [
-    cause,
-    waiting,
-    isDistinct,
-  ]);
-  assert.deepEqual(groups, [
-    ['timeout of #', 4, true],
-    ['timeout', 2, false],
-  ]);
+test('the name of a send is shown as it was written, and differs from a tuple', () => {
+  const names = ['a/b', 'a%2Fb', 'x/100%252F', '"a"'].map(shownName);
+  assert.deepEqual(names, ['a/b', '"a/b"', 'x/"100%2F"', '"\\"a\\""']);
 });
 
 test('the reports of the members are joined by name', () => {
