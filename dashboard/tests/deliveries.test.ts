@@ -81,3 +81,29 @@ flow('a large, deep payload is folded, and text stays text', async ({ open }) =>
   assert.ok((await dialog.innerText()).length < 2000);
   await page.close();
 });
+
+flow('dead sends are read again at an equal count, and a running one stays', async ({ open }) => {
+  const page = await open('#/deliveries');
+  const send = { name: 'a%2Fb', command: 'pay', due: null, attempts: 1, version: 7 };
+  const errors = ['no account'];
+  await page.route('**/cluster/nodes*', async (route) => {
+    const text = await (await route.fetch()).text();
+    const body = text.replace(/"deadSends":\d+/g, '"deadSends":1');
+    await route.fulfill({ contentType: 'application/json', body });
+  });
+  await page.route('**/cluster/sends?deadLetters*', (route) =>
+    route.fulfill({ json: { items: [{ ...send, lastError: errors.pop() ?? 'it is frozen' }] } }),
+  );
+  await page.getByText('it is frozen').waitFor();
+
+  await page.route('**/cluster/sends/-?*', (route) =>
+    route.fulfill({ json: { ...send, running: true } }),
+  );
+  await page.evaluate(() => void (location.hash = '#/deliveries?send=a%252Fb'));
+  await page.getByRole('dialog').getByText('"a/b"').waitFor();
+  await page.getByRole('dialog').getByRole('button', { name: 'Discard' }).click();
+  await page.getByText('sends discard --force --if-version=7').waitFor();
+  assert.equal(await page.getByRole('dialog').getByRole('textbox').count(), 0);
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
+  await page.close();
+});
