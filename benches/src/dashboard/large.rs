@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::Result;
+use catga::CallOptions;
 use tokio::runtime::Runtime;
 
 use super::{Operator, VIEWS};
