@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { flow } from './harness';
+import type { Schemas } from '../src/lib/view';
+import { flow, until } from './harness';
 
 flow('a finding has its cause and leads to its remedy', async ({ open }) => {
   const page = await open('#/overview');
@@ -13,6 +14,40 @@ flow('a finding has its cause and leads to its remedy', async ({ open }) => {
   assert.match(await stuck.innerText(), /refund.*since \d/s);
   await stuck.getByRole('link').click();
   assert.match(page.url(), /#\/sagas\?state=stuck$/);
+});
+
+flow('what arrives behind a dialog shows when it closes', async ({ open }) => {
+  const page = await open('#/deliveries');
+  await page
+    .getByRole('button', { name: /^Retry all/ })
+    .first()
+    .click();
+  let polls = 0;
+  await page.route('**/cluster/nodes*', async (route) => {
+    // No later answer may correct the page.
+    if (polls++) return;
+    const nodes = (await (await route.fetch()).json()) as Schemas['CatgaNodes'];
+    for (const { report } of nodes.nodes) if (report) report.readers = [];
+    nodes.findings.push({
+      code: 'delivery-failing',
+      node: 'node3',
+      parameters: { subscriber: 'confirmations' },
+      message: 'the provider is down',
+      blocking: false,
+      sinceMs: nodes.nowMs,
+    });
+    await route.fulfill({ json: { ...nodes, state: 'no-quorum' } });
+  });
+  await until(() => Promise.resolve(polls > 1));
+  await page.keyboard.press('Escape');
+  await page.evaluate(() => void (location.hash = '#/overview'));
+  await page.getByRole('heading', { name: /it has no quorum/ }).waitFor();
+  await page.getByText('It is unknown which readers exist').waitFor();
+
+  await page.goBack();
+  const row = page.getByRole('row', { name: /confirmations.*failing on node3.*provider is down/ });
+  await row.getByRole('link', { name: 'Open at node3' }).waitFor();
+  await page.close();
 });
 
 flow('a member that hangs is named, and has no numbers', async ({ open, cluster }) => {

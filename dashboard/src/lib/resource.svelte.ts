@@ -5,11 +5,24 @@ import { nodeTime } from './time';
 type Ask<T> = () => Promise<T> | undefined;
 
 let freezes = 0;
+/** For each resource, what shows the latest answer that a freeze has held back. */
+// eslint-disable-next-line svelte/prefer-svelte-reactivity -- nothing is drawn from it
+const held = new Map<object, () => void>();
 
 /** Keeps all data on the screen as it is, until the returned function is called. */
 export function freeze(): () => void {
   freezes++;
-  return () => void freezes--;
+  return () => {
+    freezes--;
+    // Not within the teardown of an effect, where state has its former values.
+    queueMicrotask(showHeld);
+  };
+}
+
+function showHeld(): void {
+  if (freezes) return;
+  for (const show of held.values()) show();
+  held.clear();
 }
 
 /** The latest answer to a question. A failure keeps the former answer, and `at` tells its age. */
@@ -49,6 +62,7 @@ export class Resource<T> {
       return () => {
         this.#isFollowed = false;
         this.#turn++;
+        held.delete(this);
         clearTimeout(this.#timer);
         document.removeEventListener('visibilitychange', wake);
       };
@@ -70,8 +84,11 @@ export class Resource<T> {
       if (!answer) return;
       const data = await answer;
       if (turn !== this.#turn) return;
-      if (!freezes || this.#at === undefined)
-        [this.data, this.problem, this.#at] = [data, undefined, Date.now()];
+      const at = Date.now();
+      const show = () => void ([this.data, this.#at] = [data, at]);
+      this.problem = undefined;
+      if (freezes && this.#at !== undefined) held.set(this, show);
+      else show();
     } catch (error) {
       if (turn !== this.#turn) return;
       this.problem = Problem.from(error);

@@ -6,7 +6,14 @@
   import { groupsOf } from './groups';
   import Leases from './Leases.svelte';
   import LetterGroup from './LetterGroup.svelte';
-  import { importsOf, jobsOf, readersOf, tablesWithLetters, troubleOf } from './reports';
+  import {
+    failuresOf,
+    importsOf,
+    jobsOf,
+    readersOf,
+    tablesWithLetters,
+    troubleOf,
+  } from './reports';
   import Schedules from './Schedules.svelte';
   import SendDialog from './SendDialog.svelte';
   import Sends from './Sends.svelte';
@@ -51,6 +58,7 @@
     (letters.data ?? []).reduce((sum, { group }) => sum + group.letters.length, deadSends ?? 0),
   );
   const trouble = $derived(troubleOf(cluster.data));
+  const failures = $derived(failuresOf(cluster.data));
   const headline = $derived.by(() => {
     if (!cluster.data) return t('deliveries.title');
     const count = Math.max(listed, trouble.letters);
@@ -58,6 +66,8 @@
     if (trouble.paused) return t('deliveries.headline.paused', { count: trouble.paused });
     if (count) return t('deliveries.headline.letters', { count });
     if (down) return t('deliveries.headline.down', { count: down });
+    const failing = new Set(failures.map((it) => it.name)).size;
+    if (failing) return t('deliveries.headline.failing', { count: failing });
     return t(
       silent.length || deadSends === undefined
         ? 'deliveries.headline.partial'
@@ -99,7 +109,7 @@
       {#if deadSends}<DeadSends count={deadSends} />{/if}
     </Card>
   {/if}
-  <Subscribers {subscribers} {readers} />
+  <Subscribers {subscribers} {readers} {failures} />
   <Applications />
   <Sends />
   <div class="columns">

@@ -11,17 +11,17 @@
     state: string;
     /** Its pause on the node that has listed it. Each request names it, and so can end no other. */
     pause: { node: string; event?: string | null } | undefined;
-    /** The nodes that report it as paused. Only they can resume it. */
-    pausedOn: string[];
+    /** The nodes that report it as paused or failing. Only they can resume it. */
+    nodes: string[];
     ondone: () => void;
   }
 
-  let { name, state, pause, pausedOn, ondone }: Props = $props();
+  let { name, state, pause, nodes, ondone }: Props = $props();
   const { who } = $derived(session);
   const there = $derived(
     who &&
       linksElsewhere(who, base(), route, who.isLocal ? undefined : session.pass).find((it) =>
-        pausedOn.includes(it.name),
+        nodes.includes(it.name),
       ),
   );
   const options = $derived(

@@ -1,17 +1,23 @@
 <script lang="ts">
   import { format, t, tOr, type Resource, type Schemas, type Tone } from '../../lib';
   import { Badge, Card, Empty, Problem, T, Table, Text } from '../../ui';
-  import type { Reader } from './reports';
+  import Sentence from '../overview/Sentence.svelte';
+  import type { Failure, Reader } from './reports';
   import SubscriberActions from './SubscriberActions.svelte';
 
-  let {
-    subscribers,
-    readers,
-  }: { subscribers: Resource<Schemas['CatgaSubscribers']>; readers: Reader[] } = $props();
+  interface Props {
+    subscribers: Resource<Schemas['CatgaSubscribers']>;
+    readers: Reader[];
+    failures: Failure[];
+  }
+
+  let { subscribers, readers, failures }: Props = $props();
 
   const TONES: Record<string, Tone> = {
     running: 'good',
     retrying: 'warn',
+    failing: 'warn',
+    stalled: 'warn',
     paused: 'bad',
     ownerless: 'warn',
   };
@@ -41,14 +47,18 @@
     reader: Reader | undefined,
   ) {
     const isIdleHere = !here || here.state === 'idle';
-    const state = reader?.pausedOn.length
-      ? 'paused'
-      : isIdleHere
-        ? reader
-          ? 'running'
-          : 'unknown'
-        : here.state;
-    return { name, here, reader, state };
+    const found = failures.filter((it) => it.name === name);
+    const failingOn = [...new Set(found.map((it) => it.node))];
+    // The node's own list already has its error.
+    const messages = found.flatMap(({ node, message }) =>
+      message && !(here?.error && node === subscribers.data?.node) ? message : [],
+    );
+    let state = isIdleHere ? (reader ? 'running' : 'unknown') : here.state;
+    if (reader?.pausedOn.length) state = 'paused';
+    else if (found.length && state !== 'paused')
+      state = found.every((it) => it.code === 'work-stalled') ? 'stalled' : 'failing';
+    const nodes = state === 'paused' ? (reader?.pausedOn ?? []) : failingOn;
+    return { name, here, reader, state, nodes, messages: [...new Set(messages)] };
   }
 </script>
 
@@ -70,7 +80,7 @@
         </tr>
       </thead>
       <tbody>
-        {#each rows as { name, here, reader, state } (name)}
+        {#each rows as { name, here, reader, state, nodes, messages } (name)}
           {const letters = $derived(reader?.deadLetters ?? here?.deadLetters)}
           <tr>
             <th>
@@ -81,11 +91,7 @@
             </th>
             <td class="wrap">
               <Badge tone={TONES[state]}>
-                {tOr(
-                  `deliveries.state.${state}`,
-                  { nodes: format.list(reader?.pausedOn ?? []) },
-                  state,
-                )}
+                {tOr(`deliveries.state.${state}`, { nodes: format.list(nodes) }, state)}
               </Badge>
               {#if here?.deferred}<Badge tone="warn">
                   {t('deliveries.deferred', { count: here.deferred })}
@@ -93,6 +99,9 @@
               {#if here?.error}<div class="dim">
                   <Text mono value={here.error} max={300} />
                 </div>{/if}
+              {#each messages as text (text)}
+                <div class="dim"><Sentence {text} max={400} /></div>
+              {/each}
             </td>
             <td>
               {#if reader && reader.nodes.length > 1}{t('deliveries.nodes', {
@@ -109,7 +118,7 @@
                 pause={subscribers.data && here?.state === 'paused'
                   ? { node: subscribers.data.node, event: here.pausedAt }
                   : undefined}
-                pausedOn={reader?.pausedOn ?? []}
+                {nodes}
                 ondone={subscribers.refresh}
               />
             </td>

@@ -3,6 +3,8 @@ import type { Schemas } from '../../lib/view';
 
 type Nodes = Schemas['CatgaNodes'];
 
+export type Failure = Schemas['CatgaFinding'] & { name: string | undefined };
+
 export interface Reader {
   name: string;
   kind: string;
@@ -49,6 +51,18 @@ export function tablesWithLetters(cluster: Nodes | undefined): string[] {
   return (cluster?.findings ?? []).flatMap(
     ({ code, parameters }) => (code === 'table-dead-letters' && parameters.table) || [],
   );
+}
+
+/** The findings about subscribers and bridges that fail or hang, with their names. */
+export function failuresOf(cluster: Nodes | undefined): Failure[] {
+  return (cluster?.findings ?? []).flatMap((finding) => {
+    const { subscriber, kind = '', name } = finding.parameters;
+    if (/^(delivery-failing|cursor-unwritten)$/.test(finding.code))
+      return { ...finding, name: subscriber };
+    return /^work-(failing|stalled)$/.test(finding.code) && /^(subscriber|inbox|outbox)$/.test(kind)
+      ? { ...finding, name }
+      : [];
+  });
 }
 
 export function troubleOf(cluster: Nodes | undefined): { letters: number; paused: number } {

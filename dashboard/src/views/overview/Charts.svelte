@@ -113,6 +113,7 @@
       </div>
     {/each}
   </div>
+  <div class="note dim small">{t('overview.charts.note')}</div>
 </Card>
 
 <style>
@@ -125,6 +126,10 @@
   .panel {
     padding: 13px 16px 12px;
     background: var(--panel);
+  }
+  .note {
+    padding: 6px 16px;
+    border-top: 1px solid var(--line);
   }
   h2 {
     font-size: 12px;

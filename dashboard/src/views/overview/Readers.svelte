@@ -7,6 +7,10 @@
 
   let { nodes, trends }: { nodes: Nodes; trends?: Series } = $props();
   const all = $derived(readers(nodes));
+  // A subscriber is reported only by the node that runs it, and without a leader none may.
+  const isComplete = $derived(
+    nodes.state === 'serving' && !nodes.unasked && nodes.nodes.every((it) => it.report),
+  );
 </script>
 
 <Card title={t('overview.readers')}>
@@ -44,7 +48,18 @@
         {/each}
       </tbody>
     </Table>
+    {#if !isComplete}<p class="dim small">{t('overview.readers.partial')}</p>{/if}
+  {:else if !isComplete}
+    <Empty icon="event" title={t('overview.readers.unknown')}>
+      {t('overview.readers.partial')}
+    </Empty>
   {:else}
     <Empty icon="event" title={t('overview.readers.none')}>{t('overview.readers.hint')}</Empty>
   {/if}
 </Card>
+
+<style>
+  p {
+    padding: 8px 14px;
+  }
+</style>
