@@ -179,7 +179,7 @@ impl SagaHandle<'_> {
     /// Loads the saga for a `request`, if it has the expected version.
     pub(super) async fn load_for(&self, request: &str) -> Result<Instance, Fault> {
         let saga = self.load().await?;
-        match (self.version, saga.record.version) {
+        match (self.version, saga.record.version_for_repairs()) {
             (Some(seen), now) if seen != now => Err(self.wrong_state(
                 request,
                 &format!("it has version {now}, not {seen}; look at its status again"),

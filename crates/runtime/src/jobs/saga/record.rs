@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use catga_core::payload_hash;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
@@ -110,6 +111,18 @@ impl Blocker {
 }
 
 impl SagaRecord {
+    /// What a repair names to apply only to this state. A release can move the blocker to another step without an
+    /// event, so the upper bits have its hash.
+    pub(super) fn version_for_repairs(&self) -> u64 {
+        let Some(block) = self.block.as_ref().filter(|it| it.is_by_code && it.step.is_some())
+        else {
+            return self.version;
+        };
+        let block = Blocker { reason: String::new(), origin: None, ..block.clone() };
+        // Below 2⁵³, where every reader of JSON is exact.
+        self.version ^ (payload_hash(&block.encode_to_vec()) >> 40 << 24)
+    }
+
     pub(super) fn is_running(&self) -> bool {
         self.alarms.iter().any(|alarm| alarm.clock() == Clock::Ready)
     }

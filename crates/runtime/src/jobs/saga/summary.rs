@@ -49,7 +49,7 @@ pub struct SagaSummary {
     pub reason: Option<String>,
     /// When its current run began.
     pub began: Timestamp,
-    /// The version of its stream, for [`SagaHandle::at_version`](super::SagaHandle::at_version).
+    /// Changes with each event, and with the step that blocks it. For [`SagaHandle::at_version`](super::SagaHandle::at_version).
     pub version: u64,
     /// Which of `retry`, `skip`, `accept`, `replace` and `cancel` apply to it.
     pub actions: Vec<&'static str>,
@@ -85,7 +85,7 @@ impl SagaSummary {
             state: record.state(),
             reason: record.block.as_ref().map(|block| shown(&block.reason)),
             began: Timestamp::from_millis(record.began_ms),
-            version: record.version,
+            version: record.version_for_repairs(),
             actions: actions(record, record.is_compensating),
             code: match failures {
                 Some(failures) => fault_code(&failures.last_error).map(str::to_owned),
