@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{
-    Fault, FaultCode, NodeName, Offset, Outcome, Position, ReadLevel, RecordedEvent, StreamName,
+    Condition, Fault, FaultCode, NodeName, Offset, Outcome, Position, ReadLevel, RecordedEvent,
+    StreamName,
 };
 use catga_host::{Backoff, Deadlines, Host, timeout};
 use catga_journal::{EventScan, Journal, RecordedOutcome, Role};
@@ -142,6 +143,17 @@ pub(crate) async fn last_event(
     let mut scan = EventScan::default();
     (scan.stream, scan.is_back, scan.at) = (Some(stream.clone()), true, Offset(u64::MAX));
     Ok(journal.scan(&mut scan, 1).await?.into_iter().next())
+}
+
+/// The condition that `stream` has no further event.
+pub(crate) async fn unchanged(
+    journal: &dyn Journal,
+    stream: StreamName,
+) -> Result<Condition, Fault> {
+    Ok(match last_event(journal, &stream).await? {
+        Some(last) => Condition::StreamAt { stream, version: last.meta.version },
+        None => Condition::StreamAbsent { stream },
+    })
 }
 
 /// Rejects a position of another incarnation of the journal.

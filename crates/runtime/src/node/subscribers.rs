@@ -233,11 +233,7 @@ impl Node {
             let admin = self.subscriber_admin();
             return admin.request_if(subscriber, (position, index), request, expected).await;
         };
-        // The list of a table waits for the earlier requests.
-        let letters = table.list().await?;
-        let letter = letters.iter().find(|it| it.position == position && it.index == index);
-        expected.check(letter, request)?;
-        table.record(position, index, request == DeadLetterRequest::Discard).await
+        table.record_if((position, index), request, expected).await
     }
 
     fn subscriber_admin(&self) -> SubscriberAdmin<'_> {

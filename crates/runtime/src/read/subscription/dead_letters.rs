@@ -9,7 +9,7 @@ use crate::base::context::check_incarnation;
 use crate::command::Commands;
 
 /// How often a request is checked anew, if requests for other dead letters of the subscriber are recorded first.
-const CHECKS_MAX: usize = 100;
+pub(crate) const CHECKS_MAX: usize = 100;
 
 /// An event that a subscriber with `each = "cluster"` failed to process in all attempts, or that a table could not
 /// store.

@@ -14,7 +14,7 @@ use super::inbox::discard_failed_message;
 use super::outcome::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
 use super::records::{CATEGORY, decode_position, encode_position};
-use crate::base::context::last_event;
+use crate::base::context::unchanged;
 use crate::command::commit::Writes;
 
 const RETRY: &str = "catga.dead-letter.retry-requested";
@@ -84,11 +84,7 @@ pub(super) async fn unchanged_requests(
     journal: &dyn Journal,
     subscriber: &str,
 ) -> Result<Condition, Fault> {
-    let stream = StreamName::new(CATEGORY, subscriber);
-    Ok(match last_event(journal, &stream).await? {
-        Some(last) => Condition::StreamAt { stream, version: last.meta.version },
-        None => Condition::StreamAbsent { stream },
-    })
+    unchanged(journal, StreamName::new(CATEGORY, subscriber)).await
 }
 
 impl OwnershipEpoch<'_> {

@@ -10,8 +10,9 @@ use parking_lot::Mutex;
 use super::dead_letters::HeldEffect;
 use super::{TableDefinition, TableState};
 use crate::DeadLetter;
-use crate::base::context::check_incarnation;
+use crate::base::context::{check_incarnation, unchanged};
 use crate::command::Commands;
+use crate::read::subscription::{CHECKS_MAX, DeadLetterRequest, Expected};
 
 const CATEGORY: &str = "catga.table";
 const RETRY: &str = "catga.table.retry-requested";
@@ -116,6 +117,50 @@ impl TableRequests<'_> {
         let journal = self.commands.node.current_journal().await?;
         let requests = Request::all(journal, &self.table.definition).await?.into_iter();
         Ok(requests.filter_map(|(_, it)| it.is_discard.then_some(it.effect)).collect())
+    }
+
+    /// Records `request` if the dead letter is as `expected`, on condition that no other request has come between.
+    pub(crate) async fn record_if(
+        &self,
+        (position, index): (Position, u32),
+        request: DeadLetterRequest,
+        expected: Expected,
+    ) -> Result<(), Fault> {
+        let (commands, table) = (self.commands, &self.table.definition);
+        check_incarnation(&*commands.node.journal, position)?;
+        let is_discard = request == DeadLetterRequest::Discard;
+        let event = Request { effect: position.offset, is_discard }.event(table);
+        for checks in 1.. {
+            let journal = commands.node.current_journal().await?;
+            let unchanged = unchanged(journal, event.stream.clone()).await?;
+            // The list waits for the earlier requests, unless the database is down.
+            let (_, folded) = (self.list().await?, self.table.folded.get());
+            let letters = self.table.dead_letters().list(position.incarnation);
+            let letter =
+                letters.into_iter().find(|it| it.position == position && it.index == index);
+            let Some(mut letter) = letter else {
+                expected.check(None, request)?;
+                break;
+            };
+            let mut requests = Request::all(journal, table).await?.into_iter();
+            let unhandled = requests.rfind(|(at, it)| *at > folded && it.effect == position.offset);
+            if let Some((_, unhandled)) = unhandled {
+                letter.is_retried = !unhandled.is_discard;
+                letter.request = Some(match unhandled.is_discard {
+                    true => DeadLetterRequest::Discard,
+                    false => DeadLetterRequest::Retry,
+                });
+            }
+            expected.check(Some(&letter), request)?;
+            match commands.append_on(event.clone(), Vec::new(), vec![unchanged]).await {
+                Err(fault) if fault.code() == FaultCode::Contention && checks < CHECKS_MAX => {}
+                // A leader of an earlier build rejects the condition.
+                Err(fault) if fault.code() == FaultCode::InvalidMessage => break,
+                appended => return appended,
+            }
+        }
+        // This also says why there is no such dead letter.
+        self.record(position, index, is_discard).await
     }
 
     /// Records the request to retry or to discard a dead letter.
