@@ -100,7 +100,7 @@ flow('dead sends are read again at an equal count, and a running one stays', asy
     route.fulfill({ json: { ...send, running: true } }),
   );
   await page.evaluate(() => void (location.hash = '#/deliveries?send=a%252Fb'));
-  await page.getByRole('dialog').getByText('"a/b"').waitFor();
+  await page.getByRole('dialog').getByText('a%2Fb', { exact: true }).waitFor();
   await page.getByRole('dialog').getByRole('button', { name: 'Discard' }).click();
   await page.getByText('sends discard --force --if-version=7').waitFor();
   assert.equal(await page.getByRole('dialog').getByRole('textbox').count(), 0);

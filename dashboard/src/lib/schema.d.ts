@@ -911,6 +911,8 @@ export interface components {
              * @description The number of failed attempts.
              */
             attempts: number;
+            /** @description That error without numbers, ids and quoted parts. A viewer does not get it. */
+            cause?: string | null;
             /** @description The name of its command. */
             command: string;
             /** @description When the next attempt is due; null for a dead letter. */

@@ -134,7 +134,7 @@ async fn sends_are_shown_retried_and_discarded() -> Result<(), Box<dyn Error>> {
     node.prints("sends show bill/1", r#"{"amount":1}"#);
     node.fails("sends retry bill/1", "no attempt has failed");
     shop.is_bank_up.store(true, Relaxed);
-    node.fails("sends discard bill/1 --if-version 0", "no longer has version 0");
+    node.fails("sends discard bill/1 --if-version 0", "does not have version 0");
     node.prints("sends discard bill/1", "discarded");
     node.prints("sends retry bill/2", "due now");
     node.lists("sends list", 0).await;

@@ -4,7 +4,7 @@ use axum::extract::Path;
 use axum::http::Method;
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post};
-use catga_core::{Fault, Timestamp};
+use catga_core::{Fault, FaultCode, Timestamp};
 use catga_runtime::{Node, SendStatus};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -128,6 +128,9 @@ struct SendBody {
     attempts: u32,
     /// The error of the last of them. A viewer does not get it.
     last_error: Option<String>,
+    /// That error without numbers, ids and quoted parts. A viewer does not get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<String>,
     /// Changes when it is replaced, becomes a dead letter, or is retried as one. A viewer does not get it.
     #[schema(required = false)]
     version: u64,
@@ -146,10 +149,11 @@ struct ViewerSend {
 
 impl From<SendStatus> for SendBody {
     fn from(send: SendStatus) -> Self {
+        let cause = send.cause();
         let SendStatus {
             name, command, payload, due, attempts, last_error, version, running, ..
         } = send;
-        Self { name, command, payload, due, attempts, last_error, version, running }
+        Self { name, command, payload, due, attempts, last_error, cause, version, running }
     }
 }
 
@@ -183,7 +187,7 @@ async fn list(mut request: AdminRequest) -> Response {
 
 async fn show(Path(name): Path<String>, mut request: AdminRequest) -> Response {
     let (name, node) = (request.query.text(NAME.name).unwrap_or(name), &request.node);
-    let read = async { node.sends().get(&listed_name(node, name).await).await.map(SendBody::from) };
+    let read = async { node.sends().get(&name).await.map(SendBody::from) };
     request.found(read).await
 }
 
@@ -191,7 +195,7 @@ async fn retry(Path(name): Path<String>, mut request: AdminRequest) -> Response 
     let version = version(&mut request);
     let (name, node) = (request.query.text(NAME.name).unwrap_or(name), &request.node);
     let retry = async {
-        let name = listed_name(node, name).await;
+        let name = changed_name(node, name, version).await?;
         match version {
             Some(version) => node.sends().retry_version(&name, version).await,
             None => node.sends().retry(&name).await,
@@ -204,7 +208,7 @@ async fn discard(Path(name): Path<String>, mut request: AdminRequest) -> Respons
     let (version, is_forced) = (version(&mut request), request.query.flag(FORCE.name));
     let (name, node) = (request.query.text(NAME.name).unwrap_or(name), &request.node);
     let discard = async {
-        let name = listed_name(node, name).await;
+        let name = changed_name(node, name, version).await?;
         match version {
             _ if !is_forced => node.sends().discard_idle(&name, version).await,
             Some(version) => node.sends().discard_version(&name, version).await,
@@ -219,7 +223,20 @@ fn version(request: &mut AdminRequest) -> Option<u64> {
     request.query.one(VERSION.name, parse)
 }
 
-/// The name under which a send is listed: `name`, unless only the send whose name has that text exists.
-async fn listed_name(node: &Node, name: String) -> String {
-    node.sends().get(&name).await.map_or(name, |send| send.name)
+/// The name under which a send is listed. With a `version` that is `name`. Otherwise `name` may also be the text that
+/// names a send, but it must not fit both: the repetition of a change would hit the other one.
+async fn changed_name(node: &Node, name: String, version: Option<u64>) -> Result<String, Fault> {
+    if version.is_some() {
+        return Ok(name);
+    }
+    let Ok(send) = node.sends().get(&name).await else { return Ok(name) };
+    let text = name.replace('%', "%25").replace('/', "%2F");
+    if send.name != text && node.sends().get(&text).await.is_ok_and(|other| other.name == text) {
+        let message = format!(
+            "this name fits two sends: add `--if-version {}` for {name}, or name {text} for the other one",
+            send.version
+        );
+        return Err(Fault::new(FaultCode::WrongState, message));
+    }
+    Ok(send.name)
 }

@@ -37,5 +37,5 @@ pub(crate) use request::{
 };
 pub(crate) use request_batcher::RequestBatcher;
 pub(crate) use response::{EncodedAnswer, ForwardResponse, journal_fault_response};
-pub(crate) use wall_clock::wall_clock_of;
+pub(crate) use wall_clock::{clocks_of_leader, wall_clock_of};
 pub(crate) use wire::{LeaderHead, OnConflict, Placement};

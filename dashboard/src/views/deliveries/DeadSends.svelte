@@ -4,13 +4,14 @@
   import { cluster, get, load, route, setQuery, t, type Schemas } from '../../lib';
   import { Loaded, T, Text } from '../../ui';
   import GroupRow from './GroupRow.svelte';
-  import { causeOf, grouped } from './groups';
+  import { grouped } from './groups';
   import { jobsOf } from './reports';
   import SendActions from './SendActions.svelte';
   import SendTable from './SendTable.svelte';
 
   let { count }: { count: number } = $props();
 
+  const causeOf = (send: Schemas['CatgaSend']) => send.cause ?? send.lastError ?? '';
   const sends = load(() =>
     get<Schemas['CatgaSends']>('/cluster/sends', { deadLetters: true, limit: 1000 }),
   );
@@ -28,14 +29,18 @@
 
 <Loaded of={sends}>
   {#snippet children({ items })}
-    {#each grouped(items, causeOf) as [cause, group] (cause)}
+    {#each grouped(items, (it) => `${it.command} ${causeOf(it)}`) as [cause, group] (cause)}
       {const command = $derived(group[0]?.command)}
       {const open = $derived(route.query.sends === cause)}
       <GroupRow icon="command" {open} ontoggle={() => setQuery({ sends: open ? null : cause })}>
         {#snippet summary()}
           <span><T key="deliveries.sendGroup" params={{ count: group.length, command }} /></span>
           {#if group[0]?.lastError}<span class="dim">
-              <Text mono value={group[0].lastError} max={240} />
+              <Text
+                mono
+                value={group.length > 1 ? causeOf(group[0]) : group[0].lastError}
+                max={240}
+              />
             </span>{/if}
         {/snippet}
         {#snippet actions()}<SendActions sends={group} ondone={sends.refresh} />{/snippet}

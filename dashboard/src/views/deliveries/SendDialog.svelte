@@ -2,7 +2,6 @@
 <script lang="ts">
   import { format, get, load, route, setQuery, t, type Schemas } from '../../lib';
   import { Badge, Dialog, Json, Loaded, Text } from '../../ui';
-  import { shownName } from './groups';
   import SendActions from './SendActions.svelte';
 
   const name = $derived(route.query.send);
@@ -17,7 +16,7 @@
     {#snippet children({ command, due, attempts, lastError, payload, running })}
       <dl>
         <dt>{t('deliveries.name')}</dt>
-        <dd><Text mono value={shownName(name ?? '')} /></dd>
+        <dd><Text mono value={name ?? ''} /></dd>
         <dt>{t('deliveries.command')}</dt>
         <dd><Text value={command} /></dd>
         <dt>{t('deliveries.due')}</dt>

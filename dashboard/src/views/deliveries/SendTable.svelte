@@ -1,7 +1,6 @@
 <script lang="ts">
   import { clock, format, href, route, session, t, type Schemas } from '../../lib';
   import { Badge, Table, Text } from '../../ui';
-  import { shownName } from './groups';
 
   let { sends }: { sends: Schemas['CatgaSend'][] } = $props();
   const hasErrors = $derived(sends.some((it) => it.lastError));
@@ -24,7 +23,7 @@
         {#if name !== undefined}
           <td>
             <a class="link" href={href(route.path, { ...route.query, send: name })}>
-              <Text mono value={shownName(name)} max={48} />
+              <Text mono value={name} max={48} />
             </a>
           </td>
         {/if}

@@ -30,15 +30,3 @@ export function groupsOf(subscriber: string, all: readonly Letter[]): Group[] {
     waiting: letters.reduce((sum, it) => sum + it.waiting, 0),
   }));
 }
-
-/** The name of a send as the program has written it. A part with `/`, which is stored escaped, is quoted. */
-export function shownName(name: string): string {
-  const shown = (part: string) =>
-    /%2[5F]|"/.test(part) ? JSON.stringify(part.replace(/%2[5F]/g, decodeURIComponent)) : part;
-  return name.split('/').map(shown).join('/');
-}
-
-/** The command of a send, and its error without numbers, ids and quoted parts. */
-export function causeOf({ command, lastError }: Schemas['CatgaSend']): string {
-  return `${command} ${(lastError ?? '').replace(/"[^"]*"|`[^`]*`|[\w-]*\d[\w-]*/g, '#')}`;
-}

@@ -1,13 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Schemas } from '../../lib/view';
-import { shownName } from './groups';
 import { importsOf, readersOf, troubleOf } from './reports';
-
-test('the name of a send is shown as it was written, and differs from a tuple', () => {
-  const names = ['a/b', 'a%2Fb', 'x/100%252F', '"a"'].map(shownName);
-  assert.deepEqual(names, ['a/b', '"a/b"', 'x/"100%2F"', '"\\"a\\""']);
-});
 
 test('the reports of the members are joined by name', () => {
   const report = (isStopped: boolean, behind: number) => ({

@@ -9,6 +9,7 @@ use catga::http::Routes;
 use catga::prelude::*;
 use catga_host::Host;
 use catga_testkit::{VirtualHost, run};
+use catga_tests::name;
 use catga_tests::shop::{OrderCreated, order, shop};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -26,6 +27,10 @@ struct Plan;
 #[command(name = "payout.pay")]
 struct Pay;
 
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "payout.plan-two")]
+struct PlanTwo(Option<Timestamp>);
+
 /// Another system. Its first calls fail, and the later ones are slow.
 struct Partner {
     host: Arc<VirtualHost>,
@@ -40,6 +45,15 @@ struct Payouts(Arc<Partner>);
 impl Payouts {
     async fn plan(&self, _cmd: Plan, tx: &mut Tx) -> Answer<()> {
         tx.send(Pay).named("p");
+        Ok(())
+    }
+
+    async fn plan_two(&self, PlanTwo(date): PlanTwo, tx: &mut Tx) -> Answer<()> {
+        match date {
+            Some(date) => tx.send(Pay).at(date).named(&("p", "q")),
+            None => tx.send(Pay).after(8 * ATTEMPT).named(&("p", "q")),
+        };
+        tx.send(Pay).after(100 * ATTEMPT).named("p/q");
         Ok(())
     }
 
@@ -115,6 +129,43 @@ fn a_running_send_is_not_retried_and_is_discarded_only_by_force() {
 }
 
 #[test]
+fn a_follower_whose_clocks_lag_does_not_discard_a_running_send() {
+    for has_date in [false, true] {
+        run(1, async |host| {
+            let (site, follower, partner) = start(&host, 0).await;
+            let (leader, network) = (site.leader(), site.cluster.network());
+            let date = Timestamp::from_millis(site.cluster.host(leader).wall_ms() + 40_000);
+            site.cluster.host(follower).step_wall_back(ATTEMPT);
+            network.isolate(&name(follower));
+            site.nodes[leader].send(PlanTwo(has_date.then_some(date))).await.expect("planned");
+            host.sleep(ATTEMPT).await;
+            network.heal_all();
+            host.sleep(6 * ATTEMPT).await;
+            site.cluster.wait_until("it runs", || partner.begun.load(Relaxed) == 1).await;
+            let version = &site[follower].json("/cluster/sends/-?name=p/q").await["version"];
+            let path = format!("/cluster/sends/-?name=p/q&version={version}");
+            let refused = site[follower].delete(&path).await;
+            assert!(refused.status == 409 && refused.text.contains("--force"), "{refused:?}");
+        });
+    }
+}
+
+#[test]
+fn a_repeated_discard_does_not_hit_the_send_with_a_similar_name() {
+    run(1, async |host| {
+        let service = Payouts(Partner::new(&host, 0));
+        let site = Site::one(&host, shop().service(|_| service), Routes::new("Shop")).await;
+        site.nodes[0].send(PlanTwo(None)).await.expect("planned");
+        let (client, path) = (&site[0], "/cluster/sends/-?name=p/q");
+        assert_eq!(client.delete(path).await.status, 409);
+        let path = format!("{path}&version={}", client.json(path).await["version"]);
+        assert_eq!(client.delete(&path).await.status, 204);
+        assert_eq!(client.delete(&path).await.status, 404);
+        assert_eq!(client.json("/cluster/sends").await["items"][0]["name"], "p%2Fq");
+    });
+}
+
+#[test]
 fn a_retry_that_is_committed_as_an_attempt_begins_does_not_repeat_its_success() {
     run(1, async |host| {
         let partner = Partner::new(&host, 1);
@@ -179,5 +230,52 @@ fn a_repair_of_a_dead_letter_holds_only_for_the_attempts_that_it_names() {
             assert_eq!(client.delete(&format!("{path}?attempts={attempts}")).await.status, status);
         }
         assert_eq!(letters(&site, &host).await.len(), 7);
+    });
+}
+
+/// Each release changes the input of another step.
+struct Release(u32);
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "payout.book")]
+struct Book(u32);
+
+#[service]
+impl Release {
+    async fn plan(&self, _cmd: Plan, saga: &Saga) -> Answer<()> {
+        saga.send(Book(10 + self.0 / 2)).await?;
+        saga.send(Book(20 + self.0 % 2)).await?;
+        saga.sleep(20 * ATTEMPT).await;
+        Ok(())
+    }
+
+    async fn book(&self, _cmd: Book) -> Answer<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_repair_of_a_saga_holds_only_for_the_step_that_has_blocked_it() {
+    run(1, async |host| {
+        let builder = |release| Catga::builder().service(move |_| Release(release));
+        let mut site = Site::one(&host, builder(0), Routes::new("Shop")).await;
+        let begun = site.nodes[0].send(Plan).key("k").deadline(Duration::from_secs(1));
+        begun.await.expect_err("it sleeps");
+        let mut versions = Vec::new();
+        for release in [1, 1, 2] {
+            site.nodes[0].shutdown().await;
+            site.cluster.power_cycle(0).await;
+            site.cluster.host(0).set_build_id(release.into());
+            site.start_again(0, builder(release), Routes::new("Shop")).await;
+            host.sleep(25 * ATTEMPT).await;
+            let saga = site[0].json("/cluster/sagas/payout.plan/k").await;
+            assert_eq!(saga["state"], "paused");
+            versions.push(saga["version"].clone());
+        }
+        assert_eq!(versions[0], versions[1]);
+        for (version, status) in [(&versions[1], 409), (&versions[2], 204)] {
+            let skip = format!("/cluster/sagas/payout.plan/k/skip?version={version}");
+            assert_eq!(site[0].post(&skip).await.status, status);
+        }
     });
 }

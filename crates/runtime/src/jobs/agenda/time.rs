@@ -1,10 +1,12 @@
 use std::time::Duration;
 
-use catga_core::{Due, Timestamp};
+use catga_core::{Due, Fault, Timestamp};
 use catga_journal::failpoints::Failpoint;
 use prost::{Enumeration, Message};
 
+use crate::base::context::not_reached;
 use crate::command::Commands;
+use crate::command::forward::clocks_of_leader;
 
 /// The longest sleep before a wall clock is read again, since it may be set meanwhile.
 pub(crate) const WALL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -88,6 +90,17 @@ impl Now {
             is_wall_confirmed: commands.clock.is_wall_confirmed(wall_ms),
             applied: commands.node.journal.applied().get().0,
         }
+    }
+
+    /// The later of this node's reading and the leader's. The journal time of a follower lags without bound.
+    pub(crate) async fn at_least_the_leaders(commands: &Commands) -> Result<Self, Fault> {
+        let (node, own) = (&commands.node, Self::of(commands));
+        let Some(peers) = node.peers.as_deref().filter(|_| !node.leads()) else { return Ok(own) };
+        let unknown = || not_reached("the leader");
+        let leader = node.journal.leadership().leader.ok_or_else(unknown)?;
+        let (journal_ms, wall_ms) = clocks_of_leader(peers, &leader).await.ok_or_else(unknown)?;
+        let wall = own.wall.max(Timestamp::from_millis(wall_ms));
+        Ok(Self { journal_ms: own.journal_ms.max(journal_ms), wall, ..own })
     }
 
     pub(crate) fn ready(self) -> Time {

@@ -12,8 +12,9 @@ use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::agenda::time::{Now, Time};
+use crate::read::subscription::cause::cause;
 
-/// A send counts as running this long before it is due, since the clock of a follower lags and a commit takes time.
+/// A send counts as running this long before it is due, since a commit takes time.
 const MARGIN: Duration = Duration::from_secs(1);
 
 /// The sends that have not run, from [`Node::sends`](crate::Node::sends). It works on any node, and its reads are linearizable.
@@ -53,6 +54,13 @@ pub struct SendStatus {
     pub running: bool,
 }
 
+impl SendStatus {
+    /// The last error without numbers, ids and quoted parts. Sends with the same cause probably need the same remedy.
+    pub fn cause(&self) -> Option<String> {
+        self.last_error.as_deref().map(cause)
+    }
+}
+
 impl Sends<'_> {
     /// Lists at most `limit` sends, from the name `from` on.
     ///
@@ -89,7 +97,7 @@ impl Sends<'_> {
         };
         let (payload, due) = (Some(self.0.catalog.json_of(&send.record.command)), send.due());
         let downtimes = Downtimes::read(&*self.0.commands.node.journal).await?;
-        let running = self.may_run(&send, MARGIN).await?;
+        let running = self.may_run(&send, Now::of(&self.0.commands), MARGIN).await?;
         let status = self.status(name, (send.offset, send.record), due, &downtimes);
         Ok(SendStatus { payload, running, ..status })
     }
@@ -136,7 +144,8 @@ impl Sends<'_> {
             Some(version) => self.read_version(name, version).await?,
             None => self.read(name).await?,
         };
-        if self.may_run(&send, MARGIN).await? {
+        let now = Box::pin(Now::at_least_the_leaders(&self.0.commands)).await?;
+        if self.may_run(&send, now, MARGIN).await? {
             let message = format!(
                 "cannot discard send {name}: it is due, so an attempt may be running. Wait until that has ended, or \
                  use `sends discard --force`, after which the attempt may still complete"
@@ -147,17 +156,11 @@ impl Sends<'_> {
     }
 
     /// True if an attempt may be running, or may begin `within` this time. The journal does not record attempts.
-    async fn may_run(self, send: &StoredSend, within: Duration) -> Result<bool, Fault> {
+    async fn may_run(self, send: &StoredSend, now: Now, within: Duration) -> Result<bool, Fault> {
         let downtimes = Downtimes::read(&*self.0.commands.node.journal).await?;
         let SendRecord { command, incarnation, .. } = &send.record;
-        Ok(self.is_due(send.due(), within, &downtimes)
+        Ok(is_due(send.due(), now, within, &downtimes)
             && !self.is_held(&command.name, *incarnation).await?)
-    }
-
-    fn is_due(self, due: Option<Time>, within: Duration, downtimes: &Downtimes) -> bool {
-        due.is_some_and(|due| {
-            Now::of(&self.0.commands).sleep_before(downtimes.apply(due)) <= within
-        })
     }
 
     /// True if no node attempts the send. Only its owner knows whether the owner holds its jobs.
@@ -174,7 +177,8 @@ impl Sends<'_> {
             let message = format!("cannot retry send {name}: no attempt has failed");
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
-        if self.may_run(&send, Duration::ZERO).await? {
+        let now = Box::pin(Now::at_least_the_leaders(commands)).await?;
+        if self.may_run(&send, now, Duration::ZERO).await? {
             let message =
                 format!("cannot retry send {name}: it is due, so an attempt may be running");
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
@@ -230,7 +234,7 @@ impl Sends<'_> {
             return Ok(send);
         }
         let message = format!(
-            "send {name} no longer has version {version}: it was replaced or retried, or has become a dead letter"
+            "send {name} does not have version {version}: it was replaced or retried, or has become a dead letter"
         );
         Err(Fault::new(FaultCode::WrongState, message).of_call())
     }
@@ -253,7 +257,11 @@ impl Sends<'_> {
             attempts,
             last_error: (attempts > 0).then_some(last_error),
             version,
-            running: self.is_due(due, MARGIN, downtimes),
+            running: is_due(due, Now::of(&self.0.commands), MARGIN, downtimes),
         }
     }
+}
+
+fn is_due(due: Option<Time>, now: Now, within: Duration, downtimes: &Downtimes) -> bool {
+    due.is_some_and(|due| now.sleep_before(downtimes.apply(due)) <= within)
 }
