@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Schemas } from '../src/lib/view';
-import { flow, STUCK, until } from './harness';
+import { flow, STUCK } from './harness';
 import { fakeLongRun, LONG_RUN, stuck } from './sagas';
 
 type Run = Schemas['CatgaSagaRun'];

@@ -224,7 +224,7 @@ impl DueSend<'_> {
         }
         if let Some(writes) = uncommitted {
             // Only the commit is retried, so that a full disk does not rerun the handler.
-            let commit = || self.commit_success(writes.clone());
+            let commit = || Box::pin(self.commit_success(writes.clone()));
             let committed = agenda.retrying(self.work, commit).await.flatten();
             committed.ok_or_else(|| AttemptError::Transient(changed_meanwhile().to_string()))?;
         }
