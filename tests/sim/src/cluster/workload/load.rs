@@ -84,6 +84,15 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
         })
     });
     let backups = join_all(backups);
+    let passes = count(Feature::Passes, PASSES).map(|_| {
+        let (at, lifetime) = (ticks.mul_f64(rng.f64()), ticks.mul_f64(rng.f64() / 4.0));
+        let lifetime = rng.bool().then_some(lifetime);
+        Box::pin(async move {
+            host.sleep(at).await;
+            IssuedPass::issue(nodes, lifetime).await
+        })
+    });
+    let of_operator = join(backups, join_all(passes));
     let contenders = count(Feature::Leases, ms / CONTEST_INTERVAL_MS).map(|_| {
         let (at, contender) =
             (ticks.mul_f64(rng.f64()), Contender::draw(world.lease_time(0), &mut rng));
@@ -97,15 +106,6 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
         let at = ticks.mul_f64(rng.f64());
         [2 * pair, 2 * pair + 1].map(|token| Box::pin(append(run, token, at, rng.fork())))
     });
-    let passes = count(Feature::Passes, PASSES).map(|_| {
-        let (at, lifetime) = (ticks.mul_f64(rng.f64()), ticks.mul_f64(rng.f64() / 4.0));
-        let lifetime = rng.bool().then_some(lifetime);
-        Box::pin(async move {
-            host.sleep(at).await;
-            IssuedPass::issue(nodes, lifetime).await
-        })
-    });
-    let of_operator = join(backups, join_all(passes));
     let (requests, orders, _, appends, (backups, passes)) =
         join5(join_all(requests), orders, unanswered, join_all(appends), of_operator).await;
     Answers { requests, orders, appends, backups: backups.into_iter().flatten().collect(), passes }
