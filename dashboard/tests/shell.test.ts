@@ -58,6 +58,9 @@ flow(
     assert.equal(await page.evaluate('getComputedStyle(document.body).colorScheme'), 'dark');
     await page.keyboard.type('/../%?\n');
     assert.equal(new URL(page.url()).hash, '#/find?q=..%2F%25%3F');
+    const asked = ['x%20', 'x'].map((id) => page.waitForRequest(`**/history/find?id=${id}`));
+    await page.keyboard.type('/x \n');
+    await Promise.all(asked);
     await page.close();
   },
 );
@@ -99,8 +102,21 @@ flow('logging out revokes the pass, or says that it could not', async ({ open, c
   await logOut();
   await page.getByText(`catga passes revoke ${id}`).waitFor();
   await openLink();
+  const kept = await cluster.pass('viewer', 'earlier');
+  await page.evaluate(`localStorage.setItem('catga:/cluster/dashboard/:pass', '${kept.pass}')`);
+  const other = await page.context().newPage();
+  await other.goto(
+    `${page.url().split('#')[0]}#/cluster?pass=${(await cluster.pass('viewer', 'cleo')).pass}`,
+  );
+  await other.getByRole('button', { name: 'cleo' }).waitFor();
   await logOut();
+  await other.getByText('the link no longer works').waitFor();
+  await other.close();
   await page.getByText('the link no longer works').waitFor();
+  assert.equal(await page.evaluate(`localStorage.getItem('catga:/cluster/dashboard/:pass')`), null);
+  await page.evaluate(`location.hash = '#pass=${kept.pass}'`);
+  await page.getByText('Your pass was revoked.').waitFor();
+  await page.reload();
   await openLink();
   await page.getByText('Your pass was revoked.').waitFor();
   await page.close();

@@ -36,7 +36,12 @@ export function get<T>(path: string, query: Query = {}): Promise<T> {
 
 /** Reads a large JSON document as the node has written it. */
 export function getFile(path: string, query: Query): Promise<string> {
-  return request('GET', path, query, undefined, true);
+  return request('GET', path, query, undefined, { isFile: true });
+}
+
+/** Revokes a pass, which need not be that of this tab. */
+export function revoke(pass: string): Promise<void> {
+  return request('POST', '/cluster/logout', {}, undefined, { pass });
 }
 
 /** Sends a change once. If its answer is lost, the `Problem` says that the outcome is unknown. */
@@ -54,7 +59,7 @@ async function request<T>(
   path: string,
   query: Query,
   body?: unknown,
-  isFile = false,
+  { isFile = false, pass = credential.pass } = {},
 ): Promise<T> {
   const url = new URL(`.${path}`, base());
   url.search = Object.entries(query)
@@ -62,7 +67,6 @@ async function request<T>(
       [values ?? []].flat().map((value) => `${name}=${encodeURIComponent(value)}`),
     )
     .join('&');
-  const { pass } = credential;
   const isChange = method !== 'GET';
   const headers: Record<string, string> = { Accept: 'application/json' };
   if (pass) headers['Catga-Pass'] = pass;

@@ -1,5 +1,5 @@
-import { change, credential, get, Problem } from './client';
-import { store, stored } from './storage';
+import { change, credential, get, Problem, revoke } from './client';
+import { onStored, store, stored } from './storage';
 import type { Schemas } from './view';
 
 const ROLES = ['viewer', 'reader', 'operator'] as const;
@@ -14,8 +14,11 @@ class Session {
   problem = $state.raw<Problem>();
   /** True if the pass outlasts the tab. */
   isRemembered = $state(false);
-  /** The last logout, and whether the node has revoked its pass. */
-  logout = $state.raw<{ state: 'running' | 'done' | 'failed'; id: string; problem?: Problem }>();
+  /** The last logout, and the passes whose end the node has not confirmed. Only that of this tab has an id. */
+  logout = $state.raw<{
+    state: 'running' | 'done' | 'failed';
+    left: { id?: string; problem: Problem }[];
+  }>();
 
   readonly role: Role = $derived(this.who?.role ?? 'viewer');
   /** The name of the binary, for command lines. */
@@ -24,6 +27,7 @@ class Session {
 
   constructor() {
     credential.onRejected = (problem) => this.end(problem);
+    onStored('logout', () => void (this.pass && this.#leave()));
     this.#use(stored('sessionStorage', 'pass') ?? stored('localStorage', 'pass'));
   }
 
@@ -48,16 +52,32 @@ class Session {
     }
   };
 
-  /** Forgets the pass, and revokes it, since the browser's history keeps its link. */
-  logOut = async (): Promise<void> => {
-    const [id, revoked] = [this.who?.passId ?? 'ID', change('POST', '/cluster/logout')];
-    this.end();
-    const running = (this.logout = { state: 'running', id });
-    const problem = await revoked.then(() => undefined, Problem.from);
-    if (this.logout !== running) return;
-    const hasEnded = !problem || ['pass-revoked', 'pass-expired'].includes(problem.code);
-    this.logout = hasEnded ? { state: 'done', id } : { state: 'failed', id, problem };
+  /** Logs out in each open tab of this page. */
+  logOut = (): Promise<void> => {
+    const left = this.#leave();
+    store('localStorage', 'logout', String(Date.now()));
+    return left;
   };
+
+  /** Forgets the pass of this tab and the kept one, and revokes them, since the browser's history keeps their links. */
+  async #leave(): Promise<void> {
+    const kept = stored('localStorage', 'pass');
+    const passes = [
+      { pass: this.pass, id: this.who?.passId ?? undefined },
+      { pass: kept === this.pass ? undefined : kept },
+    ];
+    store('localStorage', 'pass', undefined);
+    this.end();
+    const running = (this.logout = { state: 'running', left: [] });
+    const answers = passes.map(async ({ pass, id }) => {
+      const problem = pass && (await revoke(pass).then(() => undefined, Problem.from));
+      return !problem || ['pass-revoked', 'pass-expired'].includes(problem.code)
+        ? []
+        : [{ id, problem }];
+    });
+    const left = (await Promise.all(answers)).flat();
+    if (this.logout === running) this.logout = { state: left.length ? 'failed' : 'done', left };
+  }
 
   end(problem?: Problem): void {
     store('sessionStorage', 'pass', undefined);

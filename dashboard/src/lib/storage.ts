@@ -13,6 +13,13 @@ export function stored(place: Place, name: string): string | undefined {
   }
 }
 
+/** Calls `listener` when another tab changes a value of `localStorage`. */
+export function onStored(name: string, listener: () => void): void {
+  addEventListener('storage', (event) => {
+    if (event.key === key(name) && event.newValue !== null) listener();
+  });
+}
+
 export function store(place: Place, name: string, value: string | undefined): void {
   try {
     if (value === undefined) window[place].removeItem(key(name));

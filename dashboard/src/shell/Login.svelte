@@ -27,12 +27,16 @@
     <Logo />
     <h1>{t('shell.login.title')}</h1>
     {#if session.logout}
-      {const { state, id, problem } = $derived(session.logout)}
+      {const { state, left } = $derived(session.logout)}
+      {const problem = $derived(left[0]?.problem)}
       <Notice tone={state === 'done' ? 'good' : problem ? 'bad' : 'warn'}>
         {t(`shell.logOut.${state}`)}
         {#if problem}<p class="dim small"><Text value={problem.detail} /></p>{/if}
       </Notice>
-      {#if problem}<CommandLine args={['passes', 'revoke', id]} />{/if}
+      {#each left as it (it)}
+        <CommandLine args={['passes', 'revoke', it.id ?? 'ID']} />
+        {#if !it.id}<p class="dim small">{t('shell.logOut.whichId')}</p>{/if}
+      {/each}
     {/if}
     {#if !session.pass && hasText(reason)}
       <Notice tone="warn">{t(reason)}</Notice>

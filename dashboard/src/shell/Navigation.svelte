@@ -25,8 +25,8 @@
 
   function find(event: SubmitEvent) {
     event.preventDefault();
-    if (!text.trim()) return;
-    go(href(['find'], { q: text.trim() }));
+    if (!text) return;
+    go(href(['find'], { q: text }));
     text = '';
     onskip();
   }

@@ -33,6 +33,8 @@
             {/each}
           </tbody>
         </Table>
+      {:else if route.query.leasesFrom}
+        <Empty icon="lock" title={t('ui.noMore')} />
       {:else}
         <Empty icon="lock" title={t('deliveries.noLeases')}>{t('deliveries.noLeases.hint')}</Empty>
       {/if}

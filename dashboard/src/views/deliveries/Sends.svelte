@@ -20,6 +20,8 @@
     {#snippet children({ items })}
       {#if items.length}
         <SendTable sends={items} />
+      {:else if route.query.sendsFrom}
+        <Empty icon="command" title={t('ui.noMore')} />
       {:else}
         <Empty icon="command" title={t('deliveries.noSends')}>
           <T key="deliveries.noSends.hint" />

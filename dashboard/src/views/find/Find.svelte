@@ -16,10 +16,18 @@
   import Lookup from './Lookup.svelte';
 
   type Found = Schemas['CatgaFoundIds'];
-  const id = $derived(route.query.q?.trim() ?? '');
-  const found = load(() => (id ? get<Found>('/cluster/history/find', { id }) : undefined));
+  const id = $derived(route.query.q ?? '');
+  const found = load(() => (id ? find(id) : undefined));
 
-  function matches({ streams, sagas, position, correlated }: Found) {
+  /** Blanks around an id may belong to it, or come from copying it. */
+  async function find(id: string): Promise<Found & { id: string }> {
+    const exact = { ...(await get<Found>('/cluster/history/find', { id })), id };
+    if (matches(exact).length || [id, ''].includes(id.trim())) return exact;
+    const trimmed = await find(id.trim());
+    return { ...trimmed, complete: trimmed.complete && exact.complete };
+  }
+
+  function matches({ streams, sagas, position, correlated, id }: Found & { id: string }) {
     const match = (icon: IconName, name: string, about: string, link: string) => ({
       icon,
       name,
@@ -63,7 +71,7 @@
   <h1>{t('find.title')}</h1>
   <Lookup {id} />
   <Loaded of={found}>
-    {#snippet children({ complete })}
+    {#snippet children({ complete, id: asked })}
       <Card>
         {#each all as { icon, name, about, link } (link)}
           <a class="row wrap" href={link}>
@@ -76,7 +84,7 @@
         {/each}
       </Card>
       {#if !complete}<Notice icon="clock">{t('find.atLeast')}</Notice>{/if}
-      <CommandLine args={['history', 'find']} operands={[id]} />
+      <CommandLine args={['history', 'find']} operands={[asked]} />
     {/snippet}
   </Loaded>
 </Page>

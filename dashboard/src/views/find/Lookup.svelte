@@ -7,7 +7,7 @@
 
   function onsubmit(event: SubmitEvent) {
     event.preventDefault();
-    if (id.trim()) go(href(['find'], { q: id.trim() }));
+    if (id) go(href(['find'], { q: id }));
   }
 </script>
 

@@ -1,6 +1,7 @@
 /** The sentences for the changes of `/cluster/series`. */
 import { format, t, type Schemas } from '../../lib';
 import { titleOf } from './problems';
+import { together } from './series';
 
 type Change = Schemas['CatgaChange'];
 
@@ -11,29 +12,11 @@ export interface Entry {
   isBuild: boolean;
 }
 
-/** Equal changes of several nodes within this time are one entry. */
-const TOGETHER_MS = 10 * 60_000;
-
 /** The entries, newest first. `changes` must be in that order too. */
 export function entries(changes: readonly Change[]): Entry[] {
-  const groups: Change[][] = [];
-  for (const change of changes) {
-    const fits = (group: Change[]) =>
-      group.every(
-        (it) =>
-          it.node !== change.node &&
-          identity(it) === identity(change) &&
-          it.atMs - change.atMs < TOGETHER_MS,
-      );
-    const group = groups.find(fits);
-    if (group) group.push(change);
-    else groups.push([change]);
-  }
-  return groups.flatMap(([newest, ...others]) => (newest ? describe(newest, others) : []));
-}
-
-function identity({ kind, parameters }: Change): string {
-  return kind + JSON.stringify(parameters);
+  return together(changes).flatMap(([newest, ...others]) =>
+    newest ? describe(newest, others) : [],
+  );
 }
 
 function describe({ atMs: at, kind, node: first, parameters }: Change, others: Change[]): Entry {
@@ -42,9 +25,15 @@ function describe({ atMs: at, kind, node: first, parameters }: Change, others: C
   const { code = '', before } = parameters;
   if (kind === 'finding-began' || kind === 'finding-ended') {
     const title = titleOf({ code, parameters }, node);
+    // The finding may go on at other nodes.
+    const namesNode = title !== titleOf({ code, parameters }, '');
+    const ended = t(namesNode ? 'overview.change.ended' : 'overview.change.endedOn', {
+      title,
+      node,
+    });
     return {
       at,
-      label: kind === 'finding-began' ? title : t('overview.change.ended', { title }),
+      label: kind === 'finding-began' ? title : ended,
       isBuild: false,
     };
   }

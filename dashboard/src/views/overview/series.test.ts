@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { counts, levels, percentile, rates, total, type Series } from './series';
+import { counts, levels, percentile, rates, together, total, type Series } from './series';
 
 const series: Series = {
   startMs: 0,
@@ -23,4 +23,17 @@ void test('a percentile lies within its bucket', () => {
   assert.equal(Math.round((percentile(buckets, 0.49) ?? 0) * 1e6), 75);
   assert.equal(Math.round((percentile(buckets, 0.99) ?? 0) * 1e6), 300);
   assert.equal(percentile([0, null], 0.5), null);
+});
+
+void test('only changes of one time are merged', () => {
+  const changes = Object.entries({ a: 180_000, b: 9000, c: 0 }).map(([node, atMs]) => ({
+    atMs,
+    kind: 'started' as const,
+    node,
+    parameters: {},
+  }));
+  assert.deepEqual(
+    together(changes).map((group) => group.map((it) => it.node)),
+    [['a'], ['b', 'c']],
+  );
 });

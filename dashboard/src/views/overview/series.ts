@@ -103,3 +103,25 @@ export function sinceFirstSample(series: Series): Series {
     series: series.series.map((line) => ({ ...line, values: line.values.slice(from) })),
   };
 }
+
+/** Each node sees a change within 10 s, and their clocks differ a little. */
+const TOGETHER_MS = 12_000;
+
+/** Groups the equal changes that several nodes had at one time. `changes` must be newest first. */
+export function together(changes: Readonly<Series['changes']>): Series['changes'][] {
+  const groups: Series['changes'][] = [];
+  for (const change of changes) {
+    const group = groups.find((members) =>
+      members.every(
+        (it) =>
+          it.atMs - change.atMs < TOGETHER_MS &&
+          it.node !== change.node &&
+          it.kind === change.kind &&
+          JSON.stringify(it.parameters) === JSON.stringify(change.parameters),
+      ),
+    );
+    if (group) group.push(change);
+    else groups.push([change]);
+  }
+  return groups;
+}

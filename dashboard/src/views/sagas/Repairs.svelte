@@ -5,12 +5,12 @@
   import { repair } from '../../lib/repair';
   import { Action, CommandLine, Text } from '../../ui';
   import { sagaPath, terminal } from './links';
-  import type { Group, SagaName } from './run';
+  import type { Group, SagaName, SagaState } from './run';
 
   type Seen = SagaName & { version: number };
 
   interface Props {
-    of: Seen | Group;
+    of: (Seen & { state: SagaState }) | Group;
     /** Those of `retry`, `skip`, `accept`, `replace` and `cancel` that are offered. */
     actions: string[];
     /** Makes `retry` the primary button. */
@@ -25,6 +25,9 @@
   const group = $derived('id' in of ? of : undefined);
   const count = $derived(Math.min(group?.count ?? 1, MOST));
   const isPart = $derived(group !== undefined && group.count > count);
+  const isUndoing = $derived(
+    ['stuck', 'compensating'].includes(('id' in of ? of.example : of).state),
+  );
   let typedReason = $state('');
   const reason = $derived(typedReason.trim() || t('sagas.usualReason'));
 
@@ -85,7 +88,7 @@
     {ondone}
   >
     <div class="stack">
-      <p>{t(`sagas.explain.${action}`)}</p>
+      <p>{t(`sagas.explain.${action === 'skip' && isUndoing ? 'skipCompensation' : action}`)}</p>
       {#if group}<p class="well small"><Text value={group.cause} /></p>{/if}
       {#if group && isPart && action !== 'replace'}
         <p>{t('sagas.onlyFirst', { count, total: group.count })}</p>

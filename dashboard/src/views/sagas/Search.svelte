@@ -142,7 +142,10 @@
           </tbody>
         </Table>
       {:else}
-        <Empty icon="saga" title={t(complete ? 'sagas.none' : 'sagas.none.yet')}>
+        <Empty
+          icon="saga"
+          title={t(!complete ? 'sagas.none.yet' : route.query.from ? 'ui.noMore' : 'sagas.none')}
+        >
           {#if !hasEnded}<a
               class="link"
               href={href(['sagas'], { ...filter, state: 'ended', cause: undefined })}
