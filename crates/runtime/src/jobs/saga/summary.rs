@@ -114,12 +114,31 @@ impl SagaSummary {
     pub(super) fn trouble(&self) -> Option<(&'static str, String)> {
         match (self.state, &self.reason, &self.failures) {
             (SagaState::Paused | SagaState::Stuck, Some(reason), _) => {
-                Some((self.state.as_str(), cause(reason)))
+                Some((self.state.as_str(), cause_of_blocker(reason)))
             }
             (_, _, Some(failures)) => Some(("failing", cause(&failures.last_error))),
             _ => None,
         }
     }
+}
+
+/// The cause of `reason`, with the name of the compensation or the step at its beginning: one repair must not skip
+/// different ones. The name of a step loses its key and its numbers.
+fn cause_of_blocker(reason: &str) -> String {
+    let named = reason.split_once('`').filter(|(before, _)| !before.contains(": "));
+    let named = named.and_then(|(before, rest)| Some((before, rest.split_once('`')?)));
+    let Some((before, (name, after))) = named else { return cause(reason) };
+    let name = match name.split_once('/') {
+        _ if before.ends_with("compensation ") => name.to_owned(),
+        Some((step, _)) => cause(step) + "/…",
+        None => cause(name),
+    };
+    format!("{}`{name}`{}", masked(before), masked(after))
+}
+
+/// As [`cause`], with the blanks at both ends.
+fn masked(text: &str) -> String {
+    text.replacen(text.trim(), &cause(text), 1)
 }
 
 pub(super) fn actions(record: &SagaRecord, has_answered: bool) -> Vec<&'static str> {
@@ -137,4 +156,24 @@ pub(super) fn actions(record: &SagaRecord, has_answered: bool) -> Vec<&'static s
 /// The code with which the text of a fault begins. Other beginnings are the program's text, which may have any data.
 pub(super) fn fault_code(error: &str) -> Option<&'static str> {
     Some(FaultCode::parse(error.split_once(": ")?.0)?.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cause_of_a_blocker_names_what_a_repair_would_skip() {
+        for (reason, expected) in [
+            (
+                "the compensation `refund.v2` of step `pay/ann` has failed 3 times: no 'ann'",
+                "the compensation `refund.v2` of step `…` has failed # times: no '…'",
+            ),
+            ("step `pay/ann` has failed: 503", "step `pay/…` has failed: #"),
+            ("step `item-7` has failed: 503", "step `#` has failed: #"),
+            ("the function has panicked: no `ann`", "the function has panicked: no `…`"),
+        ] {
+            assert_eq!(cause_of_blocker(reason), expected);
+        }
+    }
 }

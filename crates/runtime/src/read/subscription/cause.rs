@@ -1,6 +1,3 @@
-/// The maximum length of a cause.
-const CHARS_MAX: usize = 200;
-
 /// The cause of an error: its text without numbers, ids and quoted parts, which differ between events.
 pub(crate) fn cause(error: &str) -> String {
     let mut cause = String::new();
@@ -25,10 +22,7 @@ pub(crate) fn cause(error: &str) -> String {
         };
         rest = &rest[taken..];
     }
-    match cause.char_indices().nth(CHARS_MAX) {
-        Some((end, _)) => cause[..end].to_owned(),
-        None => cause,
-    }
+    cause
 }
 
 fn is_word(c: char) -> bool {
@@ -61,6 +55,6 @@ mod tests {
         ] {
             assert_eq!(cause(error), expected);
         }
-        assert_eq!(cause(&"ä".repeat(500)).chars().count(), CHARS_MAX);
+        assert!(cause(&("ä".repeat(500) + ": timed out")).ends_with("timed out"));
     }
 }
