@@ -189,7 +189,9 @@ impl Queue<'_> {
 fn state(letter: &Chosen, now: &Listed) -> Retried {
     let effect = letter.event.rsplit_once('.').map_or("", |(effect, _)| effect);
     match (now.dead_letters.iter().find(|now| now.event == letter.event), &now.discarded) {
-        (Some(now), _) if now.attempts > letter.attempts => Retried::Failed(now.error.clone()),
+        (Some(now), _) if now.attempts > letter.attempts && !now.running => {
+            Retried::Failed(now.error.clone())
+        }
         (Some(_), _) => Retried::Waiting,
         (None, Some(all)) if all.iter().any(|it| *it == letter.event || it == effect) => {
             Retried::Gone("another operator has discarded it, so it may not have been delivered")
@@ -212,6 +214,9 @@ mod tests {
         let listed = |dead_letters| state(&before, &Listed { dead_letters, ..Listed::default() });
         assert_eq!(listed(vec![letter("1-0-1.0", 3, "no")]), Retried::Waiting);
         assert_eq!(listed(vec![letter("1-0-1.0", 6, "never")]), Retried::Failed("never".into()));
+        let mut running = letter("1-0-1.0", 4, "not yet");
+        running.running = true;
+        assert_eq!(listed(vec![running]), Retried::Waiting);
         assert!(matches!(listed(Vec::new()), Retried::Gone(_)));
         let after = |discarded: &str| {
             state(&before, &Listed { discarded: Some(vec![discarded.into()]), ..Listed::default() })
