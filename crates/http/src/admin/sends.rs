@@ -226,10 +226,13 @@ fn version(request: &mut AdminRequest) -> Option<u64> {
 /// The name under which a send is listed. With a `version` that is `name`. Otherwise `name` may also be the text that
 /// names a send, but it must not fit both: the repetition of a change would hit the other one.
 async fn changed_name(node: &Node, name: String, version: Option<u64>) -> Result<String, Fault> {
-    if version.is_some() {
+    let Ok(send) = node.sends().get(&name).await else { return Ok(name) };
+    if version.is_some() && send.name != name {
+        let message = format!("no send is listed as {name}, but one as {}", send.name);
+        return Err(Fault::new(FaultCode::NotFound, message));
+    } else if version.is_some() {
         return Ok(name);
     }
-    let Ok(send) = node.sends().get(&name).await else { return Ok(name) };
     let text = name.replace('%', "%25").replace('/', "%2F");
     if send.name != text && node.sends().get(&text).await.is_ok_and(|other| other.name == text) {
         let message = format!(

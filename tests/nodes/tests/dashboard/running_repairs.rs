@@ -87,8 +87,8 @@ impl Partner {
 async fn start(host: &Arc<VirtualHost>, failures: u32) -> (Site, usize, Arc<Partner>) {
     let partner = Partner::new(host, failures);
     let builder = |_| {
-        let partner = partner.clone();
-        shop().service(move |_| Payouts(partner.clone()))
+        let service = Payouts(partner.clone());
+        shop().service(move |_| service)
     };
     let site = Site::three(host, builder, || Routes::new("Shop")).await;
     let follower = (site.leader() + 1) % 3;
@@ -148,6 +148,22 @@ fn a_follower_whose_clocks_lag_does_not_discard_a_running_send() {
             assert!(refused.status == 409 && refused.text.contains("--force"), "{refused:?}");
         });
     }
+}
+
+#[test]
+fn a_discard_that_is_committed_too_late_says_so() {
+    run(1, async |host| {
+        let partner = Partner::new(&host, 0);
+        let service = Payouts(partner.clone());
+        let site = Site::one(&host, shop().service(|_| service), Routes::new("Shop")).await;
+        site.nodes[0].send(PlanTwo(None)).await.expect("planned");
+        host.sleep(8 * ATTEMPT - Duration::from_secs(2)).await;
+        let sync = Duration::from_secs(3);
+        site.cluster.host(0).disk().set_sync_time(sync..=sync);
+        let fault = site.nodes[0].sends().discard_idle("p/q", None).await.expect_err("it was due");
+        assert!(fault.to_string().contains("may have run"), "{fault}");
+        assert_eq!(partner.begun.load(Relaxed), 1);
+    });
 }
 
 #[test]

@@ -138,12 +138,13 @@ impl Sends<'_> {
     /// still has the `version`, if one is given.
     ///
     /// # Errors
-    /// Also `wrong-state` if either does not hold.
+    /// Also `wrong-state` if either does not hold, and `deadline-in-doubt` if the send became due during its removal.
     pub async fn discard_idle(self, name: &str, version: Option<u64>) -> Result<(), Fault> {
         let send = match version {
             Some(version) => self.read_version(name, version).await?,
             None => self.read(name).await?,
         };
+        let began = self.0.commands.node.host.now();
         let now = Box::pin(Now::at_least_the_leaders(&self.0.commands)).await?;
         if self.may_run(&send, now, MARGIN).await? {
             let message = format!(
@@ -152,7 +153,17 @@ impl Sends<'_> {
             );
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
-        self.discard_stored(name, send).await
+        let (host, due) = (&self.0.commands.node.host, send.due());
+        let downtimes = Downtimes::read(&*self.0.commands.node.journal).await?;
+        let is_held = self.is_held(&send.record.command.name, send.record.incarnation).await?;
+        self.discard_stored(name, send).await?;
+        if !is_held && is_due(due, now, host.now().saturating_sub(began), &downtimes) {
+            let message = format!(
+                "send {name} is removed, but that took until it was due, so one attempt may have run"
+            );
+            return Err(Fault::new(FaultCode::DeadlineInDoubt, message).of_call());
+        }
+        Ok(())
     }
 
     /// True if an attempt may be running, or may begin `within` this time. The journal does not record attempts.
