@@ -58,9 +58,9 @@ flow(
     assert.equal(await page.evaluate('getComputedStyle(document.body).colorScheme'), 'dark');
     await page.keyboard.type('/../%?\n');
     assert.equal(new URL(page.url()).hash, '#/find?q=..%2F%25%3F');
-    const asked = ['x%20', 'x'].map((id) => page.waitForRequest(`**/history/find?id=${id}`));
+    const asked = page.waitForRequest('**/history/find?id=x%20');
     await page.keyboard.type('/x \n');
-    await Promise.all(asked);
+    await asked;
     await page.close();
   },
 );

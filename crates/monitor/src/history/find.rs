@@ -35,7 +35,8 @@ pub struct FoundIds {
 }
 
 /// Looks `id` up as a stream, the key of a stream or a saga, a position, a message id and a correlation id.
-/// `categories` are tried besides those that the program declares or has used lately.
+/// `categories` are tried besides those that the program declares or has used lately. Blanks around `id` are ignored
+/// if nothing has them.
 ///
 /// # Errors
 /// When the journal cannot be read.
@@ -46,7 +47,7 @@ pub async fn find_id(
     budget: &ScanBudget,
 ) -> Result<FoundIds, Fault> {
     let mut found = FoundIds { complete: true, ..FoundIds::default() };
-    found.add_streams(node, id, categories, &budget.part(8)).await?;
+    found.add_streams(node, id, categories.clone(), &budget.part(8)).await?;
     found.add_message(node, id, &budget.part(2)).await?;
     found.add_sagas(node, id, None, &budget.part(3)).await?;
     found.add_correlated(node, id, &budget.part(2)).await?;
@@ -57,6 +58,9 @@ pub async fn find_id(
     let position = id.parse::<Position>().ok();
     let position = position.filter(|it| !is_other || it.incarnation == node.position().incarnation);
     found.position = found.position.or(position.map(|it| it.to_string()));
+    if !is_other && found.position.is_none() && id.trim() != id {
+        return Box::pin(find_id(node, id.trim(), categories, budget)).await;
+    }
     Ok(found)
 }
 

@@ -17,17 +17,9 @@
 
   type Found = Schemas['CatgaFoundIds'];
   const id = $derived(route.query.q ?? '');
-  const found = load(() => (id ? find(id) : undefined));
+  const found = load(() => (id ? get<Found>('/cluster/history/find', { id }) : undefined));
 
-  /** Blanks around an id may belong to it, or come from copying it. */
-  async function find(id: string): Promise<Found & { id: string }> {
-    const exact = { ...(await get<Found>('/cluster/history/find', { id })), id };
-    if (matches(exact).length || [id, ''].includes(id.trim())) return exact;
-    const trimmed = await find(id.trim());
-    return { ...trimmed, complete: trimmed.complete && exact.complete };
-  }
-
-  function matches({ streams, sagas, position, correlated, id }: Found & { id: string }) {
+  function matches({ streams, sagas, position, correlated }: Found) {
     const match = (icon: IconName, name: string, about: string, link: string) => ({
       icon,
       name,
@@ -71,7 +63,7 @@
   <h1>{t('find.title')}</h1>
   <Lookup {id} />
   <Loaded of={found}>
-    {#snippet children({ complete, id: asked })}
+    {#snippet children({ complete })}
       <Card>
         {#each all as { icon, name, about, link } (link)}
           <a class="row wrap" href={link}>
@@ -84,7 +76,7 @@
         {/each}
       </Card>
       {#if !complete}<Notice icon="clock">{t('find.atLeast')}</Notice>{/if}
-      <CommandLine args={['history', 'find']} operands={[asked]} />
+      <CommandLine args={['history', 'find']} operands={[id]} />
     {/snippet}
   </Loaded>
 </Page>

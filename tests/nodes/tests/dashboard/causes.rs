@@ -333,6 +333,7 @@ fn any_id_is_found_and_any_key_has_states_with_origins() {
             );
             let stream = found["streams"][0]["stream"].as_str().expect("a stream");
             assert_eq!(find(stream).await["streams"], found["streams"]);
+            assert_eq!(find(&format!(" {key} ")).await["streams"], found["streams"]);
             let query = format!("stream={}&origins=true", encoded(stream));
             let state = reader.json(&format!("/cluster/history/state?{query}")).await;
             assert_eq!(state["origins"], json!({"fields": {"": 1, "/place": 2}, "unsearched": 0}));

@@ -76,7 +76,7 @@ async fn streams(State(state): State<AdminState>, request: Parts) -> Response {
 
 async fn find(State(state): State<AdminState>, request: Parts) -> Response {
     let read = async {
-        let (mut parameters, node) = (Parameters::of(&request), state.node.clone());
+        let (mut parameters, node) = (Parameters::untrimmed(&request), state.node.clone());
         let id = parameters.text("id");
         parameters.finish()?;
         let id = id.ok_or_else(|| Rejection::invalid("id", "is required"))?;
