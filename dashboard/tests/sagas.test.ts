@@ -46,6 +46,19 @@ flow(
     await page.route(/\/skip\?/, (route) => (sent.push(route.request().url()), route.abort()));
     await page.getByRole('button', { name: `Skip all ${STUCK}` }).click();
     const confirm = page.getByRole('dialog').getByRole('button', { name: `Skip all ${STUCK}` });
+    await page
+      .getByRole('dialog')
+      .getByText(/^\d+ ×$/)
+      .first()
+      .waitFor();
+    const counts = await page
+      .getByRole('dialog')
+      .getByText(/^\d+ ×$/)
+      .allInnerTexts();
+    assert.equal(
+      counts.reduce((sum, it) => sum + parseInt(it), 0),
+      STUCK,
+    );
     assert.ok(await confirm.isDisabled());
     await page.getByRole('dialog').getByRole('textbox').fill(String(STUCK));
     await confirm.click();

@@ -109,8 +109,17 @@ flow('logging out revokes the pass, or says that it could not', async ({ open, c
     `${page.url().split('#')[0]}#/cluster?pass=${(await cluster.pass('viewer', 'cleo')).pass}`,
   );
   await other.getByRole('button', { name: 'cleo' }).waitFor();
+  const away = await page.context().newPage();
+  await away.goto(
+    `${page.url().split('#')[0]}#/cluster?pass=${(await cluster.pass('viewer', 'dora')).pass}`,
+  );
+  await away.getByRole('button', { name: 'dora' }).waitFor();
+  await away.goto(new URL('/livez', page.url()).href);
   await logOut();
   await other.getByText('the link no longer works').waitFor();
+  await away.goBack();
+  await away.getByText('the link no longer works').waitFor();
+  await away.close();
   await other.close();
   await page.getByText('the link no longer works').waitFor();
   assert.equal(await page.evaluate(`localStorage.getItem('catga:/cluster/dashboard/:pass')`), null);

@@ -25,10 +25,18 @@ class Session {
   readonly program: string = $derived(this.who?.program ?? 'catga');
   readonly node: string = $derived(this.who?.node ?? '');
 
+  /** The mark of the browser's last logout at the time when this tab got its pass. */
+  #mark: string | undefined;
+
   constructor() {
     credential.onRejected = (problem) => this.end(problem);
-    onStored('logout', () => void (this.pass && this.#leave()));
-    this.#use(stored('sessionStorage', 'pass') ?? stored('localStorage', 'pass'));
+    const own = stored('sessionStorage', 'pass');
+    this.#mark = stored(own ? 'sessionStorage' : 'localStorage', 'logout');
+    this.#use(own ?? stored('localStorage', 'pass'));
+    this.#followLogout();
+    onStored('logout', this.#followLogout);
+    // Back may restore the page without loading it.
+    addEventListener('pageshow', this.#followLogout);
   }
 
   may(role: Role): boolean {
@@ -39,6 +47,8 @@ class Session {
     if (pass === this.pass) return;
     // Anything else could not be sent in a header.
     if (!/^[!-~]{1,256}$/.test(pass)) return this.end(new Problem(401, 'pass-unknown', ''));
+    this.#mark = stored('localStorage', 'logout');
+    store('sessionStorage', 'logout', this.#mark);
     store('sessionStorage', 'pass', pass);
     this.#use(pass);
   };
@@ -52,21 +62,27 @@ class Session {
     }
   };
 
-  /** Logs out in each open tab of this page. */
+  /** Logs out here. Each other tab follows as soon as it has this page loaded. */
   logOut = (): Promise<void> => {
-    const left = this.#leave();
+    const kept = stored('localStorage', 'pass');
+    store('localStorage', 'pass', undefined);
+    const left = this.#leave(kept);
     store('localStorage', 'logout', String(Date.now()));
     return left;
   };
 
-  /** Forgets the pass of this tab and the kept one, and revokes them, since the browser's history keeps their links. */
-  async #leave(): Promise<void> {
-    const kept = stored('localStorage', 'pass');
+  /** Follows a logout of another tab. A pass that is kept now is from a later login, and stays. */
+  #followLogout = (): void => {
+    const mark = stored('localStorage', 'logout');
+    if (this.pass && mark && mark !== this.#mark) void this.#leave();
+  };
+
+  /** Forgets the pass of this tab, and revokes it and `kept`, since the browser's history keeps their links. */
+  async #leave(kept?: string): Promise<void> {
     const passes = [
       { pass: this.pass, id: this.who?.passId ?? undefined },
       { pass: kept === this.pass ? undefined : kept },
     ];
-    store('localStorage', 'pass', undefined);
     this.end();
     const running = (this.logout = { state: 'running', left: [] });
     const answers = passes.map(async ({ pass, id }) => {

@@ -1,15 +1,19 @@
 <!-- @component A button for operators. Its dialog explains a change, shows its command line and runs it. -->
 <script lang="ts">
   import { onDestroy, type Snippet } from 'svelte';
-  import { session, t } from '../lib';
+  import { Problem, session, t } from '../lib';
   import type { Job } from '../lib/jobs';
   import { freeze } from '../lib/resource.svelte';
   import { Run } from '../lib/runs.svelte';
   import Button from './Button.svelte';
   import CommandLine from './CommandLine.svelte';
   import Dialog from './Dialog.svelte';
+  import Errors from './Errors.svelte';
   import type { IconName } from './icons';
   import Outcome from './Outcome.svelte';
+  import ProblemNotice from './Problem.svelte';
+
+  type Texts = (string | null | undefined)[];
 
   interface Props {
     /** The verb on the buttons. */
@@ -22,6 +26,8 @@
     jobs?: () => Job[] | Promise<Job[]>;
     /** The number that the operator must type, for a change that cannot be undone. */
     typed?: number;
+    /** The error of each item that `jobs` changes. Nothing can be confirmed before they are shown. */
+    errors?: () => Texts | Promise<Texts>;
     icon?: IconName;
     primary?: boolean;
     danger?: boolean;
@@ -38,6 +44,7 @@
     operands,
     jobs,
     typed,
+    errors,
     icon,
     primary,
     danger,
@@ -50,8 +57,10 @@
   let shown = $state<Run>();
   /** The last run, which is stopped however the dialog goes. */
   let started: Run | undefined;
+  let listed = $state.raw<Texts | Problem>();
   const isConfirmed = $derived(
-    typed === undefined || answer.replace(/[\s,.]/g, '') === String(typed),
+    (!errors || Array.isArray(listed)) &&
+      (typed === undefined || answer.replace(/[\s,.]/g, '') === String(typed)),
   );
   let isMounted = true;
 
@@ -67,6 +76,18 @@
       thaw();
       removeEventListener('hashchange', close);
       started?.stop();
+    };
+  });
+
+  $effect(() => {
+    if (!open || !errors) return;
+    let isCurrent = true;
+    void Promise.resolve(errors())
+      .catch(Problem.from)
+      .then((it) => isCurrent && (listed = it));
+    return () => {
+      isCurrent = false;
+      listed = undefined;
     };
   });
 
@@ -92,6 +113,9 @@
   </Button>
   <Dialog {title} bind:open onclose={close}>
     {#if children}<div>{@render children()}</div>{/if}
+    {#if listed instanceof Problem}<ProblemNotice problem={listed} />
+    {:else if listed?.some(Boolean)}<Errors texts={listed} />
+    {:else if errors && !listed}<p class="dim" role="status">{t('ui.loading')}</p>{/if}
     {#if args}<div>
         <p class="dim small">{t(jobs ? 'ui.sameInTerminal' : 'ui.onlyInTerminal')}</p>
         <CommandLine {args} {operands} />

@@ -66,6 +66,7 @@
     </dl>
     {#if cause.kind === 'subscriber' && !effect}<p class="dim small">
         {t('debugger.fromCursor')}
+        {#if cause.state === 'done'}{t('debugger.onlyPassed')}{/if}
       </p>{/if}
     {#if cause.kind === 'command' && !cause.name}<p class="dim small">
         {t('debugger.nameless')}

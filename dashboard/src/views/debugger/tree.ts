@@ -13,7 +13,9 @@ export interface Row {
 
 const FAILED = ['failing', 'dead-letter', 'rejected', 'faulted', 'paused', 'stuck'];
 
-export const hasFailed = (cause: Cause): boolean => FAILED.includes(cause.state);
+/** A subscriber drops an event only if its dead letter is discarded. A program may drop a send that never failed. */
+export const hasFailed = ({ kind, state }: Cause): boolean =>
+  FAILED.includes(state) || (kind === 'subscriber' && state === 'dropped');
 
 /** The pages of a tree that are read so far. */
 export class Tree {

@@ -2,9 +2,9 @@
 <script lang="ts">
   import { untrack } from 'svelte';
   import { cluster, get, load, route, setQuery, t, type Schemas } from '../../lib';
+  import { grouped } from '../../lib/grouped';
   import { Loaded, T, Text } from '../../ui';
   import GroupRow from './GroupRow.svelte';
-  import { grouped } from './groups';
   import { jobsOf } from './reports';
   import SendActions from './SendActions.svelte';
   import SendTable from './SendTable.svelte';

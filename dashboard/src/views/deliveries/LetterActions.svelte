@@ -30,6 +30,7 @@
   operands={isRunning ? letters.map((it) => it.event) : seen}
   jobs={isRunning ? undefined : () => jobs('DELETE')}
   typed={count}
+  errors={() => letters.map((it) => it.error)}
   danger
   {ondone}
 >

@@ -24,6 +24,7 @@
     ? undefined
     : () => seen.map((send) => () => repair('DELETE', '/cluster/sends/-', send))}
   typed={count}
+  errors={() => sends.map((it) => it.lastError)}
   danger
   {ondone}
 >

@@ -1,3 +1,4 @@
+import { grouped } from '../../lib/grouped';
 import type { Schemas } from '../../lib/view';
 
 /** A viewer gets no stream, error or cause. */
@@ -11,15 +12,6 @@ export interface Group {
   letters: Letter[];
   /** The events that wait behind them. */
   waiting: number;
-}
-
-/** Groups `items` by `key`, the largest group first. */
-export function grouped<T>(items: readonly T[], key: (item: T) => string): [string, T[]][] {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    if (!groups.get(key(item))?.push(item)) groups.set(key(item), [item]);
-  }
-  return [...groups].sort(([, a], [, b]) => b.length - a.length);
 }
 
 export function groupsOf(subscriber: string, all: readonly Letter[]): Group[] {

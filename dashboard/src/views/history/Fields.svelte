@@ -2,7 +2,8 @@
 <script lang="ts">
   import { stringifyJson, t } from '../../lib';
   import { Badge, Text } from '../../ui';
-  import { onlyChanged, type Field } from './fields';
+  import { excerptStart, onlyChanged, type Field } from './fields';
+  import Value from './Value.svelte';
 
   let { fields, unsearched }: { fields: Field[]; unsearched: number } = $props();
   /** A larger state shows only its changes at first. */
@@ -30,7 +31,10 @@
       </span>
       <span class={['value', !mark && tone(value)]}>
         {#if kind === 'encrypted'}<Badge tone="plain" icon="lock">{t('history.encrypted')}</Badge>
-        {:else if kind === 'value'}<Text value={stringifyJson(value)} max={300} />{/if}
+        {:else if kind === 'value'}<Value
+            text={stringifyJson(value)}
+            from={excerptStart(shown, index)}
+          />{/if}
       </span>
       {#if !mark && kind !== 'heading'}
         <span class="origin dim">

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseJson } from '../../lib/json';
-import { fieldsOf, onlyChanged, type Field } from './fields';
+import { excerptStart, fieldsOf, onlyChanged, type Field } from './fields';
 
 const line = ({ mark, depth, name, kind, value, origin }: Field) =>
   `${mark ?? origin ?? ''}|${depth}|${name}|${kind === 'value' ? String(value) : kind}`;
@@ -30,5 +30,14 @@ void test('a difference has the former value before the new one, and what was re
   assert.deepEqual(
     onlyChanged(fields),
     fields.filter((it) => !['id', 'by'].includes(it.name)),
+  );
+});
+
+void test('the excerpts of a long text begin shortly before its first change', () => {
+  const [before, after] = [`${'x'.repeat(999)}100`, `${'x'.repeat(999)}900`];
+  const fields = fieldsOf({ text: after, same: after }, [{ path: '/text', before, after }], {});
+  assert.deepEqual(
+    fields.map((_, index) => excerptStart(fields, index)),
+    [960, 960, 0],
   );
 });

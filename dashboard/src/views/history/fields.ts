@@ -1,4 +1,4 @@
-import { Exact } from '../../lib/json';
+import { Exact, stringifyJson } from '../../lib/json';
 
 /** One line of a state. */
 export interface Field {
@@ -81,6 +81,24 @@ export function fieldsOf(
   };
   add(state, '', -1);
   return fields;
+}
+
+/** The number of characters of a long value that are shown at first. */
+export const EXCERPT = 300;
+
+/** Where the excerpt of a line begins, so that it has the first difference between the former and the new value. */
+export function excerptStart(fields: Field[], index: number): number {
+  const at = fields[index]?.mark === 'added' ? index - 1 : index;
+  const [former, next] = [fields[at], fields[at + 1]];
+  if (former?.mark !== 'removed' || next?.mark !== 'added' || former.name !== next.name) return 0;
+  if (former.kind !== 'value' || next.kind !== 'value') return 0;
+  const [a, b] = [stringifyJson(former.value), stringifyJson(next.value)];
+  let same = 0;
+  while (same < a.length && a[same] === b[same]) same++;
+  const context = 40;
+  if (same < EXCERPT - context) return 0;
+  // Not between the halves of a character.
+  return same - context - Number(/[\udc00-\udfff]/.test(a.charAt(same - context)));
 }
 
 /** The changed lines, and the headings above them. */

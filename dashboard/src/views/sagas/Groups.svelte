@@ -46,7 +46,9 @@
             </span>{/if}
         </div>
         {#if full}
+          {#if full.count > 1}<p class="small"><Reason text={full.cause} /></p>{/if}
           <p class="dim small">
+            {#if full.count > 1}{t('sagas.group.example')}{/if}
             <a class="link" href={sagaLink(full.example)}>
               <Text value={shownKey(full.example.key)} max={40} />
             </a>

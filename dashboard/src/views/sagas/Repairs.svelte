@@ -7,7 +7,9 @@
   import { sagaPath, terminal } from './links';
   import type { Group, SagaName, SagaState } from './run';
 
-  type Seen = SagaName & { version: number };
+  type Seen = SagaName & { version: number } & Partial<
+      Pick<Group['example'], 'reason' | 'failures'>
+    >;
 
   interface Props {
     of: (Seen & { state: SagaState }) | Group;
@@ -51,9 +53,19 @@
     return found;
   }
 
+  /** The sagas whose errors the dialog lists. Only these are changed. */
+  let listed: Promise<Seen[]> | undefined;
+  const isListed = (action: string) =>
+    group !== undefined && ['skip', 'accept', 'cancel'].includes(action);
+
+  async function errors() {
+    listed = members();
+    return (await listed).map((it) => it.reason ?? it.failures?.lastError);
+  }
+
   async function jobs(action: string): Promise<Job[]> {
     const [extra, length] = [action === 'cancel' ? { reason } : {}, count];
-    const found = await members();
+    const found = (await (isListed(action) ? listed : members())) ?? [];
     return Array.from({ length }, (_, index) => {
       const saga = found[index];
       return async () => {
@@ -83,13 +95,14 @@
     {...isPart && action !== 'replace' ? {} : line(action)}
     jobs={action === 'replace' ? undefined : () => jobs(action)}
     typed={isFinal ? count : undefined}
+    errors={isListed(action) ? errors : undefined}
     danger={isFinal}
     primary={primary && action === 'retry'}
     {ondone}
   >
     <div class="stack">
       <p>{t(`sagas.explain.${action === 'skip' && isUndoing ? 'skipCompensation' : action}`)}</p>
-      {#if group}<p class="well small"><Text value={group.cause} /></p>{/if}
+      {#if group && !isListed(action)}<p class="well small"><Text value={group.cause} /></p>{/if}
       {#if group && isPart && action !== 'replace'}
         <p>{t('sagas.onlyFirst', { count, total: group.count })}</p>
         <CommandLine {...line(action)} />
