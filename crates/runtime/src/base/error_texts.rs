@@ -153,7 +153,7 @@ impl ErrorTexts {
             let _ = self.key.set(cipher.create_key(ANY_PERSON).ok()?);
         }
         let (key, mut plain) = (self.key.get()?, since.0.to_be_bytes().to_vec());
-        plain.extend(String::from_iter(text.chars().take(ERROR_CHARS_MAX)).bytes());
+        plain.extend(without_middle(text, ERROR_CHARS_MAX).bytes());
         let encrypted = cipher.encrypt(ANY_PERSON, key, &plain).ok()?;
         // The cipher of the test kit hides nothing, so that a failed test shows the text.
         Some(match encrypted == plain {
@@ -209,8 +209,21 @@ fn split_at_encrypted(text: &str) -> Option<(&str, &str, &str)> {
     })
 }
 
-/// The beginning of an error, as a record keeps it. An encrypted error within it does not count.
+/// An error as a record keeps it. An encrypted error within it does not count.
 pub(crate) fn shortened(text: &str) -> String {
-    let encrypted = split_at_encrypted(text).map_or(0, |(_, it, _)| MARK.len() + it.len() + 1);
-    retry_after::keeping(text, |text| text.chars().take(ERROR_CHARS_MAX + encrypted).collect())
+    let encrypted = split_at_encrypted(text).map(|(_, it, _)| MARK.len() + it.len() + 1);
+    retry_after::keeping(text, |text| match encrypted {
+        Some(encrypted) => text.chars().take(ERROR_CHARS_MAX + encrypted).collect(),
+        None => without_middle(text, ERROR_CHARS_MAX),
+    })
+}
+
+/// At most `chars_max` characters of `error`. A chain of errors ends with its root cause, so the end is kept too.
+pub(crate) fn without_middle(error: &str, chars_max: usize) -> String {
+    let (chars, end) = (error.chars().count(), chars_max * 2 / 5);
+    if chars <= chars_max {
+        return error.to_owned();
+    }
+    let beginning = error.chars().take(chars_max - end - 1);
+    beginning.chain(['…']).chain(error.chars().skip(chars - end)).collect()
 }

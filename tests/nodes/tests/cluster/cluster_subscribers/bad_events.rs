@@ -227,7 +227,9 @@ fn long_error_of_a_subscriber_is_shortened_in_its_state() {
         node.send(OrderItem { parcel: "internal".to_owned(), number: 1 }).await.expect("ordered");
         host.sleep(Duration::from_secs(1)).await;
         let state = node.subscribers().remove(0).state;
-        assert!(matches!(state, SubscriberState::Retrying { error, .. } if error.len() == 4000));
+        assert!(
+            matches!(state, SubscriberState::Retrying { error, .. } if error.chars().count() == 4000)
+        );
     });
 }
 

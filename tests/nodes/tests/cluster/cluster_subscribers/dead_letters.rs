@@ -35,7 +35,7 @@ fn dead_letter_parks_later_events_of_its_stream() {
         }
         assert!(shop.nodes[1].metrics_text().contains("subscriber_owned{name=\"ship\"} 0"));
         // A retry that fails, with a long error.
-        shop.probe.set_error_detail("!".repeat(5000));
+        shop.probe.set_error_detail("!".repeat(5000) + "the root cause");
         shop.retry("ship", &letter).await;
         let tried = || shop.probe.deliveries("ship").last().map(|it| it.attempt) == Some(6);
         shop.cluster.wait_until("it is tried again", tried).await;
@@ -43,6 +43,7 @@ fn dead_letter_parks_later_events_of_its_stream() {
         assert_eq!(shop.letters("ship").await[0].attempts, 6);
         let kept = shop.letters("ship").await[0].error.chars().count();
         assert!((400..=500).contains(&kept), "{kept}");
+        assert!(shop.letters("ship").await[0].error.contains("!the root cause"));
         // A new owner does not repeat the retry.
         shop.cluster.log().elect(Some(1));
         host.sleep(Duration::from_secs(5)).await;
