@@ -123,7 +123,7 @@ pub enum CauseState {
     Rejected,
     /// Its result is a fault.
     Faulted,
-    /// A step was dropped or skipped, or a send was replaced or removed.
+    /// A step was dropped or skipped, a send was replaced or removed, or a dead letter was discarded.
     Dropped,
     /// A saga or its step waits for an operator or a new release.
     Paused,

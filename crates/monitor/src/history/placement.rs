@@ -297,6 +297,7 @@ fn show(trails: Trails<'_>, cause: &mut Cause, state: Delivered) {
         Delivered::Due => CauseState::Open,
         Delivered::Parked => CauseState::Parked,
         Delivered::Passed => CauseState::Done,
+        Delivered::Discarded => CauseState::Dropped,
         Delivered::Failed { attempts, error, is_dead_letter } => {
             (cause.failures, cause.error) = (Some(attempts), Some(short(&trails.shown(error))));
             if is_dead_letter { CauseState::DeadLetter } else { CauseState::Failing }

@@ -220,6 +220,7 @@ fn each_effect_of_a_saga_has_the_same_tree_with_its_child_compensation_and_sends
             "     event parcel.moved",
             "      subscriber refunds",
         ];
+        assert_eq!(drawn(&tree)[8], "     subscriber refunds dropped");
         assert_eq!(drawn(&tree)[12..], refund);
         for effect in tree["effects"].as_array().expect("effects") {
             assert_eq!(tree_of(&site[0], effect).await["causes"], tree["causes"], "{effect}");

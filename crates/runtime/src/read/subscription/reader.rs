@@ -6,6 +6,7 @@ use super::Subscriptions;
 use super::cursor::{Cursor, EventPosition};
 use super::progress::{SubscriberProgress, read_progress};
 use super::records::RecordKeys;
+use super::requests::latest_discards;
 use crate::base::context::NodeContext;
 
 /// A subscriber with its progress at one moment. For `each = "node"`, that is the progress of this node.
@@ -16,6 +17,7 @@ pub struct EventReader {
     /// The names of its events.
     pub events: &'static [&'static str],
     progress: SubscriberProgress,
+    discarded: Vec<EventPosition>,
 }
 
 /// The state of one event at one subscriber.
@@ -34,8 +36,10 @@ pub enum Delivered {
         /// False while it is still retried.
         is_dead_letter: bool,
     },
-    /// It was processed, or an operator has discarded it.
+    /// It was processed or skipped, or discarded so long ago that the request is not read.
     Passed,
+    /// An operator has discarded its dead letter.
+    Discarded,
 }
 
 impl EventReader {
@@ -49,6 +53,8 @@ impl EventReader {
             Some(Delivered::Parked)
         } else if progress.is_due(position) {
             Some(Delivered::Due)
+        } else if self.discarded.contains(&position) {
+            Some(Delivered::Discarded)
         } else {
             let has_seen = progress.coverage.began.is_none() || progress.has_processed(position);
             has_seen.then_some(Delivered::Passed)
@@ -71,7 +77,8 @@ impl Subscriptions {
                 progress
             };
             let progress = recorded.map_or_else(local, |(_, progress)| progress);
-            readers.push(EventReader { name: it.name, events: it.events, progress });
+            let discarded = latest_discards(&*node.journal, it.name).await?;
+            readers.push(EventReader { name: it.name, events: it.events, progress, discarded });
         }
         Ok(readers)
     }
