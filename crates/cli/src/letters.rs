@@ -63,6 +63,8 @@ struct DeadLetter {
     waiting: usize,
     #[serde(default)]
     running: bool,
+    #[serde(default)]
+    retrying: bool,
 }
 
 /// A dead letter that a command changes.
@@ -210,6 +212,7 @@ mod tests {
             at: "2026-01-01T00:00:00Z".to_owned(),
             waiting: 0,
             running: false,
+            retrying: false,
         }
     }
 

@@ -1371,6 +1371,8 @@ export interface components {
             event: string;
             /** @description Its name. */
             name: string;
+            /** @description True until a retry has used all its attempts. The attempts of an outage do not count. */
+            retrying?: boolean;
             /** @description True while it is being retried, so that an attempt may be running. */
             running?: boolean;
             /** @description Its stream. A viewer does not get it. */

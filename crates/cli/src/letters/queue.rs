@@ -189,7 +189,7 @@ impl Queue<'_> {
 fn state(letter: &Chosen, now: &Listed) -> Retried {
     let effect = letter.event.rsplit_once('.').map_or("", |(effect, _)| effect);
     match (now.dead_letters.iter().find(|now| now.event == letter.event), &now.discarded) {
-        (Some(now), _) if now.attempts > letter.attempts && !now.running => {
+        (Some(now), _) if now.attempts > letter.attempts && !now.retrying => {
             Retried::Failed(now.error.clone())
         }
         (Some(_), _) => Retried::Waiting,
@@ -216,6 +216,8 @@ mod tests {
         assert_eq!(listed(vec![letter("1-0-1.0", 6, "never")]), Retried::Failed("never".into()));
         let mut running = letter("1-0-1.0", 4, "not yet");
         running.running = true;
+        assert_eq!(listed(vec![running.clone()]), Retried::Failed("not yet".into()), "an outage");
+        running.retrying = true;
         assert_eq!(listed(vec![running]), Retried::Waiting);
         assert!(matches!(listed(Vec::new()), Retried::Gone(_)));
         let after = |discarded: &str| {

@@ -118,6 +118,9 @@ struct DeadLetterBody {
     /// True while it is being retried, so that an attempt may be running.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     running: bool,
+    /// True until a retry has used all its attempts. The attempts of an outage do not count.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    retrying: bool,
 }
 
 /// What a viewer gets of [`DeadLetters`].
@@ -151,6 +154,7 @@ impl From<DeadLetter> for DeadLetterBody {
         Self {
             event: format!("{}.{}", letter.position, letter.index),
             cause: letter.cause(),
+            retrying: letter.has_attempts_left(),
             name: letter.event,
             stream: letter.stream.as_str().to_owned(),
             attempts: letter.attempts,

@@ -39,6 +39,11 @@ pub struct DeadLetter {
 }
 
 impl DeadLetter {
+    /// True until a retry has used all its attempts. The attempts of an outage do not count.
+    pub fn has_attempts_left(&self) -> bool {
+        self.request == Some(DeadLetterRequest::Retry)
+    }
+
     /// The error without its numbers, ids and quoted parts, so that dead letters of one cause can be counted and
     /// retried together.
     ///

@@ -119,7 +119,13 @@ impl OwnershipEpoch<'_> {
             return self.recorder.record().await;
         }
         self.retries.forget(position);
-        let next = progress.without(position);
+        let mut next = progress.without(position);
+        // This may end an outage. Its attempts that still run must stay marked, so that they are not taken for idle.
+        for event in progress.queue().failed().filter(|it| self.retries.runs(it.position)) {
+            if event.attempts_left == 0 && !next.queue().is_outage() {
+                next.update(FailedEvent { attempts_left: 1, ..event.clone() });
+            }
+        }
         match self.owner.subscription.target {
             SubscriptionTarget::Inbox(_) => {
                 discard_failed_message(&mut self.recorder, position, next).await

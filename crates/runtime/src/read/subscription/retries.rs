@@ -64,6 +64,11 @@ impl Retries {
             .min()
     }
 
+    /// True if the attempt at this event is in a task.
+    pub(super) fn runs(&self, position: EventPosition) -> bool {
+        self.running.contains_key(&position)
+    }
+
     /// Ready when an attempt in a task has ended.
     pub(super) fn finished(&self) -> Notified<'_> {
         self.finished.notified()
