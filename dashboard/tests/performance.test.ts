@@ -13,10 +13,13 @@ flow(
 
     await page.getByText(`5 sec on ${cluster.nodes.length} node`).waitFor();
     const graph = page.getByRole('figure', { name: 'Flame graph' });
-    await graph.getByRole('link', { name: /^command/ }).waitFor();
+    // Beside the sagas, the bar of the commands may be too thin to be drawn.
     await graph.getByRole('link', { name: /^saga/ }).press('Enter');
-    await graph.getByRole('link', { name: /^command/ }).waitFor({ state: 'detached' });
-    assert.match(page.url(), /kind=saga/);
+    await page.waitForURL(/kind=saga/);
+    const names = graph.getByRole('link', { name: /^order\./ });
+    await names.first().press('Enter');
+    await page.waitForURL(/name=order/);
+    await names.nth(1).waitFor({ state: 'detached' });
   },
 );
 

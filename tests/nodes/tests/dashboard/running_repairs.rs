@@ -51,7 +51,7 @@ impl Payouts {
     async fn plan_two(&self, PlanTwo(date): PlanTwo, tx: &mut Tx) -> Answer<()> {
         match date {
             Some(date) => tx.send(Pay).at(date).named(&("p", "q")),
-            None => tx.send(Pay).after(8 * ATTEMPT).named(&("p", "q")),
+            None => tx.send(Pay).after(3 * ATTEMPT).named(&("p", "q")),
         };
         tx.send(Pay).after(100 * ATTEMPT).named("p/q");
         Ok(())
@@ -134,13 +134,13 @@ fn a_follower_whose_clocks_lag_does_not_discard_a_running_send() {
         run(1, async |host| {
             let (site, follower, partner) = start(&host, 0).await;
             let (leader, network) = (site.leader(), site.cluster.network());
-            let date = Timestamp::from_millis(site.cluster.host(leader).wall_ms() + 40_000);
+            let date = Timestamp::from_millis(site.cluster.host(leader).wall_ms() + 15_000);
             site.cluster.host(follower).step_wall_back(ATTEMPT);
             network.isolate(&name(follower));
             site.nodes[leader].send(PlanTwo(has_date.then_some(date))).await.expect("planned");
             host.sleep(ATTEMPT).await;
             network.heal_all();
-            host.sleep(6 * ATTEMPT).await;
+            host.sleep(ATTEMPT).await;
             site.cluster.wait_until("it runs", || partner.begun.load(Relaxed) == 1).await;
             let version = &site[follower].json("/cluster/sends/-?name=p/q").await["version"];
             let path = format!("/cluster/sends/-?name=p/q&version={version}");
@@ -157,7 +157,7 @@ fn a_discard_that_is_committed_too_late_says_so() {
         let service = Payouts(partner.clone());
         let site = Site::one(&host, shop().service(|_| service), Routes::new("Shop")).await;
         site.nodes[0].send(PlanTwo(None)).await.expect("planned");
-        host.sleep(8 * ATTEMPT - Duration::from_secs(2)).await;
+        host.sleep(3 * ATTEMPT - Duration::from_secs(2)).await;
         let sync = Duration::from_secs(3);
         site.cluster.host(0).disk().set_sync_time(sync..=sync);
         let fault = site.nodes[0].sends().discard_idle("p/q", None).await.expect_err("it was due");
