@@ -20,7 +20,7 @@ try {
     await fakeLongRun(cluster, tab.page);
     const began = await now();
     await tab.page.evaluate(`location.hash = '${LONG_RUN}'`);
-    await tab.page.waitForFunction(`document.body.textContent.includes('step-9999')`);
+    await tab.page.getByText('step-9999').first().waitFor();
     times.longRun.push((await now()) - began);
     await tab.page.context().close();
   }
