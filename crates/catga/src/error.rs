@@ -13,6 +13,8 @@ enum Kind {
     #[cfg(feature = "http")]
     Serve(catga_http::ServeError),
     #[cfg(feature = "http")]
+    Routes(catga_http::RoutesError),
+    #[cfg(feature = "http")]
     ApiKeys(catga_http::ApiKeysError),
     #[cfg(feature = "cluster")]
     Environment(crate::EnvironmentError),
@@ -40,6 +42,8 @@ impl Error {
             Kind::Start(error) => error,
             #[cfg(feature = "http")]
             Kind::Serve(error) => error,
+            #[cfg(feature = "http")]
+            Kind::Routes(error) => error,
             #[cfg(feature = "http")]
             Kind::ApiKeys(error) => error,
             #[cfg(feature = "cluster")]
@@ -80,6 +84,13 @@ impl From<StartError> for Error {
 impl From<catga_http::ServeError> for Error {
     fn from(error: catga_http::ServeError) -> Self {
         Self(Kind::Serve(error))
+    }
+}
+
+#[cfg(feature = "http")]
+impl From<catga_http::RoutesError> for Error {
+    fn from(error: catga_http::RoutesError) -> Self {
+        Self(Kind::Routes(error))
     }
 }
 
