@@ -62,7 +62,7 @@ pub use node::applications::{
 };
 pub use node::backend::{Backend, Memory, OpenListener, Parts};
 #[doc(hidden)]
-pub use node::builder::{AnyBackend, Overridable};
+pub use node::builder::{AnyBackend, OPERATOR_PROGRAM, Overridable};
 pub use node::builder::{Builder, Module, Wiring};
 pub use node::call::{Appended, Appending, Asking, CallOptions, Client, Sending};
 pub use node::cluster_changes::ClusterChanges;

@@ -1,7 +1,7 @@
 //! The three modules together, in this process and as a program.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -44,6 +44,46 @@ fn program(dir: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_modular"));
     command.env_clear().current_dir(dir);
     command
+}
+
+#[test]
+fn help_starts_no_node() {
+    // A node that does start fails at this port, instead of serving for ever.
+    let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let port = taken.local_addr().expect("an address").port().to_string();
+    for (arguments, is_help) in [
+        (&["--help"][..], true),
+        (&["-h"], true),
+        (&["a", "--help"], true),
+        (&["--", "--help"], false),
+    ] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut command = program(dir.path());
+        command.args(arguments).env("BIND", "127.0.0.1").env("PORT", &port);
+        let output = command.output().expect("it runs");
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(dir.path().join("elsewhere").exists(), !is_help, "{arguments:?}: {text}");
+        for part in ["no node was started", "`catga.toml`", "`modular help`"] {
+            assert_eq!(text.contains(part), is_help, "{arguments:?}: {text}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn help_starts_no_node_in_a_plain_program() {
+    if std::env::args().any(|it| it == "--help") {
+        use catga::prelude::*;
+        let error = Catga::builder().data_dir("data").start().await.expect_err("it is refused");
+        return println!("{error}");
+    }
+    // The test harness takes `--help` for the value of `--skip`.
+    let arguments = ["help_starts_no_node_in_a_plain_program", "--nocapture", "--skip", "--help"];
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut test = Command::new(std::env::current_exe().expect("the test has a path"));
+    let output = test.args(arguments).current_dir(dir.path()).output().expect("it runs");
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.contains("no node was started") && text.contains("`catga help`"), "{text}");
+    assert_eq!(std::fs::read_dir(dir.path()).expect("it exists").count(), 0);
 }
 
 #[test]

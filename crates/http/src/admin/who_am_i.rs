@@ -1,7 +1,7 @@
 //! Tells the dashboard who has logged in, and to which application.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{MatchedPath, Request};
@@ -10,6 +10,7 @@ use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 use axum::routing::{MethodRouter, get};
 use axum::{Extension, Router};
+use catga_runtime::OPERATOR_PROGRAM;
 use futures_util::FutureExt;
 use serde::Serialize;
 use tower::ServiceExt;
@@ -22,17 +23,15 @@ use crate::auth::passes::Pass;
 use crate::openapi::document::BuiltIn;
 use crate::openapi::schema::named;
 
-static PROGRAM: OnceLock<String> = OnceLock::new();
-
-/// Notes that this process offers the operator commands, so that the dashboard shows them with its `name`.
+/// Notes that this process offers the operator commands, so that the dashboard and `--help` show them with its `name`.
 #[doc(hidden)]
 pub fn offer_commands_as(name: &str) {
-    PROGRAM.get_or_init(|| name.to_owned());
+    OPERATOR_PROGRAM.get_or_init(|| name.to_owned());
 }
 
 /// The name of the program that has the operator commands.
 pub(crate) fn program() -> &'static str {
-    PROGRAM.get().map_or("catga", String::as_str)
+    OPERATOR_PROGRAM.get().map_or("catga", String::as_str)
 }
 
 pub(super) fn route() -> (BuiltIn, MethodRouter<AdminState>) {

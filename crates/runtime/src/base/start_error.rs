@@ -91,6 +91,11 @@ pub enum StartFault {
     Journal(Fault),
     /// The process got a signal to stop.
     Stopped,
+    /// The process has the argument `--help` before any `--`, or `-h` as its only argument. Nothing was opened.
+    Help {
+        /// What to show the user.
+        text: String,
+    },
 }
 
 impl StartError {
@@ -152,6 +157,7 @@ impl fmt::Display for StartFault {
             Self::Missing { option, why } => write!(f, "`{option}` is not set: {why}"),
             Self::Journal(fault) => write!(f, "the journal could not be opened: {fault}"),
             Self::Stopped => f.write_str("the process got a signal to stop"),
+            Self::Help { text } => f.write_str(text),
         }
     }
 }
@@ -159,6 +165,7 @@ impl fmt::Display for StartFault {
 impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.faults {
+            [StartFault::Help { text }] => f.write_str(text),
             [one] => write!(f, "the node cannot start: {one}"),
             many => {
                 write!(f, "the node cannot start, for {} reasons:", many.len())?;

@@ -4,6 +4,7 @@ mod applications;
 mod assembly;
 mod balancing;
 mod features;
+mod help;
 mod module;
 mod overrides;
 mod standing_down;
@@ -20,6 +21,7 @@ use catga_core::{
 use catga_host::{Host, StopSignals};
 
 use self::assembly::Assembly;
+pub use self::help::OPERATOR_PROGRAM;
 pub use self::module::Module;
 pub use self::overrides::{AnyBackend, Overridable};
 use self::unused_layers::UnusedLayers;

@@ -10,7 +10,7 @@ use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;
 use super::standing_down::without_leading;
-use super::{Builder, DEFAULT_NAME, Options, balancing};
+use super::{Builder, DEFAULT_NAME, Options, balancing, help};
 use crate::base::context::NodeContext;
 use crate::base::error_texts::ErrorTexts;
 use crate::base::lifecycle::Lifecycle;
@@ -40,11 +40,12 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     ///
     /// # Errors
     /// All configuration errors, before anything is opened. Later, an error of the journal or a stop
-    /// [signal](Self::signals).
+    /// [signal](Self::signals). [`StartFault::Help`] if the arguments of the process ask for help.
     ///
     /// # Cancel safety
     /// Dropping the future stops the node. A session may have been opened in the journal.
     pub async fn start(mut self) -> Result<Node, StartError> {
+        help::check_arguments(self.options.change.is_some())?;
         let custom = self.options.signals.take();
         let is_custom = custom.is_some();
         let signals = custom.or_else(StopSignals::listen_as_first_process);
@@ -78,6 +79,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// # Errors
     /// As [`start`](Self::start).
     pub async fn rehearse(self) -> Result<Rehearsal, StartError> {
+        help::check_arguments(self.options.change.is_some())?;
         let OpenedNode { assembly, parts: Parts { journal, .. }, .. } = self.open().await?;
         let rehearsal = async {
             journal.head(ReadLevel::Linearizable).await?;
