@@ -11,6 +11,7 @@ mod principal;
 #[cfg(feature = "tokens")]
 mod tokens;
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,8 +47,14 @@ trait Verifier: Send + Sync + 'static {
         throttle: Throttle<'a>,
     ) -> BoxFuture<'a, Result<Found, AccessError>>;
 
-    /// Describes the expected credential, for a client that sent none.
+    /// Describes the expected credential, for a client that sent none. Verifiers of one kind have the same text.
     fn expected(&self) -> &'static str;
+
+    /// The rules by which it takes a credential as its own, if they are fixed. A later verifier of its kind with the
+    /// same rules would get no request.
+    fn selection(&self) -> Option<String> {
+        None
+    }
 
     /// The name and the description of the credential in OpenAPI.
     fn scheme(&self) -> (&'static str, SecurityScheme);
@@ -75,6 +82,8 @@ enum CredentialOptions {
 enum Found {
     Caller(Principal),
     Nothing,
+    /// A credential of this kind that only a later verifier of the same kind may still accept.
+    Refused(AccessError),
     /// A credential for another verifier, with the reason why this verifier does not accept it.
     #[cfg(feature = "tokens")]
     Foreign(String),
@@ -110,10 +119,26 @@ impl Callers {
         let start = |one: Authentication| (one.start)(host).map(|started| (started, one.prefix));
         let started = all.into_iter().map(start);
         let verifiers = started.filter_map(|one| one.map_err(|why| faults.push(why)).ok());
-        Self { host: Arc::clone(host), verifiers: verifiers.collect() }
+        let callers = Self { host: Arc::clone(host), verifiers: verifiers.collect() };
+        callers.check_reachable(faults);
+        callers
     }
 
-    /// Returns the caller, or None without a credential. The first verifier that recognizes the credential decides.
+    /// Adds an error for each verifier that an earlier one hides.
+    fn check_reachable(&self, faults: &mut Vec<String>) {
+        let mut known = HashSet::new();
+        for (verifier, _) in &self.verifiers {
+            let kind = verifier.expected();
+            if verifier.selection().is_some_and(|rules| !known.insert((kind, rules))) {
+                faults.push(format!(
+                    "two `.callers(…)` take {kind} by the same rules, so the second would get no request; \
+                     combine them into one"
+                ));
+            }
+        }
+    }
+
+    /// Returns the caller, or None without a credential. The first kind that recognizes the credential decides.
     pub(crate) async fn identify(
         &self,
         request: &Parts,
@@ -125,10 +150,22 @@ impl Callers {
         #[cfg_attr(not(feature = "tokens"), expect(unused_mut, reason = "only tokens are foreign"))]
         let mut foreign = None;
         let mut throttled = None;
+        let mut refused: Option<(&str, AccessError)> = None;
         for (verifier, prefix) in &self.verifiers {
+            if refused.as_ref().is_some_and(|(kind, _)| *kind != verifier.expected()) {
+                continue;
+            }
             match verifier.verify(request, throttle).await {
                 Ok(Found::Caller(principal)) => return self.accept(principal, prefix).map(Some),
                 Ok(Found::Nothing) => {}
+                Ok(Found::Refused(error)) if refused.is_none() => {
+                    (refused, throttled) = (Some((verifier.expected(), error)), None);
+                }
+                // A verifier that cannot tell now might have accepted the credential.
+                Ok(Found::Refused(error @ AccessError::Unavailable(_))) => {
+                    refused = Some((verifier.expected(), error));
+                }
+                Ok(Found::Refused(_)) => {}
                 #[cfg(feature = "tokens")]
                 Ok(Found::Foreign(why)) => foreign = foreign.or(Some(why)),
                 #[cfg(feature = "tokens")]
@@ -138,7 +175,7 @@ impl Callers {
                 Err(error) => return Err(error),
             }
         }
-        if let Some(error) = throttled {
+        if let Some(error) = throttled.or(refused.map(|(_, error)| error)) {
             return Err(error);
         }
         if !request.headers.contains_key(AUTHORIZATION) {
@@ -181,7 +218,8 @@ impl Callers {
     /// Tells a client which credentials to send.
     pub(crate) fn advice(&self) -> String {
         let mut kinds: Vec<_> = self.verifiers.iter().map(|(one, _)| one.expected()).collect();
-        kinds.dedup();
+        let mut known = HashSet::new();
+        kinds.retain(|kind| known.insert(*kind));
         format!("send {}", kinds.join(", or "))
     }
 

@@ -5,6 +5,7 @@ mod browsers;
 mod closed;
 pub(crate) mod issuer;
 mod real_issuers;
+mod several;
 mod startup;
 mod tenants;
 mod tokens;

@@ -30,7 +30,7 @@ const KEY_START: &str = "catga_";
 /// Authenticates callers by API keys, whose hashes are in a file.
 ///
 /// A client sends its key as `X-API-Key: KEY` or `Authorization: Bearer KEY`. A change of the file takes effect
-/// within a second.
+/// within a second. A server may have several `ApiKeys`: the first whose file has the key decides.
 ///
 /// ```
 /// use catga_http::{ApiKeys, Principal, Routes};
@@ -158,12 +158,12 @@ impl KeyVerifier {
         if stale_for > STALE_KEYS_MAX {
             let why =
                 "the file of API keys has been unusable for an hour; `/health` has the reason";
-            return Err(AccessError::Unavailable(why.to_owned()));
+            let error = AccessError::Unavailable(why.to_owned());
+            // A key of this file must not become the caller of another file meanwhile.
+            return if caller.is_some() { Err(error) } else { Ok(Found::Refused(error)) };
         }
-        match caller {
-            Some(caller) => Ok(Found::Caller(caller.clone())),
-            None => Err(AccessError::unauthenticated("the API key is unknown or was revoked")),
-        }
+        let unknown = || AccessError::unauthenticated("the API key is unknown or was revoked");
+        Ok(caller.cloned().map_or_else(|| Found::Refused(unknown()), Found::Caller))
     }
 }
 

@@ -14,7 +14,7 @@ use crate::server::https::ClientCertificate;
 /// Authenticates callers by client certificates from the CAs set by [`Https::clients`](crate::Https::clients).
 ///
 /// Each certificate of these CAs is a caller. Its id is the first URI among the alternative names, such as a SPIFFE
-/// id; else the first DNS name; else the common name.
+/// id; else the first DNS name; else the common name. So a server can have only one `Certificates`.
 ///
 /// ```
 /// use catga_http::{Certificates, Routes};
@@ -82,6 +82,10 @@ impl Verifier for CertificateVerifier {
 
     fn expected(&self) -> &'static str {
         "a client certificate"
+    }
+
+    fn selection(&self) -> Option<String> {
+        Some("every certificate".to_owned())
     }
 
     fn scheme(&self) -> (&'static str, SecurityScheme) {

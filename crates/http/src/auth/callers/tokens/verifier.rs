@@ -7,7 +7,7 @@ use catga_host::{BoxFuture, Host};
 use ring::digest::{SHA256, digest};
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 
-use super::claims::items;
+use super::claims::{ClaimRules, items};
 use super::jwt::Jwt;
 use super::key_source::KeySource;
 use super::key_store::KeyStore;
@@ -64,9 +64,13 @@ impl TokenVerifier {
         if let Err(why) = rules.check_audience(&jwt.claims) {
             return Ok(Found::OtherAudience(why));
         }
-        kind::check(&jwt, types.as_deref()).map_err(AccessError::InvalidToken)?;
-        let caller = rules.caller(&jwt.claims, self.host.wall_ms());
-        let mut caller = caller.map_err(AccessError::InvalidToken)?;
+        let caller = kind::check(&jwt, types.as_deref())
+            .and_then(|()| rules.caller(&jwt.claims, self.host.wall_ms()));
+        let mut caller = match caller {
+            Ok(caller) => caller,
+            // Other `Tokens` of this issuer and audience may require other claims.
+            Err(why) => return Ok(Found::Refused(AccessError::InvalidToken(why))),
+        };
         let keys = self.keys.verify(&jwt, throttle).await?;
         if let Some(hook) = hook {
             caller = hook.run(caller, jwt.claims).await?;
@@ -87,6 +91,16 @@ impl Verifier for TokenVerifier {
 
     fn expected(&self) -> &'static str {
         "a token as `Authorization: Bearer …`"
+    }
+
+    fn selection(&self) -> Option<String> {
+        let Tokens { rules, types, .. } = &self.options;
+        let ClaimRules { issuers, audiences, audience_claims, id_claims, required, tenant, .. } =
+            rules;
+        Some(format!(
+            "{:?}",
+            (issuers, audiences, audience_claims, id_claims, required, tenant, types)
+        ))
     }
 
     fn scheme(&self) -> (&'static str, SecurityScheme) {
