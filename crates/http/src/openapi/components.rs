@@ -74,9 +74,7 @@ impl Components {
         let chosen = self.representatives();
         let mut schemas: Vec<_> = self.definitions.iter().map(|it| it.schema.clone()).collect();
         for (at, traced) in self.definitions.iter().enumerate() {
-            let is_closed =
-                || traced.schema.to_string().contains(r#""additionalProperties":false"#);
-            if traced.derived.is_none() && self.usages[at] == Usage::Body && is_closed() {
+            if traced.derived.is_none() && self.is_closed_body(at) {
                 visit(&mut schemas[chosen[at]], &mut forbid_other_fields);
             }
         }
@@ -111,6 +109,12 @@ impl Components {
         named
     }
 
+    /// True if the definition is a part of a body, and forbids unknown fields.
+    fn is_closed_body(&self, at: usize) -> bool {
+        self.usages[at] == Usage::Body
+            && self.definitions[at].schema.to_string().contains(r#""additionalProperties":false"#)
+    }
+
     /// For each definition, the one that stands for it: that which tells the most about its type.
     fn representatives(&self) -> Vec<usize> {
         let all = &self.definitions;
@@ -133,8 +137,15 @@ impl Components {
         if this.name != that.name {
             return false;
         }
+        let is_open = |at: usize| self.usages[at] == Usage::OpenBody;
+        let is_mixed = is_open(one) != is_open(other);
         if this.derived.is_none() || that.derived.is_none() {
-            return this.rust == that.rust;
+            return this.rust == that.rust && !is_mixed;
+        }
+        // An open body must not get the schema of a closed one, also not by way of a reply.
+        let closes = |at: usize| self.definitions[at].name == this.name && self.is_closed_body(at);
+        if is_mixed && (0..self.definitions.len()).any(closes) {
+            return false;
         }
         if assumed.contains(&(one, other)) {
             return true;

@@ -50,6 +50,8 @@ pub(crate) struct TypeSchema {
 pub(crate) enum Usage {
     /// The body of a command, in which an unknown field is an error.
     Body,
+    /// The body of a command whose route ignores unknown fields.
+    OpenBody,
     /// A reply, or the parameters of a query.
     Other,
 }

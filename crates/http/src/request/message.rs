@@ -114,27 +114,36 @@ fn attempt<M: Message>(
     found: &RefCell<Vec<Invalid>>,
     track: Option<&mut Track>,
 ) -> Result<M, Error> {
-    if body.is_empty() {
-        return decode(ParamsDeserializer(params.iter()), found, track);
+    let unknown = (!params.ignores_unknown_fields).then_some(found);
+    // serde reads no unit struct from an object.
+    let is_ignored = params.ignores_all_fields() && begins_an_object(body);
+    if is_ignored {
+        serde_json::from_slice::<IgnoredAny>(body)?;
+    }
+    if body.is_empty() || is_ignored {
+        return decode(ParamsDeserializer(params.iter()), unknown, track);
     }
     let mut json = serde_json::Deserializer::from_slice(body);
     let message = if params.given.is_empty() {
-        decode(&mut json, found, track)
+        decode(&mut json, unknown, track)
     } else {
         let merged = JsonWithParams { json: &mut json, params, contradictions: found };
-        decode(merged, found, track)
+        decode(merged, unknown, track)
     }?;
     json.end()?;
     Ok(message)
 }
 
+/// Adds the unknown fields to `found`, if that is given.
 fn decode<'de, M: Message, D: Deserializer<'de, Error = Error>>(
     source: D,
-    found: &RefCell<Vec<Invalid>>,
+    found: Option<&RefCell<Vec<Invalid>>>,
     track: Option<&mut Track>,
 ) -> Result<M, Error> {
     let mut unknown = |path: Path<'_>| {
-        found.borrow_mut().push(unknown_field(path_text(&path)));
+        if let Some(found) = found {
+            found.borrow_mut().push(unknown_field(path_text(&path)));
+        }
     };
     Decryption::refuse_in(|| match track {
         None => M::deserialize(serde_ignored::Deserializer::new(source, &mut unknown)),
@@ -191,7 +200,7 @@ fn report_unknown<M: Message>(params: &Params<'_>, invalid: &mut Vec<Invalid>) {
     }
     // Only serde knows the aliases of a field.
     let found = RefCell::default();
-    drop(decode::<M, _>(ParamsDeserializer(params.unknown()), &found, None));
+    drop(decode::<M, _>(ParamsDeserializer(params.unknown()), Some(&found), None));
     invalid.append(&mut found.into_inner());
 }
 

@@ -23,6 +23,8 @@ pub(crate) struct Params<'a> {
     pub(crate) given: Vec<Param<'a>>,
     /// True if there is no body: a missing list is empty then.
     pub(crate) is_query: bool,
+    /// True if the body may have fields that the message lacks.
+    pub(crate) ignores_unknown_fields: bool,
     /// The names of the fields that the server filled from the credential.
     filled: Vec<&'a str>,
     /// The name of the field that a precondition has set.
@@ -61,6 +63,7 @@ impl<'a> Params<'a> {
             fields,
             given,
             is_query: true,
+            ignores_unknown_fields: false,
             filled: Vec::new(),
             of_precondition: None,
             doubtful: is_doubtful.then_some(query),
@@ -73,6 +76,7 @@ impl<'a> Params<'a> {
             fields,
             given,
             is_query: false,
+            ignores_unknown_fields: false,
             filled: Vec::new(),
             of_precondition: None,
             doubtful: None,
@@ -161,6 +165,11 @@ impl<'a> Params<'a> {
     /// The parameters that the schema of the message does not have.
     pub(crate) fn unknown(&self) -> impl Iterator<Item = (&str, ParamValue<'_>)> {
         self.iter().filter(|(name, _)| !self.fields.takes(name))
+    }
+
+    /// True if each field of a body is ignored, since the message has none.
+    pub(crate) fn ignores_all_fields(&self) -> bool {
+        self.ignores_unknown_fields && self.fields.is_closed() && self.fields.by_name.is_empty()
     }
 
     /// True if serde does not report unknown parameters.

@@ -60,6 +60,7 @@ pub(crate) struct Endpoint<M: catga_core::Request> {
     /// The required fields, if the message is an object of fields.
     required: Option<Vec<String>>,
     has_path_params: bool,
+    ignores_unknown_fields: bool,
     body_wait: Duration,
     principal: Option<PrincipalReader>,
     guard: Arc<Guard>,
@@ -132,6 +133,7 @@ impl<M: catga_core::Request> Endpoint<M> {
             fields: operation.fields.clone(),
             required: operation.required(),
             has_path_params: !operation.path_params().is_empty(),
+            ignores_unknown_fields: operation.ignores_unknown_fields,
             body_wait: settings.body_wait,
             principal: settings.principal.clone(),
             guard: Arc::new(guard().limited_to(policy.rate)),

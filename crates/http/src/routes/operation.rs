@@ -51,6 +51,7 @@ pub(crate) struct Operation {
     pub(crate) is_paged: bool,
     pub(crate) policy: Policy,
     pub(crate) key_retention: Option<Duration>,
+    pub(crate) ignores_unknown_fields: bool,
     /// The field of a command that takes the version of `If-Match`.
     pub(crate) version_field: Option<String>,
     /// Where callers get the answer, if the node handles the message by a saga.
@@ -75,7 +76,11 @@ impl Operation {
         M: catga_core::Request + ToSchema,
         M::Reply: ToSchema,
     {
-        let schema = TypeSchema::of::<M>(if route.is_command { Usage::Body } else { Usage::Other });
+        let schema = TypeSchema::of::<M>(match route.is_command {
+            true if route.ignores_unknown_fields => Usage::OpenBody,
+            true => Usage::Body,
+            false => Usage::Other,
+        });
         let description = schema.root["description"].as_str();
         let summary = description.and_then(|text| text.lines().next()).map(ToOwned::to_owned);
         let is_paged = <M::Reply as ToSchema>::name() == PAGED;
@@ -92,6 +97,7 @@ impl Operation {
             creates: route.created.is_some(),
             policy: route.policy.clone(),
             key_retention: route.key_retention,
+            ignores_unknown_fields: route.ignores_unknown_fields,
             version_field: route.versions.field().map(str::to_owned),
             answer_path: None,
             message: M::NAME,
@@ -148,6 +154,13 @@ impl Operation {
         });
         faults.extend(why.map(|why| format!("{method} {path}: {why}")));
         faults.extend(self.version_fault().map(|why| format!("{method} {path}: {why}")));
+        let root = self.schema.resolved(&self.schema.root);
+        if self.ignores_unknown_fields && root["additionalProperties"] == false {
+            faults.push(format!(
+                "{method} {path}: `.ignore_unknown_fields()` contradicts `#[serde(deny_unknown_fields)]` of \
+                 `{message}`; remove one"
+            ));
+        }
         if !is_path_valid || self.fields.by_name.is_empty() {
             return;
         }

@@ -32,6 +32,7 @@ pub struct Route<M: catga_core::Request> {
     pub(crate) policy: Policy,
     pub(crate) is_live: bool,
     pub(crate) key_retention: Option<Duration>,
+    pub(crate) ignores_unknown_fields: bool,
 }
 
 type Mount<M> = fn(Arc<Endpoint<M>>) -> MethodRouter;
@@ -155,6 +156,23 @@ impl<M: Command> Route<M> {
         self
     }
 
+    /// Ignores the fields of the body that the command lacks, at any depth, instead of responding 400. It suits a
+    /// webhook, whose sender may add fields. A retry that differs only in such fields is the same command.
+    ///
+    /// The body still cannot set a field that the path or the credential fills. A nested type with
+    /// `#[serde(deny_unknown_fields)]` stays strict; on the command itself, that attribute is an error at the start.
+    ///
+    /// ```
+    /// # use catga_http::{Route, post};
+    /// # fn route<Confirm: catga_core::Command>() -> Route<Confirm> {
+    /// post::<Confirm>().ignore_unknown_fields()
+    /// # }
+    /// ```
+    pub fn ignore_unknown_fields(mut self) -> Self {
+        self.ignores_unknown_fields = true;
+        self
+    }
+
     fn command(method: Method, mount: Mount<M>) -> Self {
         Self { mount_answer: Some(serve_answer), ..Self::new(method, true, mount) }
     }
@@ -175,6 +193,7 @@ impl<M: catga_core::Request> Route<M> {
             policy: Policy::default(),
             is_live: false,
             key_retention: None,
+            ignores_unknown_fields: false,
         }
     }
 

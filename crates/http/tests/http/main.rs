@@ -42,5 +42,6 @@ mod statuses;
 mod store;
 mod strangers;
 mod stream;
+mod unknown_fields;
 mod unread;
 mod unread_settings;

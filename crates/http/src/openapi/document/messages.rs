@@ -101,7 +101,8 @@ fn request_body(
     given: &[&str],
 ) -> Option<Value> {
     let Operation { fields, name, schema: of, .. } = operation;
-    if fields.is_closed() && fields.by_name.keys().all(|name| given.contains(&name.as_str())) {
+    let is_closed = fields.is_closed() && !operation.ignores_unknown_fields;
+    if is_closed && fields.by_name.keys().all(|name| given.contains(&name.as_str())) {
         return None;
     }
     let name = if given.is_empty() { name.clone() } else { format!("{name}Body") };

@@ -49,6 +49,7 @@ impl<M: catga_core::Request> Endpoint<M> {
         } else {
             Params::of_query(fields, given, query.unwrap_or_default(), &mut invalid)
         };
+        params.ignores_unknown_fields = self.ignores_unknown_fields;
         for (name, text) in missing {
             params.fill(name, text, &mut invalid);
         }
