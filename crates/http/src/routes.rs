@@ -16,6 +16,7 @@ pub(crate) mod route;
 pub(crate) mod route_path;
 mod settings;
 mod swagger;
+mod tenant_field;
 
 use std::convert::Infallible;
 use std::fmt;
@@ -77,6 +78,8 @@ pub struct Routes {
     /// The innermost first.
     layers: Vec<ApplyLayer>,
     access: AccessOptions,
+    /// The fields that the caller's tenant fills, in each message that has one.
+    tenant_fields: Vec<String>,
     aggregates: Aggregates,
     principal: Option<PrincipalReader>,
 }
@@ -107,6 +110,7 @@ impl Routes {
             fallback: None,
             layers: Vec::new(),
             access: AccessOptions::default(),
+            tenant_fields: Vec::new(),
             aggregates: Aggregates::default(),
             principal: None,
         }

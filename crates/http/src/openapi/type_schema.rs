@@ -14,6 +14,7 @@ mod repairs;
 mod tracer;
 
 use std::any::type_name;
+use std::collections::BTreeSet;
 use std::thread;
 
 use serde::de::DeserializeOwned;
@@ -99,6 +100,17 @@ impl TypeSchema {
     /// Follows references.
     pub(crate) fn resolved<'s>(&'s self, schema: &'s Value) -> &'s Value {
         resolved(schema, &self.definitions)
+    }
+
+    /// The names of all fields, at any depth.
+    pub(crate) fn field_names(&self) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        for schema in self.definitions.iter().map(|it| &it.schema).chain([&self.root]) {
+            visit(&mut schema.clone(), &mut |part| {
+                names.extend(properties(part).map(|(name, _)| name.clone()));
+            });
+        }
+        names
     }
 
     /// The root without the fields `names`, also without those of flattened structs and of variants.

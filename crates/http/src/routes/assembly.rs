@@ -12,6 +12,7 @@ use catga_runtime::Node;
 
 use super::merging::{merged, refuse_personal};
 use super::policy_faults::policy_faults;
+use super::tenant_field::fill_tenant_fields;
 use super::{ErasedRoute, RouteSettings, Routes, exports, fallback, metrics_page, swagger};
 use crate::admin::who_am_i::About;
 use crate::admin::{cluster_status, health};
@@ -94,6 +95,7 @@ impl Routes {
         access: &Access,
         mut faults: Vec<String>,
     ) -> Result<String, RoutesError> {
+        fill_tenant_fields(self, access, &mut faults);
         for ErasedRoute { operation, .. } in &self.routes {
             policy_faults(operation, access, &mut faults);
         }

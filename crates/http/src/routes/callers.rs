@@ -75,6 +75,35 @@ impl Routes {
         self
     }
 
+    /// Applies [`tenant_is`](crate::Route::tenant_is) to every route whose message has `field`, given by its JSON name.
+    /// That includes routes that are added later, live queries, and the queries of
+    /// [`events_where`](Self::events_where). [`any_tenant`](crate::Route::any_tenant) exempts a route. Call it again if
+    /// some messages use another name.
+    ///
+    /// It is an error at the start if no message has the field. So is a route that is not exempt, if it
+    /// - has the field and is open or for operators,
+    /// - has the field only in a nested type, or in another case, such as `tenant_id` for `tenantId`,
+    /// - serves events, and its query lacks the field.
+    ///
+    /// It does not cover the handlers of [`merge`](Self::merge) or the calls of [`exports`](Self::exports).
+    ///
+    /// ```
+    /// # use catga_core::Query;
+    /// # use catga_http::{Authenticator, Routes, get};
+    /// # fn routes<List: Query<Reply = String> + utoipa::ToSchema>(log_in: impl Authenticator) -> Routes {
+    /// let of_any = get::<List>().any_tenant().needs("support").operation("ListOf");
+    /// Routes::new("Billing")
+    ///     .callers(log_in)
+    ///     .tenant_field("tenant")
+    ///     .route("/invoices", get::<List>())
+    ///     .route("/tenants/{tenant}/invoices", of_any)
+    /// # }
+    /// ```
+    pub fn tenant_field(mut self, field: impl Into<String>) -> Self {
+        self.tenant_fields.push(field.into());
+        self
+    }
+
     /// Serves `/openapi.json` and `/swagger-ui` without a credential, also on a server with [callers](Self::callers).
     /// A browser needs that for Swagger UI.
     pub fn open_api_page(mut self) -> Self {

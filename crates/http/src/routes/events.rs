@@ -62,8 +62,7 @@ impl Routes {
         Q: Query + ToSchema,
         Q::Reply: ToSchema,
     {
-        let has_caller = query.policy.fields.names().next().is_some();
-        let doubt = doubt::<Q>().filter(|_| has_caller);
+        let doubt = doubt::<Q>();
         let mut routes =
             self.checked_events::<A, Q>(path, query, |reply| !says_no::<Q>(reply), doubt);
         routes.events.last_mut().expect("it was just added").unclear = unclear_reply::<Q>();
@@ -106,6 +105,8 @@ impl Routes {
     ) -> Self {
         let make: MakeCheck = Box::new(move |query, assembly| {
             let endpoint = Endpoint::<Q>::new(query, (None, Versions::NONE), assembly);
+            // Only now is it known whether `tenant_field` fills a field.
+            let doubt = doubt.filter(|_| query.policy.fields.names().next().is_some());
             Box::new(ReplyCheck { endpoint, admits, doubt })
         });
         let check = Some((Operation::of(path, &query), make));
@@ -133,6 +134,10 @@ impl EventsOperation {
     /// The query that admits readers.
     pub(crate) fn query(&self) -> Option<&Operation> {
         self.check.as_ref().map(|(query, _)| query)
+    }
+
+    pub(super) fn query_mut(&mut self) -> Option<&mut Operation> {
+        self.check.as_mut().map(|(query, _)| query)
     }
 
     /// Adds the errors of this route to `faults`. `taken` are the paths of the other `GET` routes.

@@ -241,8 +241,16 @@ impl<M: catga_core::Request> Route<M> {
     }
 
     /// As [`caller_is`](Self::caller_is), with the tenant of the caller. A caller without one is denied.
+    /// [`Routes::tenant_field`](crate::Routes::tenant_field) does this for all routes.
     pub fn tenant_is(mut self, field: impl Into<String>) -> Self {
         self.policy.fields.tenant = Some(field.into());
+        self
+    }
+
+    /// Exempts the route from [`Routes::tenant_field`](crate::Routes::tenant_field): the client chooses the tenant.
+    /// Restrict such a route with [`needs`](Self::needs) or [`for_operators`](Self::for_operators).
+    pub fn any_tenant(mut self) -> Self {
+        self.policy.is_for_any_tenant = true;
         self
     }
 

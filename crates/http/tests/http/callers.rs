@@ -7,5 +7,6 @@ pub(crate) mod issuer;
 mod real_issuers;
 mod several;
 mod startup;
+mod tenant_field;
 mod tenants;
 mod tokens;

@@ -11,6 +11,8 @@ pub(crate) struct Policy {
     pub(crate) for_operators: bool,
     pub(crate) grants: Vec<String>,
     pub(crate) fields: CallerFields,
+    /// True if `Routes::tenant_field` does not apply.
+    pub(crate) is_for_any_tenant: bool,
     pub(crate) rate: Option<Rate>,
 }
 

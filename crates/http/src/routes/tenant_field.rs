@@ -1,0 +1,76 @@
+//! Gives `tenant_is` to all routes at once, and refuses the routes at which a client could still choose a tenant.
+
+use super::Routes;
+use crate::auth::access::{Access, NEEDS_CALLERS};
+use crate::routes::operation::Operation;
+
+/// Applies the declared fields to the routes, and adds the errors to `faults`.
+pub(super) fn fill_tenant_fields(routes: &mut Routes, access: &Access, faults: &mut Vec<String>) {
+    let declared = &routes.tenant_fields;
+    if declared.is_empty() {
+        return;
+    }
+    if access.callers.is_none() {
+        faults.push(format!("`Routes::tenant_field` {NEEDS_CALLERS}"));
+        return;
+    }
+    let messages = routes.routes.iter_mut().map(|route| (&mut route.operation, false));
+    let checks = routes.events.iter_mut().filter_map(|events| Some((events.query_mut()?, true)));
+    let mut unused: Vec<_> = declared.iter().collect();
+    for (operation, admits_readers) in messages.chain(checks) {
+        unused.retain(|name| !operation.fields.by_name.contains_key(*name));
+        if let Err(why) = fill(operation, declared, admits_readers) {
+            faults.push(format!("{} {}: {why}", operation.method, operation.path));
+        }
+    }
+    faults.extend(unused.into_iter().map(|name| {
+        format!("no message of a route has the field `{name}` of `Routes::tenant_field`; give its JSON name")
+    }));
+}
+
+/// `admits_readers` is true for the query of a route of events.
+fn fill(
+    operation: &mut Operation,
+    declared: &[String],
+    admits_readers: bool,
+) -> Result<(), String> {
+    const WAY_OUT: &str = "or add `.any_tenant()` if the client may choose the tenant";
+    let Operation { policy, fields, message, schema, .. } = operation;
+    if policy.is_for_any_tenant {
+        return match &policy.fields.tenant {
+            Some(own) if declared.contains(own) => {
+                Err("`.any_tenant()` contradicts `.tenant_is(…)`; remove one".to_owned())
+            }
+            _ => Ok(()),
+        };
+    }
+    for name in declared.iter().filter(|name| fields.by_name.contains_key(*name)) {
+        if policy.is_open || policy.for_operators {
+            let option = if policy.is_open { "open" } else { "for_operators" };
+            return Err(format!(
+                "with `.{option}()` no caller's tenant fills `{name}`; remove that option, {WAY_OUT}"
+            ));
+        }
+        let filled = policy.fields.tenant.get_or_insert_with(|| name.clone());
+        if filled != name {
+            return Err(format!(
+                "the tenant fills `{filled}`, so the client would set `{name}`; remove one field, {WAY_OUT}"
+            ));
+        }
+    }
+    if policy.fields.tenant.is_some() {
+        return Ok(());
+    }
+    let plain = |name: &str| name.replace(['_', '-'], "").to_lowercase();
+    let is_alike = |name: &String| declared.iter().any(|it| plain(it) == plain(name));
+    let name = &declared[0];
+    match schema.field_names().into_iter().find(is_alike) {
+        Some(alike) => Err(format!(
+            "the client would set `{alike}` within `{message}`; give the message itself a field `{name}`, {WAY_OUT}"
+        )),
+        None if admits_readers => Err(format!(
+            "`{message}` would admit readers of any tenant; give it a field `{name}`, {WAY_OUT}"
+        )),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,83 @@
+//! One declaration fills the tenant at all routes, and refuses those at which a client could choose it.
+
+use catga::prelude::*;
+use catga_http::{Routes, get, post};
+use utoipa::ToSchema;
+
+use crate::store::{GetOrder, ListOrders, Order, Place, Served, WhoAmI, builder, by_header};
+
+const ACME: (&str, &str) = ("x-user", "7,acme");
+const GLOBEX: (&str, &str) = ("x-user", "7,globex");
+
+#[tokio::test]
+async fn it_fills_the_field_of_earlier_and_later_routes() {
+    let of_any = get::<ListOrders>().any_tenant().needs("support").operation("ListOf");
+    let routes = Routes::new("")
+        .route("/orders", post::<Place>().caller_is("customer"))
+        .tenant_field("tenant")
+        .route("/orders", get::<ListOrders>().live())
+        .route("/tenants/{tenant}/orders", of_any)
+        .route("/me", get::<WhoAmI>())
+        .events_where::<Order, _>(
+            "/events/{order}",
+            get::<GetOrder>().caller_is("customer"),
+            |_| true,
+        )
+        .callers(by_header);
+    let served = Served::start(routes).await;
+    let order = served.place(&[ACME], "a secret").await;
+    let forged = r#"{"item":"a","tenant":"acme"}"#;
+    assert_eq!(served.send("POST /orders", &[GLOBEX], forged).await.status, 400);
+    for path in ["/orders?customer=7".to_owned(), format!("/events/{order}")] {
+        assert!(served.get(&path, &[ACME]).await.text().contains("a secret"), "{path}");
+        assert!(!served.get(&path, &[GLOBEX]).await.text().contains("a secret"), "{path}");
+        assert_eq!(served.get(&path, &[("x-user", "7")]).await.status, 403, "{path}");
+    }
+    for accept in ["application/json", "text/event-stream"] {
+        let got = served.get("/orders?customer=7&tenant=acme", &[GLOBEX, ("accept", accept)]).await;
+        assert_eq!(got.status, 400, "{accept}");
+    }
+    let got = served.get("/tenants/acme/orders?customer=7", &[("x-user", "8,us,support")]).await;
+    assert_eq!(got.json()[0]["order"], order);
+    assert_eq!(served.get("/me", &[("x-user", "7")]).await.status, 200, "it has no such field");
+    let document = served.get("/openapi.json", &[ACME]).await.json();
+    assert!(!document["paths"]["/orders"]["get"]["parameters"].to_string().contains("tenant"));
+}
+
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.import")]
+struct Import {
+    orders: Vec<Order>,
+}
+
+#[derive(Query, Serialize, Deserialize, ToSchema)]
+#[query(name = "order.exists", reply = bool)]
+struct Exists {
+    order: Uuid,
+}
+
+#[tokio::test]
+async fn a_route_at_which_a_client_could_choose_the_tenant_is_an_error() {
+    let node = builder().start().await.expect("it starts");
+    let of = |field| Routes::new("").callers(by_header).tenant_field(field);
+    let (routes, list) = (|| of("tenant"), get::<ListOrders>);
+    for (routes, expected) in [
+        (of("tennant").route("/a", list()), "no message of a route has the field `tennant`"),
+        (Routes::new("").tenant_field("tenant"), "`Routes::tenant_field` needs callers"),
+        (routes().route("/a", list().open()), "GET /a: with `.open()` no caller's tenant"),
+        (routes().route("/a", list().for_operators()), "GET /a: with `.for_operators()`"),
+        (routes().route("/a", list().tenant_is("customer")), "the client would set `tenant`"),
+        (routes().route("/a", list().tenant_is("tenant").any_tenant()), "contradicts"),
+        (of("Tenant").route("/a", list()), "would set `tenant` within `order.list`"),
+        (routes().route("/a", post::<Import>()), "would set `tenant` within `order.import`"),
+        (
+            routes().events_where::<Order, _>("/{order}", get::<Exists>(), |it| *it),
+            "would admit readers of any tenant",
+        ),
+    ] {
+        let error = routes.into_router(node.clone()).expect_err(expected).to_string();
+        assert!(error.contains(expected), "{expected}: {error}");
+    }
+    let exempt = routes().route("/a", list().for_operators().any_tenant());
+    assert!(exempt.into_router(node).is_ok());
+}
