@@ -178,7 +178,7 @@ codes! {
     SagaCancelled = "saga-cancelled", Mismatch, Unknown;
     /// The function of the saga returned a fault. Its steps are compensated.
     SagaFailed = "saga-failed", Mismatch, Unknown;
-    /// A step of a saga timed out.
+    /// A step of a saga has used up its time or its attempts.
     StepTimedOut = "step-timed-out", Deadline, Unknown;
     /// There is no such saga, send or schedule.
     NotFound = "not-found", Invalid, NotExecuted;

@@ -13,6 +13,7 @@ mod format;
 mod id;
 mod message;
 mod position;
+mod retry;
 mod stream;
 
 mod aggregate;
@@ -67,6 +68,7 @@ pub use personal::{
 };
 pub use position::{Offset, ParsePositionError, Position};
 pub use projection::{Checkpointed, Projection, Quarantined, View, ViewCell};
+pub use retry::Retry;
 pub use service::{
     Call, Class, Contract, ContractList, DeclaredContract, Delivery, Each, Identity, Layer, Offers,
     OnFailure, Registrar, RequestVisitor, Service, Settled, Stack, StartFrom, Subscriber,

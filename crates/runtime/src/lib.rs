@@ -27,6 +27,7 @@ pub use base::telemetry::{
     Contended, Contention, HotStream, NodeProfile, NotedCommand, NotedCommands, PollTimes,
 };
 pub use catga_config::Limits;
+pub use catga_core::Retry;
 pub use catga_journal::{
     Backup, BackupError, Backups, MemberState, MemberStatus, MembershipChange, MembershipError,
     PeerError,
@@ -40,7 +41,7 @@ pub use jobs::agenda::listing::Listing;
 #[doc(hidden)]
 pub use jobs::incident::{Incident, IncidentRun};
 pub use jobs::leases::{Lease, LeaseStatus};
-pub use jobs::outside::{Breaker, Outside, OutsideError, Rate, Retry};
+pub use jobs::outside::{Breaker, Outside, OutsideError, Rate};
 #[doc(hidden)]
 pub use jobs::saga::OpenSaga;
 #[doc(hidden)]

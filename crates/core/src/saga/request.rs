@@ -1,8 +1,8 @@
 use std::time::Duration;
 
 use crate::{
-    Command, Due, EncodedCommand, Event, EventShape, Format, RecordedEvent, Reread, StreamName,
-    Timestamp, payload_hash,
+    Command, Due, EncodedCommand, Event, EventShape, Format, RecordedEvent, Reread, Retry,
+    StreamName, Timestamp, payload_hash,
 };
 
 /// [`Reread::of`] for one type.
@@ -27,6 +27,8 @@ pub struct StepRequest {
     pub compensation: Option<EncodedCommand>,
     /// The time after which the step ends with a fault.
     pub within: Option<Duration>,
+    /// The retry policy, in place of that of the node.
+    pub retry: Option<Retry>,
     /// True if the saga does not wait for the other application that runs the step.
     pub is_detached: bool,
     /// Reads the reply of a call.
@@ -78,6 +80,7 @@ impl StepRequest {
             name: None,
             compensation: None,
             within: None,
+            retry: None,
             is_detached: false,
             reread: None,
         }

@@ -8,7 +8,7 @@ use super::call::ExternalCall;
 use super::link::Link;
 use super::{RequestId, StepRequest, StepResult};
 use crate::stream::checked_name;
-use crate::{Command, Due, EncodedCommand, StreamKey};
+use crate::{Answer, Command, Due, EncodedCommand, Retry, StreamKey};
 
 /// A step of a saga: set its options and await it, alone or in `join!`, `select` and `FuturesUnordered`.
 ///
@@ -108,6 +108,32 @@ impl<T, E> Step<'_, Result<T, E>> {
     pub fn within(self, duration: Duration) -> Self {
         let due = Due::After(duration).checked(self.untyped.link.info.began);
         self.change(|request| due.map(|_| request.within = Some(duration)))
+    }
+}
+
+impl<T, E> Step<'_, Answer<T, E>> {
+    /// Retries the step by this policy, and ends it with the fault `step-timed-out` when the last attempt has failed.
+    /// Without a policy, a step is retried for a day, and then pauses its saga.
+    ///
+    /// An attempt counts also if a circuit breaker or a rate limit has stopped its call, but not if a crash or an outage
+    /// of Catga has ended it. To limit the time too, add [`within`](Self::within). As with `within`, a command of
+    /// another application that has no compensation ends only once that application says whether it has run. A child
+    /// saga is never retried, so a policy for one pauses its parent.
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # use std::time::Duration;
+    /// use catga::resilience::Retry;
+    ///
+    /// # async fn text_customer() -> Answer<()> { Ok(()) }
+    /// # async fn example(saga: &Saga) {
+    /// let retry = Retry::new(3, Duration::from_secs(10));
+    /// let is_sent = saga.run("text", text_customer).retry(retry).await.is_ok();
+    /// # }
+    /// ```
+    pub fn retry(self, retry: Retry) -> Self {
+        let due = Due::After(retry.longest_delay()).checked(self.untyped.link.info.began);
+        self.change(|request| due.map(|_| request.retry = Some(retry)))
     }
 }
 

@@ -8,19 +8,19 @@ mod error;
 mod metrics;
 mod rate;
 mod registry;
-mod retry;
 
 use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_core::Retry;
+
 pub use self::breaker::Breaker;
 use self::dependency::Dependency;
 pub use self::error::OutsideError;
 pub use self::rate::Rate;
 pub(crate) use self::registry::Dependencies;
-pub use self::retry::Retry;
 
 /// The default timeout of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(10);

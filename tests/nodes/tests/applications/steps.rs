@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use catga::resilience::Retry;
 use futures_util::future::{join_all, select};
 
 use crate::fixture::*;
@@ -57,6 +58,56 @@ fn a_step_that_times_out_is_refunded_only_if_it_has_run() {
             shop.assert_charges(PAYMENTS, charges).await;
         });
     }
+}
+
+#[test]
+fn a_step_is_withdrawn_after_its_last_attempt_and_refunded_only_if_it_has_run() {
+    let function = function!(|saga| charge(saga, 5).retry(Retry::new(2, SECOND)).await);
+    let lost: fn(&mut CallFaults) = |it| it.lost_responses = 1.0;
+    let delayed: fn(&mut CallFaults) = |it| (it.delayed, it.delay) = (1.0, 60 * MINUTE);
+    for (faults, charges) in [(lost, &[5, -5][..]), (delayed, &[])] {
+        run(1, async |host| {
+            let shop = Shop::start(&host, function).await;
+            shop.disturb(faults);
+            assert_eq!(fault(shop.flow(2 * MINUTE).await).code(), FaultCode::SagaFailed);
+            shop.calls.heal();
+            shop.reach(SagaState::Ended).await;
+            shop.pass(61 * MINUTE).await;
+            shop.assert_charges(PAYMENTS, charges).await;
+        });
+    }
+}
+
+#[test]
+fn the_wait_for_a_callee_that_is_at_work_uses_up_no_attempt() {
+    let of_saga = function!(|saga| saga.send(Transfer(600)).retry(Retry::new(1, SECOND)).await);
+    let of_handler = function!(|saga| saga.send(Ring(100)).retry(Retry::new(1, SECOND)).await);
+    for (function, reply) in [(of_saga, 7), (of_handler, 1)] {
+        run(1, async |host| {
+            let shop = Shop::start(&host, function).await;
+            assert_eq!(shop.flow(60 * MINUTE).await, Ok(reply));
+        });
+    }
+}
+
+#[test]
+fn the_attempts_at_a_failing_or_stopped_application_count() {
+    run(1, async |host| {
+        let function =
+            function!(|saga| saga.send(Ring(17)).retry(Retry::new(3, SECOND)).await.or(Ok(0)));
+        let shop = Shop::start(&host, function).await;
+        assert_eq!(shop.flow(2 * MINUTE).await, Ok(0));
+        assert_eq!(shop.till.rings.load(Ordering::Relaxed), 3);
+    });
+    run(1, async |host| {
+        let function = function!(|saga| charge(saga, 5).retry(Retry::new(3, SECOND)).await);
+        let mut shop = Shop::start(&host, function).await;
+        shop.power_cut(PAYMENTS).await;
+        assert_eq!(fault(shop.flow(2 * MINUTE).await).code(), FaultCode::SagaFailed);
+        shop.restart(PAYMENTS).await;
+        shop.reach(SagaState::Ended).await;
+        shop.assert_charges(PAYMENTS, &[]).await;
+    });
 }
 
 #[test]

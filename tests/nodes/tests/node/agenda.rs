@@ -36,6 +36,7 @@ mod renamed_fields;
 mod renames;
 mod repeated_messages;
 mod restored_on_servers;
+mod retry_policy;
 mod rounds;
 mod rules;
 mod schedules;

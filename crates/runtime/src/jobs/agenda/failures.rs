@@ -33,11 +33,15 @@ impl Failures {
     /// Adds a failed attempt. Returns false once the attempts have failed for `limits.retry_period`,
     /// which begins anew after an outage of the node.
     pub(crate) fn add(&mut self, error: &str, commands: &Commands) -> bool {
+        self.add_with(BACKOFF.delay(self.attempts, commands.node.host.random()), error, commands)
+    }
+
+    /// As [`add`](Self::add), with this `wait` before the next attempt.
+    pub(crate) fn add_with(&mut self, wait: Duration, error: &str, commands: &Commands) -> bool {
         let now = Now::of(commands);
         if self.attempts == 0 || Outage::is_awaited(error) || Outage::is_awaited(&self.last_error) {
             self.since_ms = now.journal_ms;
         }
-        let wait = BACKOFF.delay(self.attempts, commands.node.host.random());
         self.next_attempt = now.after(wait.max(retry_after::of(error)));
         self.attempts = self.attempts.saturating_add(1);
         self.last_error = shortened(error);

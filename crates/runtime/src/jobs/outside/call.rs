@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use catga_core::{CallSite, Context, Fault, FaultCode};
-use catga_host::timeout;
+use catga_host::{Backoff, timeout};
 use tokio::sync::SemaphorePermit;
 
 use super::dependency::BreakerPermit;
@@ -21,7 +21,8 @@ impl<E: fmt::Display> Outside<E> {
     /// current handler has set.
     ///
     /// A delivery, a send or a step that fails after [`NotCalled`](OutsideError::NotCalled), or after a failure that
-    /// leaves the circuit breaker open, runs again when a call is possible. That does not count as an attempt.
+    /// leaves the circuit breaker open, runs again when a call is possible. That does not count as an attempt, except
+    /// for a step with a retry policy of its own.
     ///
     /// # Errors
     /// The error of the last attempt, or why there was none.
@@ -143,8 +144,10 @@ impl<E: fmt::Display> Outside<E> {
     fn retry_delay(&self, error: &OutsideError<E>, attempts: u32) -> Option<Duration> {
         let (retry, is_transient) = self.retry.as_ref()?;
         let is_final = matches!(error, OutsideError::Failed(error) if !is_transient(error));
-        (!is_final && attempts < retry.attempts && self.breaker_wait().is_none())
-            .then(|| retry.backoff.delay(attempts - 1, self.dependency.host().random()))
+        let (first, longest) = retry.delays_after(attempts)?;
+        (!is_final && self.breaker_wait().is_none()).then(|| {
+            Backoff::new(first, longest).delay(attempts - 1, self.dependency.host().random())
+        })
     }
 
     fn breaker_wait(&self) -> Option<Duration> {

@@ -11,6 +11,7 @@ use catga_journal::Journal;
 use super::{SagaId, SagaRecord};
 use crate::command::commit::Writes;
 use crate::command::stored::{derived_key, encode};
+use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
 use crate::jobs::agenda::time::{Now, Time};
@@ -68,6 +69,22 @@ impl StepFailures {
     pub(super) fn next_retry(&self, now: Now) -> Option<Time> {
         let (_, step) = self.0.as_ref()?.by_time.range((now.journal_ms + 1, 0)..).next()?;
         Some(self.get(*step)?.next_attempt)
+    }
+
+    /// True if a downtime may bring a retry forward.
+    pub(super) fn counts_downtimes(&self) -> bool {
+        let mut all = self.0.iter().flat_map(|table| table.by_step.values());
+        all.any(|it| it.next_attempt.set_after.is_some())
+    }
+
+    /// Brings the retries forward. That is no change to write, since each load does it.
+    pub(super) fn apply_downtimes(&mut self, downtimes: &Downtimes) {
+        let Some(table) = self.0.as_deref_mut() else { return };
+        table.by_time.clear();
+        for (step, failures) in &mut table.by_step {
+            failures.next_attempt = downtimes.apply(failures.next_attempt);
+            table.by_time.insert((failures.next_attempt.ms, *step));
+        }
     }
 
     pub(super) fn change<T>(&mut self, step: u32, change: impl FnOnce(&mut Failures) -> T) -> T {

@@ -152,8 +152,10 @@ impl Instance {
             saga.history.began.context.tenant = events[0].meta.tenant.as_deref().map(str::to_owned);
         }
         (saga.cursor_records, saga.has_former_waits) = (saga.cursor_records_at_load(), true);
-        if saga.history.counts_downtimes() {
-            saga.history.apply_downtimes(&Downtimes::read(journal).await?);
+        if saga.history.counts_downtimes() || saga.failures.counts_downtimes() {
+            let downtimes = Downtimes::read(journal).await?;
+            saga.history.apply_downtimes(&downtimes);
+            saga.failures.apply_downtimes(&downtimes);
         }
         Ok(Some(saga))
     }

@@ -14,6 +14,7 @@ mod planning;
 mod postponed;
 mod remote_calls;
 mod result_index;
+mod retry_policy;
 pub(super) mod rounds;
 mod runnable;
 mod signals;
@@ -348,7 +349,7 @@ impl Machine {
         if plan.kind() == StepKind::Timer {
             return Some((step, Ok(StepResult::Reply(Default::default()))));
         }
-        let mut message = format!("step `{}` had no result in time", plan.label());
+        let mut message = format!("step `{}` {}", plan.label(), self.why_given_up(step));
         if let Some(failures) = self.saga.failures.get(step) {
             message = format!("{message}; the last error was: {}", failures.last_error);
         }

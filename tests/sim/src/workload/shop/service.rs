@@ -2,6 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga::prelude::*;
+use catga::resilience::Retry;
 use catga::{Builder, Missed, Schedule};
 use futures_util::future::{Either, select, try_join_all};
 
@@ -68,7 +69,7 @@ impl Shop {
         Ok(())
     }
 
-    /// Charges a second card if the first is declined or slow.
+    /// Charges a second card if the first is declined, slow or failing.
     async fn pay(&self, order: u64, saga: &Saga) -> Answer<u64, Rejected> {
         let name = if self.release == Some(Release::Second) { "price" } else { "quote" };
         let cents = saga.run(name, || self.bank.clock(1..150)).await?;
@@ -77,7 +78,11 @@ impl Shop {
             saga.run(&("charge", card.to_owned()), move || self.bank.charge(payment, order, cents))
                 .compensate(Refund { order, payment })
         };
-        if charge("first").within(CHARGE_TIME).await.is_err() {
+        let first = match order % 3 {
+            0 => charge("first").retry(Retry::new(1 + (order % 2) as u32, CHARGE_TIME / 4)),
+            _ => charge("first"),
+        };
+        if first.within(CHARGE_TIME).await.is_err() {
             charge("second").await?;
         }
         Ok(cents)

@@ -1,6 +1,7 @@
 //! The attempts at calls, commands and compensations.
 
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use catga_core::saga::{AttemptError, StepResult};
 use catga_core::{Fault, FaultCode};
@@ -227,6 +228,12 @@ impl Machine {
                 Ok(())
             }
             Err(AttemptError::Transient(error)) => self.fail(step, &error),
+            Err(AttemptError::Postponed { error, wait })
+                if let Some(retry) = self.retry_policy(step) =>
+            {
+                self.fail_by(retry, step, &error, wait);
+                Ok(())
+            }
             Err(AttemptError::Postponed { error, wait }) => {
                 self.agenda.metrics.count_step("postponed");
                 self.saga
@@ -361,6 +368,10 @@ impl Machine {
     }
 
     pub(super) fn fail(&mut self, step: u32, error: &str) -> Result<(), Blocker> {
+        if let Some(retry) = self.retry_policy(step) {
+            self.fail_by(retry, step, error, Duration::ZERO);
+            return Ok(());
+        }
         self.agenda.metrics.count_step("failed");
         let what = self.describe(step);
         let (is_retried, attempts) = self

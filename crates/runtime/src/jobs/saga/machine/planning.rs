@@ -265,6 +265,12 @@ impl Machine {
         Ok(match entry.handler {
             Handler::Durable | Handler::Imported(_) => StepKind::Command,
             Handler::Plain(_) => StepKind::PlainCommand,
+            Handler::Saga(_) if request.retry.is_some() => {
+                return Err(format!(
+                    "step `{}` is a saga, which runs once; give the `retry` to its own steps",
+                    request.label()
+                ));
+            }
             Handler::Saga(_) => StepKind::Child,
         })
     }

@@ -274,8 +274,10 @@ impl Machine {
         let is_timeout = |it: &StepResult| matches!(it, StepResult::Fault(fault) if fault.code() == FaultCode::StepTimedOut);
         let result = result.filter(|it| times_out || !is_timeout(it)).or_else(|| {
             let mut message = format!(
-                "`{}` had no result in time, and was withdrawn: `{}` never runs it, or has cancelled its saga",
-                job.command, job.application
+                "`{}` {}, and was withdrawn: `{}` never runs it, or has cancelled its saga",
+                job.command,
+                self.why_given_up(step),
+                job.application
             );
             if let Some(failures) = self.saga.failures.get(step) {
                 message = format!("{message}; the last error was: {}", failures.last_error);
@@ -342,6 +344,11 @@ impl Machine {
         match error {
             // The function has given the attempt up meanwhile.
             _ if self.purpose(step) != Some(purpose) => {}
+            AttemptError::Postponed { error, wait }
+                if let Some(retry) = self.retry_policy(step).filter(|_| !purpose.is_withdrawal) =>
+            {
+                self.fail_by(retry, step, &error, wait);
+            }
             AttemptError::Postponed { error, wait } => {
                 self.postpone_call(step, purpose, &error, wait);
                 streaks::note_failure(self, step, Some(wait));
