@@ -56,7 +56,8 @@
 //! A program declares its messages with the derives [`macro@Command`], [`macro@Query`] and [`macro@Event`], and handles
 //! them in a [`macro@service`]. A handler records events in a [`Tx`], or runs the steps of a [`Saga`]. Events are folded
 //! into an [`macro@aggregate`], a [`macro@projection`] or a [`macro@table`]. [`Catga::builder`] starts a [`Node`], which
-//! takes the calls. The manual begins at `docs/README.md` of the repository.
+//! takes the calls. [`Unique`] gives a value one owner, [`Personal`] encrypts data until its person is erased, and a
+//! [`BlindIndex`] finds such data. The manual begins at `docs/README.md` of the repository.
 //!
 //! | module | contents |
 //! |---|---|
@@ -112,6 +113,7 @@ mod readme;
 mod saga;
 #[cfg(feature = "http")]
 mod serve;
+mod unique;
 
 pub mod admin;
 pub mod applications;
@@ -162,6 +164,9 @@ pub use crate::saga::Journalled;
 pub use crate::saga::Saga;
 #[cfg(feature = "http")]
 pub use crate::serve::serve;
+pub use crate::unique::Unique;
+#[doc(hidden)]
+pub use crate::unique::{OwnerChanged, UniqueValue};
 #[cfg(feature = "http")]
 pub use axum;
 #[cfg(feature = "tls")]
@@ -194,9 +199,9 @@ pub use catga_macros::{
     Command, DomainError, Event, Id, Past, Query, aggregate, contract, projection, service, table,
 };
 pub use catga_runtime::{
-    Appended, Appending, Asking, Builder, CallOptions, Client, Lease, LeaseRequest, Limits, Missed,
-    Module, Node, Outside, OutsideError, Schedule, Sending, SingletonResult, StartError,
-    StartFault, Wiring,
+    Appended, Appending, Asking, BlindIndex, Builder, CallOptions, Client, Lease, LeaseRequest,
+    Limits, Missed, Module, Node, Outside, OutsideError, Schedule, Sending, SingletonResult,
+    StartError, StartFault, Wiring,
 };
 
 // Documented in their modules. These paths are supported too.

@@ -64,7 +64,8 @@ pub use message::{
     check_shapes, count_names, join_names, next_past,
 };
 pub use personal::{
-    CipherError, Decryption, Person, PersonCipher, Personal, person_id, person_record,
+    CipherError, Decryption, Person, PersonCipher, Personal, blind_index_id, is_of_blind_index,
+    person_id, person_record,
 };
 pub use position::{Offset, ParsePositionError, Position};
 pub use projection::{Checkpointed, Projection, Quarantined, View, ViewCell};

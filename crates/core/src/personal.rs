@@ -21,6 +21,9 @@ use crate::{StreamKey, StreamName};
 /// The category of the records that hold people's keys, and of the events about people.
 const CATEGORY: &str = "catga.person";
 
+/// Begins the id under which the key of a blind index is kept, like that of a person.
+const OF_INDEX: &str = "catga.index.";
+
 /// Data about a person, encrypted with a key of that person.
 ///
 /// It stays encrypted wherever it is stored: in events, answers, views, tables, checkpoints and backups. A handler
@@ -92,4 +95,16 @@ pub fn person_id(key: &(impl StreamKey + ?Sized)) -> Arc<str> {
 /// The name of the record with the key of the person `id`, and of the stream of events about the person.
 pub fn person_record(id: &str) -> StreamName {
     StreamName::from_stored(format!("{CATEGORY}/{id}"))
+}
+
+/// The stored id of the key of the blind index `name`.
+#[doc(hidden)]
+pub fn blind_index_id(name: &str) -> Arc<str> {
+    person_id(&format!("{OF_INDEX}{name}"))
+}
+
+/// True if the stored `id` is that of a blind index, and no person.
+#[doc(hidden)]
+pub fn is_of_blind_index(id: &str) -> bool {
+    id.starts_with(OF_INDEX)
 }

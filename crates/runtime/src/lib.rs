@@ -36,7 +36,7 @@ pub use catga_journal::{
 pub use command::admission::check_key_retention;
 #[doc(hidden)]
 pub use command::forward::question::Unanswered;
-pub use command::people::People;
+pub use command::people::{BlindIndex, People};
 pub use jobs::agenda::listing::Listing;
 #[doc(hidden)]
 pub use jobs::incident::{Incident, IncidentRun};

@@ -4,6 +4,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::{PersonId, Personal, decryption};
 use crate::format::encoded::with_buffer;
@@ -140,6 +141,14 @@ impl Person {
             let message = format!("cannot decode data of person `{id}` as `{expected}`");
             Fault::new(FaultCode::Unreadable, message)
         })
+    }
+
+    /// A hash of `text` that only this key gives. The ciphertext is deterministic and looks random to anyone without
+    /// the key, so a plain hash of it will do.
+    #[doc(hidden)]
+    pub fn keyed_hash(&self, text: &[u8]) -> Result<u128, Fault> {
+        let encrypted = self.cipher.encrypt(&self.id.stored, &self.key, text);
+        Ok(xxh3_128(&encrypted.map_err(|error| self.fault(&error))?))
     }
 
     /// Decrypts a value without decoding it.

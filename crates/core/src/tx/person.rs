@@ -1,4 +1,9 @@
-use crate::{Condition, Fault, Offset, Person, StreamKey, Tx, person_id, person_record};
+use std::sync::Arc;
+
+use crate::{
+    Condition, Fault, Offset, Person, StreamKey, Tx, blind_index_id, is_of_blind_index, person_id,
+    person_record,
+};
 
 /// A person whose data a transaction encrypts.
 #[derive(Clone, Debug)]
@@ -38,7 +43,20 @@ impl Tx {
         if id.is_empty() {
             return Err(Fault::invalid("the id of a person is empty"));
         }
+        if is_of_blind_index(&id) {
+            return Err(Fault::invalid(format!("the id `{id}` of a person is reserved")));
+        }
         self.shared.source.note_person(&id, rust_name);
+        self.staged_person(id).await
+    }
+
+    /// The key of the blind index `name`; called by the runtime.
+    #[doc(hidden)]
+    pub async fn blind_index_key(&mut self, name: &str) -> Result<Person, Fault> {
+        self.staged_person(blind_index_id(name)).await
+    }
+
+    async fn staged_person(&mut self, id: Arc<str>) -> Result<Person, Fault> {
         let known = self.shared.staged().person_indexes.get(&id).copied();
         if let Some(index) = known {
             return Ok(self.shared.staged().people[index].person.clone());

@@ -1,5 +1,6 @@
 //! The people whose data is encrypted: their keys in the journal, decryption and erasure.
 
+mod blind_index;
 pub(super) mod comparing_cipher;
 pub(super) mod id_tenants;
 pub(super) mod id_types;
@@ -10,9 +11,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use catga_core::{
-    Fault, FaultCode, Format, Person, Personal, StreamKey, Wire, person_id, person_record,
+    Fault, FaultCode, Format, Person, Personal, StreamKey, Wire, is_of_blind_index, person_id,
+    person_record,
 };
 
+pub use self::blind_index::BlindIndex;
 use self::keys::{RecordedPerson, person_erased};
 use crate::base::late::Late;
 use crate::command::{Commands, Running};
@@ -63,6 +66,10 @@ impl fmt::Debug for People {
 }
 
 pub(crate) async fn erase(commands: &Commands, id: &str, reason: &str) -> Result<(), Fault> {
+    if is_of_blind_index(id) {
+        let message = format!("`{id}` is the key of a blind index, and no person");
+        return Err(Fault::invalid(message).of_call());
+    }
     commands.node.current_journal().await?;
     match commands.people.recorded_person(id).await? {
         RecordedPerson::Erased => return Ok(()),

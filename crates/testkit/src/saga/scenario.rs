@@ -205,8 +205,10 @@ impl RunningSaga {
         let (mut reader, mut events) = (self.node.events().after(self.given_upto), Vec::new());
         loop {
             let page = reader.page(PAGE).await?;
-            events
-                .extend(page.events.into_iter().filter(|event| !event.name.starts_with("catga.")));
+            // The claims of unique values are decisions of the program.
+            events.extend(page.events.into_iter().filter(|event| {
+                event.name.strip_prefix("catga.").is_none_or(|name| name.starts_with("unique."))
+            }));
             if !page.has_more {
                 return Ok(events);
             }

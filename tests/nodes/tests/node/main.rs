@@ -40,6 +40,7 @@ mod table_statements;
 mod tables;
 mod undeclared_changes;
 mod unguarded_states;
+mod unique_values;
 mod void_guards;
 
 mod agenda;

@@ -13,6 +13,7 @@ use super::Invariant;
 use crate::workload::accounts::{Change, ChangeAccount, Changed, Refused};
 use crate::workload::coverage::Case;
 use crate::workload::history::{Happened, History};
+use crate::workload::names::CLAIMED_NAME;
 use crate::workload::requests::{Request, Response};
 use crate::{Coverage, Violation};
 
@@ -182,6 +183,7 @@ fn case_of(request: &Request, what: &Happened) -> Case {
         (Request::Post { .. }, _) => Case::TakenMessage,
         (_, Happened::Changed(Changed { change: Change::Close, .. })) => Case::EndedStream,
         (_, Happened::Changed(Changed { change: Change::Carry, .. })) => Case::BegunAgain,
+        (_, Happened::Toggled(it)) if it.name == CLAIMED_NAME => Case::ClaimedName,
         (_, Happened::Toggled(_)) => Case::GuardedName,
         _ => Case::ChangedAccount,
     }

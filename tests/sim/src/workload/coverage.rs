@@ -25,6 +25,7 @@ cases! {
     Overdraft: "rejected overdrafts", Some(Accounts);
     RepeatedKey: "repeated keys", Some(Accounts);
     GuardedName: "names taken or freed", Some(Guards);
+    ClaimedName: "names claimed or released", Some(Guards);
     Mail: "mails", Some(Subscribers);
     RepeatedMail: "repeated mails", Some(Subscribers);
     DeadLetter: "retried dead letters", Some(Subscribers);

@@ -1,10 +1,17 @@
-//! Names that have one holder at a time. Each event has a stream of its own, so only the guard on its tag protects them.
+//! Names that have one holder at a time. Each event has a stream of its own, so only the guard on its tag protects them,
+//! or for one name its claim.
 
 use std::collections::BTreeSet;
 
+use catga::Unique;
 use catga::prelude::*;
 
 use super::accounts::Refused;
+
+/// The highest name. It has no guard.
+pub(crate) const CLAIMED_NAME: u32 = 2;
+
+const NAMES: Unique = Unique::new("name");
 
 /// Takes a free name, or frees a taken one.
 #[derive(Clone, Debug, Command, Serialize, Deserialize)]
@@ -92,11 +99,18 @@ pub(super) struct Names(pub(super) Client<Lookups>);
 impl Names {
     async fn toggle(&self, cmd: Toggle, tx: &mut Tx) -> Answer<(), Refused> {
         let Toggle { token, name, takes } = cmd;
-        let is_taken = self.0.ask(IsTaken { name }).await.map_err(Failure::into_fault)?;
-        if is_taken == takes {
-            return Err(Refused::Unchanged.into());
+        if name != CLAIMED_NAME {
+            let is_taken = self.0.ask(IsTaken { name }).await.map_err(Failure::into_fault)?;
+            if is_taken == takes {
+                return Err(Refused::Unchanged.into());
+            }
+            tx.require(Tag::new("name", &name));
+        } else if takes {
+            NAMES.claim(tx, &name, &token, Refused::Unchanged).await?;
+        } else {
+            let owner = NAMES.owner(tx, &name).await?.ok_or(Refused::Unchanged)?;
+            NAMES.release(tx, &name, &owner).await?;
         }
-        tx.require(Tag::new("name", &name));
         tx.append(Toggled { token, name, takes });
         Ok(())
     }

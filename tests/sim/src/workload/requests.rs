@@ -10,7 +10,7 @@ use fastrand::Rng;
 
 use super::accounts::{Change, ChangeAccount, Refused, SAVINGS};
 use super::features::{Feature, Features};
-use super::names::Toggle;
+use super::names::{CLAIMED_NAME, Toggle};
 use super::program::{QUEUE, TOPIC};
 use super::reads::Read;
 use super::releases::{Release, first, second};
@@ -62,7 +62,7 @@ impl Request {
     pub(crate) fn draw_burst(first: u64, features: Features, rng: &mut Rng) -> Vec<Self> {
         let (kind, generation) = (rng.u8(0..10), first / GENERATION);
         let account = if rng.u8(0..4) == 0 { SAVINGS } else { 1 + 3 * generation + rng.u64(..3) };
-        let (name, takes) = (rng.u32(..2), rng.bool());
+        let (name, takes) = (rng.u32(..=CLAIMED_NAME), rng.bool());
         let request = |token| match kind {
             0 | 1 if features.has(Feature::Guards) => Self::Toggle(Toggle { token, name, takes }),
             2 | 3 => {

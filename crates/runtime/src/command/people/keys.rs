@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::{
-    Fault, FaultCode, NewEvent, Offset, Person, PersonCipher, StagedPerson, person_record,
+    Fault, FaultCode, NewEvent, Offset, Person, PersonCipher, StagedPerson, is_of_blind_index,
+    person_record,
 };
 use catga_engine::RecordWrite;
 use prost::Message;
@@ -70,7 +71,7 @@ impl PersonKeys {
         let cipher = self.person_cipher()?;
         let (key, recorded) = match self.recorded_person(id).await? {
             RecordedPerson::Known { key, recorded } => {
-                if let Some(tenants) = &self.id_tenants {
+                if let Some(tenants) = self.id_tenants.as_ref().filter(|_| !is_of_blind_index(id)) {
                     tenants.note(&self.node, id).await;
                 }
                 (key, Some(recorded))

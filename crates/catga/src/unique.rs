@@ -1,0 +1,150 @@
+//! Values that have one owner at a time. Each value has a stream, whose last event names its owner.
+
+use serde::{Deserialize, Serialize};
+
+use catga_core::{Answer, Failure, Fault, StreamKey, StreamName, Tx};
+
+/// A kind of value that must be unique, such as the e-mail addresses of users.
+///
+/// A claim is recorded in one effect with the other events of its transaction. Of two concurrent claims, the second
+/// conflicts, runs again and is rejected.
+///
+/// ```
+/// # use catga::prelude::*;
+/// use catga::Unique;
+///
+/// const EMAILS: Unique = Unique::new("user.email");
+///
+/// #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
+/// #[error("another user has this address")]
+/// struct Taken;
+///
+/// async fn change(user: u64, former: &str, new: &str, tx: &mut Tx) -> Answer<(), Taken> {
+///     EMAILS.release(tx, former, &user).await?;
+///     EMAILS.claim(tx, new, &user, Taken).await
+/// }
+/// ```
+///
+/// Values and owners are compared by their text, so normalize a value first. A tuple such as `&(tenant, email)` is
+/// unique within its tenant. Both are stored unencrypted for ever: for personal data, claim its
+/// [hash](crate::BlindIndex).
+#[derive(Clone, Copy, Debug)]
+pub struct Unique {
+    name: &'static str,
+}
+
+/// The event by which a [`Unique`] value gets or loses its owner.
+#[derive(crate::Event, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[event(name = "catga.unique.changed", stream = UniqueValue, key = (name, value), crate = "crate")]
+pub struct OwnerChanged {
+    name: String,
+    value: String,
+    owner: Option<String>,
+}
+
+/// The aggregate of a [`Unique`] value.
+#[derive(Clone, Debug, Default)]
+pub struct UniqueValue {
+    owner: Option<String>,
+}
+
+#[crate::aggregate(name = "catga.unique", crate = "crate")]
+impl UniqueValue {
+    fn changed(&mut self, event: &OwnerChanged) {
+        self.owner.clone_from(&event.owner);
+    }
+}
+
+impl Unique {
+    /// The values with this name. Never change it: under another name, all values are free.
+    pub const fn new(name: &'static str) -> Self {
+        Self { name }
+    }
+
+    /// Makes `owner` the owner of `value`. It records nothing if that is so already.
+    ///
+    /// # Errors
+    /// The rejection `taken` if the value has another owner. A fault if its stream cannot be read.
+    ///
+    /// # Cancel safety
+    /// Dropping the future records nothing.
+    pub async fn claim<E>(
+        self,
+        tx: &mut Tx,
+        value: &(impl StreamKey + Sync + ?Sized),
+        owner: &(impl StreamKey + Sync + ?Sized),
+        taken: E,
+    ) -> Answer<(), E> {
+        let claimed = self.claimed(value, owner);
+        match self.stored_owner(tx, value).await.map_err(Failure::Fault)? {
+            None => tx.append(claimed),
+            current if current == claimed.owner => {}
+            Some(_) => return Err(Failure::Domain(taken)),
+        }
+        Ok(())
+    }
+
+    /// Frees `value` if it belongs to `owner`. Otherwise it records nothing.
+    ///
+    /// # Errors
+    /// When the stream of the value cannot be read.
+    ///
+    /// # Cancel safety
+    /// Dropping the future records nothing.
+    pub async fn release(
+        self,
+        tx: &mut Tx,
+        value: &(impl StreamKey + Sync + ?Sized),
+        owner: &(impl StreamKey + Sync + ?Sized),
+    ) -> Result<(), Fault> {
+        if self.stored_owner(tx, value).await? == Some(stored(owner)) {
+            tx.append(self.released(value));
+        }
+        Ok(())
+    }
+
+    /// The text of the owner of `value`; none if it is free. The transaction conflicts if that changes. An owner of
+    /// several parts has them joined by `/`.
+    ///
+    /// # Errors
+    /// When the stream of the value cannot be read.
+    ///
+    /// # Cancel safety
+    /// Dropping the future leaves the transaction unchanged.
+    pub async fn owner(
+        self,
+        tx: &mut Tx,
+        value: &(impl StreamKey + Sync + ?Sized),
+    ) -> Result<Option<String>, Fault> {
+        let owner = self.stored_owner(tx, value).await?;
+        Ok(owner.map(|owner| StreamName::from_stored(format!("/{owner}")).key().into_owned()))
+    }
+
+    /// The event of [`claim`](Self::claim), for the `given` and `then` of a test.
+    pub fn claimed(
+        self,
+        value: &(impl StreamKey + ?Sized),
+        owner: &(impl StreamKey + ?Sized),
+    ) -> OwnerChanged {
+        OwnerChanged { owner: Some(stored(owner)), ..self.released(value) }
+    }
+
+    /// The event of [`release`](Self::release), for the `given` and `then` of a test.
+    pub fn released(self, value: &(impl StreamKey + ?Sized)) -> OwnerChanged {
+        OwnerChanged { name: self.name.to_owned(), value: stored(value), owner: None }
+    }
+
+    async fn stored_owner(
+        self,
+        tx: &mut Tx,
+        value: &(impl StreamKey + Sync + ?Sized),
+    ) -> Result<Option<String>, Fault> {
+        let state = tx.load::<UniqueValue>(&(self.name, stored(value))).await?;
+        Ok(state.and_then(|state| state.into_state().owner))
+    }
+}
+
+/// The parts of `key`, escaped and joined as in the name of a stream.
+fn stored(key: &(impl StreamKey + ?Sized)) -> String {
+    StreamName::new("", key).as_str().strip_prefix('/').unwrap_or_default().to_owned()
+}

@@ -1,0 +1,100 @@
+//! Keyed hashes, by which a program finds a value that it has encrypted.
+
+use std::sync::Arc;
+
+use catga_core::{Fault, Person, StreamKey, StreamName, Tx, blind_index_id};
+
+use super::People;
+use super::keys::RecordedPerson;
+
+/// A hash has 128 bits.
+const DIGITS_MAX: usize = 32;
+
+/// Hashes values with a secret key, so that a view can find a [`Personal`](catga_core::Personal) value by equality.
+///
+/// Each index has a key of its own. It is created at its first use, stored in the journal under the root key, and
+/// included in backups and in `people rotate`. So all nodes get the same hashes, and no further secret is needed.
+///
+/// ```
+/// # use catga::prelude::*;
+/// use catga::{BlindIndex, People};
+///
+/// const EMAILS: BlindIndex = BlindIndex::new("customer.email");
+///
+/// async fn to_record(email: &str, tx: &mut Tx) -> Result<String, Fault> {
+///     EMAILS.hash(tx, email).await
+/// }
+///
+/// async fn to_look_up(email: &str, people: &People) -> Result<Option<String>, Fault> {
+///     EMAILS.find(people, email).await
+/// }
+/// ```
+///
+/// A hash outlasts the erasure of its person. Whoever has the root key and the journal can then confirm a guessed
+/// value, unless the hash is [short](Self::digits).
+#[derive(Clone, Copy, Debug)]
+pub struct BlindIndex {
+    name: &'static str,
+    digits: usize,
+}
+
+impl BlindIndex {
+    /// The index with this name. Never change it: another name has another key.
+    pub const fn new(name: &'static str) -> Self {
+        Self { name, digits: DIGITS_MAX }
+    }
+
+    /// Keeps only the first `digits` of the 32 hexadecimal digits of each hash. Different values then share hashes,
+    /// so decrypt what you find and compare it. Never change it: earlier hashes would not be found.
+    ///
+    /// # Panics
+    /// Unless `digits` is between 1 and 32.
+    #[must_use]
+    pub const fn digits(self, digits: usize) -> Self {
+        assert!(digits >= 1 && digits <= DIGITS_MAX, "a hash has 1 to 32 digits");
+        Self { digits, ..self }
+    }
+
+    /// The hash of `value`, for an event of `tx`. Values are compared exactly, so normalize them first.
+    ///
+    /// # Errors
+    /// When the node lacks the root key.
+    ///
+    /// # Cancel safety
+    /// Dropping the future leaves the transaction unchanged.
+    pub async fn hash(
+        self,
+        tx: &mut Tx,
+        value: &(impl StreamKey + Sync + ?Sized),
+    ) -> Result<String, Fault> {
+        self.hash_with(&tx.blind_index_key(self.name).await?, value)
+    }
+
+    /// The hash under which `value` would be recorded, for a lookup. None if the index has no hash yet.
+    ///
+    /// # Errors
+    /// When the node lacks the root key.
+    ///
+    /// # Cancel safety
+    /// Dropping the future has no effect.
+    pub async fn find(
+        self,
+        people: &People,
+        value: &(impl StreamKey + Sync + ?Sized),
+    ) -> Result<Option<String>, Fault> {
+        let (running, id) = (people.0.get()?, blind_index_id(self.name));
+        let keys = &running.commands().people;
+        let cipher = Arc::clone(keys.person_cipher()?);
+        let RecordedPerson::Known { key, .. } = keys.recorded_person(&id).await? else {
+            return Ok(None);
+        };
+        self.hash_with(&Person::new(id, key, cipher), value).map(Some)
+    }
+
+    fn hash_with(self, key: &Person, value: &(impl StreamKey + ?Sized)) -> Result<String, Fault> {
+        let hash = key.keyed_hash(StreamName::new("", value).as_str().as_bytes())?;
+        let mut hash = format!("{hash:032x}");
+        hash.truncate(self.digits);
+        Ok(hash)
+    }
+}
