@@ -8,6 +8,7 @@ mod authenticator;
 mod certificates;
 mod configured;
 mod principal;
+mod selection;
 #[cfg(feature = "tokens")]
 mod tokens;
 
@@ -29,6 +30,7 @@ pub use self::authenticator::{AuthenticationError, Authenticator};
 pub use self::certificates::Certificates;
 pub(crate) use self::configured::configure;
 pub use self::principal::Principal;
+use self::selection::Selection;
 #[cfg(feature = "tokens")]
 pub use self::tokens::Tokens;
 use crate::auth::access::AccessError;
@@ -50,9 +52,8 @@ trait Verifier: Send + Sync + 'static {
     /// Describes the expected credential, for a client that sent none. Verifiers of one kind have the same text.
     fn expected(&self) -> &'static str;
 
-    /// The rules by which it takes a credential as its own, if they are fixed. A later verifier of its kind with the
-    /// same rules would get no request.
-    fn selection(&self) -> Option<String> {
+    /// The rules by which it takes a credential as its own, if they are fixed. They may hide a later verifier of its kind.
+    fn selection(&self) -> Option<Selection> {
         None
     }
 
@@ -126,15 +127,17 @@ impl Callers {
 
     /// Adds an error for each verifier that an earlier one hides.
     fn check_reachable(&self, faults: &mut Vec<String>) {
-        let mut known = HashSet::new();
+        let mut earlier: Vec<Selection> = Vec::new();
         for (verifier, _) in &self.verifiers {
-            let kind = verifier.expected();
-            if verifier.selection().is_some_and(|rules| !known.insert((kind, rules))) {
+            let Some(selection) = verifier.selection() else { continue };
+            if earlier.iter().any(|it| it.covers(&selection)) {
                 faults.push(format!(
-                    "two `.callers(…)` take {kind} by the same rules, so the second would get no request; \
-                     combine them into one"
+                    "two `.callers(…)` take {} by the same rules, so the second would get no request; \
+                     combine them into one, or put the one that requires more claims first",
+                    verifier.expected()
                 ));
             }
+            earlier.push(selection);
         }
     }
 

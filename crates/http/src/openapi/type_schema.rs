@@ -102,12 +102,15 @@ impl TypeSchema {
         resolved(schema, &self.definitions)
     }
 
-    /// The names of all fields, at any depth.
-    pub(crate) fn field_names(&self) -> BTreeSet<String> {
-        let mut names = BTreeSet::new();
-        for schema in self.definitions.iter().map(|it| &it.schema).chain([&self.root]) {
-            visit(&mut schema.clone(), &mut |part| {
+    /// The names of the fields at any depth, apart from the root's own fields `filled`.
+    pub(crate) fn field_names(&self, filled: &[&str]) -> BTreeSet<String> {
+        let (mut names, mut seen) = (BTreeSet::new(), BTreeSet::new());
+        let mut schemas = vec![self.without(filled)];
+        while let Some(mut schema) = schemas.pop() {
+            visit(&mut schema, &mut |part| {
                 names.extend(properties(part).map(|(name, _)| name.clone()));
+                let nested = target(part).filter(|index| seen.insert(*index));
+                schemas.extend(nested.map(|index| self.definitions[index].schema.clone()));
             });
         }
         names

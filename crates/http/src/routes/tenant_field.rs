@@ -44,6 +44,7 @@ fn fill(
             _ => Ok(()),
         };
     }
+    let is_explicit = policy.fields.tenant.is_some();
     for name in declared.iter().filter(|name| fields.by_name.contains_key(*name)) {
         if policy.is_open || policy.for_operators {
             let option = if policy.is_open { "open" } else { "for_operators" };
@@ -58,17 +59,21 @@ fn fill(
             ));
         }
     }
-    if policy.fields.tenant.is_some() {
+    if is_explicit {
         return Ok(());
     }
-    let plain = |name: &str| name.replace(['_', '-'], "").to_lowercase();
+    let plain = |name: &str| {
+        let name = name.replace(['_', '-'], "").to_lowercase();
+        name.strip_suffix("id").unwrap_or(&name).to_owned()
+    };
     let is_alike = |name: &String| declared.iter().any(|it| plain(it) == plain(name));
-    let name = &declared[0];
-    match schema.field_names().into_iter().find(is_alike) {
+    let (name, filled) = (&declared[0], policy.fields.tenant.as_deref());
+    match schema.field_names(filled.as_slice()).into_iter().find(is_alike) {
         Some(alike) => Err(format!(
-            "the client would set `{alike}` within `{message}`; give the message itself a field `{name}`, {WAY_OUT}"
+            "the client would set `{alike}` within `{message}`; keep the tenant only in a field `{name}` of the \
+             message itself, {WAY_OUT}"
         )),
-        None if admits_readers => Err(format!(
+        None if admits_readers && filled.is_none() => Err(format!(
             "`{message}` would admit readers of any tenant; give it a field `{name}`, {WAY_OUT}"
         )),
         None => Ok(()),

@@ -7,6 +7,7 @@ use catga_core::Grants;
 use catga_host::BoxFuture;
 use utoipa::openapi::security::SecurityScheme;
 
+use super::selection::Selection;
 use super::{Authentication, Found, Principal, Tenants, Throttle, Verifier};
 use crate::auth::access::AccessError;
 use crate::server::https::ClientCertificate;
@@ -84,8 +85,8 @@ impl Verifier for CertificateVerifier {
         "a client certificate"
     }
 
-    fn selection(&self) -> Option<String> {
-        Some("every certificate".to_owned())
+    fn selection(&self) -> Option<Selection> {
+        Some(Selection::default())
     }
 
     fn scheme(&self) -> (&'static str, SecurityScheme) {

@@ -50,6 +50,13 @@ struct Import {
     orders: Vec<Order>,
 }
 
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.merge")]
+struct Merge {
+    tenant: String,
+    orders: Vec<Order>,
+}
+
 #[derive(Query, Serialize, Deserialize, ToSchema)]
 #[query(name = "order.exists", reply = bool)]
 struct Exists {
@@ -69,6 +76,8 @@ async fn a_route_at_which_a_client_could_choose_the_tenant_is_an_error() {
         (routes().route("/a", list().tenant_is("customer")), "the client would set `tenant`"),
         (routes().route("/a", list().tenant_is("tenant").any_tenant()), "contradicts"),
         (of("Tenant").route("/a", list()), "would set `tenant` within `order.list`"),
+        (of("tenantId").route("/a", list()), "would set `tenant` within `order.list`"),
+        (routes().route("/a", post::<Merge>()), "would set `tenant` within `order.merge`"),
         (routes().route("/a", post::<Import>()), "would set `tenant` within `order.import`"),
         (
             routes().events_where::<Order, _>("/{order}", get::<Exists>(), |it| *it),

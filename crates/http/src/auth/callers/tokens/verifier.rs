@@ -13,6 +13,7 @@ use super::key_source::KeySource;
 use super::key_store::KeyStore;
 use super::{Tokens, kind};
 use crate::auth::access::AccessError;
+use crate::auth::callers::selection::Selection;
 use crate::auth::callers::{Found, Tenants, Throttle, Verifier, bearer};
 
 pub(super) struct TokenVerifier {
@@ -93,14 +94,13 @@ impl Verifier for TokenVerifier {
         "a token as `Authorization: Bearer …`"
     }
 
-    fn selection(&self) -> Option<String> {
+    fn selection(&self) -> Option<Selection> {
         let Tokens { rules, types, .. } = &self.options;
         let ClaimRules { issuers, audiences, audience_claims, id_claims, required, tenant, .. } =
             rules;
-        Some(format!(
-            "{:?}",
-            (issuers, audiences, audience_claims, id_claims, required, tenant, types)
-        ))
+        let rules =
+            format!("{:?}", (issuers, audiences, audience_claims, id_claims, tenant, types));
+        Some(Selection { rules, required: required.clone() })
     }
 
     fn scheme(&self) -> (&'static str, SecurityScheme) {
