@@ -16,6 +16,8 @@ mod server;
 mod servers;
 mod supervisor;
 mod terminal;
+#[cfg(doctest)]
+mod tutorial;
 
 pub use catga_cli::Status;
 pub use dashboard::dashboard_line;
