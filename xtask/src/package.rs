@@ -79,6 +79,10 @@ fn unpack(workspace: &Workspace, dir: &Path) -> Result<PathBuf> {
         // `-m` sets the current time. The files of a package have a fixed one, so cargo would miss their changes.
         tar.arg("-xmzf").arg(workspace.target.join(file)).arg("-C").arg(dir);
         run(&mut tar)?;
+        let licence = fs::read(dir.join(format!("{}-{VERSION}/LICENSE", member.name))).ok();
+        if licence != Some(fs::read(workspace.root.join("LICENSE"))?) {
+            bail!("the package {} lacks the licence: copy LICENSE into its directory", member.name);
+        }
     }
     Ok(dir.to_owned())
 }
