@@ -121,7 +121,7 @@ impl Payments {
         tokio::time::sleep(Duration::from_secs(seconds)).await;
         match seconds {
             2 => Err(Fault::new(FaultCode::LogUnavailable, "a nested call has failed").into()),
-            17 => Err(Fault::internal("the bell is broken").into()),
+            13 => Err(Fault::internal("the bell is broken").into()),
             _ => Ok(rings.into()),
         }
     }

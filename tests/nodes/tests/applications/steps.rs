@@ -81,7 +81,11 @@ fn a_step_is_withdrawn_after_its_last_attempt_and_refunded_only_if_it_has_run() 
 #[test]
 fn the_wait_for_a_callee_that_is_at_work_uses_up_no_attempt() {
     let of_saga = function!(|saga| saga.send(Transfer(600)).retry(Retry::new(1, SECOND)).await);
-    let of_handler = function!(|saga| saga.send(Ring(100)).retry(Retry::new(1, SECOND)).await);
+    let of_handler = function!(|saga| saga
+        .send(Ring(100))
+        .compensate(Ring(0))
+        .retry(Retry::new(1, SECOND))
+        .await);
     for (function, reply) in [(of_saga, 7), (of_handler, 1)] {
         run(1, async |host| {
             let shop = Shop::start(&host, function).await;
@@ -94,7 +98,7 @@ fn the_wait_for_a_callee_that_is_at_work_uses_up_no_attempt() {
 fn the_attempts_at_a_failing_or_stopped_application_count() {
     run(1, async |host| {
         let function =
-            function!(|saga| saga.send(Ring(17)).retry(Retry::new(3, SECOND)).await.or(Ok(0)));
+            function!(|saga| saga.send(Ring(13)).retry(Retry::new(3, SECOND)).await.or(Ok(0)));
         let shop = Shop::start(&host, function).await;
         assert_eq!(shop.flow(2 * MINUTE).await, Ok(0));
         assert_eq!(shop.till.rings.load(Ordering::Relaxed), 3);

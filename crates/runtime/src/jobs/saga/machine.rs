@@ -349,7 +349,8 @@ impl Machine {
         if plan.kind() == StepKind::Timer {
             return Some((step, Ok(StepResult::Reply(Default::default()))));
         }
-        let mut message = format!("step `{}` {}", plan.label(), self.why_given_up(step));
+        let mut message =
+            format!("step `{}` {}", plan.label(), retry_policy::why_given_up(self, step));
         if let Some(failures) = self.saga.failures.get(step) {
             message = format!("{message}; the last error was: {}", failures.last_error);
         }

@@ -1,7 +1,6 @@
 //! The attempts at calls, commands and compensations.
 
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use catga_core::saga::{AttemptError, StepResult};
 use catga_core::{Fault, FaultCode};
@@ -10,7 +9,7 @@ use tracing::Span;
 
 use super::attempt::{Attempt, lagging_views};
 use super::injection::injected;
-use super::{Machine, streaks};
+use super::{Machine, retry_policy, streaks};
 use crate::base::error_texts::shortened;
 use crate::base::supervisor::Work;
 use crate::command::catalog::{AttemptResult, Handler};
@@ -227,13 +226,8 @@ impl Machine {
                 self.finish_command(step, result);
                 Ok(())
             }
+            Err(error) if retry_policy::record(self, step, &error) => Ok(()),
             Err(AttemptError::Transient(error)) => self.fail(step, &error),
-            Err(AttemptError::Postponed { error, wait })
-                if let Some(retry) = self.retry_policy(step) =>
-            {
-                self.fail_by(retry, step, &error, wait);
-                Ok(())
-            }
             Err(AttemptError::Postponed { error, wait }) => {
                 self.agenda.metrics.count_step("postponed");
                 self.saga
@@ -368,10 +362,6 @@ impl Machine {
     }
 
     pub(super) fn fail(&mut self, step: u32, error: &str) -> Result<(), Blocker> {
-        if let Some(retry) = self.retry_policy(step) {
-            self.fail_by(retry, step, error, Duration::ZERO);
-            return Ok(());
-        }
         self.agenda.metrics.count_step("failed");
         let what = self.describe(step);
         let (is_retried, attempts) = self

@@ -16,7 +16,7 @@ use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 
 use super::runnable::PARALLEL_MAX;
-use super::{Machine, streaks};
+use super::{Machine, retry_policy, streaks};
 use crate::command::catalog::Handler;
 use crate::command::sends::GotEvents;
 use crate::command::stored::StoredCommand;
@@ -276,7 +276,7 @@ impl Machine {
             let mut message = format!(
                 "`{}` {}, and was withdrawn: `{}` never runs it, or has cancelled its saga",
                 job.command,
-                self.why_given_up(step),
+                retry_policy::why_given_up(self, step),
                 job.application
             );
             if let Some(failures) = self.saga.failures.get(step) {
@@ -340,15 +340,10 @@ impl Machine {
         purpose: Purpose,
         error: AttemptError,
     ) -> Result<(), Blocker> {
-        let commands = &self.agenda.commands;
         match error {
             // The function has given the attempt up meanwhile.
             _ if self.purpose(step) != Some(purpose) => {}
-            AttemptError::Postponed { error, wait }
-                if let Some(retry) = self.retry_policy(step).filter(|_| !purpose.is_withdrawal) =>
-            {
-                self.fail_by(retry, step, &error, wait);
-            }
+            _ if !purpose.is_withdrawal && retry_policy::record(self, step, &error) => {}
             AttemptError::Postponed { error, wait } => {
                 self.postpone_call(step, purpose, &error, wait);
                 streaks::note_failure(self, step, Some(wait));
@@ -357,7 +352,7 @@ impl Machine {
             AttemptError::Transient(error) | AttemptError::Permanent(error)
                 if purpose.is_withdrawal =>
             {
-                self.saga.failures.change(step, |it| it.add(&error, commands));
+                self.saga.failures.change(step, |it| it.add(&error, &self.agenda.commands));
                 streaks::note_failure(self, step, None);
             }
             AttemptError::Transient(error) | AttemptError::Permanent(error) => {

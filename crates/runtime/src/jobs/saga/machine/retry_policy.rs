@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use catga_core::saga::AttemptError;
 use catga_core::{Due, Retry};
 use catga_host::Backoff;
 
@@ -12,67 +13,87 @@ use super::{Machine, streaks};
 use crate::base::supervisor::Outage;
 use crate::jobs::agenda::downtime::record_clocks;
 use crate::jobs::agenda::time::Now;
+use crate::jobs::calls::AT_WORK;
 use crate::jobs::saga::event::{Plan, SagaChange};
 
 /// A delay of zero would never grow, and each failure is an effect.
 const DELAY_MIN: Duration = Duration::from_millis(1);
 
-/// The time between the attempts that do not count.
+/// The time between the attempts during an outage of Catga.
 const OUTAGE_WAIT: Duration = Duration::from_secs(5);
 
-impl Machine {
-    /// The policy of `step`. Its compensation has none.
-    pub(super) fn retry_policy(&self, step: u32) -> Option<Retry> {
-        let function = self.function.as_ref().filter(|_| self.saga.history.outcome.is_none())?;
-        function.open.get(&step)?.1.retry
-    }
+/// How soon a step waits again for a slow handler of another application. A failure in between would not be counted.
+const REJOIN_WAIT: Duration = Duration::from_millis(50);
 
-    /// Records a failed attempt, and the time of the next one or that there is none. A postponed attempt counts too:
-    /// otherwise the step would never give up on a system that is down. An outage of Catga itself does not.
-    #[cold]
-    pub(super) fn fail_by(&mut self, retry: Retry, step: u32, error: &str, postponed: Duration) {
-        let (commands, failures) = (&self.agenda.commands, &mut self.saga.failures);
-        if Outage::is_awaited(error) {
-            let wait = postponed.max(OUTAGE_WAIT);
-            failures.change(step, |it| it.postpone(error, wait, commands));
-            self.agenda.metrics.count_step("postponed");
-            return streaks::note_failure(self, step, Some(wait));
-        }
-        let before = failures.get(step).map_or(0, |it| it.attempts);
-        let attempts = before.saturating_add(1);
-        let delay = retry.delays_after(attempts).map(|(first, longest)| {
-            let backoff = Backoff::new(first.max(DELAY_MIN), longest.max(DELAY_MIN));
-            backoff.delay(before, commands.node.host.random()).max(postponed)
-        });
+/// Records how an attempt at `step` has failed. Returns false, and records nothing, if no policy applies.
+///
+/// A postponed attempt counts too: otherwise the step would never give up on a system that is down.
+#[cold]
+pub(super) fn record(machine: &mut Machine, step: u32, error: &AttemptError) -> bool {
+    let Some(retry) = policy(machine, step) else { return false };
+    let (error, postponed) = match error {
+        AttemptError::Transient(error) => (error, Duration::ZERO),
+        AttemptError::Postponed { error, wait } => (error, *wait),
+        AttemptError::Permanent(_) => return false,
+    };
+    if error.ends_with(AT_WORK) {
+        postpone(machine, step, error, REJOIN_WAIT);
+    } else if Outage::is_awaited(error) {
+        postpone(machine, step, error, postponed.max(OUTAGE_WAIT));
+    } else {
+        count(machine, (step, retry), error, postponed);
+    }
+    true
+}
+
+/// Why `step` has ended without a result, to follow its name.
+pub(super) fn why_given_up(machine: &Machine, step: u32) -> &'static str {
+    match policy(machine, step).map(|retry| retry.delays_after(failed(machine, step))) {
+        Some(None) => "had no result after its last attempt",
+        _ => "had no result in time",
+    }
+}
+
+/// A compensation has no policy.
+fn policy(machine: &Machine, step: u32) -> Option<Retry> {
+    let function = machine.function.as_ref().filter(|_| machine.saga.history.outcome.is_none())?;
+    function.open.get(&step)?.1.retry
+}
+
+fn failed(machine: &Machine, step: u32) -> u32 {
+    machine.saga.failures.get(step).map_or(0, |it| it.attempts)
+}
+
+fn postpone(machine: &mut Machine, step: u32, error: &str, wait: Duration) {
+    machine.saga.failures.change(step, |it| it.postpone(error, wait, &machine.agenda.commands));
+    machine.agenda.metrics.count_step("postponed");
+    streaks::note_failure(machine, step, Some(wait));
+}
+
+/// Uses up an attempt, and records the time of the next one or that there is none.
+fn count(machine: &mut Machine, (step, retry): (u32, Retry), error: &str, postponed: Duration) {
+    let (commands, before) = (&machine.agenda.commands, failed(machine, step));
+    let (attempts, now) = (before.saturating_add(1), Now::of(commands));
+    let delay = retry.delays_after(attempts).map(|(first, longest)| {
+        let backoff = Backoff::new(first.max(DELAY_MIN), longest.max(DELAY_MIN));
+        backoff.delay(before, commands.node.host.random()).max(postponed)
+    });
+    machine.saga.failures.change(step, |it| {
         // After the last attempt, the wait only keeps another from beginning before the step has ended.
-        let wait = delay.unwrap_or(commands.node.limits.attempt_timeout);
+        it.add_with(delay.unwrap_or(commands.node.limits.attempt_timeout), error, commands);
         // A delay may be long, so it counts downtimes as a timer does.
-        let now = Now::of(commands);
-        let set_after = delay.and_then(|delay| now.time_of(Due::After(delay)).set_after);
-        failures.change(step, |it| {
-            it.add_with(wait, error, commands);
-            it.next_attempt.set_after = set_after;
-        });
-        record_clocks(now, &mut self.saga.pending);
-        self.agenda.metrics.count_step("failed");
-        streaks::note_failure(self, step, None);
-        let plan = &self.saga.history.step(step).plan;
-        let (saga, label) = (&self.saga.id, plan.label());
-        if delay.is_some() {
-            tracing::warn!(%saga, step = label, attempts, error, "a step of a saga failed; trying again");
-        } else {
-            tracing::warn!(%saga, step = label, attempts, error, "the last attempt at a step of a saga failed");
-            let plan = Plan { due: Some(now.time_of(Due::NOW)), is_queued: false, ..plan.clone() };
-            self.push(step, SagaChange::Planned(Box::new(plan)));
-        }
-    }
-
-    /// Why `step` has ended without a result, to follow its name.
-    pub(super) fn why_given_up(&self, step: u32) -> &'static str {
-        let failed = self.saga.failures.get(step).map_or(0, |it| it.attempts);
-        match self.retry_policy(step).map(|retry| retry.delays_after(failed)) {
-            Some(None) => "had no result after its last attempt",
-            _ => "had no result in time",
-        }
+        it.next_attempt.set_after = delay.and_then(|it| now.time_of(Due::After(it)).set_after);
+    });
+    record_clocks(now, &mut machine.saga.pending);
+    machine.agenda.metrics.count_step("failed");
+    streaks::note_failure(machine, step, None);
+    let plan = &machine.saga.history.step(step).plan;
+    let (saga, what) = (&machine.saga.id, plan.label());
+    if delay.is_some() {
+        tracing::warn!(%saga, what, attempts, error, "a step of a saga failed; trying again");
+    } else {
+        tracing::warn!(%saga, what, attempts, error, "the last attempt at a step of a saga failed");
+        let plan = Plan { due: Some(now.time_of(Due::NOW)), is_queued: false, ..plan.clone() };
+        machine.push(step, SagaChange::Planned(Box::new(plan)));
     }
 }
