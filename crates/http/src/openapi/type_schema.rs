@@ -45,6 +45,7 @@ pub(crate) struct TypeSchema {
     pub(super) rust: &'static str,
     pub(super) usage: Usage,
     pub(super) definitions: Vec<Definition>,
+    probe: Probe,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,7 +95,7 @@ impl TypeSchema {
         for schema in definitions.iter_mut().map(|it| &mut it.schema).chain([&mut root]) {
             visit(schema, &mut |schema| choices::allow_overlap(schema, &linked));
         }
-        Self { root, derived, name, rust, usage, definitions }
+        Self { root, derived, name, rust, usage, definitions, probe }
     }
 
     /// Follows references.
@@ -102,9 +103,9 @@ impl TypeSchema {
         resolved(schema, &self.definitions)
     }
 
-    /// The names of the fields at any depth, apart from the root's own fields `filled`.
+    /// The names of the fields at any depth, also of hidden ones, apart from the root's own fields `filled`.
     pub(crate) fn field_names(&self, filled: &[&str]) -> BTreeSet<String> {
-        let (mut names, mut seen) = (BTreeSet::new(), BTreeSet::new());
+        let (mut names, mut seen) = (self.probe.field_names(filled), BTreeSet::new());
         let mut schemas = vec![self.without(filled)];
         while let Some(mut schema) = schemas.pop() {
             visit(&mut schema, &mut |part| {

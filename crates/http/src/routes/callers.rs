@@ -82,7 +82,7 @@ impl Routes {
     ///
     /// It is an error at the start if no message has the field. So is a route that is not exempt, if it
     /// - has the field and is open or for operators,
-    /// - has the field in a nested type, or in another spelling, such as `tenant_id` for `tenant`,
+    /// - has the field in a nested type, hidden from its schema, or in another spelling, such as `tenant_id` for `tenant`,
     /// - serves events, and its query lacks the field.
     ///
     /// It does not cover the handlers of [`merge`](Self::merge) or the calls of [`exports`](Self::exports).

@@ -71,7 +71,7 @@ fn fill(
     match schema.field_names(filled.as_slice()).into_iter().find(is_alike) {
         Some(alike) => Err(format!(
             "the client would set `{alike}` within `{message}`; keep the tenant only in a field `{name}` of the \
-             message itself, {WAY_OUT}"
+             message itself that its schema shows, {WAY_OUT}"
         )),
         None if admits_readers && filled.is_none() => Err(format!(
             "`{message}` would admit readers of any tenant; give it a field `{name}`, {WAY_OUT}"

@@ -1,11 +1,13 @@
 //! Asks the `Deserialize` of a type what it expects at one place of its JSON.
 
 use std::cell::Cell;
+use std::collections::{BTreeSet, VecDeque};
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use serde::de::DeserializeOwned;
 
+use super::DEPTH_MAX;
 use super::reader::Reader;
 
 /// Ends the reading of a type that needs an endless value.
@@ -97,6 +99,35 @@ impl Probe {
             required.push(field);
         }
         required
+    }
+
+    /// The names and aliases of the fields at any depth, apart from the root's own fields `filled`. It has those that
+    /// the schema hides, and lacks those of values that serde buffers.
+    pub(super) fn field_names(self, filled: &[&str]) -> BTreeSet<String> {
+        let (mut names, mut types) = (BTreeSet::new(), BTreeSet::new());
+        let mut paths = VecDeque::from([Vec::new()]);
+        while let Some(path) = paths.pop_front() {
+            let is_new = |it: &Seen| path.is_empty() || it.rust.is_empty() || types.insert(it.rust);
+            let steps: Vec<_> = match self.at(&path).filter(is_new).map(|it| it.form) {
+                Some(Form::Struct(fields)) => {
+                    let fields =
+                        fields.iter().filter(|it| !(path.is_empty() && filled.contains(it)));
+                    names.extend(fields.clone().map(ToString::to_string));
+                    fields.map(|it| Step::Field(it.to_string())).collect()
+                }
+                Some(Form::Enum(all)) => {
+                    all.iter().map(|it| Step::Variant(it.to_string())).collect()
+                }
+                Some(Form::Tuple(items)) => (0..items).map(Step::Item).collect(),
+                Some(Form::List) => vec![Step::Item(0)],
+                Some(Form::Map) => vec![Step::MapValue],
+                _ => continue,
+            };
+            if path.len() < DEPTH_MAX {
+                paths.extend(steps.into_iter().map(|step| with(&path, step)));
+            }
+        }
+        names
     }
 
     fn read(self, path: &[Step]) -> Notes {

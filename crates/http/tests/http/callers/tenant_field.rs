@@ -57,6 +57,29 @@ struct Merge {
     orders: Vec<Order>,
 }
 
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.hide")]
+struct Hide {
+    #[schema(ignore)]
+    tenant: String,
+    item: String,
+}
+
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.wrap")]
+struct Wrap {
+    tenant: String,
+    #[schema(value_type = Object)]
+    orders: Option<Vec<Order>>,
+}
+
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.rename")]
+struct Rename {
+    #[serde(alias = "tenant")]
+    company: String,
+}
+
 #[derive(Query, Serialize, Deserialize, ToSchema)]
 #[query(name = "order.exists", reply = bool)]
 struct Exists {
@@ -78,6 +101,9 @@ async fn a_route_at_which_a_client_could_choose_the_tenant_is_an_error() {
         (of("Tenant").route("/a", list()), "would set `tenant` within `order.list`"),
         (of("tenantId").route("/a", list()), "would set `tenant` within `order.list`"),
         (routes().route("/a", post::<Merge>()), "would set `tenant` within `order.merge`"),
+        (routes().route("/a", post::<Hide>()), "would set `tenant` within `order.hide`"),
+        (routes().route("/a", post::<Wrap>()), "would set `tenant` within `order.wrap`"),
+        (routes().route("/a", post::<Rename>()), "would set `tenant` within `order.rename`"),
         (routes().route("/a", post::<Import>()), "would set `tenant` within `order.import`"),
         (
             routes().events_where::<Order, _>("/{order}", get::<Exists>(), |it| *it),
