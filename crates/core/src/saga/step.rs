@@ -115,10 +115,12 @@ impl<T, E> Step<'_, Answer<T, E>> {
     /// Retries the step by this policy, and ends it with the fault `step-timed-out` when the last attempt has failed.
     /// Without a policy, a step is retried for a day, and then pauses its saga.
     ///
-    /// An attempt counts also if a circuit breaker or a rate limit has stopped its call, but not if a crash or an outage
-    /// of Catga has ended it. To limit the time too, add [`within`](Self::within). As with `within`, a command of
-    /// another application that has no compensation ends only once that application says whether it has run. A child
-    /// saga is never retried, so a policy for one pauses its parent.
+    /// An attempt counts also if an open circuit breaker has stopped its call. It does not if it only waits for a rate
+    /// limit, or if a crash or an outage of Catga has ended it.
+    ///
+    /// With [`within`](Self::within) too, the earlier limit ends the step, and one attempt may take all of that time. A
+    /// command of another application that has no compensation ends only once that application says whether it has run.
+    /// A child saga is never retried, so a policy for one pauses its parent.
     ///
     /// ```
     /// # use catga::prelude::*;

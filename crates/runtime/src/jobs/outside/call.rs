@@ -22,7 +22,7 @@ impl<E: fmt::Display> Outside<E> {
     ///
     /// A delivery, a send or a step that fails after [`NotCalled`](OutsideError::NotCalled), or after a failure that
     /// leaves the circuit breaker open, runs again when a call is possible. That does not count as an attempt, except
-    /// for a step with a retry policy of its own.
+    /// at an open breaker for a step with a retry policy of its own.
     ///
     /// # Errors
     /// The error of the last attempt, or why there was none.

@@ -116,7 +116,7 @@ impl Dependency {
             return Ok(permit);
         }
         self.metrics.rejected_by_concurrency.inc();
-        let why = format!("{running} calls are running and {ahead} are waiting");
+        let why = format!("{running}{BUSY}{ahead} are waiting");
         Err(self.unavailable(&why, BUSY_WAIT))
     }
 
@@ -138,7 +138,7 @@ impl Dependency {
                 state.backlog_until = now + wait;
             }
             self.metrics.rejected_by_rate.inc();
-            self.unavailable("its rate limit is reached", wait)
+            self.unavailable(AT_RATE, wait)
         })
     }
 
@@ -183,6 +183,15 @@ impl Dependency {
         }
         warnings
     }
+}
+
+/// Parts of the faults of the two limits.
+const BUSY: &str = " calls are running and ";
+const AT_RATE: &str = "its rate limit is reached";
+
+/// True if `error` says that a call has to wait for its turn, which is no failure of the other system.
+pub(crate) fn is_at_limit(error: &str) -> bool {
+    error.contains(AT_RATE) || error.contains(BUSY)
 }
 
 /// Decrements the queue length on drop.

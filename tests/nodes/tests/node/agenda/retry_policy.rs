@@ -1,6 +1,9 @@
 //! A step with a retry policy of its own.
 
-use catga::resilience::Retry;
+use std::sync::OnceLock;
+
+use catga::RootKeys;
+use catga::resilience::{Rate, Retry};
 use catga_core::CallSite;
 
 use crate::agenda::fixture::*;
@@ -167,4 +170,39 @@ fn an_outage_of_the_node_uses_up_no_attempt() {
         app.partner.fail_only(&[]);
         assert_eq!(app.answer().await, ok("a"));
     });
+}
+
+#[test]
+fn the_wait_for_a_turn_at_a_guard_uses_up_no_attempt() {
+    static GUARD: OnceLock<Outside<Failure<Refused>>> = OnceLock::new();
+    run(1, async |host| {
+        let function = function!(|saga, partner, _| {
+            let guard = GUARD.get().expect("the node has started");
+            let call = move || async move { Ok(guard.call(|| partner.call("a")).await?) };
+            let step = |item: u32| saga.run(&item, call).retry(Retry::new(1, SECOND));
+            let answers: Vec<Reply> = join_all((0..10).map(step)).await;
+            Ok(answers.iter().flatten().count().to_string())
+        });
+        let app = TestApp::start_with(&host, function, |builder| {
+            builder.personal_data(RootKeys::random()).service(|wiring| {
+                GUARD.get_or_init(|| wiring.outside("bank").rate(Rate::per_minute(2)));
+                Idle
+            })
+        })
+        .await;
+        assert_eq!(app.answer().await, ok("10"));
+    });
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "rest")]
+struct Rest {}
+
+struct Idle;
+
+#[service]
+impl Idle {
+    async fn rest(&self, _cmd: Rest) -> Answer<()> {
+        Ok(())
+    }
 }

@@ -196,6 +196,7 @@ impl Machine {
     /// Records how an attempt has ended, unless the function has dropped its step.
     pub(in crate::jobs::saga) fn finish(&mut self, step: u32, attempted: AttemptResult) {
         let (texts, watch) = (&self.agenda.commands.node.error_texts, self.error_watch);
+        let is_queued = retry_policy::is_queued(&attempted);
         let attempted = match attempted {
             // Other faults are recorded already, or have been cleaned.
             Ok(StepResult::Fault(fault)) if self.attempts.contains_key(&step) => {
@@ -226,7 +227,7 @@ impl Machine {
                 self.finish_command(step, result);
                 Ok(())
             }
-            Err(error) if retry_policy::record(self, step, &error) => Ok(()),
+            Err(error) if !is_queued && retry_policy::record(self, step, &error) => Ok(()),
             Err(AttemptError::Transient(error)) => self.fail(step, &error),
             Err(AttemptError::Postponed { error, wait }) => {
                 self.agenda.metrics.count_step("postponed");

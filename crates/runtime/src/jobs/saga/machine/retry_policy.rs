@@ -14,6 +14,7 @@ use crate::base::supervisor::Outage;
 use crate::jobs::agenda::downtime::record_clocks;
 use crate::jobs::agenda::time::Now;
 use crate::jobs::calls::AT_WORK;
+use crate::jobs::outside::is_at_limit;
 use crate::jobs::saga::event::{Plan, SagaChange};
 
 /// A delay of zero would never grow, and each failure is an effect.
@@ -25,9 +26,15 @@ const OUTAGE_WAIT: Duration = Duration::from_secs(5);
 /// How soon a step waits again for a slow handler of another application. A failure in between would not be counted.
 const REJOIN_WAIT: Duration = Duration::from_millis(50);
 
+/// True for an attempt that only waits for its turn at a guard. No policy applies to it. Ask before its error is
+/// encrypted.
+pub(super) fn is_queued<T>(attempted: &Result<T, AttemptError>) -> bool {
+    matches!(attempted, Err(AttemptError::Postponed { error, .. }) if is_at_limit(error))
+}
+
 /// Records how an attempt at `step` has failed. Returns false, and records nothing, if no policy applies.
 ///
-/// A postponed attempt counts too: otherwise the step would never give up on a system that is down.
+/// An attempt that an outage of the other system has postponed counts too: otherwise the step would never give up.
 #[cold]
 pub(super) fn record(machine: &mut Machine, step: u32, error: &AttemptError) -> bool {
     let Some(retry) = policy(machine, step) else { return false };
