@@ -73,6 +73,7 @@
 //! | `tools` | checks, dumps and restores without a running node |
 //! | `enrolment` | certificates for new nodes, by one-time join tokens |
 //! | `logging`, `telemetry` | the log; the stages of commands, and traces |
+//! | [`host`] | the clocks, files and randomness that a node uses, and that a test can replace |
 //! | [`text`] | serializes a field as text |
 //!
 //! # Features
@@ -172,6 +173,7 @@ pub use axum;
 #[cfg(feature = "tls")]
 pub use catga_cluster::{Tls, certificate_name};
 #[cfg(feature = "http")]
+#[doc(inline)]
 pub use catga_http::{self as http, Routes};
 #[cfg(feature = "mongodb")]
 pub use catga_mongodb::{Mongo, mongodb};
@@ -186,14 +188,17 @@ pub use uuid::Uuid;
 
 pub use catga_core::saga::Step;
 pub use catga_core::{
-    Aggregate, Answer, Boundary, Call, Command, Condition, Context, Delivery, DomainError, Event,
-    EventMeta, Failure, Fault, FaultCode, FaultKind, FieldFault, FieldFaults, Grants, Layer,
+    Aggregate, Answer, Boundary, Call, Class, Command, Condition, Context, Delivery, DomainError,
+    Event, EventMeta, Failure, Fault, FaultCode, FaultKind, FieldFault, FieldFaults, Grants, Layer,
     Loaded, Message, MessageId, NoError, NodeName, Offset, Opened, Outcome, Past, Person, Position,
-    Projection, Query, ReadLevel, RecordedEvent, Request, Rows, SendOptions, Service, Settled,
-    SqlValue, Table, Tag, Timestamp, ToSqlValue, TraceContext, Tx, View, rows,
+    Projection, Query, ReadLevel, RecordedEvent, RejectionKind, Request, Rows, SendOptions,
+    Service, Settled, SqlValue, StreamEvent, StreamKey, Table, Tag, Timestamp, ToSqlValue,
+    TraceContext, Tx, View, rows,
 };
 #[cfg(feature = "cluster")]
 pub use catga_engine::ENGINE_VERSION;
+#[doc(inline)]
+pub use catga_host as host;
 pub use catga_host::{Environment, VariableError};
 pub use catga_macros::{
     Command, DomainError, Event, Id, Past, Query, aggregate, contract, projection, service, table,
@@ -227,18 +232,16 @@ pub use crate::status::{
 // Used by generated code and by backends.
 #[doc(hidden)]
 pub use catga_core::{
-    Checkpointed, Class, CommandKind, Contract, ContractList, DecodeError, Durable, Each,
-    EncodeError, EventVisitor, FoldError, Folds, Format, Handle, Identity, Kind, MadeOf, Offers,
-    OnFailure, ParsePositionError, PersonCipher, Plain, Quarantined, QueryKind, ReadPast,
-    Registrar, RejectionKind, Replied, Report, Scope, SessionId, SnapshotCodec, SqlParams, Stack,
-    StartFrom, Statement, Stream, StreamEvent, StreamKey, StreamName, StreamPlace, Subscriber,
-    SubscriberError, TableBackend, TableError, TablePlace, TableProjection, TableStore, Wire,
+    Checkpointed, CommandKind, Contract, ContractList, DecodeError, Durable, Each, EncodeError,
+    EventVisitor, FoldError, Folds, Format, Handle, Identity, Kind, MadeOf, Offers, OnFailure,
+    ParsePositionError, PersonCipher, Plain, Quarantined, QueryKind, ReadPast, Registrar, Replied,
+    Report, Scope, SessionId, SnapshotCodec, SqlParams, Stack, StartFrom, Statement, Stream,
+    StreamName, StreamPlace, Subscriber, SubscriberError, TableBackend, TableError, TablePlace,
+    TableProjection, TableStore, Wire,
 };
 // The former name. Variants cannot be imported through a deprecated type alias.
 #[doc(hidden)]
 pub use catga_core::RejectionKind as RefusalKind;
-#[doc(hidden)]
-pub use catga_host as host;
 #[doc(hidden)]
 pub use catga_journal as journal;
 #[doc(hidden)]
