@@ -55,6 +55,10 @@ pub trait Request: Message {
     /// The rejection of the handler.
     type Error: DomainError;
 
+    /// The Rust names of the fields with an attribute of serde or of the schema, which may hide them from both.
+    #[doc(hidden)]
+    const ANNOTATED_FIELDS: &'static [&'static str] = &[];
+
     /// The upcaster for a command that was stored with the version `schema`; none if that is not a past schema.
     fn past_command(schema: u32) -> Option<ReadPast<Self>> {
         let _ = schema;

@@ -4,7 +4,7 @@ use proc_macro2::{Ident, TokenStream};
 use quote::{quote, quote_spanned};
 use syn::parse::ParseStream;
 use syn::spanned::Spanned;
-use syn::{DeriveInput, Type};
+use syn::{Attribute, Data, DeriveInput, Field, Type};
 
 use crate::message::MessageOptions;
 use crate::past::check_past;
@@ -100,6 +100,7 @@ fn expand(
     };
     let message = options.message.implementation(&root, ident);
     let marker = marker(&root, ident, options.level.as_ref());
+    let annotated = annotated_fields(&item.data);
     let past = upcasters(&root, &quote!(past_command), &quote!(Self), &options.past);
     let past_reply = upcasters(&root, &quote!(past_reply), &reply, &options.past_replies);
     let checks = [&options.past, &options.past_replies]
@@ -112,12 +113,27 @@ fn expand(
             type Kind = #kind;
             type Reply = #reply;
             type Error = #error;
+            #annotated
             #past
             #past_reply
         }
         #marker
         #(#checks)*
     }
+}
+
+/// Generates `ANNOTATED_FIELDS`, if there are any.
+fn annotated_fields(data: &Data) -> Option<TokenStream> {
+    let fields: Vec<&Field> = match data {
+        Data::Struct(data) => data.fields.iter().collect(),
+        Data::Enum(data) => data.variants.iter().flat_map(|variant| &variant.fields).collect(),
+        Data::Union(_) => Vec::new(),
+    };
+    let may_hide = |it: &Attribute| it.path().is_ident("serde") || it.path().is_ident("schema");
+    let annotated = fields.into_iter().filter(|field| field.attrs.iter().any(may_hide));
+    let names: Vec<_> = annotated.filter_map(|it| Some(it.ident.as_ref()?.to_string())).collect();
+    (!names.is_empty())
+        .then(|| quote! { const ANNOTATED_FIELDS: &'static [&'static str] = &[#(#names),*]; })
 }
 
 /// Generates the `method` of `Request` that upcasts to `current`, if there are past schemas.

@@ -63,6 +63,8 @@ pub(crate) struct Operation {
     /// The schema of the message.
     pub(crate) schema: TypeSchema,
     pub(crate) fields: Arc<Fields>,
+    /// The Rust names of the fields that `fields` may lack.
+    pub(crate) annotated_fields: &'static [&'static str],
     /// None for `()`, whose response has no body.
     pub(crate) reply: Option<TypeSchema>,
     pub(crate) rejections: Rejections,
@@ -103,6 +105,7 @@ impl Operation {
             message: M::NAME,
             is_handled_by: Node::handles::<M>,
             fields: Arc::new(Fields::of(&schema)),
+            annotated_fields: M::ANNOTATED_FIELDS,
             schema,
             reply,
             rejections: <M::Error as DomainError>::REJECTIONS,

@@ -35,7 +35,7 @@ fn fill(
     admits_readers: bool,
 ) -> Result<(), String> {
     const WAY_OUT: &str = "or add `.any_tenant()` if the client may choose the tenant";
-    let Operation { policy, fields, message, schema, .. } = operation;
+    let Operation { policy, fields, annotated_fields, message, schema, .. } = operation;
     if policy.is_for_any_tenant {
         return match &policy.fields.tenant {
             Some(own) if declared.contains(own) => {
@@ -68,6 +68,13 @@ fn fill(
     };
     let is_alike = |name: &String| declared.iter().any(|it| plain(it) == plain(name));
     let (name, filled) = (&declared[0], policy.fields.tenant.as_deref());
+    let hidden = annotated_fields.iter().map(ToString::to_string).find(is_alike);
+    if let (Some(hidden), None) = (hidden, filled) {
+        return Err(format!(
+            "no tenant would fill `{hidden}` of `{message}`, which an attribute hides or renames; make it a plain \
+             field `{name}`, {WAY_OUT}"
+        ));
+    }
     match schema.field_names(filled.as_slice()).into_iter().find(is_alike) {
         Some(alike) => Err(format!(
             "the client would set `{alike}` within `{message}`; keep the tenant only in a field `{name}` of the \

@@ -80,6 +80,23 @@ struct Rename {
     company: String,
 }
 
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.skip")]
+struct Skip {
+    #[serde(skip_deserializing)]
+    tenant: String,
+    item: String,
+}
+
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.flatten")]
+struct Flatten {
+    #[schema(ignore)]
+    tenant: String,
+    #[serde(flatten)]
+    rest: Exists,
+}
+
 #[derive(Query, Serialize, Deserialize, ToSchema)]
 #[query(name = "order.exists", reply = bool)]
 struct Exists {
@@ -101,7 +118,9 @@ async fn a_route_at_which_a_client_could_choose_the_tenant_is_an_error() {
         (of("Tenant").route("/a", list()), "would set `tenant` within `order.list`"),
         (of("tenantId").route("/a", list()), "would set `tenant` within `order.list`"),
         (routes().route("/a", post::<Merge>()), "would set `tenant` within `order.merge`"),
-        (routes().route("/a", post::<Hide>()), "would set `tenant` within `order.hide`"),
+        (routes().route("/a", post::<Hide>()), "no tenant would fill `tenant` of `order.hide`"),
+        (routes().route("/a", post::<Skip>()), "no tenant would fill `tenant` of `order.skip`"),
+        (routes().route("/a", post::<Flatten>()), "would fill `tenant` of `order.flatten`"),
         (routes().route("/a", post::<Wrap>()), "would set `tenant` within `order.wrap`"),
         (routes().route("/a", post::<Rename>()), "would set `tenant` within `order.rename`"),
         (routes().route("/a", post::<Import>()), "would set `tenant` within `order.import`"),
