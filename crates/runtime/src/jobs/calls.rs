@@ -22,8 +22,8 @@ use catga_core::{Fault, FaultCode};
 
 pub(crate) use self::counts::CallCounts;
 pub(crate) use self::import_record::{HandOverRecord, ImportRecord};
-pub(crate) use self::job::{AT_WORK, JobAnswer, JobCall, RemoteJob, pause_before_timeout};
-pub(crate) use self::link::{Link, Repeat};
+pub(crate) use self::job::{JobAnswer, JobCall, RemoteJob, pause_before_timeout};
+pub(crate) use self::link::{AT_WORK, Link, Repeat};
 use crate::command::Commands;
 use crate::jobs::agenda::Agenda;
 

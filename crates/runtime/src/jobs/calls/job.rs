@@ -30,9 +30,6 @@ const WAIT_MAX: Duration = Duration::from_mins(10);
 /// The shortest pause between two questions about a saga.
 const POLL_PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// Ends the error of an attempt whose callee has responded, and whose handler has not ended.
-pub(crate) const AT_WORK: &str = "; its handler may still be at work";
-
 /// Binds a job to its callee. It is recorded before the first attempt, and the job never runs elsewhere afterwards.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RemoteJob {
@@ -204,9 +201,6 @@ fn setback(
             AttemptError::Postponed { error, wait: wait.max(postponed.unwrap_or_default()) }
         }
         FaultCode::DependencyUnavailable if postponed.is_some() => AttemptError::Transient(error),
-        FaultCode::DeadlineInDoubt if postponed.is_none() && !link.is_down() => {
-            AttemptError::Postponed { error: error + AT_WORK, wait: wait.max(WAIT_MIN) }
-        }
         FaultCode::DependencyUnavailable | FaultCode::DeadlineInDoubt | FaultCode::Overloaded => {
             AttemptError::Postponed { error, wait: wait.max(WAIT_MIN) }
         }

@@ -31,6 +31,10 @@ const IN_FLIGHT_MAX: usize = 1024;
 /// How long the first attempt may be silent before another one begins beside it. It doubles for each further one.
 const PATIENCE: Duration = Duration::from_secs(2);
 
+/// Part of the fault of a call whose handler is still running.
+pub(crate) const AT_WORK: &str =
+    "an earlier attempt may have reached its handler, and has no answer yet";
+
 /// The pause of a call that must wait for the [budget](Hedging) of further attempts.
 const HEDGE_PAUSE: Duration = Duration::from_millis(250);
 
@@ -331,9 +335,7 @@ impl Link {
             let error = match answer {
                 Ok(CallAnswer { said: Said::NotRepeated, .. }) => {
                     (may_repeat, next_at) = (false, None);
-                    let why =
-                        "an earlier attempt may have reached its handler, and has no answer yet";
-                    attempts.last_error = Some(Fault::new(FaultCode::InDoubt, why));
+                    attempts.last_error = Some(Fault::new(FaultCode::InDoubt, AT_WORK));
                     continue;
                 }
                 // Another attempt may have been admitted.

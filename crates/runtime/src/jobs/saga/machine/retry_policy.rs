@@ -23,9 +23,6 @@ const DELAY_MIN: Duration = Duration::from_millis(1);
 /// The time between the attempts during an outage of Catga.
 const OUTAGE_WAIT: Duration = Duration::from_secs(5);
 
-/// How soon a step waits again for a slow handler of another application. A failure in between would not be counted.
-const REJOIN_WAIT: Duration = Duration::from_millis(50);
-
 /// True for an attempt that only waits for its turn at a guard. No policy applies to it. Ask before its error is
 /// encrypted.
 pub(super) fn is_queued<T>(attempted: &Result<T, AttemptError>) -> bool {
@@ -40,12 +37,12 @@ pub(super) fn record(machine: &mut Machine, step: u32, error: &AttemptError) -> 
     let Some(retry) = policy(machine, step) else { return false };
     let (error, postponed) = match error {
         AttemptError::Transient(error) => (error, Duration::ZERO),
+        // The step only waits for a slow handler of another application.
+        AttemptError::Postponed { error, .. } if error.contains(AT_WORK) => return false,
         AttemptError::Postponed { error, wait } => (error, *wait),
         AttemptError::Permanent(_) => return false,
     };
-    if error.ends_with(AT_WORK) {
-        postpone(machine, step, error, REJOIN_WAIT);
-    } else if Outage::is_awaited(error) {
+    if Outage::is_awaited(error) {
         postpone(machine, step, error, postponed.max(OUTAGE_WAIT));
     } else {
         count(machine, (step, retry), error, postponed);
