@@ -98,6 +98,7 @@ fn golden() -> Vec<PathBuf> {
         "routes",
         "series-and-cancels",
         "tables",
+        "unique-values",
     ];
     found.retain(|path| !others.iter().any(|name| path.ends_with(name)));
     assert!(!found.is_empty(), "there is none");
