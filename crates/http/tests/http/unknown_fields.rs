@@ -40,12 +40,20 @@ struct Strict {
     payment: u32,
 }
 
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "payment.wrapped", reply = String)]
+struct Wrapped(Confirm);
+
 struct Bank;
 
 #[service]
 impl Bank {
     async fn confirm(&self, cmd: Confirm, tx: &mut Tx) -> Answer<Receipt> {
         Ok(Receipt { id: tx.new_id(), tenant: cmd.tenant, amounts: cmd.amounts })
+    }
+
+    async fn wrapped(&self, Wrapped(cmd): Wrapped) -> Answer<String> {
+        Ok(format!("{} {}", cmd.tenant, cmd.payment))
     }
 
     async fn ping(&self, _: Ping) -> Answer<()> {
@@ -61,6 +69,7 @@ async fn start() -> TestApp {
         .callers(by_header)
         .route("/hooks/{payment}", confirm().ignore_unknown_fields())
         .route("/strict/{payment}", confirm().operation("ConfirmStrictly"))
+        .route("/wrapped/{payment}", post::<Wrapped>().tenant_is("tenant"))
         .route("/ping", post::<Ping>().ignore_unknown_fields());
     TestApp::new(Catga::builder().service(|_| Bank).start().await.expect("it starts"), routes)
 }
@@ -117,4 +126,13 @@ async fn a_command_that_denies_unknown_fields_is_an_error() {
     let error = routes.into_router(start().await.node).expect_err("it is invalid");
     let error = catga::Error::from(error).to_string();
     assert!(error.contains("contradicts `#[serde(deny_unknown_fields)]`"), "{error}");
+}
+
+#[tokio::test]
+async fn a_newtype_gets_its_fields_as_its_content_does() {
+    let app = start().await;
+    assert_eq!(app.send("POST /wrapped/7", &[BANK], r#"{"amounts":[]}"#).await.json(), "acme 7");
+    for body in [r#"{"amounts":[],"tenant":"other"}"#, r#"{"amounts":[],"fee":1}"#] {
+        assert_eq!(app.send("POST /wrapped/7", &[BANK], body).await.status, 400, "{body}");
+    }
 }

@@ -28,9 +28,17 @@ impl<'de, D: Deserializer<'de, Error = Error>> Deserializer<'de> for JsonWithPar
         json.deserialize_map(MergingVisitor { visitor, params, contradictions })
     }
 
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        visitor.visit_newtype_struct(self)
+    }
+
     forward_to_deserialize_any! {
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option
-        unit unit_struct newtype_struct seq tuple tuple_struct map struct enum identifier
+        unit unit_struct seq tuple tuple_struct map struct enum identifier
         ignored_any
     }
 }
