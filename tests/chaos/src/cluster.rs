@@ -201,9 +201,11 @@ impl Cluster {
     /// If the operating system reports an error.
     pub(crate) fn report_exit(&self, node: &mut Node, why: ServerError) -> Result<()> {
         match &why {
-            // A new node need not start on a full disk; it is restarted when there is space.
+            // A new node need not start on a full disk; it is restarted when there is space. It cannot say so while
+            // its log is unwritable.
             ServerError::Exited { output: said, .. }
-                if node.is_new && failed_on_full_disk(said) => {}
+                if node.is_new
+                    && (failed_on_full_disk(said) || (node.is_full && said.is_empty())) => {}
             ServerError::Exited { .. } | ServerError::TimedOut { .. } => {
                 self.report_failure(why.to_string())
             }
@@ -353,13 +355,19 @@ mod tests {
         let full = "WARN no room\nerror: the node cannot start: storage-full: no room\n";
         let torn = "error: the node cannot start: unreadable: a frame\n";
         let later = "error: storage-full: no room\n";
-        for (is_new, said, failures) in
-            [(true, full, 0), (false, full, 1), (true, torn, 1), (true, later, 1)]
-        {
+        for (is_new, is_full, said, failures) in [
+            (true, false, full, 0),
+            (false, true, full, 1),
+            (true, true, torn, 1),
+            (true, true, later, 1),
+            (true, true, "", 0),
+            (true, false, "", 1),
+            (false, true, "", 1),
+        ] {
             let cluster = Cluster::of(Vec::new(), Vec::new());
             let mut node =
                 Node::new(Server::standalone(ServerOptions::new("none", "none"), 1), None);
-            node.is_new = is_new;
+            (node.is_new, node.is_full) = (is_new, is_full);
             let (id, status) = ("node1".to_owned(), ExitStatus::from_raw(256));
             let (said, log) = (said.to_owned(), "node1.log".into());
             let why = ServerError::Exited { node: id, status, output: said, log };
