@@ -63,8 +63,8 @@ impl From<Unique> for IndexName {
 }
 
 impl Unique {
-    /// The values with this name. [Declare](crate::Builder::index) them, and keep the name: under another one, all
-    /// values are free.
+    /// The values with this name. [Declare](crate::Builder::index) them, and keep the name: an index with
+    /// another name is empty, so a node refuses it until the former is declared too.
     pub const fn new(name: &'static str) -> Self {
         Self { name }
     }

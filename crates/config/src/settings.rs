@@ -53,7 +53,7 @@ sections! {
     StorageSettings {
         checkpoint_bytes: usize = bytes().default("32MiB"), "The applied log before the next checkpoint";
         checkpoint_interval: Duration = time().default("1s"), "The time before the next checkpoint";
-        log_kept_bytes: usize = bytes().default("64MiB"), "The Raft log that is kept before checkpoints";
+        log_kept_bytes: usize = bytes().default("64MiB"), "The Raft log that a trim leaves for lagging followers";
         segment_bytes: usize = bytes().default("16MiB"), "The length of a segment of the Raft log";
         archive: PathBuf = path().never_blank(), "Where segments of the history are copied before their compaction";
     }

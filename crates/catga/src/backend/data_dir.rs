@@ -91,7 +91,8 @@ impl DataDir {
         self
     }
 
-    /// Sets how many bytes of the log are kept before the second-to-last checkpoint (64 MiB).
+    /// Sets how many bytes of entries a trim leaves in the log, for lagging followers (64 MiB). The entries after the
+    /// second-to-last checkpoint always stay.
     #[must_use]
     pub fn log_kept_bytes(mut self, bytes: usize) -> Self {
         self.log_kept_bytes = bytes;

@@ -175,6 +175,10 @@ impl Log for SingleNodeLog {
         }
     }
 
+    fn trim_limit(&self, checkpoint: LogIndex, kept_bytes: usize) -> Option<LogIndex> {
+        self.store.context.trim_limit(checkpoint, kept_bytes)
+    }
+
     fn degraded(&self) -> Option<String> {
         self.store.context.degraded()
     }

@@ -44,6 +44,8 @@ struct Inner {
     files: Arc<dyn Files>,
     dir: PathBuf,
     newest: Mutex<Option<Snapshot>>,
+    /// The index of the last entry in the snapshot before the newest.
+    former: Mutex<Option<u64>>,
     /// Held while a snapshot is saved.
     write_lock: tokio::sync::Mutex<()>,
     /// Writes fail instead of waiting for disk space.
@@ -108,7 +110,8 @@ impl SnapshotFiles {
         remove_unfinished(&*files, &dir)?;
         let mut newest = None;
         let mut error_found = None;
-        for name in names(&*files, &dir)?.iter().rev() {
+        let mut names = names(&*files, &dir)?;
+        while let Some(name) = &names.pop() {
             match read(&*files, &dir.join(name)) {
                 // Older snapshots cover even less.
                 Ok(found) if found.meta.last_log_id < purged => break,
@@ -136,8 +139,21 @@ impl SnapshotFiles {
         }
         let host = Arc::clone(host);
         let (newest, write_lock) = (Mutex::new(newest), tokio::sync::Mutex::default());
+        let former = Mutex::new(names.last().and_then(|name| index_of(name)));
         let is_stopping = AtomicBool::new(false);
-        Ok(Self(Arc::new(Inner { host, files, dir, newest, write_lock, is_stopping })))
+        Ok(Self(Arc::new(Inner { host, files, dir, newest, former, write_lock, is_stopping })))
+    }
+
+    /// The index after which a start needs the log if its applier is at `checkpoint`; none without a snapshot.
+    ///
+    /// That is before the checkpoint if a crash has kept its snapshot from being saved.
+    pub(crate) fn replayed_after(&self, checkpoint: LogIndex) -> Option<u64> {
+        let newest = self.0.newest()?;
+        let mut last = newest.meta.last_log_id?.index;
+        if newest.snapshot.upto > Some(checkpoint) {
+            last = self.0.former.lock().unwrap_or(last);
+        }
+        Some(last.min(checkpoint.index))
     }
 
     /// Fails writes that wait for disk space, now and later.
@@ -208,6 +224,7 @@ impl Inner {
                 written => break written?,
             }
         }
+        *self.former.lock() = self.newest().and_then(|it| it.meta.last_log_id).map(|id| id.index);
         *self.newest.lock() = Some(snapshot);
         let names = names(&*self.files, &self.dir)?;
         let (old, _) = names.split_at(names.len().saturating_sub(KEPT));
@@ -221,6 +238,10 @@ fn names(files: &dyn Files, dir: &Path) -> Result<Vec<String>, SegmentError> {
     let mut names = names.map_err(|source| SegmentError::Io { path: dir.to_owned(), source })?;
     names.retain(|name| name.ends_with(EXTENSION) && !name.starts_with('.'));
     Ok(names)
+}
+
+fn index_of(name: &str) -> Option<u64> {
+    u64::from_str_radix(name.strip_suffix(EXTENSION)?, 16).ok()
 }
 
 fn read(files: &dyn Files, path: &Path) -> Result<Snapshot, SegmentError> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_host::BoxFuture;
-use catga_journal::AppendRejection;
+use catga_journal::{AppendRejection, LogIndex};
 
 use crate::SnapshotStore;
 
@@ -57,6 +57,12 @@ pub trait StorageContext: Send + Sync + 'static {
     /// How long the writer of the log has been waiting for the disk; zero if it is idle.
     fn busy_time(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// Implements [`Log::trim_limit`](catga_journal::Log::trim_limit).
+    fn trim_limit(&self, checkpoint: LogIndex, kept_bytes: usize) -> Option<LogIndex> {
+        _ = kept_bytes;
+        Some(checkpoint)
     }
 
     /// Fails all writes that wait for disk space: the node is about to stop.

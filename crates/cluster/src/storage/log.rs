@@ -32,6 +32,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_host::{BoxFuture, Files, Host};
+use catga_journal::LogIndex;
 use catga_journal::segment::SegmentError;
 use openraft::alias::EntryOf;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -43,6 +44,7 @@ use self::entries::Entries;
 use self::slow_syncs::SlowSyncs;
 use self::sync_times::SyncTimes;
 use self::writer::{WriteJob, WriteWaiter, run_with_task};
+use crate::raft::batch::log_index;
 use crate::{LogId, TypeConfig, Vote};
 
 pub(crate) use self::error::CORRUPT_REMEDY;
@@ -214,6 +216,11 @@ impl LogStorage {
     /// The log id of the last entry, purged or not.
     pub(crate) fn last(&self) -> Option<LogId> {
         self.0.shared.entries.lock().last()
+    }
+
+    /// The last entry at or below `upto` that at least `bytes` of entries follow, if there is one.
+    pub fn last_followed_by(&self, bytes: usize, upto: u64) -> Option<LogIndex> {
+        self.0.shared.entries.lock().last_followed_by(bytes as u64, upto).as_ref().map(log_index)
     }
 
     /// True while the disk is too full for the next segment. Commands must be rejected then: the

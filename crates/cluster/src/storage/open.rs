@@ -6,7 +6,9 @@ use std::sync::{Arc, OnceLock};
 
 use catga_core::Fault;
 use catga_host::{BoxFuture, Host};
-use catga_journal::{Applier, CheckpointPace, DiskOptions, Journal, Log, Replica, ReplicaOptions};
+use catga_journal::{
+    Applier, CheckpointPace, DiskOptions, Journal, Log, LogIndex, Replica, ReplicaOptions,
+};
 use tokio::sync::oneshot;
 
 use crate::{
@@ -149,6 +151,11 @@ impl StorageContext for DiskStorage {
 
     fn slow_syncs(&self) -> Vec<(std::time::Duration, u64)> {
         self.log.slow_syncs()
+    }
+
+    fn trim_limit(&self, checkpoint: LogIndex, kept_bytes: usize) -> Option<LogIndex> {
+        let replayed_after = self.snapshots.get()?.replayed_after(checkpoint)?;
+        self.log.last_followed_by(kept_bytes, replayed_after)
     }
 
     fn stop_waiting(&self) {

@@ -75,6 +75,15 @@ pub trait Log: Send + Sync + 'static {
     /// Allows the log to drop entries at or below `upto`, which a durable snapshot covers.
     fn trim(&self, upto: LogIndex) -> impl Future<Output = ()> + Send;
 
+    /// How far the log may be trimmed, so that the node can still start from the applier's state at `checkpoint`, and
+    /// at least `kept_bytes` of entries stay for lagging followers. None if all entries must stay.
+    ///
+    /// Only the log knows the entries of earlier runs. One that does not know their sizes keeps no extra entries.
+    fn trim_limit(&self, checkpoint: LogIndex, kept_bytes: usize) -> Option<LogIndex> {
+        let _ = kept_bytes;
+        Some(checkpoint)
+    }
+
     /// Records durably how far this node has applied, if the log may lose applied entries. The next start then detects
     /// such a loss. Blocks.
     ///

@@ -28,8 +28,6 @@ struct CheckpointJob {
     engine: Engine<MemoryState>,
     index: LogIndex,
     offset: Offset,
-    /// The total of applied bytes when the checkpoint began.
-    bytes: u64,
 }
 
 /// The history and the memtable that one checkpoint froze.
@@ -51,7 +49,8 @@ pub(super) fn begin(shared: &Arc<ReplicaShared>) -> Result<PendingSnapshot, Faul
     state.frozen.push(history);
     state.frozen_memtables.push(memtable);
     let engine = state.engine.without_heads();
-    let job = CheckpointJob { engine, index, offset, bytes: disk.checkpoint_started() };
+    disk.checkpoint_started();
+    let job = CheckpointJob { engine, index, offset };
     let (done, written) = oneshot::channel();
     let (host, shared) = (Arc::clone(&disk.host), Arc::clone(shared));
     let write = async move {
@@ -142,7 +141,7 @@ async fn write(shared: &ReplicaShared, job: CheckpointJob) -> Result<Bytes, Faul
     // Dropped outside of the lock, since freeing them is slow.
     drop((replaced, layers));
     let data = manifest.encode();
-    disk.checkpoint_finished(manifest, job.bytes);
+    disk.checkpoint_finished(manifest);
     drop(guard);
     disk.staging.clear_unless_newer(job.index).await;
     Ok(data)

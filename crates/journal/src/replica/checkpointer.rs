@@ -13,7 +13,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a log may take to learn what its applier has applied.
 pub(super) const LOG_DELAY: Duration = Duration::from_millis(10);
 
-/// Starts checkpoints when they are due, and trims the log after each, also after those of compactions and backups.
+/// Starts checkpoints when they are due. Trims the log at the start and after each checkpoint, whoever has begun it.
 #[derive(Debug)]
 pub(super) struct Checkpointer(Mutex<Option<Task>>);
 
@@ -57,9 +57,12 @@ impl Drop for Checkpointer {
 }
 
 async fn trim<L: Log>(log: &Weak<L>, shared: &Weak<ReplicaShared>) {
-    if let Some(log) = log.upgrade()
-        && let Some(upto) = shared.upgrade().and_then(|it| it.disk.as_ref()?.trim_to())
-    {
+    let Some(log) = log.upgrade() else { return };
+    let limit = shared.upgrade().and_then(|shared| {
+        let disk = shared.disk.as_ref()?;
+        log.trim_limit(disk.take_fallback()?, disk.options.pace.log_kept_bytes)
+    });
+    if let Some(upto) = limit {
         log.trim(upto).await;
     }
 }

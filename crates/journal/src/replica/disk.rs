@@ -1,4 +1,3 @@
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -71,8 +70,8 @@ struct Progress {
     begun_at: u64,
     /// The time when it began, on the host's clock.
     begun: Option<Duration>,
-    /// The durable checkpoints, oldest first, with the applied bytes at their start.
-    done: VecDeque<(LogIndex, u64)>,
+    /// The checkpoint before the newest, until the log has been trimmed for it.
+    fallback: Option<LogIndex>,
 }
 
 pub(super) struct InitialState {
@@ -124,6 +123,8 @@ pub(super) async fn open(
             (restored(options.limits, checkpoint, durable)?, incarnation, Some(newest))
         }
     };
+    // A node that restarts often makes its checkpoints when it stops, so the start must trim.
+    let fallback = newest.as_ref().and_then(|newest| checkpoints.index_before(newest.offset()));
     let disk = ReplicaDisk {
         host: Arc::clone(host),
         staging: Arc::new(Staging::new(checkpoints.clone())),
@@ -136,7 +137,7 @@ pub(super) async fn open(
         checkpoint_fault: Mutex::default(),
         write_lock: tokio::sync::Mutex::default(),
         applied_bytes: AtomicU64::new(0),
-        progress: Mutex::default(),
+        progress: Mutex::new(Progress { fallback, ..Progress::default() }),
         due: Notify::new(),
         finished: Watermark::default(),
         maintenance: tokio::sync::RwLock::default(),
@@ -226,28 +227,28 @@ impl ReplicaDisk {
         self.applied_bytes.load(Ordering::Relaxed) > self.progress.lock().begun_at
     }
 
-    /// Notes the start of a checkpoint, and returns the bytes applied so far.
-    pub(super) fn checkpoint_started(&self) -> u64 {
+    /// Notes the start of a checkpoint.
+    pub(super) fn checkpoint_started(&self) {
         let mut progress = self.progress.lock();
         progress.begun_at = self.applied_bytes.load(Ordering::Relaxed);
         progress.begun = Some(self.host.now());
-        progress.begun_at
     }
 
-    /// Notes that the checkpoint that began at `bytes` is durable.
-    pub(super) fn checkpoint_finished(&self, manifest: Manifest, bytes: u64) {
-        self.progress.lock().done.push_back((manifest.index, bytes));
-        *self.lock_newest() = Some(manifest);
+    /// Notes that a checkpoint is durable.
+    pub(super) fn checkpoint_finished(&self, manifest: Manifest) {
+        let index = manifest.index;
+        let former = self.lock_newest().replace(manifest).map(|former| former.index);
+        if former < Some(index) {
+            self.progress.lock().fallback = former;
+        }
         self.finished.advance(self.finished.get().next());
         self.due.notify_one();
     }
 
-    /// Notes that a snapshot from another node was installed. The log continues after it, so it
-    /// counts as the first checkpoint.
+    /// Notes that a snapshot from another node was installed. It counts as a checkpoint.
     pub(super) fn snapshot_installed(&self, manifest: Manifest) {
-        let bytes = self.checkpoint_started();
-        self.progress.lock().done.clear();
-        self.checkpoint_finished(manifest, bytes);
+        self.checkpoint_started();
+        self.checkpoint_finished(manifest);
         self.taken_over.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -294,20 +295,8 @@ impl ReplicaDisk {
         self.newest.lock()
     }
 
-    /// The index to trim the log to: that of the newest checkpoint that has a successor and is at least
-    /// `log_kept_bytes` behind the applied entries.
-    pub(super) fn trim_to(&self) -> Option<LogIndex> {
-        let mut progress = self.progress.lock();
-        let kept = self.options.pace.log_kept_bytes as u64;
-        let applied = self.applied_bytes.load(Ordering::Relaxed);
-        let mut trim = None;
-        while progress.done.len() > 1
-            && let Some((index, bytes)) = progress.done.front().copied()
-            && applied - bytes >= kept
-        {
-            trim = Some(index);
-            progress.done.pop_front();
-        }
-        trim
+    /// The checkpoint that a start falls back on if the newest is corrupt; once for each such checkpoint.
+    pub(super) fn take_fallback(&self) -> Option<LogIndex> {
+        self.progress.lock().fallback.take()
     }
 }

@@ -12,6 +12,7 @@ mod history_scrub;
 mod index_repair;
 mod leadership_changes;
 mod leases;
+mod log_trim;
 mod membership;
 mod partial_releases;
 mod quorum;

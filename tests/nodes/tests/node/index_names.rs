@@ -141,6 +141,14 @@ async fn a_new_index_works_beside_a_declared_one_and_a_rollback_reports_it() {
 }
 
 #[tokio::test]
+async fn a_module_declares_its_own_indexes() {
+    let builder = undeclared(EMAILS, HASHES).module("users", |it| it.index(EMAILS).index(HASHES));
+    let node = builder.start().await.expect("it starts");
+    assert_eq!(node.send(Register(1)).await, Ok(()));
+    assert_eq!(node.health().findings, []);
+}
+
+#[tokio::test]
 async fn a_program_without_declarations_works_and_is_told_to_add_them() {
     let node = undeclared(EMAILS, HASHES).start().await.expect("it starts");
     assert_eq!(node.send(Register(1)).await, Ok(()));

@@ -140,6 +140,10 @@ impl Log for RaftLog {
         }
     }
 
+    fn trim_limit(&self, checkpoint: LogIndex, kept_bytes: usize) -> Option<LogIndex> {
+        self.disk_space.storage.trim_limit(checkpoint, kept_bytes)
+    }
+
     fn unavailable(&self) -> Option<String> {
         self.quorum.is_lost().then(|| {
             let mut why = self.no_quorum_message();

@@ -30,6 +30,8 @@ struct EntrySlot {
     entry: Option<EntryOf<TypeConfig>>,
     /// Its location on disk; none until it is written.
     location: Option<EntryLocation>,
+    /// The running total of payload bytes, with this entry. Only differences have a meaning.
+    total_bytes: u64,
 }
 
 /// The location of an entry on disk.
@@ -76,6 +78,17 @@ impl Entries {
         self.slot(index).map(|slot| slot.id)
     }
 
+    /// The last entry at or below `upto` that at least `bytes` of payload follow.
+    pub(super) fn last_followed_by(&self, bytes: u64, upto: u64) -> Option<LogId> {
+        let limit = self.total_bytes().checked_sub(bytes)?;
+        let count = self.slots.partition_point(|slot| slot.total_bytes <= limit);
+        self.log_id((self.first + count as u64).checked_sub(1)?.min(upto))
+    }
+
+    fn total_bytes(&self) -> u64 {
+        self.slots.back().map_or(0, |slot| slot.total_bytes)
+    }
+
     pub(super) fn add_segment(&mut self, number: u64, reader: SegmentReader) {
         self.segments.insert(number, reader);
     }
@@ -110,8 +123,9 @@ impl Entries {
                 )));
             }
             self.cached_bytes += entry_bytes(entry);
+            let total_bytes = self.total_bytes() + payload_bytes(entry) as u64;
             let (id, entry) = (entry.log_id, Some(entry.clone()));
-            self.slots.push_back(EntrySlot { id, entry, location: None });
+            self.slots.push_back(EntrySlot { id, entry, location: None, total_bytes });
         }
         Ok(())
     }
@@ -218,9 +232,12 @@ impl Entries {
 
 fn entry_bytes(entry: &EntryOf<TypeConfig>) -> usize {
     const OVERHEAD: usize = 64;
-    OVERHEAD
-        + match &entry.payload {
-            EntryPayload::Normal(bytes) => bytes.0.len(),
-            EntryPayload::Blank | EntryPayload::Membership(_) => 0,
-        }
+    OVERHEAD + payload_bytes(entry)
+}
+
+fn payload_bytes(entry: &EntryOf<TypeConfig>) -> usize {
+    match &entry.payload {
+        EntryPayload::Normal(bytes) => bytes.0.len(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+    }
 }

@@ -189,6 +189,10 @@ impl StorageContext for OnDisk {
         self.0.busy_time()
     }
 
+    fn trim_limit(&self, checkpoint: LogIndex, kept_bytes: usize) -> Option<LogIndex> {
+        self.0.last_followed_by(kept_bytes, checkpoint.index)
+    }
+
     fn flushed(&self) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(self.0.flushed())
     }

@@ -158,6 +158,13 @@ impl CheckpointStore {
         first_error.map_or(Ok(None), Err)
     }
 
+    /// The log index of the checkpoint before the one at `offset`; none if there is none, or it cannot be read.
+    pub(crate) fn index_before(&self, offset: Offset) -> Option<LogIndex> {
+        let newer = self.path(offset.0);
+        let path = self.newest_first().ok()?.into_iter().find(|path| *path < newer)?;
+        self.read_alone(&path).ok().map(|(_, checkpoint)| checkpoint.index)
+    }
+
     /// Durably removes the checkpoints that [`open`](Self::open) has passed over, before their segments are written
     /// again. A later start could otherwise accept one of them, with segments that were never synced.
     pub(crate) async fn remove_rejected(&self) -> Result<(), SegmentError> {

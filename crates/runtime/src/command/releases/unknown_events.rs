@@ -59,18 +59,21 @@ impl Namesakes {
             if scan.at < after {
                 (scan.at, scan.index) = (after, None);
             }
-            // Damage has a finding of its own, and must not hide the other stretches.
-            _ = self.search_page(node, &mut scan).await;
+            self.search_page(node, &mut scan).await;
             if scan.at >= end {
                 return;
             }
         }
         (scan.is_back, scan.at, scan.index) = (true, end.next(), None);
-        _ = self.search_page(node, &mut scan).await;
+        self.search_page(node, &mut scan).await;
     }
 
-    async fn search_page(&self, node: &NodeContext, scan: &mut EventScan) -> Result<(), Fault> {
-        for event in read_page(node, scan).await? {
+    async fn search_page(&self, node: &NodeContext, scan: &mut EventScan) {
+        // Damage has a finding of its own, and must not hide the other stretches.
+        let page = read_page(node, scan).await.inspect_err(|fault| {
+            tracing::warn!(%fault, at = %scan.at, "cannot search this part of the history for unknown events");
+        });
+        for event in page.unwrap_or_default() {
             let stream = &event.meta.stream;
             // A program knows only some events of another application.
             if !self.unknown.is_unknown(&event)
@@ -85,7 +88,6 @@ impl Namesakes {
                 found.entry(key).or_insert_with(|| report(&event));
             }
         }
-        Ok(())
     }
 }
 

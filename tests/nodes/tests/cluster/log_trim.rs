@@ -1,0 +1,144 @@
+//! The size of the log across restarts, and the entries that a trim must leave.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use catga::DataDir;
+use catga::prelude::*;
+use catga_host::Host;
+use catga_tests::TestCluster;
+use catga_tests::shop::{count, order, shop};
+
+const SEGMENT: usize = 4096;
+const CHECKPOINT: usize = 2 * SEGMENT;
+const KEPT: usize = 4 * SEGMENT;
+
+/// One run applies far fewer bytes than a checkpoint needs.
+const ORDERS_PER_RUN: usize = 10;
+const RUNS: usize = 80;
+
+fn data(kept: usize) -> DataDir {
+    let data = DataDir::new("/data").segment_bytes(SEGMENT as u64).log_kept_bytes(kept);
+    data.checkpoint_bytes(CHECKPOINT).checkpoint_interval(Duration::ZERO)
+}
+
+/// The files of a machine with this extension, oldest first.
+fn files(cluster: &TestCluster, number: usize, extension: &str) -> Vec<PathBuf> {
+    let mut paths = cluster.host(number).disk().paths();
+    paths.retain(|path| path.starts_with("/data"));
+    paths.retain(|path| path.extension().is_some_and(|own| own == extension));
+    paths.sort();
+    paths
+}
+
+async fn start_alone(cluster: &TestCluster, kept: usize) -> Node {
+    cluster.assign(0, shop()).data_dir(data(kept)).start().await.expect("it starts")
+}
+
+async fn run(cluster: &TestCluster, node: &Node) {
+    for _ in 0..ORDERS_PER_RUN {
+        order(node, "ann").await;
+    }
+    cluster.host(0).advance(Duration::from_millis(100)).await;
+}
+
+fn assert_trimmed_to_kept_bytes(cluster: &TestCluster, number: usize) {
+    let segments = files(cluster, number, "log").len();
+    // Segments are at least half full.
+    let most = 2 * (KEPT + CHECKPOINT) / SEGMENT + 4;
+    assert!((KEPT / SEGMENT + 1..=most).contains(&segments), "node {number}: {segments} segments");
+}
+
+fn corrupt_newest_checkpoint(cluster: &TestCluster) {
+    let newest = files(cluster, 0, "checkpoint").pop().expect("a checkpoint");
+    let disk = cluster.host(0).disk();
+    let length = disk.contents(&newest).expect("it is there").len() as u64;
+    disk.flip_bit(&newest, length / 2).expect("it is there");
+}
+
+#[test]
+fn single_node_that_restarts_often_trims_its_log() {
+    for is_clean in [true, false] {
+        catga_testkit::run(1, async |test| {
+            let cluster = TestCluster::on_raft(&test, 1, 1);
+            for _ in 0..RUNS {
+                let node = start_alone(&cluster, KEPT).await;
+                run(&cluster, &node).await;
+                if is_clean {
+                    node.shutdown().await;
+                }
+                cluster.power_cycle(0).await;
+            }
+            assert_trimmed_to_kept_bytes(&cluster, 0);
+            let node = start_alone(&cluster, KEPT).await;
+            assert_eq!(count(&node, "ann").await as usize, RUNS * ORDERS_PER_RUN);
+        });
+    }
+}
+
+#[test]
+fn cluster_that_restarts_often_trims_its_logs() {
+    for is_clean in [true, false] {
+        catga_testkit::run(1, async |test| {
+            let cluster = TestCluster::on_raft(&test, 1, 3);
+            let start = || cluster.start_all_with(|_| shop(), |config| config.data_dir(data(KEPT)));
+            for _ in 0..RUNS {
+                let nodes = start().await;
+                run(&cluster, &nodes[0]).await;
+                for (number, node) in nodes.iter().enumerate() {
+                    if is_clean {
+                        node.shutdown().await;
+                    }
+                    cluster.power_cycle(number).await;
+                }
+            }
+            (0..3).for_each(|number| assert_trimmed_to_kept_bytes(&cluster, number));
+            assert_eq!(count(&start().await[0], "ann").await as usize, RUNS * ORDERS_PER_RUN);
+        });
+    }
+}
+
+#[test]
+fn trim_at_the_start_leaves_the_entries_after_the_older_checkpoint() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        for _ in 0..4 {
+            let node = start_alone(&cluster, 0).await;
+            run(&cluster, &node).await;
+            node.shutdown().await;
+        }
+        run(&cluster, &start_alone(&cluster, 0).await).await;
+        cluster.power_cycle(0).await;
+        corrupt_newest_checkpoint(&cluster);
+        assert_eq!(
+            count(&start_alone(&cluster, 0).await, "ann").await as usize,
+            5 * ORDERS_PER_RUN
+        );
+    });
+}
+
+/// A crash may come between a checkpoint and its snapshot. A start from that checkpoint reads the log from the
+/// snapshot before.
+#[test]
+fn trim_leaves_the_entries_before_a_checkpoint_without_a_snapshot() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        for _ in 0..3 {
+            let node = start_alone(&cluster, 0).await;
+            run(&cluster, &node).await;
+            node.shutdown().await;
+        }
+        let unsaved = files(&cluster, 0, "snapshot").pop().expect("a snapshot");
+        cluster.host(0).files().remove(&unsaved).expect("it is there");
+        let node = start_alone(&cluster, 0).await;
+        run(&cluster, &node).await;
+        node.shutdown().await;
+        run(&cluster, &start_alone(&cluster, 0).await).await;
+        cluster.power_cycle(0).await;
+        corrupt_newest_checkpoint(&cluster);
+        assert_eq!(
+            count(&start_alone(&cluster, 0).await, "ann").await as usize,
+            5 * ORDERS_PER_RUN
+        );
+    });
+}
