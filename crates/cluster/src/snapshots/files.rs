@@ -27,9 +27,6 @@ use crate::{LogId, Membership, Snapshot, SnapshotStore};
 
 pub(crate) use self::verify::{verify_log_continues, verify_snapshots};
 
-/// The number of snapshots to keep: the newest, and one to fall back on.
-const KEPT: usize = 2;
-
 /// The extension of the files.
 const EXTENSION: &str = ".snapshot";
 
@@ -224,11 +221,13 @@ impl Inner {
                 written => break written?,
             }
         }
-        *self.former.lock() = self.newest().and_then(|it| it.meta.last_log_id).map(|id| id.index);
+        let former = self.newest().and_then(|it| it.meta.last_log_id).map(|id| id.index);
+        *self.former.lock() = former;
         *self.newest.lock() = Some(snapshot);
-        let names = names(&*self.files, &self.dir)?;
-        let (old, _) = names.split_at(names.len().saturating_sub(KEPT));
-        old.iter().try_for_each(|name| self.files.remove(&self.dir.join(name)))
+        // The former one stays to fall back on, rather than a later one that the start has skipped.
+        let mut others = names(&*self.files, &self.dir)?;
+        others.retain(|name| index_of(name).is_none_or(|it| it != index && Some(it) != former));
+        others.iter().try_for_each(|name| self.files.remove(&self.dir.join(name)))
     }
 }
 

@@ -142,3 +142,20 @@ fn trim_leaves_the_entries_before_a_checkpoint_without_a_snapshot() {
         );
     });
 }
+
+#[test]
+fn node_falls_back_on_the_same_checkpoint_twice() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        for number in 0..5 {
+            if number >= 3 {
+                corrupt_newest_checkpoint(&cluster);
+            }
+            let data = data(0).checkpoint_bytes(1 << 20);
+            let node = cluster.assign(0, shop()).data_dir(data).start().await.expect("it starts");
+            assert_eq!(count(&node, "ann").await as usize, number * ORDERS_PER_RUN);
+            run(&cluster, &node).await;
+            node.shutdown().await;
+        }
+    });
+}
