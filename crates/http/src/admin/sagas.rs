@@ -183,7 +183,8 @@ async fn status(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Respon
     let saga = path.saga(&request.node, &mut request.query).await;
     let advise = |fault: Fault| match fault.code() {
         FaultCode::NotFound => {
-            let advice = "the saga of a caller needs `--principal`, as `sagas list` shows it";
+            let advice = "the saga of a caller needs `--principal`, as `sagas list` shows it: \
+                          `ann`, or with a tenant `ann (acme)`";
             Fault::new(FaultCode::NotFound, format!("{}; {advice}", fault.message()))
         }
         _ => fault,
