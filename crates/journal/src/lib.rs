@@ -48,7 +48,9 @@ pub use port::records::{RecordPage, RecordWatch};
 pub use port::search::Search;
 pub use port::status::{CheckpointStatus, EngineVersions};
 pub use port::watermark::{Reached, Watermark};
-pub use replica::{CheckpointPace, DiskOptions, Replica, ReplicaApplier, ReplicaOptions};
+pub use replica::{
+    CheckpointBacklog, CheckpointPace, DiskOptions, Replica, ReplicaApplier, ReplicaOptions,
+};
 pub use storage::archived_segments::ArchivedSegments;
 pub use storage::checkpoint::{
     Backup, BackupError, Backups, DumpedEffect, ErasedPeople, FileReport, ParseWhichError,

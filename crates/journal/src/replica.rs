@@ -10,6 +10,7 @@ mod background;
 mod backup;
 mod batcher;
 mod checkpoint;
+mod checkpoint_backlog;
 mod checkpointer;
 mod clock;
 mod commands;
@@ -60,6 +61,7 @@ use self::shared::ReplicaShared;
 use crate::{Leadership, Log, Watermark};
 
 pub use self::applier::ReplicaApplier;
+pub use self::checkpoint_backlog::CheckpointBacklog;
 pub use self::options::{CheckpointPace, DiskOptions, ReplicaOptions};
 
 /// A [`Journal`](crate::Journal) over the log `L`. The engine and the history are in memory, or on

@@ -111,8 +111,8 @@ impl dyn StorageContext {
     /// Why the storage rejects entries at present: the rejection for callers, and a text for operators.
     pub(crate) fn blocked(&self) -> Option<(AppendRejection, &'static str)> {
         if self.is_full() {
-            let why = "the disk is full: it has no room for the next log segment. This node stores no \
-                       entries until there is space, and as leader rejects commands";
+            let why = "the disk is full: it has no room for the next log segment, or for a checkpoint. \
+                       This node stores no entries until there is space, and as leader rejects commands";
             return Some((AppendRejection::Full, why));
         }
         let why = "too many files are open: the next log segment cannot be created. Commands are \

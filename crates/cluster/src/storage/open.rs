@@ -7,7 +7,8 @@ use std::sync::{Arc, OnceLock};
 use catga_core::Fault;
 use catga_host::{BoxFuture, Host};
 use catga_journal::{
-    Applier, CheckpointPace, DiskOptions, Journal, Log, LogIndex, Replica, ReplicaOptions,
+    Applier, CheckpointBacklog, CheckpointPace, DiskOptions, Journal, Log, LogIndex, Replica,
+    ReplicaOptions,
 };
 use tokio::sync::oneshot;
 
@@ -93,6 +94,7 @@ pub(crate) async fn open_journal<L: Log>(
     let context = Arc::new(DiskStorage {
         log: log.clone(),
         snapshots: OnceLock::new(),
+        backlog: OnceLock::new(),
         dir: dir.clone(),
         transport,
     });
@@ -103,6 +105,7 @@ pub(crate) async fn open_journal<L: Log>(
     }
     let replica = replica.with_incarnation(incarnation).with_disk(disk);
     let opened = Replica::open(Arc::clone(host), replica, async |applier| {
+        context.backlog.get_or_init(|| applier.checkpoint_backlog());
         let (holds, purged) = (applier.applied(), log.purged());
         let snapshots = SnapshotFiles::open(host, dir.files(), dir.snapshots(), holds, purged);
         let snapshots = snapshots.map_err(Fault::from)?;
@@ -128,13 +131,15 @@ struct DiskStorage {
     log: LogStorage,
     /// Empty until the snapshots are opened.
     snapshots: OnceLock<SnapshotFiles>,
+    /// Empty until the replica is opened.
+    backlog: OnceLock<CheckpointBacklog>,
     dir: DataDir,
     transport: Option<PeerTransport>,
 }
 
 impl StorageContext for DiskStorage {
     fn is_full(&self) -> bool {
-        self.log.is_full()
+        self.log.is_full() || self.backlog.get().is_some_and(CheckpointBacklog::is_full)
     }
 
     fn too_many_open_files(&self) -> bool {

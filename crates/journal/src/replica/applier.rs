@@ -11,7 +11,7 @@ use super::effect_waiters::EffectWaiter;
 use super::pieces::ReplicaChunks;
 use super::shared::ReplicaShared;
 use super::state::ReplicaState;
-use super::{checkpoint, install, proposals, snapshot};
+use super::{CheckpointBacklog, checkpoint, install, proposals, snapshot};
 use crate::failpoints::Failpoint;
 use crate::observed;
 use crate::storage::checkpoint::storage_fault;
@@ -46,6 +46,11 @@ impl ReplicaApplier {
             changed_records: Vec::new(),
             skip_next,
         }
+    }
+
+    /// The signal by which the replica asks its log to take no more entries.
+    pub fn checkpoint_backlog(&self) -> CheckpointBacklog {
+        self.shared.disk.as_ref().map(|disk| disk.backlog.clone()).unwrap_or_default()
     }
 
     fn apply_one(&mut self, delivered: &Delivered) -> Result<(), Fault> {

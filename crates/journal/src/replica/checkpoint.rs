@@ -116,8 +116,7 @@ async fn write(shared: &ReplicaShared, job: CheckpointJob) -> Result<Bytes, Faul
             write_layers(&layers, &durable, (&job, engine), disk, shared.incarnation).await;
         match written {
             Err(error) if error.is_temporary() => {
-                // The log continues without a checkpoint. It rejects commands before it runs out of
-                // disk space.
+                // The log continues without a checkpoint, until its disk or the backlog is full.
                 tracing::warn!(node = %shared.node, %error, "cannot write a checkpoint; retrying");
                 disk.set_checkpoint_fault(Some(storage_fault(error)));
                 disk.checkpoints.remove_others(&durable);

@@ -13,7 +13,7 @@ use super::history_scrub::HistoryScrub;
 use super::index_repair::IndexRepair;
 use super::leftover_callers::LeftoverCallers;
 use super::state::ReplicaState;
-use super::{DiskOptions, ReplicaOptions};
+use super::{CheckpointBacklog, DiskOptions, ReplicaOptions};
 use crate::storage::archive::Archive;
 use crate::storage::checkpoint::{
     Checkpoint, CheckpointStore, DurableState, Manifest, ReplacementSegment, Staging, storage_fault,
@@ -41,6 +41,7 @@ pub(super) struct ReplicaDisk {
     repaired: AtomicU64,
     /// Why the checkpoint that is due cannot be written at present.
     checkpoint_fault: Mutex<Option<Fault>>,
+    pub(super) backlog: CheckpointBacklog,
     /// Held while a checkpoint is written or installed.
     pub(super) write_lock: tokio::sync::Mutex<()>,
     /// The bytes of all entries applied since the process started.
@@ -70,6 +71,8 @@ struct Progress {
     begun_at: u64,
     /// The time when it began, on the host's clock.
     begun: Option<Duration>,
+    /// The value of `begun_at` when the last checkpoint became durable.
+    durable_at: u64,
     /// The checkpoint before the newest, until the log has been trimmed for it.
     fallback: Option<LogIndex>,
 }
@@ -135,6 +138,7 @@ pub(super) async fn open(
         repaired: AtomicU64::new(0),
         options: disk_options.clone(),
         checkpoint_fault: Mutex::default(),
+        backlog: CheckpointBacklog::default(),
         write_lock: tokio::sync::Mutex::default(),
         applied_bytes: AtomicU64::new(0),
         progress: Mutex::new(Progress { fallback, ..Progress::default() }),
@@ -238,9 +242,12 @@ impl ReplicaDisk {
     pub(super) fn checkpoint_finished(&self, manifest: Manifest) {
         let index = manifest.index;
         let former = self.lock_newest().replace(manifest).map(|former| former.index);
+        let mut progress = self.progress.lock();
+        progress.durable_at = progress.begun_at;
         if former < Some(index) {
-            self.progress.lock().fallback = former;
+            progress.fallback = former;
         }
+        drop(progress);
         self.finished.advance(self.finished.get().next());
         self.due.notify_one();
     }
@@ -254,6 +261,11 @@ impl ReplicaDisk {
 
     /// Notes why a checkpoint cannot be written, or that it was written.
     pub(super) fn set_checkpoint_fault(&self, fault: Option<Fault>) {
+        let durable_at = self.progress.lock().durable_at;
+        let backlog = self.applied_bytes.load(Ordering::Relaxed) - durable_at;
+        let lacks_space = fault.as_ref().is_some_and(|it| it.code() == FaultCode::StorageFull);
+        // From there on, the next checkpoint is due too.
+        self.backlog.set_full(lacks_space && backlog / 2 >= self.options.pace.bytes as u64);
         *self.checkpoint_fault.lock() = fault;
     }
 

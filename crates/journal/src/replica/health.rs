@@ -7,20 +7,19 @@ use super::{history_scrub, index_repair};
 pub(super) fn degraded(shared: &ReplicaShared, of_log: Option<String>) -> Option<String> {
     let first = match shared.failure.get() {
         Some(fault) => Some(format!("the journal has stopped: {fault}")),
-        None => of_log.or_else(|| index_repair::degraded(shared)).or_else(|| of_upkeep(shared)),
+        None => of_log.or_else(|| index_repair::degraded(shared)).or_else(|| of_compactor(shared)),
     };
     let removals =
         shared.disk.as_ref().and_then(|disk| disk.checkpoints.removals.degraded(&*disk.host));
-    let reasons = [first, history_scrub::degraded(shared), removals].into_iter().flatten();
-    reasons.reduce(|all, next| format!("{all}; {next}"))
+    let reasons = [first, of_checkpoints(shared), history_scrub::degraded(shared), removals];
+    reasons.into_iter().flatten().reduce(|all, next| format!("{all}; {next}"))
 }
 
-fn of_upkeep(shared: &ReplicaShared) -> Option<String> {
-    let disk = shared.disk.as_ref()?;
-    Some(match disk.checkpoint_fault() {
-        Some(fault) => {
-            format!("no checkpoint can be written, so the log cannot be trimmed: {fault}")
-        }
-        None => format!("cannot compact the history: {}", disk.compactor.fault()?),
-    })
+fn of_compactor(shared: &ReplicaShared) -> Option<String> {
+    Some(format!("cannot compact the history: {}", shared.disk.as_ref()?.compactor.fault()?))
+}
+
+fn of_checkpoints(shared: &ReplicaShared) -> Option<String> {
+    let fault = shared.disk.as_ref()?.checkpoint_fault()?;
+    Some(format!("no checkpoint can be written, so the log cannot be trimmed: {fault}"))
 }

@@ -274,3 +274,76 @@ fn node_survives_too_many_open_files() {
         });
     }
 }
+
+/// A limit of the size of files stops the history, while the smaller segments of the log fit.
+fn limit_history(cluster: &TestCluster, number: usize) {
+    let fault = Fault::of(Call::Write).every().error(std::io::ErrorKind::FileTooLarge);
+    cluster.host(number).disk().fail(fault.on(|path| path.starts_with("/data/journal/history")));
+}
+
+/// Places 50 orders a second until `ends` or a failure, and returns their number.
+async fn order_until(node: &Node, ends: impl Fn() -> bool) -> usize {
+    for placed in 0..1000 {
+        if ends() || node.send(CreateOrder::for_customer("alice")).await.is_err() {
+            return placed;
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    panic!("the entries of many checkpoints were accepted");
+}
+
+#[test]
+fn single_node_without_room_for_checkpoints_rejects_commands() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 1);
+        let data = DataDir::new(DATA).checkpoint_bytes(16 << 10);
+        let start = || cluster.assign(0, shop()).data_dir(data.clone()).start();
+        let mut node = start().await.expect("it starts");
+        limit_history(&cluster, 0);
+        let mut placed = order_until(&node, || false).await;
+        for _ in 0..2 {
+            let Err(Failure::Fault(fault)) = node.send(CreateOrder::for_customer("alice")).await
+            else {
+                panic!("expected a fault");
+            };
+            let rejected = (FaultCode::StorageFull, Outcome::NotExecuted);
+            assert_eq!((fault.code(), fault.outcome()), rejected, "{fault}");
+            let degraded = node.health().degraded.concat();
+            assert!(degraded.contains("/data/journal/history/"), "{degraded}");
+            assert_eq!(count(&node, "alice").await, placed);
+            // A restart gives no new allowance.
+            cluster.power_cycle(0).await;
+            cluster.host(0).disk().heal();
+            limit_history(&cluster, 0);
+            node = start().await.expect("it starts for reads");
+            test.advance(Duration::from_secs(2)).await;
+        }
+        cluster.host(0).disk().heal();
+        test.advance(Duration::from_secs(5)).await;
+        assert_eq!(node.health().degraded, [""; 0]);
+        order(&node, "alice").await;
+        placed += 1;
+        assert_eq!(count(&node, "alice").await, placed);
+    });
+}
+
+#[test]
+fn leader_without_room_for_checkpoints_hands_over_and_stores_no_more() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = started(&cluster).await;
+        let (limited, [other, _]) = roles(&nodes);
+        limit_history(&cluster, limited);
+        let is_full = || nodes[limited].health().degraded.concat().contains("stores no entries");
+        let placed = order_until(&nodes[other], is_full).await;
+        test.advance(Duration::from_secs(10)).await;
+        let stored = nodes[limited].position();
+        order(&nodes[other], "alice").await;
+        test.advance(Duration::from_secs(2)).await;
+        assert_eq!(nodes[limited].position(), stored);
+        cluster.host(limited).disk().heal();
+        cluster.wait_until("it catches up", || nodes[limited].health().degraded.is_empty()).await;
+        assert_eq!(count(&nodes[limited], "alice").await, placed + 1);
+        expect_running(&nodes);
+    });
+}

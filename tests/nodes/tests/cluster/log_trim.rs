@@ -71,7 +71,7 @@ fn single_node_that_restarts_often_trims_its_log() {
             }
             assert_trimmed_to_kept_bytes(&cluster, 0);
             let node = start_alone(&cluster, KEPT).await;
-            assert_eq!(count(&node, "ann").await as usize, RUNS * ORDERS_PER_RUN);
+            assert_eq!(count(&node, "ann").await, RUNS * ORDERS_PER_RUN);
         });
     }
 }
@@ -93,7 +93,7 @@ fn cluster_that_restarts_often_trims_its_logs() {
                 }
             }
             (0..3).for_each(|number| assert_trimmed_to_kept_bytes(&cluster, number));
-            assert_eq!(count(&start().await[0], "ann").await as usize, RUNS * ORDERS_PER_RUN);
+            assert_eq!(count(&start().await[0], "ann").await, RUNS * ORDERS_PER_RUN);
         });
     }
 }
@@ -110,10 +110,7 @@ fn trim_at_the_start_leaves_the_entries_after_the_older_checkpoint() {
         run(&cluster, &start_alone(&cluster, 0).await).await;
         cluster.power_cycle(0).await;
         corrupt_newest_checkpoint(&cluster);
-        assert_eq!(
-            count(&start_alone(&cluster, 0).await, "ann").await as usize,
-            5 * ORDERS_PER_RUN
-        );
+        assert_eq!(count(&start_alone(&cluster, 0).await, "ann").await, 5 * ORDERS_PER_RUN);
     });
 }
 
@@ -136,10 +133,7 @@ fn trim_leaves_the_entries_before_a_checkpoint_without_a_snapshot() {
         run(&cluster, &start_alone(&cluster, 0).await).await;
         cluster.power_cycle(0).await;
         corrupt_newest_checkpoint(&cluster);
-        assert_eq!(
-            count(&start_alone(&cluster, 0).await, "ann").await as usize,
-            5 * ORDERS_PER_RUN
-        );
+        assert_eq!(count(&start_alone(&cluster, 0).await, "ann").await, 5 * ORDERS_PER_RUN);
     });
 }
 
@@ -153,7 +147,7 @@ fn node_falls_back_on_the_same_checkpoint_twice() {
             }
             let data = data(0).checkpoint_bytes(1 << 20);
             let node = cluster.assign(0, shop()).data_dir(data).start().await.expect("it starts");
-            assert_eq!(count(&node, "ann").await as usize, number * ORDERS_PER_RUN);
+            assert_eq!(count(&node, "ann").await, number * ORDERS_PER_RUN);
             run(&cluster, &node).await;
             node.shutdown().await;
         }
