@@ -73,6 +73,8 @@ struct Progress {
     begun: Option<Duration>,
     /// The value of `begun_at` when the last checkpoint became durable.
     durable_at: u64,
+    /// The last attempt to write a checkpoint has found no room.
+    lacks_space: bool,
     /// The checkpoint before the newest, until the log has been trimmed for it.
     fallback: Option<LogIndex>,
 }
@@ -210,9 +212,20 @@ impl ReplicaDisk {
     pub(super) fn applied(&self, entries: &[Delivered]) {
         let bytes: usize = entries.iter().map(|delivered| delivered.entry.len()).sum();
         let before = self.applied_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-        if before + bytes as u64 >= self.progress.lock().begun_at + self.options.pace.bytes as u64 {
+        let progress = self.progress.lock();
+        if before + bytes as u64 >= progress.begun_at + self.options.pace.bytes as u64 {
             self.due.notify_one();
         }
+        if progress.lacks_space {
+            self.update_backlog(&progress);
+        }
+    }
+
+    /// The backlog is full if a checkpoint has no room, and the next one is due too.
+    fn update_backlog(&self, progress: &Progress) {
+        let backlog = self.applied_bytes.load(Ordering::Relaxed) - progress.durable_at;
+        let is_long = backlog / 2 >= self.options.pace.bytes as u64;
+        self.backlog.set_full(progress.lacks_space && is_long);
     }
 
     /// The time until the next checkpoint may begin; none if too little was applied since the last.
@@ -261,11 +274,9 @@ impl ReplicaDisk {
 
     /// Notes why a checkpoint cannot be written, or that it was written.
     pub(super) fn set_checkpoint_fault(&self, fault: Option<Fault>) {
-        let durable_at = self.progress.lock().durable_at;
-        let backlog = self.applied_bytes.load(Ordering::Relaxed) - durable_at;
-        let lacks_space = fault.as_ref().is_some_and(|it| it.code() == FaultCode::StorageFull);
-        // From there on, the next checkpoint is due too.
-        self.backlog.set_full(lacks_space && backlog / 2 >= self.options.pace.bytes as u64);
+        let mut progress = self.progress.lock();
+        progress.lacks_space = fault.as_ref().is_some_and(|it| it.code() == FaultCode::StorageFull);
+        self.update_backlog(&progress);
         *self.checkpoint_fault.lock() = fault;
     }
 

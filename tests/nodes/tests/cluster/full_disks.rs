@@ -281,13 +281,13 @@ fn limit_history(cluster: &TestCluster, number: usize) {
     cluster.host(number).disk().fail(fault.on(|path| path.starts_with("/data/journal/history")));
 }
 
-/// Places 50 orders a second until `ends` or a failure, and returns their number.
+/// Places an order each millisecond until `ends` or a failure, and returns their number.
 async fn order_until(node: &Node, ends: impl Fn() -> bool) -> usize {
-    for placed in 0..1000 {
+    for placed in 0..400 {
         if ends() || node.send(CreateOrder::for_customer("alice")).await.is_err() {
             return placed;
         }
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
     panic!("the entries of many checkpoints were accepted");
 }
