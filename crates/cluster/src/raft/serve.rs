@@ -8,10 +8,11 @@ use bytes::Bytes;
 use catga_core::Fault;
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
-use openraft::AsyncRuntime;
+use openraft::alias::EntryOf;
 use openraft::async_runtime::{Select2, WatchReceiver};
 use openraft::errors::{Fatal, RaftError};
 use openraft::raft::{AppendEntriesResponse, VoteResponse};
+use openraft::{AsyncRuntime, EntryPayload};
 use tokio::sync::{mpsc, watch};
 use tokio::task::unconstrained;
 
@@ -131,8 +132,8 @@ impl RaftRequestContext {
             self.rejected.send_replace(Some(fault));
             return Err(why);
         }
-        // The remaining space is reserved for votes. The leader's vote and commit index are still accepted.
-        let is_full = !request.entries.is_empty() && self.storage.is_full();
+        // The remaining space is reserved for elections. The leader's vote and commit index are still accepted.
+        let is_full = self.storage.is_full() && self.adds_payload(&request.entries);
         if is_full {
             request.entries.clear();
         }
@@ -152,6 +153,14 @@ impl RaftRequestContext {
             return Ok(wire::encode_append_response(&AppendOutcome::DiskFull));
         }
         Ok(wire::encode_append_response(&AppendOutcome::Processed(answer)))
+    }
+
+    /// False if this node has all `entries` except blank ones. A new leader serves no reads until its blank entry is
+    /// committed, and sends earlier entries with it while it searches for the end of this node's log.
+    fn adds_payload(&self, entries: &[EntryOf<TypeConfig>]) -> bool {
+        let last = self.raft.data_metrics().borrow_watched().last_log;
+        let mut new = entries.iter().filter(|entry| Some(entry.log_id) > last);
+        new.any(|entry| !matches!(entry.payload, EntryPayload::Blank))
     }
 
     /// Resolves if this node follows the leader of `vote`, and a slow sync delays openraft's answer to its heartbeat.

@@ -347,3 +347,21 @@ fn leader_without_room_for_checkpoints_hands_over_and_stores_no_more() {
         expect_running(&nodes);
     });
 }
+
+#[test]
+fn reads_continue_after_an_election_among_full_nodes() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let nodes = started(&cluster).await;
+        let (former, others) = roles(&nodes);
+        (0..3).for_each(|number| limit_history(&cluster, number));
+        let placed = order_until(&nodes[former], || false).await;
+        test.advance(Duration::from_secs(30)).await;
+        cluster.kill(former).await;
+        test.advance(Duration::from_secs(30)).await;
+        for node in others.map(|number| &nodes[number]) {
+            assert!(node.health().ready, "{:?}", node.health());
+            assert!((placed..=placed + 1).contains(&count(node, "alice").await));
+        }
+    });
+}
