@@ -24,7 +24,7 @@ use crate::raft::read_index::ReadIndexer;
 use crate::snapshots::{ChunkedTransfer, SnapshotInstaller};
 use crate::storage::repair::HistoryRepair;
 use crate::wire::{self, AppendOutcome, LeaderLostResponse, MessageKind, WireError};
-use crate::{NodeId, Peer, Peers, Raft, Rt, Serve, StorageContext, Topic, TypeConfig, Vote};
+use crate::{LogId, NodeId, Peer, Peers, Raft, Rt, Serve, StorageContext, Topic, TypeConfig, Vote};
 
 /// Handles the peers' requests to the Raft log.
 #[derive(Clone)]
@@ -159,7 +159,9 @@ impl RaftRequestContext {
     /// committed, and sends earlier entries with it while it searches for the end of this node's log.
     fn adds_payload(&self, entries: &[EntryOf<TypeConfig>]) -> bool {
         let last = self.raft.data_metrics().borrow_watched().last_log;
-        let mut new = entries.iter().filter(|entry| Some(entry.log_id) > last);
+        // Ids are ordered by their term first, so an entry of an older term may be lower and still be new.
+        let is_new = |id: LogId| last.is_none_or(|last| id > last || id.index > last.index);
+        let mut new = entries.iter().filter(|entry| is_new(entry.log_id));
         new.any(|entry| !matches!(entry.payload, EntryPayload::Blank))
     }
 
