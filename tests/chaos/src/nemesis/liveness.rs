@@ -10,6 +10,8 @@ use crate::cluster::{Cluster, Node};
 const ANSWER_WAIT: Duration = Duration::from_secs(4);
 /// Time limit until a process listens.
 const START_WAIT: Duration = Duration::from_secs(20);
+/// Time for a process to end once it has closed its port.
+const EXIT_WAIT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Waits until a node answers `GET /livez`, and records a failure if it does not.
@@ -50,6 +52,10 @@ pub(super) async fn check_alive(
     let began = Instant::now();
     while node.server.pid().is_some() && began.elapsed() < lasts {
         let answered = answers(cluster, number).await;
+        if answered.is_err() {
+            // A node whose start fails closes its port before its process ends.
+            tokio::time::sleep(EXIT_WAIT).await;
+        }
         if let Err(ended) = node.server.check_running() {
             return cluster.report_exit(node, ended);
         }
