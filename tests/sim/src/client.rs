@@ -121,7 +121,8 @@ impl Client {
         host: &dyn Host,
     ) -> Result<(), Violation> {
         self.oracle.known.lock().coverage.evaluated.count(Invariant::Liveness);
-        for _ in 0..200 {
+        // At least 5 s: a node that started on a full disk asks for its session only once a second.
+        for _ in 0..1_000 {
             let Some((action, attempts)) = self.next_pending() else { return Ok(()) };
             self.send(node, action, attempts).await?;
             host.sleep(Duration::from_millis(5)).await;
