@@ -56,6 +56,22 @@ fn corrupt_newest_checkpoint(cluster: &TestCluster) {
     disk.flip_bit(&newest, length / 2).expect("it is there");
 }
 
+/// Each run keeps no extra entries, and ends with a checkpoint.
+async fn run_and_stop(cluster: &TestCluster, runs: usize) {
+    for _ in 0..runs {
+        let node = start_alone(cluster, 0).await;
+        run(cluster, &node).await;
+        node.shutdown().await;
+    }
+}
+
+async fn assert_fifth_run_survives_a_corrupt_checkpoint(cluster: &TestCluster) {
+    run(cluster, &start_alone(cluster, 0).await).await;
+    cluster.power_cycle(0).await;
+    corrupt_newest_checkpoint(cluster);
+    assert_eq!(count(&start_alone(cluster, 0).await, "ann").await, 5 * ORDERS_PER_RUN);
+}
+
 #[test]
 fn single_node_that_restarts_often_trims_its_log() {
     for is_clean in [true, false] {
@@ -102,15 +118,8 @@ fn cluster_that_restarts_often_trims_its_logs() {
 fn trim_at_the_start_leaves_the_entries_after_the_older_checkpoint() {
     catga_testkit::run(1, async |test| {
         let cluster = TestCluster::on_raft(&test, 1, 1);
-        for _ in 0..4 {
-            let node = start_alone(&cluster, 0).await;
-            run(&cluster, &node).await;
-            node.shutdown().await;
-        }
-        run(&cluster, &start_alone(&cluster, 0).await).await;
-        cluster.power_cycle(0).await;
-        corrupt_newest_checkpoint(&cluster);
-        assert_eq!(count(&start_alone(&cluster, 0).await, "ann").await, 5 * ORDERS_PER_RUN);
+        run_and_stop(&cluster, 4).await;
+        assert_fifth_run_survives_a_corrupt_checkpoint(&cluster).await;
     });
 }
 
@@ -120,20 +129,11 @@ fn trim_at_the_start_leaves_the_entries_after_the_older_checkpoint() {
 fn trim_leaves_the_entries_before_a_checkpoint_without_a_snapshot() {
     catga_testkit::run(1, async |test| {
         let cluster = TestCluster::on_raft(&test, 1, 1);
-        for _ in 0..3 {
-            let node = start_alone(&cluster, 0).await;
-            run(&cluster, &node).await;
-            node.shutdown().await;
-        }
+        run_and_stop(&cluster, 3).await;
         let unsaved = files(&cluster, 0, "snapshot").pop().expect("a snapshot");
         cluster.host(0).files().remove(&unsaved).expect("it is there");
-        let node = start_alone(&cluster, 0).await;
-        run(&cluster, &node).await;
-        node.shutdown().await;
-        run(&cluster, &start_alone(&cluster, 0).await).await;
-        cluster.power_cycle(0).await;
-        corrupt_newest_checkpoint(&cluster);
-        assert_eq!(count(&start_alone(&cluster, 0).await, "ann").await, 5 * ORDERS_PER_RUN);
+        run_and_stop(&cluster, 1).await;
+        assert_fifth_run_survives_a_corrupt_checkpoint(&cluster).await;
     });
 }
 
