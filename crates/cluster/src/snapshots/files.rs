@@ -224,7 +224,7 @@ impl Inner {
         let former = self.newest().and_then(|it| it.meta.last_log_id).map(|id| id.index);
         *self.former.lock() = former;
         *self.newest.lock() = Some(snapshot);
-        // The former one stays to fall back on, rather than a later one that the start has skipped.
+        // The former snapshot stays as the fallback, rather than a later snapshot that the start has skipped.
         let mut others = names(&*self.files, &self.dir)?;
         others.retain(|name| index_of(name).is_none_or(|it| it != index && Some(it) != former));
         others.iter().try_for_each(|name| self.files.remove(&self.dir.join(name)))

@@ -78,7 +78,8 @@ pub trait Log: Send + Sync + 'static {
     /// How far the log may be trimmed, so that the node can still start from the applier's state at `checkpoint`, and
     /// at least `kept_bytes` of entries stay for lagging followers. None if all entries must stay.
     ///
-    /// Only the log knows the entries of earlier runs. One that does not know their sizes keeps no extra entries.
+    /// Only the log knows the entries of earlier runs. The default ignores `kept_bytes`, so a log that trims
+    /// should override it.
     fn trim_limit(&self, checkpoint: LogIndex, kept_bytes: usize) -> Option<LogIndex> {
         let _ = kept_bytes;
         Some(checkpoint)

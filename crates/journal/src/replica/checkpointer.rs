@@ -13,7 +13,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a log may take to learn what its applier has applied.
 pub(super) const LOG_DELAY: Duration = Duration::from_millis(10);
 
-/// Starts checkpoints when they are due. Trims the log at the start and after each checkpoint, whoever has begun it.
+/// Starts checkpoints when they are due. Trims the log at the start and after each checkpoint, including the
+/// checkpoints of compactions and backups.
 #[derive(Debug)]
 pub(super) struct Checkpointer(Mutex<Option<Task>>);
 

@@ -20,12 +20,13 @@ pub(super) fn rejected(rejection: &AppendRejection) -> Fault {
         AppendRejection::Full => Fault::new(
             FaultCode::StorageFull,
             "the disk is full: it has no room for the next segment of the log, or for a checkpoint; \
-             free some space, and commands are accepted again",
+             free some space or raise a limit of file sizes (`ulimit -f`), and commands are accepted again",
         ),
         AppendRejection::PeersFull => Fault::new(
             FaultCode::StorageFull,
             "the disks of a majority of the nodes are full and have no room for the next segment \
-             of the log, or for a checkpoint; free some space there, and commands are accepted again",
+             of the log, or for a checkpoint; free some space there or raise a limit of file sizes \
+             (`ulimit -f`), and commands are accepted again",
         ),
         AppendRejection::Unavailable(why) => Fault::new(FaultCode::LogUnavailable, why.clone()),
         AppendRejection::ServerFull(why) => Fault::new(FaultCode::StorageFull, why.clone()),

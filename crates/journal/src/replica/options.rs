@@ -78,7 +78,7 @@ pub struct CheckpointPace {
     pub bytes: usize,
     /// The minimum time between the starts of two checkpoints.
     pub interval: Duration,
-    /// The minimum bytes of entries that the log keeps for lagging followers.
+    /// The minimum bytes of entries that the log keeps for lagging followers; see [`crate::Log::trim_limit`].
     pub log_kept_bytes: usize,
 }
 
