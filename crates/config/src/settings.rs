@@ -71,6 +71,7 @@ sections! {
     }
     JournalSettings {
         r#in: JournalKind = journal().variable("Journal__In"), "The store: `jetstream`, `redis`, `postgres` or `mongodb`";
+        saga_id_salt: u64 = number(0, i64::MAX as u64), "The salt of `saga.id` for new sagas, in place of the journal's; 0 for none";
     }
     NatsSettings {
         url: String = connection().variable("Nats__Url").default("nats://localhost:4222"), "The NATS servers";

@@ -188,8 +188,8 @@ impl<F: Format> Saga<F> {
         self.link.lock().mark(request);
     }
 
-    /// An id derived from the saga's key, the number of its run and `name`. It is the same in every attempt, on every
-    /// node and in every release. It is not secret.
+    /// An id derived from the saga's key, the number of its run, `name`, and a salt that differs between journals. It
+    /// is the same in every attempt, on every node and in every release. It is not secret.
     ///
     /// ```
     /// # fn example(saga: &catga::Saga, line: u32) {
@@ -199,8 +199,12 @@ impl<F: Format> Saga<F> {
     pub fn id<T: From<Uuid>>(&self, name: &(impl StreamKey + ?Sized)) -> T {
         let SagaInfo { stream, run, .. } = &self.link.info;
         let name = StreamName::new(stream.as_str(), name);
-        let hash = xxh3_128_with_seed(name.as_str().as_bytes(), *run);
-        self.link.lock().note_id(name);
+        let mut hash = xxh3_128_with_seed(name.as_str().as_bytes(), *run);
+        let mut state = self.link.lock();
+        if state.id_salt != 0 {
+            hash = xxh3_128_with_seed(&hash.to_be_bytes(), state.id_salt);
+        }
+        state.note_id(name);
         uuid::Builder::from_custom_bytes(hash.to_be_bytes()).into_uuid().into()
     }
 

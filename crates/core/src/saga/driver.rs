@@ -52,6 +52,13 @@ impl Driver {
         Self { waker: Arc::clone(&link).into(), link, function, call, end: None }
     }
 
+    /// Sets the salt of [`Saga::id`], before the first poll. Zero is no salt.
+    #[must_use]
+    pub fn with_id_salt(self, salt: u64) -> Self {
+        self.link.lock().id_salt = salt;
+        self
+    }
+
     /// Polls the function until it waits for a result or a call. Returns its outcome once it has ended.
     pub fn poll(&mut self) -> Option<&FunctionEnd> {
         if self.end.is_none() {

@@ -33,6 +33,8 @@ pub(super) struct Link {
 pub(super) struct LinkState {
     pub(super) now: Timestamp,
     next_id: usize,
+    /// The salt of [`Saga::id`](super::Saga::id), or zero.
+    pub(super) id_salt: u64,
     /// The requests that the runtime has not taken yet, in order. None if the step was dropped.
     pub(super) requests: Vec<(RequestId, Option<Box<StepRequest>>)>,
     /// The full names of the ids that the function has asked for outside of calls, until the runtime takes them.
