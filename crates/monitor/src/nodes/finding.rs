@@ -21,7 +21,10 @@ const PUBLIC: &[(&str, &[&str])] = &[
     ("projection", &["projection-stopped", "checkpoint-failing", "view-refolding"]),
     ("table", &["table-stopped", "table-dead-letters"]),
     ("system", &["breaker-open", "calls-waiting"]),
-    ("application", &["import-mismatch", "import-restored", "import-restarted"]),
+    (
+        "application",
+        &["import-mismatch", "import-restored", "import-restarted", "import-several-journals"],
+    ),
     ("command", &["handler-missing", "sent-saga-failed"]),
     ("module", &["module-degraded"]),
     ("what", &["nearly-full"]),
