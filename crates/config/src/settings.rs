@@ -131,6 +131,8 @@ sections! {
         keys_url: String = text().never_blank(), "The URL of the issuer's keys, in place of discovery";
         keys_file: PathBuf = path().never_blank(), "A file with the issuer's keys, in place of discovery";
         issuer_ca: PathBuf = path().never_blank(), "The CAs of the issuer's HTTPS";
+        allow_plain_http: bool = switch().default("false"), "Whether the issuer's keys may come by `http` from another machine";
+        proof_checked_by_gateway: bool = switch().default("false"), "Whether to accept tokens that are bound to a key (`cnf`), since a gateway checks their proofs";
         tenant_claim: String = text().never_blank(), "The claim with the tenant";
         grant_claims: Vec<String> = list(), "Further claims with grants";
         only_grant_claims: Vec<String> = list().never_blank(), "The only claims with grants, in place of `scope`, `scp` and `roles`";
