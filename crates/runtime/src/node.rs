@@ -366,6 +366,17 @@ impl NodeInner {
             level = applications::pass_level(envelope.get_or_insert_default(), level);
         }
         let context = envelope.as_ref().map(|envelope| &envelope.context);
+        self.wait_for_level(TypeId::of::<M>(), context, level).await?;
+        CallFuture::new(self, message, envelope).await
+    }
+
+    /// Not generic, so that a program has one copy for all its messages.
+    async fn wait_for_level(
+        &self,
+        message: TypeId,
+        context: Option<&catga_core::Context>,
+        level: ReadLevel,
+    ) -> Result<(), Fault> {
         let limit = context
             .and_then(|context| context.deadline)
             .unwrap_or(self.context.limits.deadline)
@@ -379,7 +390,7 @@ impl NodeInner {
             wanted = Some(wanted.map_or(head, |seen| seen.max(head)));
         }
         if let Some(position) = wanted {
-            let views = self.views.get(&TypeId::of::<M>());
+            let views = self.views.get(&message);
             let reached = async {
                 self.context.journal.applied().reach(position.offset).await;
                 if let Some(views) = views {
@@ -390,7 +401,7 @@ impl NodeInner {
                 .await
                 .map_err(|_| not_reached(&format!("position {position}")))?;
         }
-        CallFuture::new(self, message, envelope).await
+        Ok(())
     }
 
     pub(crate) fn state(&self) -> NodeState {
