@@ -391,8 +391,8 @@ fn the_start_reports_all_wrong_options() {
         let builder =
             Catga::builder().host(host).publish(twice).publish(Outbox::new("b", topic.clone()));
         let builder = builder.take(Inbox::new("b", topic.clone()).command::<Book>());
-        let builder =
-            builder.take(Inbox::new(" ", catga::bridges::Kafka::new("kafka:port").topic("a")));
+        let builder = builder
+            .take(Inbox::new(" ", catga::bridges::RabbitMq::new("amqp://127.0.0.1").queue("")));
         let error = builder.start().await.expect_err("it is wrong").to_string();
         for expected in [
             "`a` is invalid: it has the event `ledger.booked` twice",
@@ -400,7 +400,7 @@ fn the_start_reports_all_wrong_options() {
             "`b` is invalid: it has no events",
             "no service of this node handles the command `ledger.book`",
             "two subscribers are called `b`",
-            "a broker must be `host:port`",
+            "must have 1 to 255 bytes",
             "it has no commands",
             "it needs a name",
         ] {
