@@ -61,7 +61,7 @@ impl Proxies {
         let exceptions = self.exceptions.iter().filter(|it| it.1.is_none_or(|it| it == port(url)));
         let names: Vec<_> = exceptions.map(|(name, _)| name.as_str()).collect();
         // The matcher applies `*` only to names, and not to addresses.
-        let matcher = Matcher::builder().all("proxy").no(names.join(",")).build();
+        let matcher = Matcher::builder().all("proxy").no(names.join(",")).build_lossy();
         (!names.contains(&"*") && matcher.intercept(url).is_some()).then_some(proxy)
     }
 }
@@ -83,7 +83,7 @@ impl Proxy {
         let is_clear =
             rest.rsplit_once('@').is_none_or(|(it, _)| !it.contains(['@', '/', '?', '#']));
         let any = Uri::from_static("http://server");
-        let server = Matcher::builder().all(url).build().intercept(&any).filter(|server| {
+        let server = Matcher::builder().all(url).build_lossy().intercept(&any).filter(|server| {
             let url = server.uri();
             let has_valid_port =
                 url.port().is_some() || url.authority().is_some_and(|it| it == it.host());

@@ -1,7 +1,7 @@
 //! Stores snapshots, and sends them to a follower whose entries the leader has purged.
 //!
 //! The applier makes and installs a snapshot. [`files`] keeps the newest ones, behind the port of [`store`]. [`chunked`]
-//! offers one to a peer and sends the chunks that the peer requests, and the [`installer`] passes a complete one to
+//! offers one to a peer and sends the chunks that the peer requests, and that peer passes a complete one to
 //! openraft. A snapshot normally lists files; [`whole`] sends one that contains the state itself.
 
 pub(crate) mod files;
@@ -10,7 +10,6 @@ pub(crate) mod store;
 mod chunk_reader;
 mod chunk_receiver;
 mod chunked;
-mod installer;
 mod whole;
 
 #[cfg(test)]
@@ -20,7 +19,6 @@ use catga_core::Fault;
 use catga_journal::PeerError;
 
 pub(crate) use self::chunked::ChunkedTransfer;
-pub(crate) use self::installer::SnapshotInstaller;
 use crate::wire::WireError;
 
 /// Why a snapshot was not sent.

@@ -35,12 +35,8 @@ failpoints! {
     AckBeforeQuorum = "ack-before-quorum",
     /// A follower passes appends to Raft in the order of their tasks, not of their arrival.
     AppendOvertakes = "append-overtakes",
-    /// A restarted leader continues in its old term.
-    LeaderRestore = "leader-restore",
     /// A read index is returned without a quorum's confirmation of the leader.
     ReadIndexUnconfirmed = "read-index-unconfirmed",
-    /// The response to an earlier append counts as the response to a later heartbeat, and confirms the leader.
-    ReadConfirmedByEarlierAppend = "read-confirmed-by-earlier-append",
     /// A snapshot lacks the ids and keys that have counted.
     DedupNotInSnapshot = "dedup-not-in-snapshot",
     /// A vote is granted without being stored.
@@ -248,13 +244,12 @@ impl Failpoint {
 
     /// The failpoints that the simulator can inject. The tests of `catga-raft` detect the failpoints that are in
     /// no list.
-    pub const ALL: [Self; 50] = [
+    pub const ALL: [Self; 49] = [
         Self::AckBeforeSync,
         Self::VoteAroundAppends,
         Self::TornTailAccepted,
         Self::CheckpointNotSynced,
         Self::AckBeforeQuorum,
-        Self::LeaderRestore,
         Self::ReadIndexUnconfirmed,
         Self::DedupNotInSnapshot,
         Self::VoteNotPersisted,

@@ -54,7 +54,6 @@ fn what(bug: Failpoint) -> &'static str {
         Failpoint::AckBeforeQuorum => {
             "an entry counts as replicated to a follower once it was sent"
         }
-        Failpoint::LeaderRestore => "a restarted leader continues to lead in its old term",
         Failpoint::ReadIndexUnconfirmed => {
             "a leader serves a read index without confirmation by a quorum"
         }

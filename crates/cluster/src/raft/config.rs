@@ -1,4 +1,3 @@
-use catga_journal::failpoints::Failpoint;
 use openraft::{Config, ConfigError, SnapshotPolicy, alias};
 
 use crate::{Entry, Node, NodeId, Options, Rt};
@@ -39,14 +38,13 @@ pub(crate) fn raft_config(options: &Options) -> Result<Config, ConfigError> {
         install_snapshot_timeout: millis(options.snapshot_timeout),
         // An isolated node must not raise the term and depose the leader on its return.
         enable_pre_vote: Some(true),
-        // A restarted leader must not resume its old term: it may have lost unflushed entries that
-        // are committed elsewhere, and would reuse their indexes.
-        enable_leader_restore: Some(Failpoint::LeaderRestore.is_active()),
+        // A restarted leader would campaign without a pre-vote, and so could depose its successor.
+        enable_leader_restore: Some(false),
         // A follower that has lost durable entries gets them again if the leader still has them.
         // The loss is logged; see `lost_entries`.
         allow_log_reversion: Some(true),
         // The longest delay before replication to a returning node resumes; the default is ten times this.
-        backoff: "20ms".to_owned(),
+        backoff: Some("20ms".to_owned()),
         // Only `Log::trim` purges the log, and it makes the required snapshot first.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,

@@ -132,7 +132,10 @@ impl RaftLog {
         });
         let started = open.await.map_err(|_| OpenError::Thread)?;
         let RunningRaft { raft, reads, quorum, election, serve, full_peers } =
-            started.map_err(OpenError::Stored)?;
+            started.map_err(|error| match error {
+                RaftError::APIError(error) => OpenError::Options(error),
+                RaftError::Fatal(error) => OpenError::Stored(error),
+            })?;
         let log = Self {
             trimmer: LogTrimmer { raft: raft.clone(), timeout: options.snapshot_timeout },
             raft,

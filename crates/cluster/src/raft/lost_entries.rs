@@ -5,8 +5,9 @@
 
 use catga_core::{Fault, FaultCode};
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 
+use crate::wire::AppendOutcome;
 use crate::{LogId, Raft, TypeConfig, Vote};
 
 /// The last entry that one follower has acknowledged to one leader.
@@ -18,13 +19,13 @@ impl FollowerAck {
     /// shows that the follower lacks an entry that it has acknowledged.
     pub(crate) fn is_contradicted_by(
         &mut self,
-        answer: &AppendEntriesResponse<TypeConfig>,
+        answer: &AppendOutcome,
         leader: Vote,
         (prev, last): (Option<LogId>, Option<LogId>),
     ) -> bool {
         match answer {
-            AppendEntriesResponse::Success => self.0 = last.map(|last| (leader, last)),
-            AppendEntriesResponse::Conflict => {
+            AppendOutcome::Stored => self.0 = last.map(|last| (leader, last)),
+            AppendOutcome::Conflict { .. } => {
                 return self.0.take().is_some_and(|(to, has)| to == leader && prev <= Some(has));
             }
             _ => {}

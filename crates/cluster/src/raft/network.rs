@@ -21,8 +21,8 @@ use openraft::errors::{
 };
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, SnapshotResponse,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AsyncRuntime, OptionalSend};
 
@@ -32,7 +32,6 @@ pub(crate) use self::pipeline::OwnLog;
 use self::pipeline::StreamAnswer;
 use crate::raft::election::Election;
 use crate::raft::lost_entries::FollowerAck;
-use crate::raft::runtime::exempt_from_timeout;
 use crate::snapshots::{ChunkedTransfer, SnapshotSendError};
 use crate::storage::full_peers::PeersWithoutSpace;
 use crate::wire::{self, AppendOutcome, WireError};
@@ -125,7 +124,7 @@ impl PeerClient {
         if Failpoint::AckBeforeQuorum.is_active() && !request.entries.is_empty() {
             // Treats sent entries as acknowledged.
             drop(Rt::spawn(call));
-            return Box::pin(ready(Ok(AppendOutcome::Processed(AppendEntriesResponse::Success))));
+            return Box::pin(ready(Ok(AppendOutcome::Stored)));
         }
         Box::pin(async move {
             let failed = |error| rpc_error(RPCTypes::AppendEntries, nodes, timeout, error);
@@ -140,24 +139,32 @@ impl PeerClient {
         &mut self,
         sent: &SentAppend,
         outcome: AppendOutcome,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let AppendOutcome::Processed(answer) = outcome else {
-            self.full_peers.add(self.id);
-            return Err(Unreachable::from_string("the disk of the peer is full").into());
-        };
-        if sent.has_entries() && answer.is_success() {
-            self.full_peers.remove(self.id);
-        }
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         // A heartbeat names the last entry that the peer has acknowledged.
         let is_heartbeat = self.append_topic == Topic::Raft;
-        if self.acknowledged.is_contradicted_by(&answer, sent.vote, (sent.prev, sent.last))
-            || (is_heartbeat && answer.is_conflict())
+        if self.acknowledged.is_contradicted_by(&outcome, sent.vote, (sent.prev, sent.last))
+            || (is_heartbeat && matches!(outcome, AppendOutcome::Conflict { .. }))
         {
             self.report_lost_entries();
         }
-        match protocol_violation(&answer, sent.prev, sent.last) {
-            Some(why) => Err(Unreachable::from_string(why).into()),
-            None => Ok(answer),
+        match outcome {
+            AppendOutcome::Stored => {
+                if sent.has_entries() {
+                    self.full_peers.remove(self.id);
+                }
+                Ok(Ok(sent.last))
+            }
+            AppendOutcome::Conflict { hint } => {
+                let why = "the peer reports a conflict before the first entry";
+                let log_id = sent.prev.ok_or_else(|| Unreachable::from_string(why))?;
+                let hint = (!hint.is_empty()).then(|| ConflictHint::new(hint));
+                Ok(Err(AppendError::Conflict { log_id, hint }))
+            }
+            AppendOutcome::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote))),
+            AppendOutcome::DiskFull => {
+                self.full_peers.add(self.id);
+                Err(Unreachable::from_string("the disk of the peer is full").into())
+            }
         }
     }
 
@@ -228,23 +235,6 @@ fn invalid_answer(error: &WireError) -> RPCError<TypeConfig> {
     Unreachable::new(error).into()
 }
 
-/// Why an answer breaks the protocol. openraft would stop the node on it.
-fn protocol_violation(
-    answer: &AppendEntriesResponse<TypeConfig>,
-    prev: Option<LogId>,
-    last: Option<LogId>,
-) -> Option<&'static str> {
-    match answer {
-        AppendEntriesResponse::Conflict if prev.is_none() => {
-            Some("the peer reports a conflict before the first entry")
-        }
-        AppendEntriesResponse::PartialSuccess(upto) if *upto < prev || *upto > last => {
-            Some("the peer acknowledges entries that it was not sent")
-        }
-        _ => None,
-    }
-}
-
 impl RaftNetworkV2<TypeConfig> for PeerClient {
     type SnapshotData = LogSnapshot;
 
@@ -252,7 +242,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let outcome = self.send_append(&request, self.append_timeout(&option)).await?;
         self.check_outcome(&SentAppend::of(&request), outcome)
     }
@@ -273,7 +263,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        exempt_from_timeout(self.request_vote(request, option.hard_ttl())).await
+        self.request_vote(request, option.hard_ttl()).await
     }
 
     /// openraft's default implementation grants every pre-vote.

@@ -1,7 +1,5 @@
 //! The tasks, timers, channels and random numbers that openraft uses. A seed goes in, and decides the whole run.
 
-mod timeout;
-
 use std::io;
 use std::time::Duration;
 
@@ -9,8 +7,6 @@ use openraft_rt::deterministic_rng::DeterministicRng;
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::TokioRuntime;
 
-use self::timeout::Timeout;
-pub(crate) use self::timeout::exempt_from_timeout;
 use crate::{FifoWatch, Tasks};
 
 type Inner = DeterministicRng<TokioRuntime>;
@@ -37,8 +33,7 @@ impl AsyncRuntime for Rt {
     type Sleep = <Inner as AsyncRuntime>::Sleep;
     type Instant = <Inner as AsyncRuntime>::Instant;
     type TimeoutError = <Inner as AsyncRuntime>::TimeoutError;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> =
-        Timeout<<Inner as AsyncRuntime>::Timeout<R, T>>;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> = <Inner as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = <Inner as AsyncRuntime>::ThreadLocalRng;
     type Mpsc = <Inner as AsyncRuntime>::Mpsc;
     type Watch = FifoWatch;
@@ -70,14 +65,14 @@ impl AsyncRuntime for Rt {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        Timeout::new(Inner::timeout(duration, future))
+        Inner::timeout(duration, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
         deadline: Self::Instant,
         future: F,
     ) -> Self::Timeout<R, F> {
-        Timeout::new(Inner::timeout_at(deadline, future))
+        Inner::timeout_at(deadline, future)
     }
 
     fn is_panic(join_error: &Self::JoinError) -> bool {

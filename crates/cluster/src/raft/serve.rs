@@ -9,9 +9,9 @@ use catga_core::Fault;
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 use openraft::alias::EntryOf;
-use openraft::async_runtime::{Select2, WatchReceiver};
+use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{Fatal, RaftError};
-use openraft::raft::{AppendEntriesResponse, VoteResponse};
+use openraft::raft::VoteResponse;
 use openraft::{AsyncRuntime, EntryPayload};
 use tokio::sync::{mpsc, watch};
 use tokio::task::unconstrained;
@@ -21,7 +21,7 @@ use crate::raft::election::{Election, SYNC_WAIT_MAX};
 use crate::raft::lost_entries;
 use crate::raft::network::WaitingPeers;
 use crate::raft::read_index::ReadIndexer;
-use crate::snapshots::{ChunkedTransfer, SnapshotInstaller};
+use crate::snapshots::ChunkedTransfer;
 use crate::storage::repair::HistoryRepair;
 use crate::wire::{self, AppendOutcome, LeaderLostResponse, MessageKind, WireError};
 use crate::{LogId, NodeId, Peer, Peers, Raft, Rt, Serve, StorageContext, Topic, TypeConfig, Vote};
@@ -40,8 +40,6 @@ pub(crate) struct RaftRequestContext {
     pub(crate) repair: Option<Arc<HistoryRepair>>,
     pub(crate) reads: ReadIndexer,
     pub(crate) election: Election,
-    /// How long the answer to a heartbeat waits for the sync of earlier entries.
-    pub(crate) heartbeat_sync_wait: Duration,
     /// Reports of lost leaders, for the early election of this node.
     pub(crate) leader_reports: mpsc::Sender<LeaderLostReport>,
     pub(crate) waiting_peers: WaitingPeers,
@@ -137,22 +135,16 @@ impl RaftRequestContext {
         if is_full {
             request.entries.clear();
         }
-        let (vote, is_heartbeat) =
-            (request.vote, topic == Topic::Raft && request.entries.is_empty());
-        let answer = self.raft.append_entries(request);
-        let answer = match is_heartbeat {
-            false => answer.await,
-            true => match Rt::select2(answer, self.follows_while_syncing(vote)).await {
-                Select2::First(answer) => answer,
-                Select2::Second(()) => Ok(AppendEntriesResponse::Success),
-            },
-        };
-        let answer = answer.map_err(stopped)?;
-        if is_full && answer.is_success() {
+        let answer = self.raft.append_entries(request).await.map_err(stopped)?;
+        // The answer to a heartbeat needs no sync. But a leader must notice if it has no quorum that can store entries.
+        if topic == Topic::Raft && answer.is_ok() && self.storage.busy_time() >= SYNC_WAIT_MAX / 2 {
+            return Err("the disk of this node is stalled".to_owned());
+        }
+        if is_full && answer.is_ok() {
             Rt::sleep(self.full_disk_delay).await;
             return Ok(wire::encode_append_response(&AppendOutcome::DiskFull));
         }
-        Ok(wire::encode_append_response(&AppendOutcome::Processed(answer)))
+        Ok(wire::encode_append_response(&answer.into()))
     }
 
     /// False if this node has all `entries` except blank ones. A new leader serves no reads until its blank entry is
@@ -165,27 +157,15 @@ impl RaftRequestContext {
         new.any(|entry| !matches!(entry.payload, EntryPayload::Blank))
     }
 
-    /// Resolves if this node follows the leader of `vote`, and a slow sync delays openraft's answer to its heartbeat.
-    ///
-    /// openraft answers once all accepted entries are durable. On a slow and busy disk that is always too late: the
-    /// leader would lose its lease, and could confirm no read. A heartbeat names only entries that this node has
-    /// acknowledged before, so its answer needs no sync. A node whose disk hangs stays silent, so that a leader
-    /// notices if it has no quorum that can store entries.
-    async fn follows_while_syncing(&self, vote: Vote) {
-        Rt::sleep(self.heartbeat_sync_wait).await;
-        let is_working = self.storage.busy_time() < SYNC_WAIT_MAX / 2;
-        // Raft handles this after the heartbeat.
-        let follows = self.raft.with_raft_state(move |state| *state.vote_ref() == vote);
-        if !(is_working && follows.await.unwrap_or(false)) {
-            std::future::pending().await
-        }
-    }
-
     async fn vote(&self, from: NodeId, kind: MessageKind, request: Bytes) -> Result<Bytes, String> {
         let pre = kind == MessageKind::PreVote;
         let read = if pre { wire::decode_pre_vote } else { wire::decode_vote };
-        let request = read(request).map_err(wire_error)?;
+        let mut request = read(request).map_err(wire_error)?;
         check_sender(from, &request.vote)?;
+        if let Some(leader) = &mut request.leadership_transfer_from {
+            // Ends the lease of whichever leader this node follows. No read relies on that lease.
+            *leader = self.raft.server_metrics().borrow_watched().vote;
+        }
         let answer = match pre {
             // With a vote that changes nothing.
             true if self.election.is_campaigning() => {
@@ -244,9 +224,7 @@ impl RaftRequestContext {
 
     async fn snapshot(&self, from: NodeId, request: Bytes) -> Result<Bytes, String> {
         let own_vote = self.raft.server_metrics().borrow_watched().vote;
-        let installer =
-            SnapshotInstaller { raft: self.raft.clone(), storage: Arc::clone(&self.storage) };
-        self.snapshot_transfer.receive(from, own_vote, request, &installer).await
+        self.snapshot_transfer.receive(from, own_vote, request, &self.raft).await
     }
 }
 

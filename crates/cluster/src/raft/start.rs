@@ -1,9 +1,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::errors::Fatal;
+use openraft::errors::RaftError;
 use openraft::storage::RaftLogStorage;
-use openraft::{AsyncRuntime, Config};
+use openraft::{AsyncRuntime, Config, ConfigError};
 use tokio::sync::mpsc;
 
 use crate::raft::early_election;
@@ -30,9 +30,6 @@ pub(crate) struct RunningRaft {
 /// The minimum lifetime of a follower's report of a full disk. The report is repeated once a second.
 const FULL_PEER_TTL_MIN: Duration = Duration::from_secs(3);
 
-/// How long the answer to a heartbeat waits for earlier entries at most. A fast disk has synced them by then.
-const HEARTBEAT_SYNC_WAIT_MAX: Duration = Duration::from_millis(5);
-
 /// Starts Raft and the tasks beside it on the current thread.
 pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
     config: Arc<Config>,
@@ -42,7 +39,7 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
     machine: StateMachine,
     (snapshot_transfer, repair): (Arc<ChunkedTransfer>, Option<Arc<HistoryRepair>>),
     storage: Arc<dyn StorageContext>,
-) -> Result<RunningRaft, Fatal<TypeConfig>> {
+) -> Result<RunningRaft, RaftError<TypeConfig, ConfigError>> {
     let me = options.id;
     // Longer than the interval at which a follower with a full disk rejects appends.
     let full_peers = PeersWithoutSpace::new((2 * options.election_timeout).max(FULL_PEER_TTL_MIN));
@@ -87,7 +84,6 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
         leader_reports,
         waiting_peers,
         rejected: tokio::sync::watch::Sender::default(),
-        heartbeat_sync_wait: (options.heartbeat_interval / 4).min(HEARTBEAT_SYNC_WAIT_MAX),
         full_disk_delay: options.election_timeout / 2,
     });
     Ok(RunningRaft { raft, reads, quorum, election, serve, full_peers })

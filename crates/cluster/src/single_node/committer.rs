@@ -162,7 +162,10 @@ impl Committer {
         self.apply(&[])
     }
 
-    fn next_entry(&mut self, payload: EntryPayload<Entry, NodeId, Node>) -> EntryOf<TypeConfig> {
+    fn next_entry(
+        &mut self,
+        payload: EntryPayload<Entry, openraft::Membership<NodeId, Node>>,
+    ) -> EntryOf<TypeConfig> {
         let log_id = id_of(self.term, self.me, self.last.next_index());
         self.last = Some(log_id);
         EntryOf::<TypeConfig> { log_id, payload }

@@ -6,10 +6,9 @@ use openraft::alias::SnapshotMetaOf;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-use super::SnapshotInstaller;
 use super::whole::IncomingState;
 use crate::wire::{SnapshotChunk, SnapshotChunkResponse, SnapshotOffer};
-use crate::{NodeId, Snapshot, TypeConfig, Vote};
+use crate::{NodeId, Raft, Snapshot, TypeConfig, Vote};
 
 /// Receives the files of snapshots and installs the complete ones, on a thread of its own: it waits
 /// for the disk, and continues when a caller is dropped. Dropping it stops the thread.
@@ -55,11 +54,11 @@ impl ChunkReceiver {
     pub(super) fn start(
         host: &Arc<dyn Host>,
         pieces: Option<Arc<dyn SnapshotChunks>>,
-        installer: SnapshotInstaller,
+        raft: Raft,
     ) -> Self {
         // One request waits while another is handled; more are answered as busy.
         let (requests, mut queue) = mpsc::channel::<ReceiveRequest>(1);
-        let mut receiver = Receiver { pieces, installer, incoming: None };
+        let mut receiver = Receiver { pieces, raft, incoming: None };
         let run = async move {
             while let Some(ReceiveRequest { from, message, answer }) = queue.recv().await {
                 // The caller may have been dropped.
@@ -90,7 +89,7 @@ impl Drop for ChunkReceiver {
 
 struct Receiver {
     pieces: Option<Arc<dyn SnapshotChunks>>,
-    installer: SnapshotInstaller,
+    raft: Raft,
     incoming: Option<IncomingSnapshot>,
 }
 
@@ -186,7 +185,8 @@ impl Receiver {
             Content::Files(files) => drop(files),
             Content::State(state) => snapshot.data = state.verified()?,
         }
-        let vote = self.installer.install(vote, Snapshot { meta, snapshot }).await?;
+        let installed = self.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
+        let vote = installed.map_err(|error| format!("the log has stopped: {error}"))?.vote;
         Ok(SnapshotChunkResponse::Done(vote))
     }
 }

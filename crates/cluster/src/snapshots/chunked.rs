@@ -6,11 +6,11 @@ use catga_host::{BoxFuture, Host};
 use catga_journal::{Applier, PieceOffset, SnapshotChunks};
 use parking_lot::Mutex;
 
+use super::SnapshotSendError;
 use super::chunk_reader::ChunkReader;
 use super::chunk_receiver::{ChunkReceiver, LeaderMessage, ReceiveRequest};
-use super::{SnapshotInstaller, SnapshotSendError};
 use crate::wire::{self, MessageKind, SnapshotChunk, SnapshotChunkResponse, SnapshotOffer};
-use crate::{NodeId, Options, Peers, Recipient, Snapshot, Topic, Vote};
+use crate::{NodeId, Options, Peers, Raft, Recipient, Snapshot, Topic, Vote};
 
 /// How often a receiver may request the same chunk before the transfer fails.
 const REPEATS_MAX: u32 = 4;
@@ -52,16 +52,12 @@ impl ChunkedTransfer {
     }
 
     /// Passes a request to the receiver; false if it is busy.
-    fn forward(
-        &self,
-        request: ReceiveRequest,
-        installer: &SnapshotInstaller,
-    ) -> Result<bool, String> {
+    fn forward(&self, request: ReceiveRequest, raft: &Raft) -> Result<bool, String> {
         let mut receiver = self.receiver.lock();
         if matches!(*receiver, ReceiverState::Idle) {
             let pieces = self.pieces.clone();
             *receiver =
-                ReceiverState::Running(ChunkReceiver::start(&self.host, pieces, installer.clone()));
+                ReceiverState::Running(ChunkReceiver::start(&self.host, pieces, raft.clone()));
         }
         match &*receiver {
             ReceiverState::Running(receiver) => receiver.send(request),
@@ -129,7 +125,7 @@ impl ChunkedTransfer {
         })
     }
 
-    /// Answers a request that node `from` [sent](Self::send). A complete snapshot goes to `installer`.
+    /// Answers a request that node `from` [sent](Self::send). A complete snapshot goes to `raft`.
     ///
     /// # Errors
     /// When the request is rejected.
@@ -141,7 +137,7 @@ impl ChunkedTransfer {
         from: NodeId,
         own_vote: Vote,
         request: Bytes,
-        installer: &SnapshotInstaller,
+        raft: &Raft,
     ) -> BoxFuture<'static, Result<Bytes, String>> {
         let answered = read(request).and_then(|message| {
             let vote = *message.vote();
@@ -153,10 +149,7 @@ impl ChunkedTransfer {
                 return Ok(Err(SnapshotChunkResponse::Done(own_vote)));
             }
             let (request, answered) = ReceiveRequest::new(from, message);
-            Ok(self
-                .forward(request, installer)?
-                .then_some(answered)
-                .ok_or(SnapshotChunkResponse::Busy))
+            Ok(self.forward(request, raft)?.then_some(answered).ok_or(SnapshotChunkResponse::Busy))
         });
         let (host, busy_after) = (Arc::clone(&self.host), self.busy_after);
         Box::pin(async move {

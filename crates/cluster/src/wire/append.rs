@@ -1,5 +1,5 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use prost::Message;
 
 use super::{FIELDS_MAX, MessageKind, WireError, decode, decode_head, encode, encode_head};
@@ -7,7 +7,7 @@ use crate::raft::records::{
     ENTRY_HEAD, EntryKind, LogIdRecord, VoteRecord, entry, entry_record, log_id, log_id_record,
     vote, vote_record,
 };
-use crate::{LogId, TypeConfig};
+use crate::{LogId, TypeConfig, Vote};
 
 #[derive(Clone, PartialEq, Message)]
 struct AppendHead {
@@ -25,14 +25,14 @@ struct AppendHead {
 struct ResponseRecord {
     #[prost(uint32, tag = "1")]
     outcome: u32,
-    #[prost(message, optional, tag = "2")]
-    upto: Option<LogIdRecord>,
     #[prost(message, optional, tag = "3")]
     vote: Option<VoteRecord>,
+    #[prost(message, repeated, tag = "4")]
+    hint: Vec<LogIdRecord>,
 }
 
+// The outcome 2 and the tag 2 are reserved: earlier releases read them as a partial success.
 const SUCCESS: u32 = 1;
-const PARTIAL: u32 = 2;
 const CONFLICT: u32 = 3;
 const HIGHER_VOTE: u32 = 4;
 const DISK_FULL: u32 = 5;
@@ -134,40 +134,62 @@ fn next(before: Option<&LogId>) -> Option<u64> {
 /// The outcome of an append at a follower.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AppendOutcome {
-    /// openraft has processed the entries.
-    Processed(AppendEntriesResponse<TypeConfig>),
+    /// All entries are durable.
+    Stored,
+    /// The follower lacks the entry before them.
+    Conflict {
+        /// Samples of its log up to its end, which save the leader the round trips of a binary search. Earlier
+        /// releases send none.
+        hint: Vec<LogId>,
+    },
+    /// The follower has voted for a later leader.
+    HigherVote(Vote),
     /// The follower's disk is full.
     DiskFull,
 }
 
+impl From<AppendResult<TypeConfig>> for AppendOutcome {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
+        match result {
+            Ok(_) => Self::Stored,
+            Err(AppendError::Conflict { hint, .. }) => {
+                Self::Conflict { hint: hint.map(|hint| hint.log_ids).unwrap_or_default() }
+            }
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+}
+
 pub(crate) fn encode_append_response(outcome: &AppendOutcome) -> Bytes {
-    let (outcome, upto, higher) = match outcome {
-        AppendOutcome::Processed(AppendEntriesResponse::Success) => (SUCCESS, None, None),
-        AppendOutcome::Processed(AppendEntriesResponse::PartialSuccess(upto)) => {
-            (PARTIAL, upto.as_ref(), None)
+    let (outcome, vote, hint) = match outcome {
+        AppendOutcome::Stored => (SUCCESS, None, Vec::new()),
+        AppendOutcome::Conflict { hint } => {
+            (CONFLICT, None, hint.iter().map(log_id_record).collect())
         }
-        AppendOutcome::Processed(AppendEntriesResponse::Conflict) => (CONFLICT, None, None),
-        AppendOutcome::Processed(AppendEntriesResponse::HigherVote(vote)) => {
-            (HIGHER_VOTE, None, Some(vote))
-        }
-        AppendOutcome::DiskFull => (DISK_FULL, None, None),
+        AppendOutcome::HigherVote(vote) => (HIGHER_VOTE, Some(vote_record(vote)), Vec::new()),
+        AppendOutcome::DiskFull => (DISK_FULL, None, Vec::new()),
     };
-    let (upto, vote) = (upto.map(log_id_record), higher.map(vote_record));
-    encode(MessageKind::AppendResponse, &ResponseRecord { outcome, upto, vote })
+    encode(MessageKind::AppendResponse, &ResponseRecord { outcome, vote, hint })
 }
 
 pub(crate) fn decode_append_response(bytes: Bytes) -> Result<AppendOutcome, WireError> {
     let malformed = |what| WireError::Malformed(MessageKind::AppendResponse, what);
     let response: ResponseRecord = decode(MessageKind::AppendResponse, bytes)?;
-    Ok(AppendOutcome::Processed(match response.outcome {
-        DISK_FULL => return Ok(AppendOutcome::DiskFull),
-        SUCCESS => AppendEntriesResponse::Success,
-        PARTIAL => AppendEntriesResponse::PartialSuccess(response.upto.as_ref().map(log_id)),
-        CONFLICT => AppendEntriesResponse::Conflict,
+    Ok(match response.outcome {
+        DISK_FULL => AppendOutcome::DiskFull,
+        SUCCESS => AppendOutcome::Stored,
+        CONFLICT => {
+            let hint: Vec<_> = response.hint.iter().map(log_id).collect();
+            if !hint.is_sorted_by(|a, b| a < b && a.index < b.index) || next(hint.last()).is_none()
+            {
+                return Err(malformed("its hint is not part of a log"));
+            }
+            AppendOutcome::Conflict { hint }
+        }
         HIGHER_VOTE => {
             let higher = response.vote.as_ref().ok_or_else(|| malformed("the vote is missing"))?;
-            AppendEntriesResponse::HigherVote(vote(higher))
+            AppendOutcome::HigherVote(vote(higher))
         }
         _ => return Err(malformed("its outcome is unknown")),
-    }))
+    })
 }

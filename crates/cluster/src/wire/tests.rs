@@ -6,8 +6,7 @@ use catga_core::NodeName;
 use catga_journal::{HistoryPart, HistorySegment, LogIndex, LogSnapshot, PieceOffset};
 use openraft::alias::EntryOf;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::{EntryPayload, Membership as Members, SnapshotMeta};
 use proptest::collection::{btree_set, vec};
@@ -41,7 +40,7 @@ fn members() -> impl Strategy<Value = Members<u64, Node>> {
     })
 }
 
-fn payloads() -> impl Strategy<Value = EntryPayload<Entry, u64, Node>> {
+fn payloads() -> impl Strategy<Value = EntryPayload<Entry, openraft::Membership<u64, Node>>> {
     prop_oneof![
         Just(EntryPayload::Blank),
         vec(any::<u8>(), 0..40).prop_map(|bytes| EntryPayload::Normal(Entry(bytes.into()))),
@@ -66,20 +65,20 @@ fn appends() -> impl Strategy<Value = AppendEntriesRequest<TypeConfig>> {
 }
 
 fn append_responses() -> impl Strategy<Value = AppendOutcome> {
-    let said = prop_oneof![
-        Just(AppendEntriesResponse::Success),
-        Just(AppendEntriesResponse::Conflict),
-        log_ids().prop_map(AppendEntriesResponse::PartialSuccess),
-        votes(false).prop_map(AppendEntriesResponse::HigherVote),
-        votes(true).prop_map(AppendEntriesResponse::HigherVote),
-    ];
-    prop_oneof![said.prop_map(AppendOutcome::Processed), Just(AppendOutcome::DiskFull)]
+    let hints = log_ids().prop_map(|id| id.into_iter().filter(|id| id.index < u64::MAX).collect());
+    prop_oneof![
+        Just(AppendOutcome::Stored),
+        hints.prop_map(|hint| AppendOutcome::Conflict { hint }),
+        votes(false).prop_map(AppendOutcome::HigherVote),
+        votes(true).prop_map(AppendOutcome::HigherVote),
+        Just(AppendOutcome::DiskFull),
+    ]
 }
 
 fn vote_requests() -> impl Strategy<Value = VoteRequest<TypeConfig>> {
     (votes(false), log_ids(), any::<bool>()).prop_map(|(vote, last, transfer)| {
         let mut request = VoteRequest::new(vote, last);
-        request.leadership_transfer = transfer;
+        request.leadership_transfer_from = transfer.then_some(vote);
         request
     })
 }

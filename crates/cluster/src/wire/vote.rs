@@ -49,7 +49,7 @@ fn encode_request(kind: MessageKind, request: &VoteRequest<TypeConfig>) -> Bytes
     let record = RequestRecord {
         vote: Some(vote_record(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id_record),
-        transfer: request.leadership_transfer,
+        transfer: request.leadership_transfer_from.is_some(),
     };
     encode(kind, &record)
 }
@@ -60,7 +60,8 @@ fn decode_request(kind: MessageKind, bytes: Bytes) -> Result<VoteRequest<TypeCon
     let candidate = request.vote.as_ref().map(vote_of).filter(|vote| !vote.committed);
     let candidate = candidate.ok_or(WireError::Malformed(kind, "it has no uncommitted vote"))?;
     let mut read = VoteRequest::new(candidate, request.last.as_ref().map(log_id));
-    read.leadership_transfer = request.transfer;
+    // The request does not name the former leader. The voter replaces this vote by its own.
+    read.leadership_transfer_from = request.transfer.then_some(candidate);
     Ok(read)
 }
 

@@ -75,9 +75,8 @@ fn append_that_overtakes_is_detected_and_only_sent_again() {
     assert!(slowest >= ms(40), "{slowest:?}");
 }
 
-/// True if a leader confirms a read although only appends from before the read are answered.
-fn confirms_read_by_earlier_appends(failpoint: Option<Failpoint>) -> bool {
-    activate(failpoint);
+#[test]
+fn answers_to_earlier_appends_confirm_no_read() {
     let is_confirmed = simulate(1, async {
         let (cluster, recorder) = Cluster::started(3, 1).await;
         let mut tally = Tally::default();
@@ -101,18 +100,7 @@ fn confirms_read_by_earlier_appends(failpoint: Option<Failpoint>) -> bool {
         assert!(!is_confirmed || second.is_ok(), "the answer to the second has confirmed it");
         is_confirmed
     });
-    activate(None);
-    is_confirmed
-}
-
-#[test]
-fn answers_to_earlier_appends_confirm_no_read() {
-    assert!(!confirms_read_by_earlier_appends(None));
-}
-
-#[test]
-fn read_that_an_earlier_append_confirms_is_detected() {
-    assert!(confirms_read_by_earlier_appends(Some(Failpoint::ReadConfirmedByEarlierAppend)));
+    assert!(!is_confirmed);
 }
 
 /// The end that completes a handshake gets its first bytes a whole round trip later.

@@ -250,12 +250,6 @@ mod searches {
         assert_detected(Failpoint::ReadIndexUnconfirmed);
     }
 
-    /// A read misses an acknowledged entry.
-    #[test]
-    fn leadership_restored_after_restart_is_detected() {
-        assert_detected(Failpoint::LeaderRestore);
-    }
-
     /// openraft stops when a follower lacks acknowledged entries.
     #[test]
     fn entry_acknowledged_before_quorum_is_detected() {

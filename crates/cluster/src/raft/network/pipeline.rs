@@ -4,13 +4,12 @@ use std::collections::VecDeque;
 use std::future::pending;
 use std::sync::{Arc, OnceLock};
 
-use catga_journal::failpoints::Failpoint;
 use futures_util::stream::{BoxStream, FuturesOrdered, Stream, StreamExt, unfold};
 use openraft::async_runtime::{Instant, WatchReceiver};
 use openraft::errors::RPCError;
 use openraft::metrics::RaftDataMetrics;
 use openraft::network::RPCOption;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use openraft::{AsyncRuntime, EntryPayload};
 
 use super::commit_notice::CommitNotice;
@@ -27,7 +26,7 @@ const BYTES_MAX: usize = 256 << 10;
 
 type Now = <Rt as AsyncRuntime>::Instant;
 
-pub(super) type StreamAnswer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+pub(super) type StreamAnswer = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// Watches the last log id of this node. Set late, since Raft is created after its network.
 #[derive(Clone, Default)]
@@ -100,7 +99,6 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
         loop {
             let can_send = self.can_send();
             let behind = self.in_flight.back().map(|newest| newest.sent.last);
-            let is_naive = Failpoint::ReadConfirmedByEarlierAppend.is_active();
             let now = Now::now();
             let is_awaited = || self.client.waiting_peers.contains(self.client.id, now);
             let delay = self.notice.delay(now).filter(|_| behind.is_none() && !is_awaited());
@@ -108,7 +106,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
             // openraft creates a request for each new commit index. While appends are in flight,
             // that request is deferred: the next entries carry the commit index too.
             let request = async move {
-                if let Some(last) = behind.filter(|_| !is_naive) {
+                if let Some(last) = behind {
                     own_log.grown_beyond(last).await;
                 } else if let Some((last, until)) = delay {
                     Rt::select2(own_log.grown_beyond(last), Rt::sleep_until(until)).await;
@@ -127,14 +125,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
                 }
                 else => return None,
             };
-            let answer = self.answer(outcome)?;
-            // openraft attributes a success to all requests that end at the same entry, and
-            // confirms reads by the send time of the last one. So the success is withheld until
-            // that last request is answered: the follower may have changed leaders in between.
-            let is_repeated = self.in_flight.front().is_some_and(|next| !next.sent.has_entries());
-            if !is_repeated || is_naive {
-                return Some(answer);
-            }
+            return self.answer(outcome);
         }
     }
 
@@ -177,17 +168,17 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
         }
         // A follower of an older release may handle appends out of order. The resulting conflict
         // would be reported as lost entries. A real conflict recurs in the next stream.
-        let is_conflict = matches!(&outcome, Ok(AppendOutcome::Processed(it)) if it.is_conflict());
+        let is_conflict = matches!(&outcome, Ok(AppendOutcome::Conflict { .. }));
         if is_conflict && is_pipelined {
             return None;
         }
         let answer = outcome.and_then(|outcome| self.client.check_outcome(&sent, outcome));
-        self.has_succeeded = matches!(answer, Ok(AppendEntriesResponse::Success));
+        self.has_succeeded = matches!(answer, Ok(Ok(_)));
         if !self.has_succeeded {
             self.has_requests = false;
             self.in_flight.clear();
             self.outcomes = FuturesOrdered::new();
         }
-        Some(answer.map(|answer| answer.into_stream_result(sent.prev, sent.last)))
+        Some(answer)
     }
 }

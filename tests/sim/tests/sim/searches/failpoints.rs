@@ -52,11 +52,6 @@ fn detects_read_index_without_quorum() {
 }
 
 #[test]
-fn detects_leader_that_resumes_its_old_term() {
-    assert_detected(Failpoint::LeaderRestore, Nodes::Three, 6_000);
-}
-
-#[test]
 fn detects_snapshot_without_deduplication_table() {
     assert_detected(Failpoint::DedupNotInSnapshot, Nodes::Three, 6_000);
 }
