@@ -110,7 +110,7 @@ impl Admission {
             Box::pin(admit_key_retention(&self.node, name, time, deadline)).await?;
         }
         let key = idempotency_key(name, context);
-        if key.as_ref().is_some_and(|it| it.key.is_empty()) {
+        if key.as_ref().is_some_and(|it| it.key.trim_start().is_empty()) {
             report_empty_key(&self.node, name);
         }
         if let Err(full) = self.ids.check_session() {

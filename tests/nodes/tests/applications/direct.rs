@@ -42,6 +42,17 @@ fn a_key_belongs_to_its_user_its_tenant_and_its_application() {
 }
 
 #[test]
+fn a_blank_key_is_a_finding_of_the_node_that_sends_it() {
+    for (sender, key) in [(ORDERS, ""), (ORDERS, " "), (PAYMENTS, " ")] {
+        run(1, async |host| {
+            let shop = Shop::without_saga(&host).await;
+            assert_eq!(shop.node(sender).send(Charge { cents: 1 }).key(key).await, Ok(1));
+            shop.assert_finds(sender, "`pay.charge` was sent with an empty key").await;
+        });
+    }
+}
+
+#[test]
 fn only_a_trusted_caller_names_the_user() {
     run(1, async |host| {
         let shop = Shop::without_saga(&host).await;

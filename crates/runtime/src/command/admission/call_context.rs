@@ -21,9 +21,9 @@ pub(crate) fn idempotency_key(name: &str, context: &Context) -> Option<Idempoten
     context.key.as_ref().map(|key| scoped_key(context.owner_of_key(), name, key.to_string()))
 }
 
-/// An empty key is usually a variable that was not set. It is not refused, since earlier releases have accepted it.
+/// An empty or blank key is usually a variable that was not set. It is not refused, since earlier releases have accepted it.
 #[cold]
-pub(super) fn report_empty_key(node: &NodeContext, command: &str) {
+pub(crate) fn report_empty_key(node: &NodeContext, command: &str) {
     let message = format!(
         "`{command}` was sent with an empty key, so each equal command with that key gets the first answer and does \
          not run; give each command its own key, or none"

@@ -16,6 +16,7 @@ use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 
 use crate::base::metrics::HandlerMetrics;
+use crate::command::admission::call_context::report_empty_key;
 use crate::command::admission::{PayloadHashes, key_retention_ms};
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::payload;
@@ -147,6 +148,10 @@ impl Callee {
                         recorded.await.unwrap_or_else(|fault| Some(StepResult::Fault(fault)))
                     {
                         return result;
+                    }
+                    // The callee sees only its hash.
+                    if context.key.as_deref().is_some_and(|key| key.trim_start().is_empty()) {
+                        report_empty_key(node, message.0);
                     }
                     let of_id = || {
                         request::key_of(
