@@ -6,6 +6,7 @@ use std::future::{pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use catga_host::{BoxFuture, Host};
 use parking_lot::Mutex;
 
@@ -153,6 +154,13 @@ impl CallTransport for MemoryTransport {
         let key = (self.application.clone(), state.served);
         state.handlers.insert(key.clone(), handler);
         Box::pin(ready(Ok(Box::new(Served(self.calls.clone(), key)) as Serving)))
+    }
+
+    fn claim_name(&self, claim: Bytes) -> BoxFuture<'static, Result<Option<Bytes>, String>> {
+        let state = self.calls.0.lock();
+        let own = state.handlers.iter().filter(|((name, _), _)| *name == self.application);
+        let answer = own.fold(None, |first, (_, handler)| first.or(handler.answer_claim(&claim)));
+        Box::pin(ready(Ok(answer)))
     }
 }
 

@@ -1,6 +1,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use catga_host::{BoxFuture, Host};
 
 use crate::{CallRequest, CallResponse};
@@ -40,6 +41,18 @@ pub trait CallTransport: fmt::Debug + fmt::Display + Send + Sync + 'static {
     /// Passes the calls of this application to `handler`, from the time at which the future is ready.
     fn serve(&self, handler: Arc<dyn CallHandler>) -> BoxFuture<'static, Result<Serving, String>>;
 
+    /// Passes `claim` to all served handlers of this application, and returns the first
+    /// [answer](CallHandler::answer_claim). By it, a node finds another journal that has the same name.
+    ///
+    /// It ends within about a second, with none if no handler has answered. A transport that cannot reach all handlers
+    /// always gives none.
+    ///
+    /// # Errors
+    /// Says why the medium is unreachable.
+    fn claim_name(&self, _claim: Bytes) -> BoxFuture<'static, Result<Option<Bytes>, String>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
+
     /// Ready once the responses of all handlers whose [`Serving`] was dropped have left this process.
     fn flush(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::ready(()))
@@ -60,6 +73,11 @@ pub trait CallHandler: Send + Sync + 'static {
         caller: &str,
         request: CallRequest,
     ) -> BoxFuture<'static, Option<CallResponse>>;
+
+    /// The answer to a [claim](CallTransport::claim_name), if this handler has one. It must not block.
+    fn answer_claim(&self, _claim: &[u8]) -> Option<Bytes> {
+        None
+    }
 }
 
 /// A handler gets calls until this is dropped.

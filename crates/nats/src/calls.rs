@@ -1,6 +1,7 @@
 //! Calls between applications, as requests of core NATS.
 
 mod backlog;
+mod claims;
 mod lazy;
 mod serve;
 pub(crate) mod wire;
@@ -10,6 +11,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use async_nats::StatusCode;
+use bytes::Bytes;
 use catga_calls::{
     CallError, CallHandler, CallRequest, CallResponse, CallTransport, Serving, check_application,
     check_message,
@@ -153,6 +155,11 @@ impl CallTransport for NatsCalls {
     fn serve(&self, handler: Arc<dyn CallHandler>) -> BoxFuture<'static, Result<Serving, String>> {
         let this = self.clone();
         Box::pin(async move { serve::start(&this, handler).await })
+    }
+
+    fn claim_name(&self, claim: Bytes) -> BoxFuture<'static, Result<Option<Bytes>, String>> {
+        let this = self.clone();
+        Box::pin(async move { claims::send(&this, claim).await })
     }
 
     fn flush(&self) -> BoxFuture<'static, ()> {

@@ -12,7 +12,7 @@ use futures_util::{FutureExt, StreamExt};
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinSet, unconstrained};
 
-use super::{Backlog, NatsCalls, wire};
+use super::{Backlog, NatsCalls, claims, wire};
 use crate::connection::link::{Link, RequestError};
 
 const ECHO_TIMEOUT: Duration = Duration::from_secs(3);
@@ -47,6 +47,8 @@ pub(super) async fn start(
     let subject = wire::subject(&application, "*", ">");
     let requests = link.enqueue(client.queue_subscribe(subject, application.clone()));
     let requests = requests.map_err(|why| calls.unreachable(why))?;
+    let claims =
+        link.subscribe(wire::claims(&application)).map_err(|why| calls.unreachable(why))?;
     let echoed = connection.thread().timeout(ECHO_TIMEOUT, link.echo(&application)).await;
     let echoed = echoed.unwrap_or(Err(RequestError::TimedOut(ECHO_TIMEOUT)));
     echoed.map_err(|why| calls.unreachable(why))?;
@@ -56,7 +58,7 @@ pub(super) async fn start(
     let (stop, dropped) = oneshot::channel();
     connection.thread().spawn(
         CallServer { link: link.clone(), application, backlog: calls.shared.backlog.clone() }
-            .run(requests, handler, dropped),
+            .run(requests, claims, handler, dropped),
     );
     Ok(Box::new(Stop { stop: Some(stop), calls: calls.clone() }))
 }
@@ -74,6 +76,7 @@ impl CallServer {
     async fn run(
         self,
         mut requests: Subscriber,
+        mut claims: Subscriber,
         handler: Arc<dyn CallHandler>,
         mut dropped: oneshot::Receiver<watch::Receiver<()>>,
     ) {
@@ -85,6 +88,9 @@ impl CallServer {
                 closing = &mut dropped => break closing,
                 never = &mut watch => match never {},
                 Some(_) = responses.join_next() => {}
+                Some(claim) = claims.next() => {
+                    claims::answer(&self.link, &self.application, claim, &*handler);
+                }
                 message = requests.next() => match message {
                     Some(message) if self.backlog.has_late_answers() => {
                         let why = "the answers of this node wait for its connection to NATS";
@@ -97,7 +103,7 @@ impl CallServer {
                 },
             }
         };
-        drop(handler);
+        drop((handler, claims));
         self.leave(requests).await;
         while responses.join_next().await.is_some() {}
     }

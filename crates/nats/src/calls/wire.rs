@@ -16,6 +16,11 @@ pub(crate) fn inbox_prefix(caller: &str, callee: &str) -> String {
     format!("{REPLIES}{caller}.{callee}")
 }
 
+/// The subject of claims. It is among the replies, since each callee may use those, and no other application.
+pub(super) fn claims(application: &str) -> String {
+    format!("{}.claims", inbox_prefix(application, application))
+}
+
 /// The caller and the name of the message, if `subject` is that of a call to `callee`.
 pub(crate) fn read_subject<'a>(subject: &'a str, callee: &str) -> Option<(&'a str, &'a str)> {
     subject.strip_prefix(CALLS)?.strip_prefix(callee)?.strip_prefix('.')?.split_once('.')

@@ -67,6 +67,11 @@ impl CallHandler for Recorder {
             })
         })
     }
+
+    /// Answers a claim that is the last request of this handler.
+    fn answer_claim(&self, claim: &[u8]) -> Option<Bytes> {
+        (self.0.lock().last()?.as_bytes() == claim).then(|| "mine".into())
+    }
 }
 
 async fn serve(calls: &NatsCalls) -> (Arc<Recorder>, Serving) {
@@ -86,6 +91,20 @@ fn call(from: &NatsCalls, name: &str) -> BoxFuture<'static, Result<CallResponse,
 async fn calls_conform() {
     let server = server("");
     conformance::run(host(), |name| transport(&server, name, name)).await;
+}
+
+#[tokio::test]
+async fn a_claim_reaches_each_node_and_its_denial_is_no_problem() {
+    let mut server = server("");
+    let [own, one, other] = ["payments"; 3].map(|name| transport(&server, name, name));
+    assert_eq!(own.claim_name("a".into()).await, Ok(None));
+    let served = [serve(&one).await, serve(&other).await];
+    for ((recorder, _), claim) in served.iter().zip(["a", "b"]) {
+        recorder.0.lock().push(claim.to_owned());
+        assert_eq!(wait_until(async || own.claim_name(claim.into()).await.ok()?).await, "mine");
+    }
+    reload(&mut server, r#", "catga-reply.*.payments.>"]"#, "], allow_responses: true").await;
+    assert_eq!((own.claim_name("a".into()).await, own.problem()), (Ok(None), None));
 }
 
 #[tokio::test]

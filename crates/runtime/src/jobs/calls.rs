@@ -15,6 +15,7 @@ mod job;
 mod link;
 pub(crate) mod origin;
 pub(crate) mod request;
+mod seen_position;
 
 use std::sync::Arc;
 

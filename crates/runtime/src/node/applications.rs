@@ -14,6 +14,7 @@ mod import_dispatch;
 mod import_handle;
 mod import_watch;
 mod metrics;
+mod name_claim;
 mod running_jobs;
 mod server;
 

@@ -13,5 +13,6 @@ mod slips;
 mod slow_callees;
 mod start;
 mod steps;
+mod two_journals;
 mod waits;
 mod wire;

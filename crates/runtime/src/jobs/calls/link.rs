@@ -20,6 +20,7 @@ use tokio::sync::{Notify, Semaphore};
 use super::answer::{CallAnswer, Said};
 use super::description::{self, Description};
 use super::hedging::Hedging;
+use super::seen_position::SeenPosition;
 use super::{CallCounts, check_resumed, request};
 use crate::base::context::{NodeContext, last_event};
 use crate::base::race::yield_now;
@@ -60,7 +61,7 @@ pub(crate) struct Link {
     /// The milliseconds that the callee gives a handler with a `Tx`; zero if that is not known.
     deadline_ms: AtomicU64,
     /// The latest position that this node has seen of the callee.
-    seen: Mutex<Option<Position>>,
+    seen: Mutex<SeenPosition>,
     /// True from a call without any response until the next response.
     is_down: AtomicBool,
     /// Notified when the callee may have gone, come back or changed.
@@ -117,7 +118,7 @@ impl Link {
     }
 
     pub(crate) fn seen(&self) -> Option<Position> {
-        *self.seen.lock()
+        self.seen.lock().latest
     }
 
     /// The time that the callee gives a handler with a `Tx`, by its last description.
@@ -254,9 +255,7 @@ impl Link {
         let is_in_doubt = attempts.is_in_doubt && repeat == Repeat::Command;
         match answer {
             Some(answer @ CallAnswer { recorded_at: Some(position), .. }) => {
-                let mut seen = self.seen.lock();
-                *seen =
-                    seen.filter(|it| it.incarnation == position.incarnation).max(Some(position));
+                self.seen.lock().note(position, &self.application, &agenda.commands.node);
                 answer
             }
             Some(CallAnswer { said: Said::Fault(fault), postponed, .. }) if is_in_doubt => {

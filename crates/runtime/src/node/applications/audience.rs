@@ -54,6 +54,15 @@ impl Audience {
         }
     }
 
+    /// False if no answer depends on the journal, as for the replicas of a service without state.
+    pub(super) fn needs_one_journal(&self, agenda: &Agenda) -> bool {
+        let is_plain =
+            |name| agenda.catalog.get(name).is_ok_and(|it| matches!(it.handler, Handler::Plain(_)));
+        agenda.commands.node.journal.guarantees().survives > Survives::Nothing
+            || !self.source.events.0.is_empty()
+            || self.messages.values().any(|it| it.is_command && !is_plain(it.message.name))
+    }
+
     pub(super) async fn respond(
         &self,
         (node, running): (Arc<NodeInner>, &RunningJobs),

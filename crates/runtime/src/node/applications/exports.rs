@@ -50,6 +50,8 @@ impl Exports<'_> {
     /// Answers a request for such an export; none if the node stops meanwhile. The server has proved the `caller`.
     #[doc(hidden)]
     pub async fn answer(self, caller: &str, request: CallRequest) -> Option<CallResponse> {
-        Medium { node: Arc::downgrade(&self.0.0), name: None }.handle(caller, request).await
+        Medium { node: Arc::downgrade(&self.0.0), name: None, claim: None }
+            .handle(caller, request)
+            .await
     }
 }

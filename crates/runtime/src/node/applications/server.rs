@@ -4,20 +4,22 @@ use std::future::{pending, ready};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use catga_calls::{CallHandler, CallRequest, CallResponse, CallTransport, header};
 use catga_core::{CatchPanic, Fault, FaultCode, Offset, Outcome};
 use catga_host::{BoxFuture, Host, Task, timeout};
 use catga_journal::Watermark;
-use futures_util::FutureExt;
 use futures_util::future::join_all;
+use futures_util::{FutureExt, TryFutureExt};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::Export;
 use super::audience::Audience;
+use super::name_claim::NameClaim;
 use super::running_jobs::RunningJobs;
 use crate::base::lifecycle::shutting_down;
 use crate::base::race::unless;
-use crate::base::supervisor::WorkKind;
+use crate::base::supervisor::{Work, WorkKind};
 use crate::command::catalog::Handler;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::answer::CallAnswer;
@@ -57,6 +59,8 @@ pub(super) struct Medium {
     pub(super) node: Weak<NodeInner>,
     /// None for HTTP.
     pub(super) name: Option<String>,
+    /// None for HTTP, and if several journals may serve these exports.
+    pub(super) claim: Option<NameClaim>,
 }
 
 impl ExportServer {
@@ -102,8 +106,11 @@ impl ExportServer {
         let (host, mut served, mut tried) = (&node.context.host, Vec::new(), Vec::new());
         for transport in &self.transports {
             let (has_tried, is_tried) = oneshot::channel();
-            let medium =
-                Arc::new(Medium { node: Arc::downgrade(node), name: Some(transport.identity()) });
+            let name = Some(transport.identity());
+            let mut own = self.audiences.iter().filter(|it| it.medium == name);
+            let needs_claim = own.any(|it| it.needs_one_journal(&node.agenda));
+            let claim = needs_claim.then(|| NameClaim::new(&*node.context.journal));
+            let medium = Arc::new(Medium { node: Arc::downgrade(node), name, claim });
             served.push(keep_serving(transport.clone(), medium, node.agenda.clone(), has_tried));
             tried.push(is_tried);
         }
@@ -131,20 +138,46 @@ async fn keep_serving(
 ) {
     let (node, mut has_tried) = (&agenda.commands.node, Some(has_tried));
     let work = node.supervisor.work(WorkKind::Task, &format!("export on {transport}"));
-    let _serving = loop {
-        let served = transport.serve(medium.clone()).await;
+    loop {
+        let served = async {
+            if let Some(claim) = &medium.claim {
+                claim.set_serving(None);
+                claim.check(&*transport, &*node.host).await?;
+            }
+            transport.serve(medium.clone()).await
+        };
+        let served = served.await;
         drop(has_tried.take());
-        match served {
-            Ok(serving) => break serving,
-            Err(why) => node.host.sleep(work.failed(&why)).await,
-        }
-    };
+        let why = match served {
+            Ok(_serving) => watch(&*transport, medium.claim.as_ref(), &work, &*node.host).await,
+            Err(why) => why,
+        };
+        node.host.sleep(work.failed(&why).min(CHECK_INTERVAL)).await;
+    }
+}
+
+/// Reports the problems of a transport that is served. Returns why this node must stop serving it.
+async fn watch(
+    transport: &dyn CallTransport,
+    claim: Option<&NameClaim>,
+    work: &Work,
+    host: &dyn Host,
+) -> String {
+    claim.iter().for_each(|it| it.set_serving(Some(host.wall_ms())));
     loop {
         match transport.problem() {
             Some(why) => drop(work.failed(&why)),
             None => work.recovered(),
         }
-        node.host.sleep(CHECK_INTERVAL).await;
+        let pause = host.sleep(CHECK_INTERVAL);
+        let Some(claim) = claim else {
+            pause.await;
+            continue;
+        };
+        let checked = claim.check(transport, host).and_then(|()| pause.map(Ok));
+        if let Some(Err(why)) = unless(claim.challenged.notified(), checked).await {
+            return why;
+        }
     }
 }
 
@@ -172,6 +205,10 @@ impl CallHandler for Medium {
             Ok(response) => Box::pin(async { response.await.ok() }),
             Err(fault) => Box::pin(ready(Some(failed(fault)))),
         }
+    }
+
+    fn answer_claim(&self, claim: &[u8]) -> Option<Bytes> {
+        self.claim.as_ref().filter(|_| self.node.strong_count() > 0)?.answer(claim)
     }
 }
 

@@ -1,0 +1,44 @@
+//! Carries the claim of a node to all nodes that serve its application, and their answers back.
+
+use std::time::Duration;
+
+use async_nats::{HeaderMap, Message};
+use bytes::Bytes;
+use catga_calls::CallHandler;
+
+use super::{NatsCalls, wire};
+use crate::connection::link::{Link, RequestError};
+
+/// Longer than a round trip between continents.
+const ANSWER_WAIT: Duration = Duration::from_secs(1);
+
+pub(super) async fn send(calls: &NatsCalls, claim: Bytes) -> Result<Option<Bytes>, String> {
+    let (connection, application) = (calls.connection().await?, &calls.shared.application);
+    let (link, subject) = (connection.link(), wire::claims(application));
+    let mut denials = link.denials();
+    // The permissions for earlier builds deny it, and the server would log each further one.
+    if denials.borrow().has_named(&subject) {
+        return Ok(None);
+    }
+    let pending = link.send_to(application, subject.clone(), HeaderMap::new(), claim);
+    let pending = pending.map_err(|why| calls.unreachable(why))?;
+    let answer = tokio::select! {
+        answer = pending.wait(connection.thread(), ANSWER_WAIT) => answer,
+        _ = denials.wait_for(|it| it.has_named(&subject)) => Err(RequestError::NoResponders),
+    };
+    link.forget_denial_of(&subject);
+    match answer {
+        Ok(answer) => Ok(Some(answer.payload)),
+        Err(RequestError::NoResponders | RequestError::TimedOut(_)) => Ok(None),
+        Err(why) => Err(calls.unreachable(why)),
+    }
+}
+
+pub(super) fn answer(link: &Link, application: &str, claim: Message, handler: &dyn CallHandler) {
+    if let Some(reply) = claim.reply.filter(|it| wire::is_inbox_of(it, application))
+        && let Some(answer) = handler.answer_claim(&claim.payload)
+    {
+        // If it cannot be sent, the next claim gets an answer.
+        let _ = link.enqueue(link.client().publish(reply, answer));
+    }
+}
