@@ -29,6 +29,7 @@ pub(crate) mod peer_effects;
 pub(crate) mod people;
 mod publish;
 pub(crate) mod releases;
+mod saga_salt;
 pub(crate) mod schemas;
 pub(crate) mod sends;
 pub(crate) mod stored;
@@ -53,6 +54,7 @@ use self::people::id_tenants::IdTenants;
 use self::people::id_types::IdTypes;
 use self::people::keys::PersonKeys;
 use self::releases::{Release, ReleaseGate, Releases};
+use self::saga_salt::SagaSalt;
 use self::sends::{SendCount, SendOrigin, StageSends};
 use self::streams::Streams;
 use crate::base::context::NodeContext;
@@ -73,6 +75,7 @@ pub(crate) struct Commands {
     pub(crate) indexes: Arc<Indexes>,
     pub(crate) streams: Arc<Streams>,
     pub(crate) gate: Arc<ReleaseGate>,
+    pub(crate) saga_salt: SagaSalt,
     /// Set once the handlers are registered.
     pub(crate) catalog: OnceLock<Weak<Catalog>>,
     stage_sends: StageSends,
@@ -135,6 +138,7 @@ impl Commands {
             releases,
             committer,
             indexes,
+            saga_salt: SagaSalt::default(),
             catalog: OnceLock::new(),
             stage_sends,
         }))

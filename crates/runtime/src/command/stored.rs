@@ -17,6 +17,9 @@ const FORMAT: u8 = 1;
 /// The format of a send that is bound to another application. An older build would run it a second time.
 pub(crate) const FORMAT_OF_CALLS: u8 = 2;
 
+/// The format of the start of a saga with a salt. An older build would repeat its steps with other ids.
+pub(crate) const FORMAT_OF_SALTS: u8 = 3;
+
 pub(crate) fn encode(value: &impl Message) -> Bytes {
     encode_as(FORMAT, value)
 }
@@ -32,7 +35,7 @@ pub(crate) fn encode_as(format: u8, value: &impl Message) -> Bytes {
 /// Decodes the value of the record `key`, or an event of that stream.
 pub(crate) fn decode<T: Message + Default>(key: &StreamName, value: &Bytes) -> Result<T, Fault> {
     match value.first() {
-        Some(&(FORMAT | FORMAT_OF_CALLS)) => {
+        Some(&(FORMAT | FORMAT_OF_CALLS | FORMAT_OF_SALTS)) => {
             T::decode(value.slice(1..)).map_err(|error| unreadable(key, error))
         }
         Some(format) => Err(unreadable(key, format!("unknown format {format}; upgrade this node"))),

@@ -51,6 +51,7 @@ struct Options {
     tables: Option<Arc<dyn TableBackend>>,
     person_cipher: Option<Arc<dyn PersonCipher>>,
     person_ids_are_global: bool,
+    saga_id_salt: Option<u64>,
     schedules: Vec<Schedule>,
     change: Option<overrides::Override>,
     is_balanced: bool,
@@ -157,6 +158,16 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[must_use]
     pub fn person_ids_are_global(mut self) -> Self {
         self.options.person_ids_are_global = true;
+        self
+    }
+
+    /// Sets the salt of `Saga::id` for the sagas that this node begins (`journal.saga_id_salt`). Open sagas keep theirs.
+    ///
+    /// By default a new journal records a random salt, so that two installations never have the same ids. Zero is no
+    /// salt, as in the journals of earlier builds.
+    #[must_use]
+    pub fn saga_id_salt(mut self, salt: u64) -> Self {
+        self.options.saga_id_salt = Some(salt);
         self
     }
 

@@ -8,9 +8,10 @@ use catga_engine::{Directive, Verdict};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{EngineVersions, RestorePoint};
 
+use super::new_journal::first_writes;
 use crate::base::named_files::may_pass;
 use crate::command::Commands;
-use crate::command::commit::InternalEffect;
+use crate::command::commit::{InternalEffect, Writes};
 use crate::{MemberState, MemberStatus};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -84,12 +85,16 @@ impl EngineUpgrade {
 
     /// Commits `directive` once; the next check tries again if that fails.
     async fn commit(&self, directive: Directive) {
+        let Writes { events, records, conditions } = match directive {
+            Directive::RaiseEngine { to } => first_writes(&self.0, to).await,
+            _ => Writes::default(),
+        };
         let effect = InternalEffect {
             at: Timestamp::from_millis(self.0.node.host.wall_ms()),
             context: &Context::default(),
-            events: Vec::new(),
-            records: Vec::new(),
-            conditions: Vec::new(),
+            events,
+            records,
+            conditions,
             directive: Some(directive),
             cause: None,
         };

@@ -1,21 +1,26 @@
 //! Activates the engine version of a new journal before its first command, which would otherwise lose its metadata.
+//! The same effect records the salt of `saga.id`, so that no crash separates them.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, SessionId};
+use catga_core::{Fault, FaultCode, NO_CONTEXT, Offset, SessionId};
 use catga_engine::FIRST_ENGINE_VERSION;
 use catga_journal::Journal;
 
 use super::engine_upgrade::{EngineUpgrade, next_version};
 use super::single_node_upgrade::SingleNodeUpgrade;
 use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::{MemberState, MemberStatus};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a start waits for an unreachable member, whose version may only be unknown.
 const UNREACHABLE_WAIT: Duration = Duration::from_secs(6);
+
+/// A journal that begins with a lower engine version must stay usable for older builds, so it gets no salt.
+const HAS_SALT: u32 = 5;
 
 /// True if the journal has the first engine version, and has recorded nothing but sessions.
 pub(super) async fn is_new(journal: &dyn Journal) -> bool {
@@ -29,6 +34,14 @@ pub(super) async fn is_new(journal: &dyn Journal) -> bool {
         }
     }
     true
+}
+
+/// What a new journal records when it activates `version`; nothing for any other journal.
+pub(super) async fn first_writes(commands: &Commands, version: u32) -> Writes {
+    if version >= HAS_SALT && is_new(&*commands.node.journal).await {
+        return commands.saga_salt.writes(&*commands.node.host);
+    }
+    Writes::default()
 }
 
 /// Ready once a new journal has the version that all members support.
@@ -65,7 +78,17 @@ pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fau
         }
         let waited = node.host.now().saturating_sub(began);
         match next_version(&peers.members(), journal.engine()) {
-            None if waited >= UNREACHABLE_WAIT => break,
+            None if waited >= UNREACHABLE_WAIT => {
+                // The journal will not be new any more when that member returns.
+                let writes = first_writes(commands, journal.engine().supported).await;
+                if !node.leads() || writes.records.is_empty() {
+                    break;
+                }
+                let recorded = commands.committer.commit_writes(writes, &NO_CONTEXT).await;
+                if recorded.is_ok() || waited >= node.limits.start_wait {
+                    return recorded.map(drop);
+                }
+            }
             Some(_) if waited >= node.limits.start_wait => {
                 let message = format!(
                     "no leader has activated the engine version of the new cluster within {:?}; make sure that a \

@@ -3,13 +3,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Context, Fault, StreamName, Timestamp};
-use catga_engine::{Directive, RecordWrite, Verdict};
+use catga_engine::{Directive, Verdict};
 use prost::Message;
 
-use super::new_journal::is_new;
+use super::new_journal::{first_writes, is_new};
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
-use crate::command::commit::InternalEffect;
+use crate::command::commit::{InternalEffect, Writes};
 
 /// The rollback window after the upgrade of a single node, in which the former build can still open the data.
 const TRIAL: Duration = Duration::from_secs(24 * 3600);
@@ -93,15 +93,17 @@ impl SingleNodeUpgrade {
         };
         if !remaining.is_zero() {
             let trial = TrialRecord { engine_version: supported, since_ms, seen_ms: now_ms };
-            let write = RecordWrite { key, value: Some(Bytes::from(trial.encode_to_vec())) };
-            self.commit(vec![write], None).await?;
+            let mut writes = Writes::default();
+            writes.put(key, Bytes::from(trial.encode_to_vec()));
+            self.commit(writes, None).await?;
         }
         Ok(remaining)
     }
 
     async fn activate(&self) -> Result<(), Fault> {
         let engine = self.0.node.journal.engine();
-        self.commit(Vec::new(), Some(Directive::RaiseEngine { to: engine.supported })).await?;
+        let writes = first_writes(&self.0, engine.supported).await;
+        self.commit(writes, Some(Directive::RaiseEngine { to: engine.supported })).await?;
         tracing::info!(
             from = engine.active,
             to = engine.supported,
@@ -112,15 +114,15 @@ impl SingleNodeUpgrade {
 
     async fn commit(
         &self,
-        records: Vec<RecordWrite>,
+        Writes { events, records, conditions }: Writes,
         directive: Option<Directive>,
     ) -> Result<(), Fault> {
         let effect = InternalEffect {
             at: Timestamp::from_millis(self.0.node.host.wall_ms()),
             context: &Context::default(),
-            events: Vec::new(),
+            events,
             records,
-            conditions: Vec::new(),
+            conditions,
             directive,
             cause: None,
         };

@@ -18,6 +18,7 @@ mod forgetting;
 mod growth;
 mod held_retention;
 mod holds;
+mod id_salts;
 mod ledger;
 mod long_lives;
 mod matching;

@@ -97,6 +97,7 @@ fn golden() -> Vec<PathBuf> {
         "renamed-subscribers",
         "restored-twice",
         "routes",
+        "saga-id-salt",
         "series-and-cancels",
         "tables",
         "unique-values",

@@ -260,6 +260,7 @@ impl<'a> Caller<'a> {
             None => None,
         };
         let began = RunStart {
+            id_salt: commands.saga_salt.get(&*commands.node.journal).await?,
             input: input.into(),
             context: StoredContext::new(self.context, call.id),
             digest: asked.digest,

@@ -12,7 +12,7 @@ pub(super) use super::stored_result::ResultKind;
 pub(crate) use super::stored_result::StoredResult;
 use crate::command::payload_order::PayloadOrder;
 use crate::command::sends::Cause;
-use crate::command::stored::{StoredCommand, StoredContext, encode};
+use crate::command::stored::{FORMAT_OF_SALTS, StoredCommand, StoredContext, encode, encode_as};
 use crate::jobs::agenda::time::Time;
 use crate::jobs::calls::RemoteJob;
 
@@ -154,6 +154,9 @@ pub(crate) struct RunStart {
     /// Equal for the sagas that one transaction has sent for several times, and for their children; else zero.
     #[prost(fixed64, tag = "11")]
     pub(super) series: u64,
+    /// The salt of `saga.id`, or zero. Later runs and children inherit it.
+    #[prost(fixed64, tag = "12")]
+    pub(super) id_salt: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -314,12 +317,13 @@ impl SagaEvent {
             SagaChange::RenameAccepted(_) => "catga.saga.rename-accepted",
             SagaChange::StepSkipped(()) => "catga.saga.step-skipped",
         };
+        let has_salt = matches!(&self.change, Some(SagaChange::Began(it)) if it.id_salt != 0);
         NewEvent {
             stream: stream.clone(),
             name: name.into(),
             schema: 1,
             tags: Vec::new(),
-            payload: encode(self),
+            payload: if has_salt { encode_as(FORMAT_OF_SALTS, self) } else { encode(self) },
         }
     }
 }

@@ -95,8 +95,9 @@ impl Function {
         let context = began.context.to_context();
         let run = if Failpoint::OneIdForTwoRuns.is_active() { 0 } else { began.run };
         let info = SagaInfo { stream: stream.clone(), run, began: history.began_at, context };
+        let input = entry.schemas.payload_of(&began.input).map_err(Blocker::by_code)?;
         Ok(Self {
-            driver: start(entry.schemas.payload_of(&began.input).map_err(Blocker::by_code)?, info),
+            driver: start(input, info).with_id_salt(began.id_salt),
             numbers: BTreeMap::new(),
             open: BTreeMap::new(),
             new: BTreeMap::new(),

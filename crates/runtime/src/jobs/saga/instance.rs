@@ -56,8 +56,17 @@ pub(crate) async fn begin_by_send(
     }
     let cause = Some(send.cause_of_handler());
     let (events_from, series) = (sent_at, send.series_id().unwrap_or_default());
-    let began =
-        RunStart { input, context, digest, events_from, cause, series, ..RunStart::default() };
+    let id_salt = commands.saga_salt.get(&*commands.node.journal).await?;
+    let began = RunStart {
+        input,
+        context,
+        digest,
+        events_from,
+        cause,
+        series,
+        id_salt,
+        ..RunStart::default()
+    };
     Ok(Some(Instance::begin(commands, id, began).take_writes()))
 }
 

@@ -55,6 +55,10 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         options.name = name;
         let applied = settings.as_ref().and_then(|it| it.limits.assign(&mut options.limits).err());
         faults.extend(applied.map(StartFault::from));
+        if let Some(settings) = &settings {
+            let applied = settings.journal.saga_id_salt.assign(&mut options.saga_id_salt);
+            faults.extend(applied.err().map(StartFault::from));
+        }
         steps.push(Box::new(|assembly| {
             assembly.wiring.faults.extend(faults);
             if let Some(settings) = &settings {

@@ -141,6 +141,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             tables,
             person_cipher,
             person_ids_are_global,
+            saga_id_salt,
             schedules,
             is_balanced,
             remote_steps,
@@ -185,7 +186,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let opened = Box::pin(self.backend.open(host.clone(), name.clone())).await;
         let mut parts = opened.map_err(journal_fault)?;
         parts.is_balanced |= is_balanced;
-        Ok(OpenedNode { name, host, limits, is_held, assembly, parts })
+        Ok(OpenedNode { name, host, limits, is_held, saga_id_salt, assembly, parts })
     }
 }
 
@@ -195,6 +196,7 @@ struct OpenedNode {
     host: Arc<dyn Host>,
     limits: Limits,
     is_held: bool,
+    saga_id_salt: Option<u64>,
     assembly: Assembly,
     parts: Parts,
 }
@@ -202,7 +204,7 @@ struct OpenedNode {
 fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> {
     // Boxed, so that this crate compiles it, instead of every program.
     Box::pin(async move {
-        let OpenedNode { name, host, limits, is_held, mut assembly, parts } = opened;
+        let OpenedNode { name, host, limits, is_held, saga_id_salt, mut assembly, parts } = opened;
         let Parts { journal, views, cursors, data_dir, peers, is_balanced, listener } = parts;
         if let Some(command) = assembly.remote.first().copied().filter(|_| peers.is_none()) {
             journal.shutdown().await;
@@ -256,6 +258,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
                     return Err(journal_fault(fault));
                 }
             };
+        saga_id_salt.into_iter().for_each(|salt| commands.saga_salt.choose(salt));
         let subscriptions = &assembly.subscriptions;
         let mut before_erasures = None;
         let prepared = async {

@@ -163,7 +163,7 @@ fn a_renamed_step_pauses_until_it_is_accepted() {
     });
 }
 
-/// As after a restore, the same work runs in two journals.
+/// As after a restore, the same work runs in two journals with one salt.
 #[test]
 fn sagas_that_schedules_steps_and_parents_begin_have_the_same_ids_in_each_journal() {
     let function = function!(|saga, _, number| {
@@ -175,8 +175,9 @@ fn sagas_that_schedules_steps_and_parents_begin_have_the_same_ids_in_each_journa
     });
     let [first, second] = [1, 2].map(|seed| {
         run(seed, async |host| {
-            let hourly =
-                |node: catga::Builder| node.schedule("fee", "@hourly", || Flow { number: 0 });
+            let hourly = |node: catga::Builder| {
+                node.saga_id_salt(7).schedule("fee", "@hourly", || Flow { number: 0 })
+            };
             let app = TestApp::start_with(&host, function, hourly).await;
             join_all((0..seed).map(|_| app.publish("other", "message ids"))).await;
             app.partner.set_transaction(|tx| {

@@ -53,7 +53,7 @@ fn a_crash_repeats_only_the_running_call_and_with_the_same_id() {
             let id = format!("slow {}", saga.id::<Uuid>("payment"));
             saga.run("b", || partner.call(&id)).await
         });
-        let mut app = TestApp::start(&host, function).await;
+        let mut app = TestApp::start_with(&host, function, |node| node.saga_id_salt(0)).await;
         app.begin().await;
         app.restart().await;
         let id = app.answer().await.expect("a reply");

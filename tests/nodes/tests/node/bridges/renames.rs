@@ -165,7 +165,7 @@ async fn dead_letter_without_a_stored_origin_keeps_the_ids_of_its_saga() {
             .map(|it| Ok((it.id.as_deref() == Some("b")).then_some(Draw {})));
         ledger().name("golden").service(|_| Lottery).take(inbox)
     };
-    let at_once = builder(IN).start().await.expect("it starts");
+    let at_once = builder(IN).saga_id_salt(0).start().await.expect("it starts");
     for name in [IN, "new"] {
         let dir = copy_of("bridges/data");
         let node = start_in(dir.path(), builder(name)).await;
@@ -234,7 +234,7 @@ async fn stored_inbox_keeps_its_topic_its_origins_and_its_erasures() {
     assert_eq!(String::from_utf8_lossy(&erased).matches("catga.inbox.").count(), 1);
     node.hand_over_subscriber(IN, "new").await.expect("recorded");
     retry_letter(&node, "new").await;
-    let at_once = drawing(IN, &[1], false).start().await.expect("it starts");
+    let at_once = drawing(IN, &[1], false).saga_id_salt(0).start().await.expect("it starts");
     assert_eq!(wait_until_counted(&node, 1).await, wait_until_counted(&at_once, 1).await);
     node.shutdown().await;
 }

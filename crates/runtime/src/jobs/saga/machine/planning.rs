@@ -243,6 +243,7 @@ impl Machine {
                     context: saga.history.began.context.clone(),
                     digest: request.digest,
                     parent: Some(saga.id.job().to_owned()),
+                    id_salt: saga.history.began.id_salt,
                     ..inherited
                 };
                 let mut child = Instance::begin(commands, child, began);
