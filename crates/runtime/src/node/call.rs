@@ -4,6 +4,7 @@ mod appending;
 mod asking;
 mod client;
 pub(crate) mod future;
+mod limited;
 mod options;
 mod sending;
 

@@ -1,4 +1,4 @@
-//! Read levels and session positions.
+//! Read levels, and the positions and deadlines of handlers without a `Tx`.
 
 use std::time::Duration;
 
@@ -63,4 +63,73 @@ async fn waiting_read_respects_its_deadline() {
     let read =
         tokio::time::timeout(Duration::from_millis(500), read.deadline(Duration::from_millis(1)));
     assert_eq!(code(read.await.expect("answered in time")), FaultCode::PositionNotReached);
+}
+
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "printer.status", reply = u8)]
+struct PrinterStatus;
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "printer.print")]
+struct Print {
+    jams: bool,
+}
+
+struct Printer;
+
+#[service]
+impl Printer {
+    async fn status(&self, _: PrinterStatus) -> Answer<u8> {
+        std::future::pending().await
+    }
+
+    async fn print(&self, cmd: Print) -> Answer<()> {
+        tokio::task::yield_now().await;
+        if cmd.jams { std::future::pending().await } else { Ok(()) }
+    }
+}
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+async fn with_printer() -> Node {
+    shop().service(|_| Printer).start().await.expect("it starts")
+}
+
+/// The outcome of a call that fails after a minute of virtual time.
+async fn outcome_after_a_minute<R: std::fmt::Debug>(
+    call: impl Future<Output = Answer<R>>,
+) -> Outcome {
+    let began = tokio::time::Instant::now();
+    let answer = tokio::time::timeout(2 * MINUTE, call).await.expect("it ends");
+    assert_eq!(began.elapsed().as_secs(), MINUTE.as_secs());
+    answer.expect_err("a fault").fault().expect("a fault").outcome()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hanging_query_ends_at_its_deadline_and_has_none_by_default() {
+    let node = with_printer().await;
+    for level in [ReadLevel::Local, ReadLevel::Session, ReadLevel::Linearizable] {
+        let call = node.ask(PrinterStatus).level(level).deadline(MINUTE);
+        assert_eq!(outcome_after_a_minute(call).await, Outcome::NotExecuted);
+    }
+    assert!(tokio::time::timeout(MINUTE, node.ask(PrinterStatus)).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hanging_command_without_a_tx_ends_in_doubt_at_its_deadline() {
+    let node = with_printer().await;
+    assert_eq!(node.send(Print { jams: false }).deadline(Duration::MAX).await, Ok(()));
+    let call = node.send(Print { jams: true }).deadline(MINUTE);
+    assert_eq!(outcome_after_a_minute(call).await, Outcome::Unknown);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_without_a_tx_waits_for_its_position() {
+    let node = with_printer().await;
+    let mut future = node.position();
+    future.offset = Offset(future.offset.0 + 1);
+    let print = || node.send(Print { jams: false }).after(future);
+    assert_eq!(code(print().await), FaultCode::PositionNotReached);
+    let (printed, _) = tokio::join!(print(), node.send(CreateOrder::for_customer("ann")));
+    assert_eq!(printed, Ok(()));
 }

@@ -7,6 +7,7 @@ use catga_core::{
     UnkeyedCalls,
 };
 
+use super::limited::{self, is_limited, is_plain};
 use super::options::replace_context;
 use crate::node::NodeInner;
 
@@ -16,6 +17,7 @@ pin_project_lite::pin_project! {
         node: &'a NodeInner,
         // Taken at the first poll.
         message: Option<M>,
+        // Taken at the first poll. `poll_limited` leaves an empty one, by which later polls find their way back.
         envelope: Option<Box<Envelope>>,
         // Set at the first poll, if the call has a context.
         current: CurrentCall,
@@ -60,8 +62,7 @@ impl<'a, M: Request> CallFuture<'a, M> {
         cx: &mut task::Context<'_>,
         level: &mut Option<ReadLevel>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
-        let seen = self.context().is_some_and(|context| context.after.is_some());
-        if matches!(level, Some(ReadLevel::Local)) && !seen {
+        if matches!(level, Some(ReadLevel::Local)) && !self.context().is_some_and(is_limited) {
             return self.poll(cx);
         }
         let this = self.project();
@@ -72,10 +73,36 @@ impl<'a, M: Request> CallFuture<'a, M> {
                     // Inherit now, so that the inherited deadline limits the wait.
                     envelope = Some(inherit(envelope));
                 }
-                this.slot.start(cx, || node.read(message, envelope, level))
+                this.slot.start(cx, || limited::run(node, message, envelope, level))
             }
             None => poll_slot(this.slot, cx),
         }
+    }
+
+    /// Polls a command.
+    #[inline]
+    pub(crate) fn poll_command(
+        self: Pin<&mut Self>,
+        cx: &mut task::Context<'_>,
+    ) -> Poll<Answer<M::Reply, M::Error>> {
+        if let Some(context) = self.context()
+            && (self.message.is_none() || (is_limited(context) && is_plain(self.node, M::NAME)))
+        {
+            return self.poll_limited(cx);
+        }
+        self.poll(cx)
+    }
+
+    /// Polls a command without a `Tx` that has a deadline or a position.
+    #[cold]
+    #[inline(never)]
+    fn poll_limited(
+        mut self: Pin<&mut Self>,
+        cx: &mut task::Context<'_>,
+    ) -> Poll<Answer<M::Reply, M::Error>> {
+        let polled = self.as_mut().poll_at(cx, &mut Some(ReadLevel::Session));
+        self.project().envelope.get_or_insert_default();
+        polled
     }
 }
 

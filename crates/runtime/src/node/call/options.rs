@@ -18,6 +18,8 @@ pub trait CallOptions: Sized {
     }
 
     /// Sets the idempotency key: a later call of the same command with the same key gets the first answer.
+    ///
+    /// A query, or a command without a `Tx`, records nothing and runs again. Its layers can read the key.
     #[must_use]
     fn key(mut self, key: impl Into<Arc<str>>) -> Self {
         self.context_mut().key = Some(key.into());
@@ -82,6 +84,9 @@ pub trait CallOptions: Sized {
     }
 
     /// Sets how long the caller waits.
+    ///
+    /// A query, or a command without a `Tx`, runs in the caller's task and has no deadline by default. Its handler is
+    /// dropped 50 ms after this one, and the outcome of such a command is then unknown.
     #[must_use]
     fn deadline(mut self, deadline: Duration) -> Self {
         self.context_mut().deadline = Some(deadline);

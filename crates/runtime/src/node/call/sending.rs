@@ -55,7 +55,7 @@ impl<M: Command> Future for Sending<'_, M> {
 
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
-        self.project().call.poll(cx)
+        self.project().call.poll_command(cx)
     }
 }
 
