@@ -5,6 +5,7 @@
 
 mod api;
 mod durability;
+pub(crate) mod marker;
 pub(crate) mod monitor;
 pub(crate) mod reader;
 mod settings;

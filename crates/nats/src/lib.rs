@@ -17,4 +17,5 @@ mod fuzz;
 pub use bridge::{JetStream, JetStreamConsumer, JetStreamStream, JetStreamSubject};
 pub use calls::NatsCalls;
 pub use connection::NatsConnection;
+pub use jetstream::marker::StoreMarker;
 pub use options::NatsOptions;

@@ -43,6 +43,11 @@ impl Application {
         StreamName { stream: format!("CATGA_{self}"), subject: format!("catga.{self}.pointer") }
     }
 
+    /// The stream whose last message names the store of the journal. No name of an application has a `+`.
+    pub(crate) fn marker(&self) -> StreamName {
+        StreamName { stream: format!("CATGA_{self}+store"), subject: format!("catga.{self}.store") }
+    }
+
     pub(crate) fn tape(&self, incarnation: u64) -> StreamName {
         StreamName {
             stream: format!("CATGA_{self}_{incarnation:016x}"),

@@ -9,6 +9,8 @@ mod former_members;
 #[cfg(all(feature = "http", feature = "nats"))]
 mod http_port;
 #[cfg(feature = "nats")]
+mod marker;
+#[cfg(feature = "nats")]
 mod nats;
 mod node_name;
 mod peers;

@@ -12,7 +12,7 @@ use super::tape::JetStreamTape;
 use super::version;
 use crate::NatsConnection;
 use crate::connection::link::RequestError;
-use crate::names::Application;
+use crate::names::{Application, StreamName};
 
 /// The size limit of the pointer's stream, if `max_bytes` is set. Small, since the server reserves the space and only
 /// restores add messages.
@@ -24,13 +24,14 @@ impl NatsConnection {
     /// # Errors
     /// When the name has other characters than letters, digits, `-` and `_`, or more than 64.
     pub fn store(&self, application: &str) -> Result<Arc<dyn Store>, StoreError> {
-        Ok(Arc::new(JetStreamStore::new(self.clone(), Application::new(application)?)))
+        let application = Application::new(application)?;
+        Ok(Arc::new(JetStreamStore::new(self.clone(), application.pointer(), application)))
     }
 }
 
 /// The streams of one application. The revision of the pointer is the sequence of the last message in its stream.
 #[derive(Debug)]
-struct JetStreamStore {
+pub(super) struct JetStreamStore {
     application: Application,
     pointer: JournalStream,
     /// The durability is logged for the first tape.
@@ -38,8 +39,12 @@ struct JetStreamStore {
 }
 
 impl JetStreamStore {
-    fn new(connection: NatsConnection, application: Application) -> Self {
-        let pointer = JournalStream { connection, name: application.pointer() };
+    pub(super) fn new(
+        connection: NatsConnection,
+        pointer: StreamName,
+        application: Application,
+    ) -> Self {
+        let pointer = JournalStream { connection, name: pointer };
         Self { application, pointer, logged: Once::new() }
     }
 

@@ -68,9 +68,15 @@ impl Servers {
             let app = options.application.clone();
             let stores = self.stores(&*host, &app).await?;
             stores.check_unused(&*host, &app).await?;
+            #[cfg(feature = "nats")]
+            let marker = self.check_marker(&*host, &stores, &app).await?;
             let transport = self.transport(&host, &stores, &app, &node).await?;
             let (store, courier) = (Arc::clone(&stores.journal), Arc::clone(&transport.courier));
             let opened = catga_tape::open(Arc::clone(&host), store, courier, options).await?;
+            #[cfg(feature = "nats")]
+            if let Some(marker) = marker {
+                marker.update().await;
+            }
             let survives = opened.journal.guarantees().survives;
             tracing::info!(%node, store = %stores.journal, %survives, "opened the journal");
             let mut parts = Parts::new(Arc::clone(&opened.journal)).balanced();

@@ -20,7 +20,7 @@ pub(super) struct Stores {
     /// The stores that are configured but not selected.
     unused: Vec<Arc<dyn Store>>,
     #[cfg(feature = "nats")]
-    nats: Option<catga_nats::NatsConnection>,
+    pub(super) nats: Option<catga_nats::NatsConnection>,
 }
 
 /// How a node reaches its peers.
@@ -180,7 +180,7 @@ impl Servers {
 
     /// Retries `attempt` while a server is unavailable, for up to `start_wait`.
     #[cfg(any(feature = "nats", feature = "postgres"))]
-    async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
+    pub(super) async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
         &self,
         host: &dyn Host,
         mut attempt: impl FnMut() -> F,
