@@ -37,10 +37,28 @@ impl<B: Backend, E: Layer, H: Layer> WithConfig for Builder<B, E, H> {
             for warning in config.warnings() {
                 tracing::warn!("{warning}");
             }
+            #[cfg(feature = "logging")]
+            warn_of_unread_traces(config.framework());
             backend::apply(&config, node);
             #[cfg(feature = "http")]
             http::apply(config.framework(), node);
             node.settings = Some(config.framework().clone());
         })
+    }
+}
+
+/// Only the telemetry applies the section `traces`, and the program starts that itself.
+#[cfg(feature = "logging")]
+fn warn_of_unread_traces(settings: &Settings) {
+    let endpoint = &settings.traces.endpoint;
+    let is_read = crate::telemetry::HAS_ENDPOINT.load(std::sync::atomic::Ordering::Relaxed);
+    // The program may have an SDK of OpenTelemetry that reads the variable.
+    if endpoint.is_set()
+        && !is_read
+        && !crate::Environment::of_process().is_set(endpoint.variable())
+    {
+        tracing::warn!(
+            "`traces.endpoint` has no effect: call `catga::telemetry::start_from(config.variables())` before the node starts"
+        );
     }
 }

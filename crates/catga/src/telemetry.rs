@@ -1,5 +1,6 @@
 //! Logs, the stages of commands, and traces. `docs/operate/telemetry.md` is the manual.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 pub use catga_telemetry::Tracer;
@@ -13,6 +14,9 @@ use crate::{Environment, Result};
 
 /// How long the program waits for the collector before it exits.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// True once the telemetry of this process has read a collector from its variables.
+pub(crate) static HAS_ENDPOINT: AtomicBool = AtomicBool::new(false);
 
 /// The telemetry guard. Keep it until the end of `main`: dropping it exports the remaining spans, for at most 5 s, and
 /// flushes the log.
@@ -76,6 +80,7 @@ pub fn layer() -> Result<(Tracer, Telemetry)> {
 /// When no thread can be started.
 pub fn layer_from(variables: &Environment) -> Result<(Tracer, Telemetry)> {
     let tracer = Tracer::start(variables)?;
+    HAS_ENDPOINT.fetch_or(variables.is_set("OTEL_EXPORTER_OTLP_ENDPOINT"), Ordering::Relaxed);
     Ok((tracer.clone(), Telemetry { tracer, logging: None }))
 }
 

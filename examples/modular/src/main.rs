@@ -3,8 +3,8 @@
 #[tokio::main]
 async fn main() -> catga::Result<()> {
     catga_cli::Program::from_env().configured(modular::settings()).run_operator_command().await;
-    let _logging = catga::logging::start()?;
     let config = modular::settings().load()?;
+    let _telemetry = catga::telemetry::start_from(config.variables())?;
     let node = modular::builder(&config)?.start().await?;
     Ok(catga::serve(node, modular::routes()).await?)
 }

@@ -7,8 +7,17 @@ use catga_runtime::{AnyBackend, Memory, Overridable, StartFault};
 use crate::{Cluster, DataDir};
 
 /// The settings that only a backend reads. A trailing `.` matches a whole section.
-const OF_BACKENDS: &[&str] =
-    &["app", "node.data_dir", "node.engine_version_max", "storage.", "cluster.", "journal."];
+const OF_BACKENDS: &[&str] = &[
+    "app",
+    "node.data_dir",
+    "node.engine_version_max",
+    "storage.",
+    "cluster.",
+    "journal.",
+    "nats.replicas",
+    "nats.max_bytes",
+    "nats.monitor",
+];
 const OF_DATA: &[&str] = &["node.", "storage."];
 
 pub(super) fn apply(config: &Config, node: &mut Overridable) {
@@ -67,6 +76,7 @@ fn choose(config: &Config, node: &mut Overridable) -> Result<Vec<&'static str>, 
             cluster.map_err(|why| invalid("cluster", "used with these settings", why))?,
         );
         used.push("cluster.");
+        check_connections(config, true, "keep it on the disks of its cluster")?;
     } else if is_on_servers {
         #[cfg(not(feature = "servers"))]
         return Err(invalid(
@@ -87,6 +97,8 @@ fn choose(config: &Config, node: &mut Overridable) -> Result<Vec<&'static str>, 
                     "cluster.tls_cert",
                     "cluster.tls_key",
                 ]);
+            } else {
+                used.push("nats.");
             }
             node.backend = AnyBackend::new(servers);
         }
@@ -110,6 +122,12 @@ fn check_alone(config: &Config, has_disk: bool) -> Result<(), StartFault> {
             return Err(invalid(setting, "blank", why));
         }
     }
+    check_connections(config, has_disk, fate)
+}
+
+/// Warns of each connection that does not have the journal, or fails if the node has no disk.
+fn check_connections(config: &Config, has_disk: bool, fate: &str) -> Result<(), StartFault> {
+    let settings = config.framework();
     for (server, store) in [
         (&settings.postgres.connection, "postgres"),
         (&settings.redis.connection, "redis"),

@@ -79,7 +79,7 @@ impl Server {
         };
         let knows_callers = routes.knows_callers();
         unread_settings::warn_of_invisible_characters();
-        unread_settings::warn_of_backend_variables(&node);
+        unread_settings::check_without_config(&node)?;
         if !knows_callers {
             unread_settings::check(&node)?;
         }

@@ -3,7 +3,7 @@
 use std::env;
 use std::path::Path;
 
-use catga_config::SETTINGS;
+use catga_config::{AnySetting, SETTINGS};
 use catga_host::{Environment, folded_name, visible_name};
 use catga_runtime::Node;
 
@@ -59,11 +59,12 @@ pub(super) fn warn_of_invisible_characters() {
     }
 }
 
-/// Warns of backend variables that have no effect because the program chose its own backend.
-pub(super) fn warn_of_backend_variables(node: &Node) {
+/// For a node without a configuration: warns of the variables that it has not applied. Fails if one was meant to put
+/// its journal on a server.
+pub(super) fn check_without_config(node: &Node) -> Result<(), ServeError> {
     // A configuration applies them, or warns.
     if node.configured_settings().is_some() {
-        return;
+        return Ok(());
     }
     let settings = SETTINGS.read(&Environment::of_process());
     let warn = |name: &str, instead: &str| {
@@ -85,6 +86,29 @@ pub(super) fn warn_of_backend_variables(node: &Node) {
     if settings.cluster.members.is_set() && !node.has_peers() {
         warn("CLUSTER_MEMBERS", "has no peers");
     }
+    for (name, setting) in names().filter_map(nested_setting) {
+        let is_journal = setting.path() == SETTINGS.journal.r#in.path();
+        if is_journal && matches!(node.cluster().status().guarantees.log, "raft" | "memory") {
+            let why = "it has no effect, so the journal is not on that server: add `.config(&Config::load()?)` to the \
+                       builder of the node, or unset it";
+            return Err(setting.error(why).into());
+        }
+        // Functions such as `Nats::from_env` read the variables that have a name of their own.
+        if name != setting.variable() || name.starts_with("CATGA__") {
+            warn(&name, &format!("does not apply `{}`", setting.path()));
+        }
+    }
+    Ok(())
+}
+
+/// Returns `name` with the setting to which a configuration would give its value, if it has a form like `Http__Port`.
+fn nested_setting(name: String) -> Option<(String, &'static AnySetting)> {
+    let is_set = name.contains("__") && Environment::of_process().is_set(&name);
+    let folded = is_set.then(|| folded_name(&name))?;
+    let path = folded.strip_prefix("catga").unwrap_or(&folded);
+    let setting =
+        SETTINGS.all().into_iter().find(|it| it.path().replace(['.', '_'], "") == path)?;
+    Some((name, setting))
 }
 
 fn names() -> impl Iterator<Item = String> {

@@ -120,3 +120,36 @@ fn an_unread_variable_of_the_backend_is_a_warning() {
     let log = run_in(dir.path(), &[data, CONFIGURED]);
     assert!(!log.contains("DATA_DIR has no effect") && log.contains("serving"), "{log}");
 }
+
+#[test]
+fn an_unread_choice_of_the_journal_stops_the_server() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for name in ["Journal__In", "JOURNAL__IN", "CATGA__JOURNAL__IN"] {
+        let log = run_in(dir.path(), &[(name, "postgres")]);
+        assert!(log.contains("not on that server") && !log.contains("serving"), "{log}");
+    }
+}
+
+#[test]
+fn other_unread_variables_of_settings_are_warnings() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let unread = [("CATGA__LIMITS__RERUNS", "3"), ("Node__DataDir", "elsewhere")];
+    let log = run_in(dir.path(), &[unread, [("Nats__User", "app"), ("Journal__In", "")]].concat());
+    for (name, _) in unread {
+        assert!(log.contains(&format!("{name} has no effect")), "{log}");
+    }
+    assert!(log.contains("serving") && !log.contains("Nats__User"), "{log}");
+}
+
+#[test]
+fn a_setting_of_an_unused_component_is_a_warning() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let log = run_in(
+        dir.path(),
+        &[CONFIGURED, ("Traces__Endpoint", "http://collector.invalid"), ("Nats__Replicas", "3")],
+    );
+    assert!(
+        log.contains("`traces.endpoint` has no effect") && log.contains("nats.replicas"),
+        "{log}"
+    );
+}
