@@ -6,6 +6,7 @@ mod deployments;
 mod doctor;
 mod members;
 mod node;
+mod on_servers;
 mod options;
 mod runner;
 mod settings;
@@ -23,7 +24,7 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use catga::tools::EventReaders;
-use catga::{Builder, Catga, Cluster, Environment, Routes};
+use catga::{Builder, Catga, Cluster, Config, Environment, Routes};
 use catga_cli::{Program, parse_matches};
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, FromArgMatches};
@@ -72,7 +73,7 @@ struct Application {
 
 impl Launcher {
     /// Parses the arguments of the program `name`, whose cluster has the id `cluster_id`. Exits after `--help`, and
-    /// if the arguments are invalid.
+    /// if the arguments are invalid. With `journal.in`, that id is also the default name of the application on its servers.
     pub fn parse(name: &'static str, cluster_id: &'static str) -> Self {
         Self::parse_command(name, cluster_id, |command| command).0
     }
@@ -128,10 +129,7 @@ impl Launcher {
             routes_of_callers: None,
             cluster: Box::new(|cluster| cluster),
             readers: None,
-            refused: vec![
-                ("cluster.id", format!("its cluster is always `{cluster_id}`")),
-                ("journal.in", "it keeps its journal on its own disks".to_owned()),
-            ],
+            refused: Vec::new(),
             title: name,
             welcome: Box::new(|_| String::new()),
         };
@@ -169,8 +167,8 @@ impl Launcher {
         self
     }
 
-    /// Rejects the setting at `path`, such as `http.tokens.tenant_claim`, with the reason `why`. `cluster.id` and
-    /// `journal.in` are always rejected.
+    /// Rejects the setting at `path`, such as `http.tokens.tenant_claim`, with the reason `why`. Another `cluster.id`
+    /// than that of the program is always rejected.
     pub fn refusing(mut self, path: &'static str, why: &str) -> Self {
         self.application.refused.push((path, why.to_owned()));
         self
@@ -207,7 +205,8 @@ impl Launcher {
 
     /// Checks the options, and runs `task` in place of the nodes, such as a test that starts processes of its own.
     /// The task gets the number of `--nodes` and `DATA_DIR`. No settings file is read, since its data directory may
-    /// have real data. `doctor` and the operator commands run as with [`run`](Self::run), without the task.
+    /// have real data, and `Journal__In` is an error. `doctor` and the operator commands run as with
+    /// [`run`](Self::run), without the task.
     ///
     /// ```no_run
     /// catga_fleet::Launcher::parse("shop", "shop").run_instead(async |nodes, dir| {
@@ -249,6 +248,10 @@ impl Application {
         let program = Program::new(self.name(), self.cluster_id)
             .completing(self.command.clone())
             .rehearsing(move || services(Catga::builder()));
+        // `restore --to` must use the application of the nodes. Invalid settings fail only the commands that read them.
+        let loader = Config::loader().allow_other_sections().set("app", self.cluster_id);
+        let loader = loader.variables(settings::of_process(false));
+        let program = if loader.load().is_ok() { program.configured(loader) } else { program };
         self.readers.clone().into_iter().fold(program, Program::reading)
     }
 }

@@ -25,8 +25,17 @@ pub(super) async fn run(application: &Application, task: Task, output: Output) -
             let cluster = member.cluster(application, data.dir(), &settings.config)?;
             (check_node(application, &settings, &name, cluster).await, data.path, settings)
         }
-        Task::RunNode(NodeOptions { storage: Storage::Disk(data), settings, name, .. }) => {
-            (check_node(application, &settings, &name, data.dir()).await, data.path, settings)
+        // `check_node` applies `journal.in`. It connects to no server.
+        Task::RunNode(NodeOptions {
+            storage: Storage::Disk(data) | Storage::Servers(_, data),
+            settings,
+            name,
+            ..
+        }) => (check_node(application, &settings, &name, data.dir()).await, data.path, settings),
+        Task::RunAll(Runner { dir, settings, .. })
+            if settings.config.framework().journal.r#in.is_set() =>
+        {
+            (check_node(application, &settings, "node1", DataDir::new(&dir)).await, dir, settings)
         }
         // All nodes share this disk, and need no name resolution.
         Task::RunAll(Runner { dir, members, tls, settings }) => {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use catga::enrolment::Enrolment;
 use catga::host::{Host, Severity, StopSignals};
 use catga::prelude::*;
-use catga::{Backend, DataDir, Memory, NodeName, Parts};
+use catga::{Backend, DataDir, Memory, NodeName, Parts, Servers};
 
 use super::members::Member;
 use super::settings::Settings;
@@ -32,6 +32,8 @@ pub(super) enum Storage {
     Disk(Data),
     /// On the disks of a cluster.
     Cluster(Member, Data),
+    /// On servers, with the checkpoints on the disk of the node.
+    Servers(Box<Servers>, Data),
 }
 
 /// A data directory.
@@ -80,6 +82,9 @@ pub(super) async fn serve(application: &Application, options: NodeOptions) -> Ou
     let started = match &options.storage {
         Storage::Memory => builder.backend(OnlyMemory).start().await,
         Storage::Disk(data) => builder.data_dir(data.dir()).start().await,
+        Storage::Servers(servers, data) => {
+            builder.servers(Servers::clone(servers)).data_dir(data.dir()).start().await
+        }
         Storage::Cluster(member, data) => {
             builder
                 .cluster(member.cluster(application, data.dir(), &settings.config)?)
@@ -92,7 +97,8 @@ pub(super) async fn serve(application: &Application, options: NodeOptions) -> Ou
         started => started?,
     };
     log_durability(&node, &options.storage);
-    if let Storage::Disk(data) | Storage::Cluster(_, data) = &options.storage
+    if let Storage::Disk(data) | Storage::Cluster(_, data) | Storage::Servers(_, data) =
+        &options.storage
         && let Some(check) = settings.check_backups(&data.path).await
         && check.severity > Severity::Good
     {
@@ -115,6 +121,8 @@ impl Backend for OnlyMemory {
 fn log_durability(node: &Node, storage: &Storage) {
     let survives = node.cluster().status().guarantees.survives;
     match storage {
+        // The backend has logged its store.
+        Storage::Servers(..) => {}
         Storage::Memory => {
             tracing::warn!(%survives, "nothing is stored: all data is lost when the process exits");
         }

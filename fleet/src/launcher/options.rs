@@ -3,16 +3,16 @@
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
-use catga::Environment;
+use catga::{Config, Environment};
 use catga_cli::{Output, directory_of};
 use clap::error::ErrorKind;
 use clap::{Args, Subcommand};
 
-use super::Application;
 use super::members::{Members, own_address};
 use super::node::{Data, NodeOptions, Storage};
 use super::runner::Runner;
-use super::settings::Settings;
+use super::settings::{self, Settings};
+use super::{Application, on_servers};
 
 /// The environment variables, for `--help`.
 pub(super) const VARIABLES: &str = include_str!("variables.txt").trim_ascii_end();
@@ -159,13 +159,16 @@ impl Options {
         }
         let count = self.count();
         let is_standalone = count == 1;
-        self.check_conflicts(application, &Environment::of_process())?;
+        self.check_conflicts(application)?;
         let with_parent = self.with_parent;
         // The port of a member is in its address.
         let default_port = is_standalone.then_some(self.layout.port);
         let settings = Box::new(Settings::read(application, with_parent, default_port)?);
-        self.check_conflicts(application, settings.variables())?;
         let given = settings.config.framework().clone();
+        if given.journal.r#in.is_set() {
+            return self.task_on_servers(application, settings);
+        }
+        self.check_variables(settings.variables())?;
         let node = given.node.name.get()?;
         let data_dir = given.node.data_dir.get()?;
         let dir = |node: &str| data_dir.clone().unwrap_or_else(|| default_dir(node));
@@ -221,6 +224,53 @@ impl Options {
         Ok(Task::RunNode(NodeOptions { name, storage, with_parent, settings }))
     }
 
+    /// Determines the task of a program with `journal.in`. Its nodes may have any names and ports.
+    fn task_on_servers(
+        &self,
+        application: &Application,
+        settings: Box<Settings>,
+    ) -> Result<Task, Box<dyn Error>> {
+        let given = settings.config.framework().clone();
+        let conflicts = [
+            (self.layout.memory, "--memory stores nothing: omit one of them"),
+            (self.layout.join, "each node joins by itself: omit --join"),
+            (
+                self.layout.tls.is_some(),
+                "--tls is for a Raft cluster: set CLUSTER_TLS_CA or Nats__TlsCa instead",
+            ),
+            (
+                given.cluster.members.is_set(),
+                "CLUSTER_MEMBERS is for a Raft cluster: unset one of them",
+            ),
+        ];
+        if let Some((_, why)) = conflicts.into_iter().find(|(is_conflict, _)| *is_conflict) {
+            return Err(format!(
+                "`journal.in` (Journal__In) puts the journal on servers, and {why}"
+            )
+            .into());
+        }
+        let (node, data_dir) = (given.node.name.get()?, given.node.data_dir.get()?);
+        let parent = data_dir.clone().unwrap_or_else(|| DEFAULT_DIR.into());
+        let members = Members::local(self.layout.port, self.count());
+        // With `--nodes 1`, the settings have a port.
+        let of_one =
+            [&*given.node.name, &*given.http.port, &*given.http.bind, &*given.cluster.address];
+        if !of_one.iter().any(|setting| setting.is_set()) {
+            on_servers::find(application, &settings.config, &parent, &parent)?;
+            check_parent_dir(&parent)?;
+            return Ok(Task::RunAll(Runner { members, dir: parent, tls: None, settings }));
+        }
+        // `node2` has the same port and directory as in a Raft cluster on this machine.
+        let member = members.find(node.as_deref(), given.http.port.get()?).ok();
+        let port = member.as_ref().map_or(self.layout.port, |member| member.port);
+        let node = node.or(member.map(|member| member.name));
+        let dir = data_dir.unwrap_or_else(|| default_dir(node.as_deref().unwrap_or("node1")));
+        let settings = Box::new(Settings::read(application, self.with_parent, Some(port))?);
+        let (servers, name) = on_servers::find(application, &settings.config, &dir, &parent)?;
+        let storage = Storage::Servers(Box::new(servers), self.data(dir));
+        Ok(Task::RunNode(NodeOptions { name, storage, with_parent: self.with_parent, settings }))
+    }
+
     /// Returns the number of nodes and `DATA_DIR`, without reading a file. Exits if options conflict.
     ///
     /// # Errors
@@ -229,9 +279,19 @@ impl Options {
         &self,
         application: &Application,
     ) -> Result<(usize, Option<PathBuf>), Box<dyn Error>> {
-        let process = Environment::of_process();
-        self.check_conflicts(application, &process)?;
-        let dir = catga::config::SETTINGS.node.read(&process).data_dir.get()?;
+        self.check_conflicts(application)?;
+        // The nodes of the task report invalid variables.
+        let config = settings::load(Config::loader().text(""), settings::of_process(false));
+        let variables =
+            config.map_or_else(|_| Environment::of_process(), |it| it.variables().clone());
+        self.check_variables(&variables)?;
+        let given = catga::config::SETTINGS.read(&variables);
+        if given.journal.r#in.is_set() {
+            let why =
+                "this task starts nodes of its own, which would write to that journal: unset it";
+            return Err(given.journal.r#in.error(why).into());
+        }
+        let dir = given.node.data_dir.get()?;
         if let Some(dir) = dir.as_ref().filter(|_| self.count() > 1) {
             check_parent_dir(dir)?;
         }
@@ -245,12 +305,8 @@ impl Options {
     /// Exits if options conflict with each other.
     ///
     /// # Errors
-    /// When the environment conflicts with the options, or the directory of `--tls` does not exist.
-    fn check_conflicts(
-        &self,
-        application: &Application,
-        variables: &Environment,
-    ) -> Result<(), String> {
+    /// When the directory of `--tls` does not exist.
+    fn check_conflicts(&self, application: &Application) -> Result<(), String> {
         let is_standalone = self.count() == 1;
         let conflicts = [
             (
@@ -266,7 +322,20 @@ impl Options {
         if let Some((_, why)) = conflicts.into_iter().find(|(is_conflict, _)| *is_conflict) {
             application.command.clone().error(ErrorKind::ArgumentConflict, why).exit();
         }
-        let is_set = |name: &&str| is_standalone && variables.is_set(name);
+        match &self.layout.tls {
+            Some(dir) if !dir.is_dir() => Err(format!(
+                "--tls: `{dir}` is not a directory: create certificates there with \
+                 `{name} certificates {dir}`, or set the directory that has them",
+                name = application.name(),
+                dir = dir.display()
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if a single node with a journal of its own cannot apply one of the `variables`.
+    fn check_variables(&self, variables: &Environment) -> Result<(), String> {
+        let is_set = |name: &&str| self.count() == 1 && variables.is_set(name);
         let set: Vec<_> = CLUSTER_VARIABLES.into_iter().filter(is_set).collect();
         if self.layout.memory && variables.is_set("ENGINE_VERSION_MAX") {
             return Err(
@@ -282,15 +351,7 @@ impl Options {
                 set.join(", ")
             ));
         }
-        match &self.layout.tls {
-            Some(dir) if !dir.is_dir() => Err(format!(
-                "--tls: `{dir}` is not a directory: create certificates there with \
-                 `{name} certificates {dir}`, or set the directory that has them",
-                name = application.name(),
-                dir = dir.display()
-            )),
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     fn data(&self, path: PathBuf) -> Data {

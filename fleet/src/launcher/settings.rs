@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
-use catga::config::{SETTINGS, Setting};
-use catga::host::{MachineCheck, visible_name};
+use catga::config::{ConfigError, Loader, SETTINGS, Setting};
+use catga::host::{MachineCheck, folded_name, visible_name};
 use catga::http::{AdminToken, backups_from_variables, check_environment};
 use catga::{Backups, Config, Environment, Routes, VariableError};
 use catga_cli::operator_token;
@@ -32,19 +32,21 @@ impl Settings {
         default_port: Option<u16>,
     ) -> Result<Self, Box<dyn Error>> {
         check_variables()?;
-        let all =
-            std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value));
-        let mut loader = Config::loader().variables(own_variables(all.collect(), has_parent));
+        let mut loader = Config::loader();
         if let Some(port) = default_port {
             loader = loader.set("http.port", port);
         }
-        Self::check(application, loader.load()?)
+        Self::check(application, load(loader, of_process(has_parent))?)
     }
 
     /// Checks `config` against the program, and against the routes that it will serve.
     pub(super) fn check(application: &Application, config: Config) -> Result<Self, Box<dyn Error>> {
+        let id = application.cluster_id;
+        let other_id = config.framework().cluster.id.get()?.filter(|given| given != id);
+        let of_id = other_id.map(|_| ("cluster.id", format!("its cluster is always `{id}`")));
         for setting in config.settings() {
-            let refused = application.refused.iter().find(|(path, _)| *path == setting.path);
+            let refused =
+                application.refused.iter().chain(&of_id).find(|(path, _)| *path == setting.path);
             if let (Some((path, why)), Some(origin)) = (refused, &setting.origin) {
                 let advice = "remove the setting";
                 return Err(
@@ -100,20 +102,35 @@ impl Settings {
     }
 }
 
-/// Keeps the environment variables that apply to this service. `CLUSTER_ID` and the variables for a journal on servers
-/// belong to other programs.
+/// Loads the settings. While the journal is not on servers, an unknown or invalid variable such as `Redis__Url` belongs to
+/// the program.
+pub(super) fn load(
+    loader: Loader,
+    mut variables: Vec<(String, OsString)>,
+) -> Result<Config, ConfigError> {
+    loader.clone().variables(variables.clone()).load().or_else(|error| {
+        variables.retain(|(name, _)| {
+            let name = visible_name(name).to_ascii_uppercase();
+            !["NATS__", "REDIS__", "POSTGRES__", "MONGO__"].iter().any(|it| name.starts_with(it))
+        });
+        let config = loader.variables(variables).load()?;
+        if config.framework().journal.r#in.is_set() { Err(error) } else { Ok(config) }
+    })
+}
+
+/// The variables of this process, as [`own_variables`] leaves them.
+pub(super) fn of_process(has_parent: bool) -> Vec<(String, OsString)> {
+    let all = std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value));
+    own_variables(all.collect(), has_parent)
+}
+
+/// Leaves one variable for each setting that the parent process, an entrypoint or `KEYS_MAX` gives a second one.
 pub(super) fn own_variables(
     mut variables: Vec<(String, OsString)>,
     has_parent: bool,
 ) -> Vec<(String, OsString)> {
     let of_keys = SETTINGS.limits.keys.variable();
-    let is_own = |(name, _): &(String, OsString)| {
-        let name = visible_name(name).to_ascii_uppercase();
-        let of_servers = ["JOURNAL__", "NATS__", "REDIS__", "POSTGRES__", "MONGO__"];
-        let is_parent_dir = has_parent && name.replace('_', "").ends_with("NODEDATADIR");
-        name != "CLUSTER_ID" && !is_parent_dir && !of_servers.iter().any(|it| name.starts_with(it))
-    };
-    variables.retain(is_own);
+    variables.retain(|(name, _)| !(has_parent && folded_name(name).ends_with("nodedatadir")));
     let process = Environment::from_iter(variables.clone());
     // An entrypoint may have read a secret from its file into the variable.
     variables.retain(|(name, _)| {

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use catga::config::{ConfigError, SETTINGS};
 use catga::host::{MachineCheck, Severity};
 use catga::http::{ApiKeys, Principal};
 use catga::{Config, Routes};
@@ -12,7 +13,7 @@ use clap::{Arg, Command};
 use super::Launcher;
 use super::options::Options;
 use super::runner::{disk_errors, forwarded, status_access, warnings};
-use super::settings::{Settings, own_variables};
+use super::settings::{Settings, load, own_variables};
 use crate::StatusAccess;
 
 fn launcher(arguments: &[&str]) -> Launcher {
@@ -22,9 +23,85 @@ fn launcher(arguments: &[&str]) -> Launcher {
 }
 
 fn config(text: &str, variables: &[(&str, &str)]) -> Config {
+    by_launcher(text, variables).expect("valid settings")
+}
+
+fn by_launcher(text: &str, variables: &[(&str, &str)]) -> Result<Config, ConfigError> {
     let all = variables.iter().map(|&(name, value)| (name.to_owned(), OsString::from(value)));
-    let variables = own_variables(all.collect(), false);
-    Config::loader().text(text).variables(variables).load().expect("valid settings")
+    load(Config::loader().text(text), own_variables(all.collect(), false))
+}
+
+fn by_loader(text: &str, variables: &[(&str, &str)]) -> Result<Config, ConfigError> {
+    Config::loader().text(text).variables(variables.iter().copied()).load()
+}
+
+/// The names of the variables for the setting at `path`, which declares `variable`.
+fn spellings(path: &str, variable: &str) -> Vec<String> {
+    let capital = |word: &str| word[..1].to_uppercase() + &word[1..];
+    let pascal: Vec<String> =
+        path.split('.').map(|name| name.split('_').map(capital).collect()).collect();
+    let mut names = vec![variable.to_owned(), variable.to_lowercase()];
+    for nested in [path.replace('.', "__").to_uppercase(), pascal.join("__")] {
+        names.push(format!("CATGA__{nested}"));
+        names.extend(path.contains('.').then_some(nested));
+    }
+    names
+}
+
+#[test]
+fn each_setting_arrives_in_each_spelling() {
+    // Each kind of setting takes one of these.
+    let values = [
+        "7",
+        "7s",
+        "7000000",
+        "true",
+        "redis",
+        "127.0.0.7",
+        "https://t.example/{trace}",
+        "a=https://a.example",
+    ];
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("secret").display().to_string();
+    for (index, setting) in SETTINGS.all().into_iter().enumerate() {
+        let (path, variable) = (setting.path(), setting.variable());
+        let line = |value: &str| format!("{path} = '{value}'");
+        let value = values.into_iter().find(|it| by_loader(&line(it), &[]).is_ok()).expect(path);
+        let check = |text: &str, variables: &[(&str, &str)]| {
+            for read in [by_loader, by_launcher] {
+                let config = read(text, variables).expect(path);
+                assert!(config.framework().all()[index].is_set(), "{text}{variables:?}");
+                assert_eq!(config.variables().text(variable).expect(path).as_deref(), Some(value));
+            }
+        };
+        check(&line(value), &[]);
+        std::fs::write(&file, value).expect("written");
+        let is_secret = by_loader(&format!("{path}_file = '{file}'"), &[]).is_ok();
+        for name in spellings(path, variable) {
+            check("", &[(&name, value)]);
+            if is_secret {
+                check("", &[(&format!("{name}_FILE"), &file)]);
+            }
+        }
+    }
+}
+
+#[test]
+fn another_id_of_the_cluster_is_refused_in_each_spelling() {
+    let shop = launcher(&["shop"]);
+    for name in spellings("cluster.id", "CLUSTER_ID") {
+        let error = |id| Settings::check(&shop.application, config("", &[(&name, id)])).err();
+        assert!(error("other").is_some_and(|it| it.to_string().contains(&name)), "{name}");
+        assert!(error("shop").is_none());
+    }
+}
+
+#[test]
+fn unknown_variables_of_servers_are_errors_only_with_a_journal_on_servers() {
+    let unknown = ("Redis__Url", "cache");
+    assert!(by_launcher("", &[unknown]).is_ok());
+    assert!(by_launcher("journal.in = 'redis'", &[unknown]).is_err());
+    assert!(by_launcher("", &[("Journal__Inn", "redis")]).is_err());
 }
 
 #[test]

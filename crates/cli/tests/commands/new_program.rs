@@ -151,4 +151,12 @@ fn cargo_tests_a_new_program_with_the_versions_of_the_clone() {
     for checksum in theirs.lines().filter(|line| line.starts_with("checksum")) {
         assert!(ours.contains(checksum), "{checksum}");
     }
+    // Only this build lacks the features of the servers.
+    for store in ["nats", "postgres", "redis", "mongodb"].into_iter().filter(|_| is_long) {
+        let mut run = Command::new(env!("CARGO"));
+        run.current_dir(dir.path().join("shop")).args(["run", "--offline", "--", "doctor"]);
+        run.env("CARGO_TARGET_DIR", clone().join("target/starter")).env("Journal__In", store);
+        let said = String::from_utf8(run.output().expect("it runs").stderr).expect("UTF-8");
+        assert!(said.contains(&format!("without the feature `{store}`")), "{said}");
+    }
 }

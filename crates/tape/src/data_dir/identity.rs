@@ -34,8 +34,10 @@ impl Identity {
         let (path, shown) = (dir.join(IDENTITY), dir.display());
         if let Ok(Some(_)) = read_whole(files, &path, FileKind::Identity) {
             return Err(faults::unavailable(format!(
-                "the data directory {shown} belongs to a node with a Raft log: give this node an \
-                 empty directory, or move the journal by a backup and a restore"
+                "the data directory {shown} belongs to a node with a Raft log, not to one whose journal is on \
+                 servers. To keep it on this disk, unset Journal__In. To move it, start the node that way with \
+                 BACKUP_DIR, run `backup`, stop all nodes, and run `restore BACKUP_DIR --to postgres` (or `--to nats`) \
+                 into a new data directory. To begin without this data, give the node an empty directory"
             )));
         }
         let identity = match read_whole(files, &path, FileKind::TapeIdentity).map_err(file_fault)? {

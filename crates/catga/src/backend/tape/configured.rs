@@ -1,8 +1,8 @@
-use catga_config::Config;
-#[cfg(any(feature = "redis", feature = "postgres", feature = "mongodb"))]
-use catga_config::JournalKind;
-use catga_core::NodeName;
-use catga_host::VariableError;
+use std::path::Path;
+
+use catga_config::{Config, JournalKind};
+use catga_core::{Fault, NodeName};
+use catga_host::{Disk, VariableError};
 use catga_runtime::AnyBackend;
 
 use super::{Kind, Servers};
@@ -11,6 +11,31 @@ use crate::DataDir;
 use crate::{JournalStore, Nats};
 
 impl Servers {
+    /// Returns the servers that `journal.in` selects for a node of the launcher, and the default name of that node.
+    ///
+    /// # Errors
+    /// When this build lacks their feature, or a setting is missing.
+    #[doc(hidden)]
+    pub fn of_config(config: &Config) -> Result<(Self, String), VariableError> {
+        let kind = kind(None, config)?;
+        #[cfg(all(feature = "http", feature = "nats"))]
+        let kind = match kind {
+            Kind::Nats(nats) => Kind::Nats(Box::new(nats.open_port())),
+            other => other,
+        };
+        let servers = Self::new(kind, config.framework().clone());
+        servers.default_name().map(|name| (servers, name))
+    }
+
+    /// The node on servers to which the data directory `dir` belongs, if any.
+    ///
+    /// # Errors
+    /// When `dir` has a journal of its own, or cannot be read.
+    #[doc(hidden)]
+    pub fn owner_of(dir: &Path) -> Result<Option<NodeName>, Fault> {
+        Ok(catga_tape::DataDir::owner(&Disk, dir)?.map(|(_, node)| node))
+    }
+
     /// Returns the servers and the data directory that the program selected, in either order. `data` is the backend if
     /// the backend is a data directory.
     pub(crate) fn of_backend(
@@ -74,10 +99,18 @@ fn kind(former: Option<&Kind>, config: &Config) -> Result<Kind, VariableError> {
         #[cfg(feature = "nats")]
         _ => Nats::from_settings(settings, config.variables()).map(Box::new).map(Kind::Nats),
         #[cfg(not(feature = "nats"))]
-        _ => Err(settings
-            .journal
-            .r#in
-            .error("this program was built without the feature `nats` of `catga`")),
+        (_, store) => Err(settings.journal.r#in.error(match store {
+            Some(JournalKind::Postgres) if cfg!(not(feature = "postgres")) => {
+                "this program was built without the feature `postgres` of `catga`"
+            }
+            Some(JournalKind::Redis) => {
+                "this program was built without the feature `redis` of `catga`"
+            }
+            Some(JournalKind::Mongo) => {
+                "this program was built without the feature `mongodb` of `catga`"
+            }
+            _ => "this program was built without the feature `nats` of `catga`",
+        })),
     }
 }
 
@@ -100,7 +133,7 @@ fn apply(mut nats: Nats, config: &Config) -> Result<Nats, VariableError> {
         (JournalStore::Mongo(mongo), None | Some(JournalKind::Mongo)) => {
             settings.mongo.connection.get()?.map_or_else(|| mongo.clone(), crate::Mongo::new).into()
         }
-        (JournalStore::JetStream, None) => JournalStore::JetStream,
+        (JournalStore::JetStream, None | Some(JournalKind::JetStream)) => JournalStore::JetStream,
         _ => Nats::from_settings(settings, config.variables())?.journal,
     };
     // No node can have used a store whose connection is invalid.

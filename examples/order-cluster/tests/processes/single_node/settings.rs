@@ -121,8 +121,18 @@ fn errors_of_the_file_name_their_line_before_data_is_opened() {
 
 #[test]
 fn memory_and_the_variables_of_other_programs_keep_their_meaning() {
-    let others = [("CLUSTER_ID", "other"), ("Journal__In", "redis"), ("Nats__Password", "")];
+    let others = [("Redis__Url", "cache"), ("Nats__Password", "")];
     let program = Program::start_with(&["--memory"], &others);
     let status = get(program.port, "/cluster/status", &[]).body;
     assert_eq!(status["durability"]["survives"], "nothing", "DATA_DIR is set");
+}
+
+#[test]
+fn options_that_cannot_have_a_journal_on_servers_refuse_it() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let data = ("DATA_DIR", dir.path().to_str().expect("Unicode"));
+    for option in ["--join", "--memory", "--demo"] {
+        let (code, output) = run_to_end(&[option], &[data, ("JOURNAL__IN", "postgres")]);
+        assert!(code == 1 && output.contains("Journal__In"), "{option}: {output}");
+    }
 }

@@ -81,7 +81,7 @@ fn a_single_node_rejects_options_for_clusters() {
         "CLUSTER_TLS_KEY",
     ] {
         for alone in [&["--nodes", "1"][..], &["--memory"], &["--nodes", "1", "--demo"]] {
-            let (code, output) = run(alone, &[(name, "http://localhost:5001")], &node);
+            let (code, output) = run(alone, &[(name, "first.invalid:5001")], &node);
             assert!(code == 1 && output.contains(name), "{name}: {output}");
             assert!(output.contains("peers") && output.contains("--nodes 1"), "{name}: {output}");
         }
