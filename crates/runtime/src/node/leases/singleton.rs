@@ -17,6 +17,9 @@ use crate::{Finding, Lease, Node, StartFault};
 /// A failure within this time after another continues its streak. A streak is a finding for as long.
 const STREAK_GAP: Duration = Duration::from_mins(10);
 
+/// A run of this length resets the backoff, so that a task with occasional errors works for most of the time.
+const LASTING_RUN: Duration = Duration::from_secs(1);
+
 const LOST: &str = "it has lost its lease";
 
 /// The result of a [singleton](crate::Builder::singleton). `?` converts any error into it.
@@ -69,29 +72,35 @@ impl Singleton {
         let (agenda, leases) = (node.0.agenda.clone(), node.0.leases.clone());
         let weak = Arc::downgrade(&node.0);
         let runs = async move {
-            while let Some(error) = self.run_once(&leases, &weak).await {
+            let mut short_runs = 0_u32;
+            while let Some((error, lasted)) = self.run_once(&leases, &weak).await {
                 tracing::warn!(
                     singleton = self.name,
                     error,
                     "a singleton has ended; starting it again"
                 );
-                let is_lost = error == LOST;
-                let before = streak.lock().extend(error, context.host.now());
                 // The task is not to blame for an outage of the journal.
-                let failures = if is_lost { 0 } else { before };
-                context.host.sleep(BACKOFF.delay(failures, context.host.random())).await;
+                let is_short = lasted < LASTING_RUN && error != LOST;
+                short_runs = if is_short { short_runs.saturating_add(1) } else { 0 };
+                streak.lock().extend(error, context.host.now());
+                let pause = BACKOFF.delay(short_runs.saturating_sub(1), context.host.random());
+                context.host.sleep(pause).await;
             }
         };
         node.host()
             .spawn("singleton", Box::pin(async move { _ = unless(agenda.draining(), runs).await }))
     }
 
-    /// Waits for the lease and runs the task. Returns why it has ended; none if the node stops.
-    async fn run_once(&self, leases: &Leases, node: &Weak<NodeInner>) -> Option<String> {
+    /// Waits for the lease and runs the task. Returns why it has ended, and after how long; none if the node stops.
+    async fn run_once(
+        &self,
+        leases: &Leases,
+        node: &Weak<NodeInner>,
+    ) -> Option<(String, Duration)> {
         let lease = match leases.acquire(&self.name, true).await {
             Ok(lease) => RevokeOnDrop(lease?),
             Err(fault) if fault.code() == FaultCode::ShuttingDown => return None,
-            Err(fault) => return Some(fault.to_string()),
+            Err(fault) => return Some((fault.to_string(), Duration::ZERO)),
         };
         let (node, RevokeOnDrop(held)) = (Node(node.upgrade()?), &lease);
         tracing::info!(
@@ -105,23 +114,23 @@ impl Singleton {
         let run = CatchPanic::new(async {
             unless(held.lost(), async { (self.run)(node, held.clone()).await }).await
         });
-        Some(match run.await {
+        let began = context.host.now();
+        let error = match run.await {
             Ok(None) => LOST.to_owned(),
             Ok(Some(Ok(()))) => {
                 "it has returned; a singleton must run until it is dropped".to_owned()
             }
             Ok(Some(Err(error))) => context.error_texts.clean(watch, error),
             Err(panic) => context.error_texts.clean(watch, format!("it panicked: {panic}")),
-        })
+        };
+        Some((error, context.host.now().saturating_sub(began)))
     }
 }
 
 impl Streak {
-    /// Returns the number of failures before this one.
-    fn extend(&mut self, error: String, now: Duration) -> u32 {
+    fn extend(&mut self, error: String, now: Duration) {
         let before = if now < self.last_at + STREAK_GAP { self.failures } else { 0 };
         *self = Self { failures: before.saturating_add(1), last_at: now, last_error: error };
-        before
     }
 
     fn finding(&self, name: &str, now: Duration) -> Option<Finding> {

@@ -155,3 +155,28 @@ fn a_singleton_needs_a_name_of_its_own() {
         }
     });
 }
+
+/// The number of runs in a minute of a singleton that always fails after `lasting`.
+fn runs_in_a_minute(lasting: Duration) -> usize {
+    run(1, async |host| {
+        let runs = Arc::new(Mutex::new(0));
+        let counted = runs.clone();
+        let builder = printer(0).host(host.clone()).singleton("poller", move |node, _| {
+            *counted.lock() += 1;
+            async move {
+                node.host().sleep(lasting).await;
+                Err("the feed has hung up".into())
+            }
+        });
+        let node = builder.start().await.expect("it starts");
+        host.sleep(Duration::from_mins(1)).await;
+        node.shutdown().await;
+        *runs.lock()
+    })
+}
+
+#[test]
+fn only_a_singleton_that_fails_at_once_gets_growing_pauses() {
+    let runs = [0, 2].map(|seconds| runs_in_a_minute(Duration::from_secs(seconds)));
+    assert!(runs[0] < 15 && runs[1] > 24, "{runs:?}");
+}
