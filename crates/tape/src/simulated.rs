@@ -78,6 +78,7 @@ struct State {
     seed: u64,
     draws: u64,
     faults: Faults,
+    peer_latency: Duration,
     properties: TapeProperties,
     message_bytes_max: usize,
     rejection: Option<StoreError>,
@@ -114,6 +115,7 @@ impl Server {
             seed,
             draws: 0,
             faults: Faults::default(),
+            peer_latency: LATENCY,
             properties: TapeProperties {
                 guarantees: Guarantees::new("simulated", Survives::PowerLoss),
                 record_bytes_max: 64 << 10,
@@ -161,6 +163,11 @@ impl Server {
     /// Sets the faults to inject from now on.
     pub fn set_faults(&self, faults: Faults) {
         self.state().faults = faults;
+    }
+
+    /// Sets how long a message between two nodes travels.
+    pub fn set_peer_latency(&self, latency: Duration) {
+        self.state().peer_latency = latency;
     }
 
     /// Rejects all writes with `error`; `None` accepts them again.

@@ -14,7 +14,7 @@ use super::wire::{self, PeerPhase, PeerStatus, Topic};
 use crate::shared::TapeShared;
 use crate::{Address, CallError, cuts};
 
-/// How long a node waits for the processes that it looks for.
+/// How long a starting node waits for the processes that it looks for.
 pub(crate) const DISCOVER_WITHIN: Duration = Duration::from_millis(150);
 
 /// How many heartbeat intervals pass between the requests to a node that does not lead.
@@ -47,7 +47,8 @@ pub(crate) async fn run(shared: Arc<TapeShared>) {
 async fn discover(shared: &TapeShared) {
     loop {
         shared.host.sleep(shared.options.timing.check_interval).await;
-        let found = shared.courier.discover(DISCOVER_WITHIN).await;
+        // Nothing waits for this search, so it has time for distant processes.
+        let found = shared.courier.discover(shared.options.timing.election_timeout * 2).await;
         let now = shared.host.now();
         shared.split.lock().expire(now);
         shared.transfers.lock().expire(now);
@@ -60,8 +61,9 @@ async fn discover(shared: &TapeShared) {
 /// Asks all peers at once. Returns the highest place that a running one has read.
 pub(crate) async fn survey(shared: &TapeShared) -> u64 {
     let peers = shared.members.lock().addresses();
-    let within = shared.options.timing.heartbeat_interval * 2;
-    let statuses = join_all(peers.iter().map(|peer| ask(shared, peer, within))).await;
+    let interval = shared.options.timing.heartbeat_interval;
+    let within = |peer: &Address| 2 * interval.max(shared.members.lock().round_trip(peer));
+    let statuses = join_all(peers.iter().map(|peer| ask(shared, peer, within(peer)))).await;
     let running = statuses.into_iter().flatten().filter(|status| {
         status.incarnation == shared.incarnation() && status.phase() < PeerPhase::Stopped
     });
@@ -85,11 +87,15 @@ pub(crate) async fn ask(
 ) -> Result<PeerStatus, CallError> {
     let own = own_status(shared);
     let own = wire::encode(&shared.members.lock().complete(to, own));
+    let asked_at = shared.host.now();
     let response = calls::call(shared, to, Topic::Status, own, within).await;
     let status =
         response.and_then(|body| wire::decode::<PeerStatus>(body).map_err(CallError::Unknown));
     match &status {
-        Ok(status) => heard(shared, to, status.clone()),
+        Ok(status) => {
+            heard(shared, to, status.clone());
+            shared.members.lock().answered(to, shared.host.now().saturating_sub(asked_at));
+        }
         Err(error) => {
             shared.members.lock().unanswered(to, *error == CallError::Gone);
             if *error == CallError::Gone {

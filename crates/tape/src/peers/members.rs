@@ -53,6 +53,8 @@ struct Process {
     /// as a node of this incarnation.
     status: Option<PeerStatus>,
     heard_at: Duration,
+    /// How long its last answer to a status request took.
+    round_trip: Duration,
     is_gone: bool,
     is_lagging: bool,
     /// When the last status request was sent; none if a request is due now.
@@ -146,6 +148,18 @@ impl Members {
         process.is_lagging = status.phase() == PeerPhase::Starting
             || place.saturating_sub(status.applied_place) > LAG_PLACES;
         (process.status, process.heard_at, process.is_gone) = (Some(status), now, false);
+    }
+
+    /// Notes that `address` has answered a status request after `round_trip`.
+    pub(crate) fn answered(&mut self, address: &Address, round_trip: Duration) {
+        if let Some(process) = self.processes.get_mut(address) {
+            process.round_trip = round_trip;
+        }
+    }
+
+    /// Zero until `address` has answered.
+    pub(crate) fn round_trip(&self, address: &Address) -> Duration {
+        self.processes.get(address).map_or(Duration::ZERO, |process| process.round_trip)
     }
 
     /// Notes that `address` did not answer as a node of this incarnation.

@@ -92,7 +92,8 @@ async fn exchange(
 ) -> Result<Bytes, CallError> {
     let travel = |lost: fn(&super::Faults) -> f64| async move {
         let delay = server.state().delay(|faults| faults.delayed);
-        server.0.host.sleep(LATENCY + delay.unwrap_or_default()).await;
+        let latency = server.state().peer_latency;
+        server.0.host.sleep(latency + delay.unwrap_or_default()).await;
         let is_lost = server.state().happens(lost);
         if is_lost || !server.state().connects(from, &to.name) {
             pending::<()>().await;

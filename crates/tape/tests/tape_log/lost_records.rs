@@ -1,5 +1,7 @@
 //! A store that loses or changes records that nodes have read.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use catga_journal::{AppendError, Log};
 use catga_tape::simulated::Faults;
@@ -42,8 +44,19 @@ fn nodes_write_a_lost_tail_again_byte_for_byte() {
 
 #[test]
 pub(crate) fn no_node_claims_while_a_peer_has_records_that_the_tape_lacks() {
+    assert_no_claim_behind_a_peer(ms(1));
+}
+
+#[test]
+fn a_claim_waits_for_the_answer_of_a_distant_peer() {
+    assert_no_claim_behind_a_peer(ms(75));
+}
+
+fn assert_no_claim_behind_a_peer(latency: Duration) {
     run(1, async |host| {
         let mut cluster = started(3).await;
+        cluster.server.set_peer_latency(latency);
+        host.advance(ms(1000)).await;
         cluster.server.isolate_from_store(&name(2));
         cluster.append(0, &["a", "b", "c"]).await;
         cluster.wait_until("node 1 has read", || cluster.entries(1).len() == 3).await;
