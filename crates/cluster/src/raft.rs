@@ -34,6 +34,7 @@ pub(crate) mod read_index;
 pub(crate) mod records;
 pub(crate) mod runtime;
 pub(crate) mod serve;
+pub(crate) mod server_changes;
 pub(crate) mod start;
 pub(crate) mod state_machine;
 pub(crate) mod tasks;

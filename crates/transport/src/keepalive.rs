@@ -39,7 +39,7 @@ pub(crate) struct Keepalive {
 #[derive(Debug, Default)]
 struct Control {
     ping: bool,
-    /// The number of the last ping, which is its time in microseconds.
+    /// The number of the oldest unanswered ping, which is its time in microseconds.
     pinged: Option<u64>,
     pongs: Vec<u64>,
     close: Option<Close>,
@@ -120,9 +120,9 @@ impl Keepalive {
                 Ok(())
             }
             FrameType::Pong => {
-                if self.control.lock().pinged.take_if(|number| *number == header.number).is_some() {
+                if self.control.lock().pinged.take_if(|number| *number <= header.number).is_some() {
                     let took = self.now().saturating_sub(header.number);
-                    self.traffic.round_trip(Duration::from_micros(took));
+                    self.traffic.ping_answered(Duration::from_micros(took));
                 }
                 Ok(())
             }
@@ -145,7 +145,7 @@ impl Keepalive {
         }
         if std::mem::take(&mut control.ping) {
             let number = self.now();
-            control.pinged = Some(number);
+            control.pinged.get_or_insert(number);
             batch.push(&Header::control(FrameType::Ping, number), Vec::new());
         }
         let Some(Close::Reject(why)) = &control.close else {
@@ -170,14 +170,12 @@ impl Keepalive {
     /// A timer that fires late means that this process was suspended. The timeout is then deferred
     /// once, so that the input that arrived meanwhile is read first.
     pub(crate) async fn watch(&self) -> DisconnectReason {
-        let (interval, timeout) = {
-            let options = &self.context.options;
-            (options.keepalive_interval, options.keepalive_timeout)
-        };
+        let interval = self.context.options.keepalive_interval;
         let mut pinged = Duration::ZERO;
         let mut not_before = Duration::ZERO;
         let mut late_for = None;
         loop {
+            let timeout = self.timeout();
             let ping_at = self.at(&self.sent_us).max(pinged) + interval;
             let is_reading_paused = self.is_reading_paused.load(Ordering::Relaxed);
             let timeout_at = (self.at(&self.received_us) + timeout).max(not_before);
@@ -203,6 +201,13 @@ impl Keepalive {
             // A peer that was suspended together with this process has sent a ping by then.
             not_before = now + interval * 2;
         }
+    }
+
+    /// How long the peer may be silent. TCP delivers nothing while it repeats a lost packet, which takes one or two
+    /// round trips.
+    fn timeout(&self) -> Duration {
+        let round_trip = self.traffic.round_trip().unwrap_or_default();
+        self.context.options.keepalive_timeout + 2 * round_trip.min(FIRST_BYTES_WAIT)
     }
 
     fn at(&self, time_us: &AtomicU64) -> Duration {

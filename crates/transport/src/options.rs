@@ -26,8 +26,8 @@ pub struct TransportOptions {
     pub(crate) tls: Option<Arc<Credentials>>,
     /// A ping is sent after this time without other output.
     pub keepalive_interval: Duration,
-    /// A peer that sends nothing for this time is considered unresponsive. It must cover several
-    /// keepalive intervals and the network delay.
+    /// A peer that sends nothing for this time and two round trips is considered unresponsive. It must cover
+    /// several keepalive intervals.
     pub keepalive_timeout: Duration,
     /// Limits a request and a response, in bytes. All nodes must have the same limit.
     pub max_request: usize,

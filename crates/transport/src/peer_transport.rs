@@ -243,6 +243,11 @@ impl Peers for PeerTransport {
             None => watch::channel(LinkState::Connecting).1,
         }
     }
+
+    fn round_trip(&self, address: &Address) -> Option<Duration> {
+        let stats = self.0.shared.link(address)?.stats();
+        stats.round_trip.filter(|_| matches!(stats.state, LinkState::Up(_)))
+    }
 }
 
 impl Inner {

@@ -49,6 +49,12 @@ pub trait Peers: Send + Sync + 'static {
 
     /// Subscribes to the state of the link to `address`.
     fn link(&self, address: &Address) -> watch::Receiver<LinkState>;
+
+    /// The round trip of the link to `address`; none if it is not known.
+    fn round_trip(&self, address: &Address) -> Option<Duration> {
+        _ = address;
+        None
+    }
 }
 
 /// The node that a request is for.

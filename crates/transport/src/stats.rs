@@ -28,7 +28,7 @@ pub struct LinkStats {
     pub unanswered: usize,
     /// How often the outbound connection was replaced.
     pub reconnects: u64,
-    /// The round-trip time of the last ping.
+    /// The round-trip time of pings. It rises over several pings, so that one pause of a process does not count.
     pub round_trip: Option<Duration>,
 }
 
@@ -65,9 +65,18 @@ impl LinkCounters {
         self.connections.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn round_trip(&self, took: Duration) {
+    pub(crate) fn ping_answered(&self, took: Duration) {
         let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX - 1);
-        self.round_trip_us.store(us + 1, Ordering::Relaxed);
+        let most = match self.round_trip_us.load(Ordering::Relaxed) {
+            0 => u64::MAX,
+            former => former.saturating_mul(2),
+        };
+        self.round_trip_us.store(most.min(us + 1), Ordering::Relaxed);
+    }
+
+    /// See [`LinkStats::round_trip`].
+    pub(crate) fn round_trip(&self) -> Option<Duration> {
+        self.round_trip_us.load(Ordering::Relaxed).checked_sub(1).map(Duration::from_micros)
     }
 
     /// Adds the counters to `stats`.
@@ -79,7 +88,7 @@ impl LinkCounters {
             received_bytes: load(&self.received_bytes),
             received_frames: load(&self.received_frames),
             reconnects: load(&self.connections).saturating_sub(1),
-            round_trip: load(&self.round_trip_us).checked_sub(1).map(Duration::from_micros),
+            round_trip: self.round_trip(),
             ..stats
         }
     }

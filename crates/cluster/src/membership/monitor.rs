@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use crate::membership::change::MembershipChanger;
 use crate::membership::join::JoinClient;
+use crate::raft::server_changes::server_changes;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::open::run_on_thread;
 use crate::{DataDir, Raft, Rt};
@@ -43,7 +44,7 @@ impl MembershipMonitor {
     /// Runs until the node stops or the cluster rejects it.
     pub(crate) async fn run(mut self) {
         let mut full = 0;
-        let mut metrics = self.raft.server_metrics();
+        let mut metrics = server_changes(&self.raft);
         loop {
             let pause = Rt::sleep(CHECK_INTERVAL);
             tokio::pin!(pause);

@@ -73,6 +73,7 @@ impl LeadershipTransfer<'_> {
         let (_, to) = chosen.ok_or_else(|| {
             unable("cannot transfer the leadership: no other voter can be reached".to_owned())
         })?;
+        let _paused = PausedElections::of(self.raft);
         self.raft.trigger().transfer_leader(to).await.map_err(stopped)?;
         let deadline = <Rt as AsyncRuntime>::Instant::now() + self.timeout;
         match Rt::select2(self.led_by_another(), Rt::sleep_until(deadline)).await {
@@ -114,6 +115,23 @@ impl LeadershipTransfer<'_> {
                 return Err(crate::raft::log::failure(self.raft));
             }
         }
+    }
+}
+
+/// Keeps this node from campaigning until it is dropped. openraft gives a successor one election timeout, and then
+/// lets the former leader compete with it, which a successor on a slow disk would lose.
+struct PausedElections<'a>(&'a Raft);
+
+impl<'a> PausedElections<'a> {
+    fn of(raft: &'a Raft) -> Self {
+        raft.runtime_config().elect(false);
+        Self(raft)
+    }
+}
+
+impl Drop for PausedElections<'_> {
+    fn drop(&mut self) {
+        self.0.runtime_config().elect(true);
     }
 }
 

@@ -11,10 +11,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use catga_core::{Fault, FaultCode};
 use catga_host::Host;
 use catga_journal::{Applier, Log};
+use openraft::ConfigError;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{Fatal, InitializeError, RaftError};
 use openraft::storage::RaftLogStorage;
-use openraft::{ConfigError, ServerState};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot, watch};
 
@@ -23,6 +23,7 @@ use crate::raft::election::Election;
 use crate::raft::quorum::QuorumMonitor;
 use crate::raft::read_index::ReadIndexer;
 use crate::raft::serve::RaftRequestHandler;
+use crate::raft::server_changes::server_changes;
 use crate::raft::start::{RaftStopGuard, RunningRaft, start};
 use crate::snapshots::ChunkedTransfer;
 use crate::storage::disk_space::DiskSpace;
@@ -243,17 +244,12 @@ impl RaftLog {
 
     /// Waits until Raft fails, and returns the reason. Waits forever if the log was stopped on purpose.
     async fn core_failed(&self) -> Fault {
-        let mut metrics = self.raft.server_metrics();
-        loop {
-            let state = metrics.borrow_watched().state;
-            let ended = state == ServerState::Shutdown || metrics.changed().await.is_err();
-            if self.stopped.load(Ordering::Acquire) {
-                return std::future::pending().await;
-            }
-            if ended {
-                return failure(&self.raft);
-            }
+        let mut metrics = server_changes(&self.raft);
+        while metrics.changed().await.is_ok() {}
+        if self.stopped.load(Ordering::Acquire) {
+            return std::future::pending().await;
         }
+        failure(&self.raft)
     }
 }
 

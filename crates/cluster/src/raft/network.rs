@@ -44,6 +44,7 @@ pub(crate) struct PeerNetwork {
     pub(crate) snapshot_transfer: Arc<ChunkedTransfer>,
     /// The minimum time that a peer gets to flush entries before they are sent again.
     pub(crate) append_timeout: Duration,
+    pub(crate) lease: Duration,
     pub(crate) full_peers: PeersWithoutSpace,
     pub(crate) own_log: OwnLog,
     pub(crate) waiting_peers: WaitingPeers,
@@ -60,6 +61,7 @@ impl PeerNetwork {
             peers: Arc::clone(&self.peers),
             snapshot_transfer: Arc::clone(&self.snapshot_transfer),
             append_timeout: AppendTimeout::new(self.append_timeout),
+            lease: self.lease,
             full_peers: self.full_peers.clone(),
             own_log: self.own_log.clone(),
             waiting_peers: self.waiting_peers.clone(),
@@ -92,6 +94,7 @@ pub(crate) struct PeerClient {
     peers: Arc<dyn Peers>,
     snapshot_transfer: Arc<ChunkedTransfer>,
     append_timeout: AppendTimeout,
+    lease: Duration,
     full_peers: PeersWithoutSpace,
     own_log: OwnLog,
     waiting_peers: WaitingPeers,
@@ -182,13 +185,13 @@ impl PeerClient {
         read(answer).map_err(|error| invalid_answer(&error))
     }
 
-    /// The timeout of an append. A follower answers once the entries are durable, which can take
-    /// longer than openraft's own limit of one heartbeat.
-    fn append_timeout(&self, option: &RPCOption) -> Duration {
+    /// The timeout of an append. openraft proposes one heartbeat interval, which is too short for a distant peer and
+    /// for a slow disk.
+    fn append_timeout(&self) -> Duration {
         match self.append_topic {
-            // openraft gives up on a heartbeat after this time.
-            Topic::Raft => option.hard_ttl(),
-            _ => option.hard_ttl().max(self.append_timeout.get()),
+            // A later answer would not renew the lease, and the next heartbeat waits for this one.
+            Topic::Raft => self.lease,
+            _ => self.append_timeout.get(),
         }
     }
 }
@@ -241,21 +244,21 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
-        let outcome = self.send_append(&request, self.append_timeout(&option)).await?;
+        let outcome = self.send_append(&request, self.append_timeout()).await?;
         self.check_outcome(&SentAppend::of(&request), outcome)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         requests: S,
-        option: RPCOption,
+        _: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, StreamAnswer>, RPCError<TypeConfig>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        Box::pin(ready(Ok(pipeline::answers(self, requests, option))))
+        Box::pin(ready(Ok(pipeline::answers(self, requests))))
     }
 
     async fn vote(

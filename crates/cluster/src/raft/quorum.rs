@@ -18,6 +18,7 @@ use self::checks::QuorumChecks;
 use self::commits::{LAG_MAX, RecentCommits};
 use crate::raft::election::Election;
 use crate::raft::read_index::ReadIndexer;
+use crate::raft::server_changes::server_changes;
 use crate::{FifoWatch, Raft, Receiver, Rt, Sender, TypeConfig};
 
 /// The quorum counts as lost after this many election timeouts without a confirmation. An election
@@ -108,7 +109,7 @@ async fn run_checks(
     overdue: Arc<AtomicU64>,
 ) {
     let every = grace / CHECKS;
-    let mut leaders = raft.server_metrics();
+    let mut leaders = server_changes(&raft);
     let (started, mut checks) = (Now::now(), QuorumChecks::default());
     let publish = |is_lost: bool| {
         if !sender.send_if_modified(|sent| std::mem::replace(sent, is_lost) != is_lost) {

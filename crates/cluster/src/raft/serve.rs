@@ -164,7 +164,8 @@ impl RaftRequestContext {
         check_sender(from, &request.vote)?;
         if let Some(leader) = &mut request.leadership_transfer_from {
             // Ends the lease of whichever leader this node follows. No read relies on that lease.
-            *leader = self.raft.server_metrics().borrow_watched().vote;
+            let stored = self.raft.server_metrics().borrow_watched().vote;
+            *leader = self.election.vote().unwrap_or(stored);
         }
         let answer = match pre {
             // With a vote that changes nothing.

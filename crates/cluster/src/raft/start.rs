@@ -12,6 +12,7 @@ use crate::raft::network::{OwnLog, PeerNetwork, WaitingPeers};
 use crate::raft::quorum::QuorumMonitor;
 use crate::raft::read_index::ReadIndexer;
 use crate::raft::serve::{RaftRequestContext, RaftRequestHandler};
+use crate::raft::server_changes;
 use crate::snapshots::ChunkedTransfer;
 use crate::storage::full_peers::PeersWithoutSpace;
 use crate::storage::repair::HistoryRepair;
@@ -50,6 +51,7 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
         peers: Arc::clone(&peers),
         snapshot_transfer: Arc::clone(&snapshot_transfer),
         append_timeout: options.election_timeout,
+        lease: options.lease(),
         full_peers: full_peers.clone(),
         own_log: own_log.clone(),
         waiting_peers: waiting_peers.clone(),
@@ -57,6 +59,7 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
     };
     let log = ObservedVotes { log, election: election.clone() };
     let raft = Raft::new(me, config, network, log, machine).await?;
+    server_changes::start(&raft);
     own_log.watch(&raft);
     let reads =
         ReadIndexer::start(raft.clone(), &options, Arc::clone(&peers), Arc::clone(&storage));

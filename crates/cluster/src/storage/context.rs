@@ -68,12 +68,6 @@ pub trait StorageContext: Send + Sync + 'static {
     /// Fails all writes that wait for disk space: the node is about to stop.
     fn stop_waiting(&self) {}
 
-    /// Waits until everything written to the log before the call is durable.
-    ///
-    /// # Errors
-    /// When the log failed.
-    fn flushed(&self) -> BoxFuture<'_, io::Result<()>>;
-
     /// Waits until the log can no longer be written, even if no write is pending, and returns the reason.
     fn ended(&self) -> BoxFuture<'_, io::Error> {
         Box::pin(std::future::pending())

@@ -178,10 +178,6 @@ impl StorageContext for DiskStorage {
         self.log.busy_time()
     }
 
-    fn flushed(&self) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(self.log.flushed())
-    }
-
     fn ended(&self) -> BoxFuture<'_, io::Error> {
         Box::pin(self.log.ended())
     }

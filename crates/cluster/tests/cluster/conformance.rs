@@ -35,8 +35,12 @@ fn cluster_of_one_passes_log_suite() {
 #[test]
 fn three_nodes_pass_fault_suite() {
     for seed in 0..by_tier(2, 8) {
-        let found =
-            simulate(seed, async { Box::pin(log_faults(Cluster::new(3, seed), seed)).await });
+        let found = simulate(seed, async {
+            let mut cluster = Cluster::new(3, seed);
+            // Its snapshots have thousands of entries, and each part takes a round trip.
+            cluster.snapshot_part_bytes = 4096;
+            Box::pin(log_faults(cluster, seed)).await
+        });
         assert_eq!(found, Ok(Finding::Kept), "seed {seed}");
     }
 }

@@ -23,6 +23,7 @@ mod upgrade;
 
 mod backends;
 mod cluster_subscribers;
+mod distant_members;
 mod enrolment;
 mod forwarding;
 mod fuzz;

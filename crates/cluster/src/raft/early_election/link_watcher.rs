@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::agreement::{Agreement, ElectionAction, FollowedLeader};
 use super::{LeaderLostReport, is_down, last_log_id, leader_address};
+use crate::raft::server_changes::server_changes;
 use crate::wire::{self, LeaderLost, LeaderLostResponse};
 use crate::{
     Address, LinkState, NodeId, Peers, Raft, Receiver, Recipient, Rt, Topic, TypeConfig, Vote,
@@ -32,7 +33,7 @@ pub(crate) async fn watch(
     mut reports: mpsc::Receiver<LeaderLostReport>,
     transfer_within: Duration,
 ) {
-    let mut metrics = raft.server_metrics();
+    let mut metrics = server_changes(&raft);
     let mut this = LinkWatcher {
         raft,
         me,

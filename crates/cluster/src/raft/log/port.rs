@@ -14,6 +14,7 @@ use crate::raft::election::SYNC_WAIT_MAX;
 use crate::raft::errors::{self, AttemptError};
 use crate::raft::leader_retry::retry_with_lease;
 use crate::raft::leadership::{LeadershipLoss, leadership};
+use crate::raft::server_changes::server_changes;
 use crate::{Entry, Rt};
 
 type Now = <Rt as AsyncRuntime>::Instant;
@@ -30,6 +31,22 @@ impl RaftLog {
         while has_quorum() && !self.lacks_quorum_space() && Now::now() < deadline + SYNC_WAIT_MAX {
             Rt::sleep(self.options.heartbeat_interval).await;
         }
+    }
+
+    /// Names a member that is too far away for the election timeout. A leader has one heartbeat in flight to each
+    /// member, so its lease of two election timeouts must last for two round trips.
+    fn distant_member(&self) -> Option<String> {
+        let members = self.raft.server_metrics().borrow_watched().membership_config.clone();
+        let timeout = self.options.election_timeout;
+        let mut others = members.nodes().filter(|(id, _)| **id != self.options.id);
+        let (_, node) = others.find(|(_, node)| {
+            self.peers.round_trip(&node.address.as_str().into()) >= Some(timeout)
+        })?;
+        Some(format!(
+            "the round trip to {} is longer than the election timeout of {timeout:?}: set `cluster.election_timeout` \
+             to at least twice the round trip on all members",
+            node.name
+        ))
     }
 
     /// One attempt to append an entry, until it is acknowledged or in doubt.
@@ -100,7 +117,7 @@ impl Log for RaftLog {
     }
 
     async fn leadership_changed(&self, known: &Leadership) {
-        let (mut server, mut data) = (self.raft.server_metrics(), self.raft.data_metrics());
+        let (mut server, mut data) = (server_changes(&self.raft), self.raft.data_metrics());
         let (mut quorum, mut votes) = (self.quorum.changes(), self.election.changes());
         while self.leadership() == *known {
             // An elected node counts as leader once it has applied an entry of its own term, which
@@ -162,6 +179,7 @@ impl Log for RaftLog {
         let why = "the disks of a majority of the nodes are full: commands are rejected until there is space";
         let own = self.disk_space.storage.degraded();
         own.or_else(|| self.lacks_quorum_space().then(|| why.to_owned()))
+            .or_else(|| self.distant_member())
     }
 
     async fn failed(&self) -> Fault {

@@ -8,7 +8,6 @@ use futures_util::stream::{BoxStream, FuturesOrdered, Stream, StreamExt, unfold}
 use openraft::async_runtime::{Instant, WatchReceiver};
 use openraft::errors::RPCError;
 use openraft::metrics::RaftDataMetrics;
-use openraft::network::RPCOption;
 use openraft::raft::{AppendEntriesRequest, AppendResult};
 use openraft::{AsyncRuntime, EntryPayload};
 
@@ -50,17 +49,12 @@ impl OwnLog {
 
 /// Streams the answers to `requests`. The stream ends at the first failure; openraft then begins a
 /// new stream after the last acknowledged entry.
-pub(super) fn answers<S>(
-    client: &mut PeerClient,
-    requests: S,
-    option: RPCOption,
-) -> BoxStream<'_, StreamAnswer>
+pub(super) fn answers<S>(client: &mut PeerClient, requests: S) -> BoxStream<'_, StreamAnswer>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
     let pipeline = Pipeline {
         client,
-        option,
         requests,
         has_requests: true,
         has_succeeded: false,
@@ -75,7 +69,6 @@ where
 
 struct Pipeline<'a, S> {
     client: &'a mut PeerClient,
-    option: RPCOption,
     requests: S,
     has_requests: bool,
     /// Until the first success, one append is in flight: the follower may be down or full.
@@ -147,7 +140,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
         }
         self.in_flight.push_back(InFlight { sent, at, bytes: bytes.sum(), is_pipelined });
         // A pipelined append waits for two syncs at the follower: the running sync and its own.
-        let timeout = self.client.append_timeout(&self.option) * if is_pipelined { 2 } else { 1 };
+        let timeout = self.client.append_timeout() * if is_pipelined { 2 } else { 1 };
         self.outcomes.push_back(self.client.send_append(request, timeout));
     }
 

@@ -20,6 +20,8 @@ use super::{Machines, Tally, member, ms, name};
 pub(crate) struct Cluster {
     machines: Machines<RaftLog>,
     pub(crate) trace: Trace,
+    /// Small by default, so that a snapshot has many parts.
+    pub(crate) snapshot_part_bytes: usize,
     /// The machine of the test.
     host: Arc<VirtualHost>,
     recorder: RefCell<Recorder>,
@@ -40,7 +42,13 @@ impl Cluster {
     pub(crate) fn new(nodes: usize, seed: u64) -> Self {
         let trace = Trace::new();
         let machines = Machines::new(nodes, seed, trace.clone());
-        Self { machines, trace, host: VirtualHost::new(seed), recorder: RefCell::default() }
+        Self {
+            machines,
+            trace,
+            snapshot_part_bytes: 64,
+            host: VirtualHost::new(seed),
+            recorder: RefCell::default(),
+        }
     }
 
     /// Starts `nodes` nodes and waits for a leader.
@@ -56,8 +64,7 @@ impl Cluster {
     pub(crate) async fn start(&self, node: usize) {
         let applier = self.recorder.borrow().applier(node);
         let open = self.boot(node, async |mut opening| {
-            // Small, so that a snapshot has many parts.
-            opening.options.snapshot_part_bytes = 64;
+            opening.options.snapshot_part_bytes = self.snapshot_part_bytes;
             Arc::new(opening.log(applier, Some(ALL)).await)
         });
         open.await;

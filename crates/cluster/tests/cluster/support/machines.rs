@@ -193,10 +193,6 @@ impl StorageContext for OnDisk {
         self.0.last_followed_by(kept_bytes, checkpoint.index)
     }
 
-    fn flushed(&self) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(self.0.flushed())
-    }
-
     fn ended(&self) -> BoxFuture<'_, io::Error> {
         Box::pin(self.0.ended())
     }
