@@ -7,6 +7,7 @@ pub(crate) mod values;
 
 mod block;
 mod numeric;
+mod outside_writes;
 mod query;
 mod schema;
 mod writer;

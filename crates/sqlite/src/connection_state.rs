@@ -45,3 +45,10 @@ pub(crate) fn hidden_table(fresh: &Connection) -> Result<Option<String>> {
         and lower(name) in (select lower(tbl_name) from main.sqlite_schema)";
     fresh.query_row(select, [], |row| row.get(0)).optional()
 }
+
+/// The names of the attached files, by which alone a statement can reach the tables of another program.
+pub(crate) fn attached(writer: &Connection) -> Result<Vec<String>> {
+    let select =
+        "select name from pragma_database_list where name not in ('main', 'temp') and file <> ''";
+    writer.prepare(select)?.query_map([], |row| row.get(0))?.collect()
+}

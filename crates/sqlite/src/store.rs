@@ -30,6 +30,8 @@ pub(crate) struct SqliteStore {
     sum: Option<RunningSum>,
     /// What the schema creates.
     declared: Definitions,
+    /// The names under which the schema has attached other files.
+    attached: Vec<String>,
     /// Connections for queries that are not in use. Closed before the writer, which then removes the log.
     readers: Mutex<Vec<Connection>>,
     writer: Mutex<Connection>,
@@ -91,6 +93,7 @@ impl SqliteStore {
                 .map_err(failed)?,
             Location::Memory(_) => None,
         };
+        let attached = connection_state::attached(&writer).map_err(failed)?;
         let (readers, writer) = (Mutex::default(), Mutex::new(writer));
         let log_limit = LogLimit::new(&location);
         let TablePlace { name, statement_timeout, .. } = *place;
@@ -100,6 +103,7 @@ impl SqliteStore {
             scrub,
             sum,
             declared,
+            attached,
             readers,
             writer,
             log_limit,
@@ -253,6 +257,10 @@ impl TableStore for SqliteStore {
             Location::Memory(_) => Ok(None),
         };
         Box::pin(ready(change.map_err(|error| store_error(&error, &self.location))))
+    }
+
+    fn written_outside(&self) -> Vec<String> {
+        self.attached.clone()
     }
 
     fn prepare(&self, sql: &'static str) -> TableFuture<'_, Result<(), TableError>> {

@@ -104,6 +104,11 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(None)))
     }
 
+    /// The names of what the statements so far can write outside of the table's own place. A rebuild does not empty that.
+    fn written_outside(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Checks the statement `sql` against the schema without running it, outside of a transaction.
     ///
     /// # Errors

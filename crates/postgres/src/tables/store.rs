@@ -16,6 +16,7 @@ use tokio_postgres::error::SqlState;
 use crate::error::{is_disconnected, statement_error, store_error};
 use crate::location::Location;
 use crate::session::Session;
+use crate::tables::outside_writes::OutsideWrites;
 use crate::tables::query;
 use crate::tables::readers::Readers;
 use crate::tables::schema::{
@@ -38,6 +39,7 @@ pub(crate) struct PostgresTableStore {
     seen: AtomicU64,
     statement_timeout: Duration,
     begin_sql: String,
+    outside: OutsideWrites,
 }
 
 /// The connection that writes.
@@ -55,11 +57,19 @@ impl PostgresTableStore {
         place: &TablePlace,
     ) -> Result<Arc<Self>, TableError> {
         let (scope, current) = (Scope::new(schema_name(place)), CurrentSchema::new(place));
-        let (writer, seen) = (Mutex::default(), AtomicU64::default());
+        let (writer, seen, outside) = Default::default();
         let statement_timeout = place.statement_timeout;
         let begin_sql = writer::begin_sql(&scope, statement_timeout);
-        let store =
-            Arc::new(Self { scope, current, readers, writer, seen, statement_timeout, begin_sql });
+        let store = Arc::new(Self {
+            scope,
+            current,
+            readers,
+            writer,
+            seen,
+            statement_timeout,
+            begin_sql,
+            outside,
+        });
         let mut writer = store.writer.lock().await;
         let session = store.session(&mut writer).await?;
         open(session, place, &store.scope, store.location()).await?;
@@ -173,11 +183,11 @@ impl PostgresTableStore {
         };
         let began = Instant::now();
         let mut answered = began;
-        let Err(failure) =
-            writer::run(session, statements, self.statement_timeout, &mut answered).await
-        else {
-            return Ok(());
+        let ran = async {
+            writer::run(session, statements, self.statement_timeout, &mut answered).await?;
+            self.outside.check(session, statements).await.map_err(TransactionError::Block)
         };
+        let Err(failure) = ran.await else { return Ok(()) };
         match failure {
             TransactionError::Driver(index, error) => {
                 // An operator's cancellation has the same code. The last answer may have been read late.
@@ -267,6 +277,8 @@ impl PostgresTableStore {
 
     /// Does what a lock has prevented at the start or what has become necessary since, and looks for changes.
     async fn inspect(&self) -> Result<Option<String>, TableError> {
+        // A trigger or a function may write only for some rows.
+        self.outside.checked.lock().clear();
         let is_watched = self.run_alone(SELECT_IS_WATCHED).await?.is_some();
         // After a failure, the next call tries again.
         let _ = self.run_alone(&self.scope.add_identities).await;
@@ -288,6 +300,7 @@ impl PostgresTableStore {
         let prepared = async {
             session.client.batch_execute(&self.begin_sql).await?;
             session.prepare(sql).await?;
+            self.outside.read(session).await?;
             session.client.batch_execute("rollback").await
         };
         let Err(error) = prepared.await else { return Ok(()) };
@@ -361,6 +374,10 @@ impl TableStore for PostgresTableStore {
 
     fn foreign_change(&self) -> TableFuture<'_, Result<Option<String>, TableError>> {
         Box::pin(self.inspect())
+    }
+
+    fn written_outside(&self) -> Vec<String> {
+        self.outside.tables.lock().iter().cloned().collect()
     }
 
     fn prepare(&self, sql: &'static str) -> TableFuture<'_, Result<(), TableError>> {

@@ -21,7 +21,7 @@ const BLOCK_PAUSE: Duration = Duration::from_secs(60);
 pub(crate) enum TransactionError {
     /// The statement with this index failed.
     Driver(usize, Error),
-    /// A block has ended the transaction. No statement is known to be at fault.
+    /// A block or a check has ended the transaction. No statement is known to be at fault.
     Block(Error),
     /// The statement with this index has another number of placeholders than values.
     Values(usize),

@@ -1,6 +1,6 @@
-//! A table knows when another program has changed its rows or its schema.
+//! A table knows when another program has changed its rows or its schema, and when it writes those of another.
 
-use catga_core::TableBackend;
+use catga_core::{TableBackend, rows};
 use catga_postgres::Postgres;
 
 use crate::table::*;
@@ -136,4 +136,28 @@ async fn an_altered_table_is_known_until_an_operator_accepts_it() {
         String::from_utf8_lossy(&noted),
         std::fs::read_to_string(golden).expect("read").trim()
     );
+}
+
+#[tokio::test]
+async fn a_write_to_another_schema_is_known_before_it_runs_or_else_afterwards() {
+    let server = server(&[]);
+    let of_team = "create table stock (pieces integer); create view shelf as table stock;
+        create function take() returns integer language plpgsql as 'begin delete from stock; return 1; end'";
+    execute(&server, of_team).await;
+    for sql in [
+        "insert into public.stock values (1)",
+        "update stock set pieces = pieces - 1",
+        "delete from shelf",
+        "with gone as (delete from stock returning pieces) insert into sales select 'a', pieces from gone",
+    ] {
+        let store = open(&server.url()).await.expect("opened");
+        store.prepare(sql).await.expect("valid");
+        assert_eq!(store.written_outside(), ["public.stock"], "{sql}");
+    }
+    let store = open(&server.url()).await.expect("opened");
+    let reading = rows!("insert into sales select 'a', count(*) from stock");
+    write(&*store, 0, 1, &reading).await.expect("written");
+    assert_eq!(store.written_outside(), [""; 0]);
+    write(&*store, 1, 2, &rows!("update sales set cents = take()")).await.expect("written");
+    assert_eq!(store.written_outside(), ["public.stock"]);
 }

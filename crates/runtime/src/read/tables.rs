@@ -17,6 +17,7 @@ mod folder;
 mod fuzz;
 mod notes;
 mod opening;
+mod outside;
 mod projector;
 mod queries;
 mod requests;
@@ -66,6 +67,7 @@ pub(crate) struct TableDefinition {
     schema: &'static str,
     events: &'static [&'static str],
     statements: &'static [&'static str],
+    accept: &'static str,
     fold: fn(&RecordedEvent) -> Result<Rows, FoldError>,
 }
 
@@ -86,6 +88,7 @@ pub(crate) struct TableState {
     dead_letters: Mutex<Arc<DeadLetters>>,
     /// How another program has changed the rows.
     foreign_change: Mutex<Option<String>>,
+    writes_outside: Mutex<Option<Finding>>,
     varying: Arc<VaryingSql>,
     /// Set once the database is open.
     queries: OnceLock<Queries>,
@@ -99,6 +102,7 @@ impl TableState {
             schema: T::SCHEMA,
             events: T::EVENTS,
             statements: T::STATEMENTS,
+            accept: T::ACCEPT,
             fold: T::fold,
         };
         Self {
@@ -110,6 +114,7 @@ impl TableState {
             provenance: Arc::new(Provenance::of_table::<T>()),
             dead_letters: Mutex::default(),
             foreign_change: Mutex::default(),
+            writes_outside: Mutex::default(),
             varying: Arc::new(VaryingSql::new(T::SCHEMA, T::STATEMENTS, T::ACCEPT)),
             queries: OnceLock::new(),
         }
@@ -172,7 +177,8 @@ impl TableState {
                 format!("table `{name}` may be wrong: {how}; otherwise {}", notes::REBUILD);
             Finding::new("view-unproven", message).with("table", name)
         });
-        let own = [stopped, dead_letters, changed, self.varying.finding(name)];
+        let outside = self.writes_outside.lock().clone();
+        let own = [stopped, dead_letters, changed, outside, self.varying.finding(name)];
         own.into_iter().flatten().chain(self.provenance.findings())
     }
 }

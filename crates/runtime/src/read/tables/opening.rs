@@ -9,7 +9,7 @@ use super::dead_letters::DeadLetters;
 use super::folder::Folder;
 use super::notes::Notes;
 use super::queries::Queries;
-use super::{TableProjector, TableState};
+use super::{TableProjector, TableState, outside};
 use crate::base::supervisor::{Supervisor, WorkKind};
 use crate::{Limits, StartFault};
 
@@ -58,6 +58,7 @@ pub(crate) async fn open(
         let ended = thread.await;
         match opened {
             Ok(Ok((store, notes))) => {
+                outside::check(table, &*store);
                 let queries = Queries::new(table.definition.name, store.clone(), host, limits);
                 // Cannot fail, since a table is opened once.
                 let _ = table.queries.set(queries);

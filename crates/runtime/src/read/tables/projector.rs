@@ -14,7 +14,7 @@ use super::notes::{Notes, REBUILD};
 use super::requests::{Request, with_requests};
 use super::stop::Setback;
 use super::transaction::{Transaction, out_of_order};
-use super::{TableState, fence};
+use super::{TableState, fence, outside};
 use crate::StartFault;
 use crate::base::misses::MissCheck;
 use crate::base::race::yield_now;
@@ -254,6 +254,7 @@ impl TableProjector {
                         self.table.provenance.adopt(&proof);
                         self.audit.move_to(upto, Some(&proof));
                         self.table.set_stored(upto);
+                        outside::check(&self.table, &*self.store);
                     }
                     Err((TableError::Statement { index, reason }, is_commit))
                         if index < transaction.steps.len() =>
