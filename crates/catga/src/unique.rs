@@ -27,7 +27,9 @@ use catga_core::{Answer, Failure, Fault, IndexName, StreamKey, StreamName, Tx};
 /// ```
 ///
 /// Values and owners are compared by their text, so normalize a value first. A tuple such as `&(tenant, email)` is
-/// unique within its tenant. Both are stored unencrypted for ever: for personal data, claim its
+/// unique within its tenant. All values must have the same number of parts.
+///
+/// Values and owners are stored unencrypted for ever: for personal data, claim its
 /// [hash](crate::BlindIndex).
 #[derive(Clone, Copy, Debug)]
 pub struct Unique {
@@ -147,7 +149,7 @@ impl Unique {
         tx: &mut Tx,
         value: &(impl StreamKey + Sync + ?Sized),
     ) -> Result<Option<String>, Fault> {
-        tx.use_index(self.into()).await?;
+        tx.use_index(IndexName::from(self).for_value(value)).await?;
         let state = tx.load::<UniqueValue>(&(self.name, stored(value))).await?;
         Ok(state.and_then(|state| state.into_state().owner))
     }

@@ -1,9 +1,11 @@
 //! What comes out of a call: a reply, a rejection or a fault, and the report on a durable command.
 
+mod encoded_rejection;
 mod report;
 
 use std::fmt;
 
+pub use self::encoded_rejection::EncodedRejection;
 pub use self::report::Report;
 use crate::{Fault, Wire};
 

@@ -31,7 +31,7 @@ mod handle;
 mod service;
 
 pub use aggregate::{Aggregate, Folds, SnapshotCodec};
-pub use answer::{Answer, DomainError, Failure, NoError, RejectionKind, Report};
+pub use answer::{Answer, DomainError, EncodedRejection, Failure, NoError, RejectionKind, Report};
 pub use context::{
     CallSite, CallSiteScope, Context, CurrentCall, CurrentCallScope, Envelope, Grants, TraceContext,
 };

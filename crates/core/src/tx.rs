@@ -204,6 +204,9 @@ impl Tx {
             Some(folded) => folded,
             None => {
                 let recorded = RecordedAggregate::<A>::read(&*shared.source, &stream).await?;
+                if let (Some(tenant), 1..) = (&shared.context.tenant, recorded.version) {
+                    shared.source.check_tenant(&stream, tenant).await?;
+                }
                 shared.staged().fix(&stream, recorded)
             }
         };
@@ -254,6 +257,12 @@ impl Tx {
     #[doc(hidden)]
     pub fn take_continued_streams(&self) -> Vec<StreamName> {
         std::mem::take(&mut self.shared.staged().continued)
+    }
+
+    /// Gives the runtime what is staged so far.
+    #[doc(hidden)]
+    pub fn with_staged<T>(&self, access: impl FnOnce(&mut Staged) -> T) -> T {
+        access(&mut self.shared.staged())
     }
 
     /// Ends the transaction; called by the runtime.

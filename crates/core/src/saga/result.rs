@@ -3,8 +3,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::{
-    Answer, CallSite, DomainError, Event, Failure, Fault, Format, ReadBackError, RecordedEvent,
-    Wire, read_back,
+    Answer, CallSite, DomainError, EncodedRejection, Event, Failure, Fault, Format, ReadBackError,
+    RecordedEvent, Wire, read_back,
 };
 
 /// The encoded result of a step, or the encoded answer of a saga.
@@ -13,7 +13,7 @@ pub enum StepResult {
     /// A reply; empty for a timer.
     Reply(Bytes),
     /// An error of the domain.
-    Rejection(Bytes),
+    Rejection(EncodedRejection),
     /// A fault that is final, such as a timeout.
     Fault(Fault),
     /// The awaited event.
@@ -41,11 +41,13 @@ impl StepResult {
     ///
     /// # Errors
     /// When it would not be decoded as the same value.
-    pub fn of<F: Format, T: Wire, E: Wire>(answer: Answer<T, E>) -> Result<Self, String> {
+    pub fn of<F: Format, T: Wire, E: DomainError>(answer: Answer<T, E>) -> Result<Self, String> {
         let encoded = match answer {
             Ok(reply) => read_back::<F, T>(&reply).map(|read| Self::Reply(read.bytes)),
             Err(Failure::Domain(error)) => {
-                read_back::<F, E>(&error).map(|read| Self::Rejection(read.bytes))
+                let code = Some(error.code().into());
+                read_back::<F, E>(&error)
+                    .map(|read| Self::Rejection(EncodedRejection { payload: read.bytes, code }))
             }
             Err(Failure::Fault(fault)) => Ok(Self::Fault(fault)),
         };
@@ -89,11 +91,11 @@ impl StepResult {
     ///
     /// # Errors
     /// When it has another type.
-    pub fn answer<F: Format, T: Wire, E: Wire>(self) -> Result<Answer<T, E>, String> {
+    pub fn answer<F: Format, T: Wire, E: DomainError>(self) -> Result<Answer<T, E>, String> {
         let decoded = match self {
             Self::Reply(reply) => F::decode_stored(&reply).map(Ok),
             Self::Rejection(error) => {
-                F::decode_stored(&error).map(|error| Err(Failure::Domain(error)))
+                error.decode::<F, E>().map(|error| Err(Failure::Domain(error)))
             }
             Self::Fault(fault) => Ok(Err(Failure::Fault(fault))),
             Self::Event(event) => {

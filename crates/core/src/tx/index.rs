@@ -1,17 +1,38 @@
-use crate::{Fault, Tx};
+use crate::{Fault, StreamKey, Tx};
 
 /// Names a unique or a blind index. `Builder::index` converts a `Unique` or a `BlindIndex` into it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndexName {
     name: &'static str,
     digits: Option<usize>,
+    parts: Option<u8>,
 }
 
 impl IndexName {
     /// Only a blind index has `digits`.
     #[doc(hidden)]
     pub const fn new(name: &'static str, digits: Option<usize>) -> Self {
-        Self { name, digits }
+        Self { name, digits, parts: Some(0) }
+    }
+
+    /// The index as it is used for `value`.
+    #[doc(hidden)]
+    pub fn for_value(self, value: &(impl StreamKey + ?Sized)) -> Self {
+        let mut parts = 0_u8;
+        value.parts(&mut |_| parts = parts.saturating_add(1));
+        Self { parts: Some(parts), ..self }
+    }
+
+    /// Declares the index for values with any number of parts.
+    #[doc(hidden)]
+    pub const fn mixed(self) -> Self {
+        Self { parts: None, ..self }
+    }
+
+    /// The number of parts of the value for which the index is used. A declaration has zero, or none if it is mixed.
+    #[doc(hidden)]
+    pub const fn parts(self) -> Option<u8> {
+        self.parts
     }
 
     /// The name that the program has given the index.
@@ -29,7 +50,7 @@ impl Tx {
     /// Called by an index before it reads or hashes a value.
     ///
     /// # Errors
-    /// When `index` is not declared, or may be an earlier one under another name.
+    /// When `index` is not declared, or may be an earlier one under another name, or has values in another form.
     #[doc(hidden)]
     pub async fn use_index(&mut self, index: IndexName) -> Result<(), Fault> {
         if self.shared.staged().indexes.contains(&index) {

@@ -66,6 +66,17 @@ pub trait Source: Send + Sync + 'static {
         let (_, _) = (id, rust_name);
     }
 
+    /// Checks that `tenant` may have the state of `stream`, which the transaction has just read.
+    #[doc(hidden)]
+    fn check_tenant<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        tenant: &'a str,
+    ) -> Pin<Box<dyn Future<Output = Result<(), Fault>> + Send + 'a>> {
+        let (_, _) = (stream, tenant);
+        Box::pin(async { Ok(()) })
+    }
+
     /// Checks that a handler may use `index`. If the effect must record that use, returns a condition for it.
     #[doc(hidden)]
     fn use_index(

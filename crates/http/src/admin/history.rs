@@ -154,7 +154,7 @@ const OWN_EFFECT: BuiltIn =
 async fn events(State(state): State<AdminState>, request: Parts) -> Response {
     let read = async {
         let mut parameters = Parameters::of(&request);
-        let mut events = state.node.events();
+        let mut events = state.node.events().all_tenants();
         if let Some(stream) = stream_in(&state.node, &mut parameters, &request).await? {
             events = events.stream_named(stream);
         }
@@ -172,7 +172,7 @@ async fn stream_in(
     let Some(trimmed) = parameters.text("stream") else { return Ok(None) };
     if let Some(exact) = Parameters::untrimmed(request).text("stream").filter(|it| *it != trimmed) {
         let exact = names::stream_named(node, &exact).await?;
-        if names::has_any(node.events().stream_named(exact.clone())).await? {
+        if names::has_any(node.events().all_tenants().stream_named(exact.clone())).await? {
             return Ok(Some(exact));
         }
     }
@@ -186,7 +186,7 @@ async fn stream(
 ) -> Response {
     let read = async {
         let stream = existing_stream(&state.node, &category, &key).await?;
-        let events = state.node.events().stream_named(stream);
+        let events = state.node.events().all_tenants().stream_named(stream);
         state.read(events, Parameters::of(&request), &request).await
     };
     state.respond(read.await, &request)
@@ -207,12 +207,16 @@ async fn effect(
             let what =
                 format!("nothing is recorded at {position}: this node has applied up to {applied}");
             // `events` fails with a better error if the position belongs to another incarnation.
-            state.node.events().after(position).page(1).await?;
+            state.node.events().all_tenants().after(position).page(1).await?;
             return Err(Rejection::Missing(what));
         }
         let beside = |offset| Position { offset: Offset(offset), ..position };
-        let mut events =
-            state.node.events().after(beside(offset.0 - 1)).before(beside(offset.0 + 1));
+        let mut events = state
+            .node
+            .events()
+            .all_tenants()
+            .after(beside(offset.0 - 1))
+            .before(beside(offset.0 + 1));
         let mut found = Vec::new();
         loop {
             let page = events.page(1000).await?;

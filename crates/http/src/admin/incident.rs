@@ -136,7 +136,7 @@ impl Selection {
                 continue;
             }
             streams.push(stream.clone());
-            let all = node.events().stream_named(stream.clone());
+            let all = node.events().all_tenants().stream_named(stream.clone());
             if all.page(1).await?.events.is_empty() {
                 return Err(StateError::NoStream { stream }.into());
             }

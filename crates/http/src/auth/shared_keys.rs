@@ -61,13 +61,14 @@ impl SharedKey<'_> {
         previous.offset = Offset(recorded.offset.0.saturating_sub(1));
         next.offset = recorded.offset.next();
         // Backwards, since only that waits for a place that the node has not applied.
-        let page = self.node.events().after(previous).before(next).backwards().page(1).await?;
+        let events = self.node.events().all_tenants();
+        let page = events.after(previous).before(next).backwards().page(1).await?;
         Ok(self.admits(page.events.first()))
     }
 
     async fn start_of_saga(&self) -> Result<Option<RecordedEvent>, Fault> {
         let stream = StreamName::new(CATEGORY, &(self.command, self.key));
-        Ok(self.node.events().stream_named(stream).page(1).await?.events.pop())
+        Ok(self.node.events().all_tenants().stream_named(stream).page(1).await?.events.pop())
     }
 
     /// Decides by an event of the recorded call.

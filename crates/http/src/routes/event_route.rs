@@ -44,6 +44,7 @@ pub(crate) struct EventRoute {
     writers: EventWriters,
     key: KeyShape,
     check: Option<Box<dyn StreamCheck>>,
+    is_for_any_tenant: bool,
     /// The path, if the program has not said who may read.
     unguarded: Option<Arc<str>>,
 }
@@ -86,6 +87,7 @@ impl EventRoute {
             key,
             unguarded: (check.is_none() && !policy.is_open).then(|| path.into()),
             check,
+            is_for_any_tenant: policy.is_for_any_tenant,
         })
     }
 
@@ -143,7 +145,9 @@ impl EventRoute {
         }
         let is_stream = request.method == Method::GET && sse::is_preferred(&request.headers);
         let request = if is_stream { streams::detached(request) } else { request };
-        let (route, events) = (Arc::clone(self), self.node().events().stream_named(stream.clone()));
+        // `check` compares the tenants, so that a reader whom the query refuses causes no finding.
+        let events = self.node().events().all_tenants().stream_named(stream.clone());
+        let route = Arc::clone(self);
         let reader = AdmittedRequest { route, stream, request, admitted, context, trace };
         let events = match after.filter(|_| !(is_reset && is_stream)) {
             Some(after) => events.after(after),
@@ -187,7 +191,12 @@ impl AdmittedRequest {
             let why = "the query that admits readers has read a view that lacks events; try again";
             return Err(self.problem(&Fault::new(FaultCode::PositionNotReached, why)));
         }
-        self.check_stream(&checked?).await
+        self.check_stream(&checked?).await?;
+        if route.is_for_any_tenant {
+            return Ok(());
+        }
+        let admitted = route.node().events().check_tenant(&self.stream, &self.context).await;
+        admitted.map_err(|fault| self.problem(&fault))
     }
 
     /// Fails if the query has decided about another stream that exists, whose key it has decoded from the same path.
@@ -196,7 +205,7 @@ impl AdmittedRequest {
         let other =
             route.key.key(&decoded).map(|key| StreamName::new(route.writers.category, &key));
         let Some(other) = other.ok().filter(|other| *other != self.stream) else { return Ok(()) };
-        let page = route.node().events().stream_named(other).page(1).await;
+        let page = route.node().events().all_tenants().stream_named(other).page(1).await;
         if page.map_err(|fault| self.problem(&fault))?.events.is_empty() {
             return Ok(());
         }

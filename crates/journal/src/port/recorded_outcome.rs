@@ -1,7 +1,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::MessageId;
+use catga_core::{EncodedRejection, MessageId, StreamName};
+use catga_engine::RecordWrite;
+
+/// An effect carries the code of its rejection as the deletion of a record that never exists, like an
+/// [`AnswerVersion`](crate::AnswerVersion). A leader accepts only the records of the agenda from a follower.
+const CODE_PREFIX: &str = "catga.agenda/rejection/";
 
 /// The recorded answer of an effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,8 +18,26 @@ pub struct RecordedOutcome {
     pub refused: bool,
     /// The encoded reply or rejection.
     pub payload: Bytes,
+    /// The code of a rejection, unless an earlier build has recorded it.
+    pub code: Option<Arc<str>>,
     /// None if the command had no past schemas, or an earlier build has recorded the answer.
     pub version: Option<crate::AnswerVersion>,
     /// The tenant of the command that counted. Peers do not send it.
     pub tenant: Option<Arc<str>>,
+}
+
+impl RecordedOutcome {
+    /// The answer, taken as a rejection.
+    pub fn rejection(&self) -> EncodedRejection {
+        EncodedRejection { payload: self.payload.clone(), code: self.code.clone() }
+    }
+
+    /// The write that an effect needs to carry the `code` of its rejection.
+    pub fn code_write(code: &str) -> RecordWrite {
+        RecordWrite { key: StreamName::from_stored([CODE_PREFIX, code].concat()), value: None }
+    }
+
+    pub(crate) fn code_in(writes: &[RecordWrite]) -> Option<Arc<str>> {
+        writes.iter().find_map(|write| write.key.as_str().strip_prefix(CODE_PREFIX)).map(Arc::from)
+    }
 }

@@ -219,8 +219,9 @@ impl History {
             RecordedAnswer::Rejection(payload) => (true, payload.clone()),
         };
         let version = AnswerVersion::of(&effect.records);
+        let code = RecordedOutcome::code_in(&effect.records);
         let tenant = effect.metadata.as_ref().and_then(|metadata| metadata.tenant.clone());
-        Some(RecordedOutcome { message_id: effect.id, refused, payload, version, tenant })
+        Some(RecordedOutcome { message_id: effect.id, refused, payload, code, version, tenant })
     }
 
     /// The digest of the command whose effect is at `offset`; none if it is not in this history.

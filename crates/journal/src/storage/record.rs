@@ -203,8 +203,9 @@ fn outcome(effect: &Effect) -> RecordedOutcome {
         RecordedAnswer::Rejection(payload) => (true, payload.clone()),
     };
     let version = AnswerVersion::of(&effect.records);
+    let code = RecordedOutcome::code_in(&effect.records);
     let tenant = effect.metadata.tenant.clone();
-    RecordedOutcome { message_id: effect.id, refused, payload, version, tenant }
+    RecordedOutcome { message_id: effect.id, refused, payload, code, version, tenant }
 }
 
 #[cfg(test)]

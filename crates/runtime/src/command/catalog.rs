@@ -10,9 +10,9 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use catga_core::saga::{AttemptError, Driver, SagaInfo, StepResult};
 use catga_core::{
-    Context, CurrentCall, Decryption, Dispatch, DomainError, EncodedCommand, Envelope, Failure,
-    Fault, Format, Handle, Journalled, Offset, RejectionKind, Request, Reread, Slot, encoded,
-    panic_message,
+    Context, CurrentCall, Decryption, Dispatch, DomainError, EncodedCommand, EncodedRejection,
+    Envelope, Failure, Fault, Format, Handle, Journalled, Offset, RejectionKind, Request, Reread,
+    Slot, encoded, panic_message,
 };
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
@@ -92,11 +92,11 @@ pub(crate) struct CatalogEntry {
     pub(crate) reread_reply: Reader,
     pub(crate) reread_rejection: Reader,
     /// Describes an encoded rejection.
-    pub(crate) rejection: fn(&[u8]) -> String,
+    pub(crate) rejection: fn(&EncodedRejection) -> String,
     /// The code of an encoded rejection.
-    pub(crate) rejection_code: fn(&[u8]) -> Option<&'static str>,
+    pub(crate) rejection_code: fn(&EncodedRejection) -> Option<&'static str>,
     /// True if an encoded rejection is of the kind `Forbidden`.
-    pub(crate) is_forbidden: fn(&[u8]) -> bool,
+    pub(crate) is_forbidden: fn(&EncodedRejection) -> bool,
     /// Encodes a command from the JSON of an operator.
     pub(crate) from_json: fn(&str) -> Result<EncodedCommand, Fault>,
 }
@@ -193,13 +193,13 @@ impl Catalog {
             reread: Reread::of::<M::Format, M>,
             reread_reply: Reread::of::<M::Format, M::Reply>,
             reread_rejection: Reread::of::<M::Format, M::Error>,
-            rejection: |error| match M::Format::decode_stored::<M::Error>(error) {
+            rejection: |error| match error.decode::<M::Format, M::Error>() {
                 Ok(rejection) => rejection.to_string(),
                 Err(error) => error.to_string(),
             },
-            rejection_code: |error| Some(M::Format::decode_stored::<M::Error>(error).ok()?.code()),
+            rejection_code: |error| Some(error.decode::<M::Format, M::Error>().ok()?.code()),
             is_forbidden: |error| {
-                let rejection = M::Format::decode_stored::<M::Error>(error);
+                let rejection = error.decode::<M::Format, M::Error>();
                 rejection.is_ok_and(|it| it.kind() == RejectionKind::Forbidden)
             },
             from_json: |json| match typed_json::decode::<M>(json.as_bytes()) {

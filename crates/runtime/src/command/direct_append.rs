@@ -163,7 +163,7 @@ impl DirectAppend {
             (version, stream) => Condition::StreamAt { stream, version },
         }));
         let writes = Writes { events: self.events.clone(), records: Vec::new(), conditions };
-        match commands.committer.append_writes(call, writes, context).await {
+        match commands.append_to_stream(call, writes, context).await {
             Err(fault) if fault.code() == FaultCode::Contention => {
                 Err(self.refusal(commands, stream).await.with_outcome(fault.outcome()))
             }

@@ -291,9 +291,8 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                             .is_some_and(|last| !last.ran_ahead && last.at == conflict.at) =>
                 {
                     if let Some(stream) = &conflict.stream {
-                        commands.streams.forget_state(stream);
-                        if let Err(fault) = Box::pin(commands.streams.check_not_ended(stream)).await
-                        {
+                        let refused = commands.streams.check_conflicting(stream, context);
+                        if let Err(fault) = Box::pin(refused).await {
                             return Execution::Failed(fault);
                         }
                     }

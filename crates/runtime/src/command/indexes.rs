@@ -2,8 +2,9 @@
 //!
 //! Under another name an index is empty, so a rename would free all values or hide all people. The journal therefore
 //! has a record for each index that was used, and the node compares these with the declarations of the program.
+//! Values with another number of parts would do the same, so the record has that number.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -14,8 +15,10 @@ use parking_lot::Mutex;
 
 use crate::Finding;
 use crate::base::context::NodeContext;
+use crate::base::incidents;
 
-/// A record has the key `catga.index/KIND/NAME`, and an empty value.
+/// A record has the key `catga.index/KIND/NAME`, and two bytes: the number of parts of the values, and 1 if the
+/// index has had that number from its beginning. Earlier builds write an empty value, and read none.
 const PREFIX: &str = "catga.index/";
 
 /// Written with each such record, so that two releases cannot record a name and its successor at once.
@@ -71,8 +74,10 @@ impl fmt::Display for Index {
 pub(crate) struct Indexes {
     node: Arc<NodeContext>,
     declared: BTreeSet<Index>,
+    /// Those whose values may have any number of parts.
+    mixed: BTreeSet<Index>,
     /// As read at the start, and at each use of an index that was not among them.
-    recorded: Mutex<BTreeSet<Index>>,
+    recorded: Mutex<BTreeMap<Index, Bytes>>,
     /// Those that the program has tried to use without a declaration. The text of a fault may be withheld from the log.
     used_undeclared: Mutex<BTreeSet<Index>>,
     /// Those that have a record and have passed the check, which then cannot fail again.
@@ -84,9 +89,11 @@ impl Indexes {
         node: Arc<NodeContext>,
         declared: &[IndexName],
     ) -> Result<Self, Fault> {
+        let mixed = declared.iter().filter(|it| it.parts().is_none());
+        let mixed = mixed.copied().map(Index::from).collect();
         let declared = declared.iter().copied().map(Index::from).collect();
         let (recorded, used_undeclared, admitted) = Default::default();
-        let indexes = Self { node, declared, recorded, used_undeclared, admitted };
+        let indexes = Self { node, declared, mixed, recorded, used_undeclared, admitted };
         indexes.read_records().await?;
         indexes.findings().iter().for_each(|finding| tracing::error!("{finding}"));
         Ok(indexes)
@@ -95,7 +102,7 @@ impl Indexes {
     /// Checks that `name` may be used. If it has no record, returns the condition under which an effect may write one.
     ///
     /// # Errors
-    /// When `name` is undeclared or may be renamed, or the records cannot be read.
+    /// When `name` is undeclared or may be renamed, its value has another form, or the records cannot be read.
     pub(super) async fn admit(&self, name: IndexName) -> Result<Option<Condition>, Fault> {
         if self.admitted.lock().contains(&name) {
             return Ok(None);
@@ -112,11 +119,41 @@ impl Indexes {
         if !self.declared.is_empty() {
             self.check(&index)?;
         }
-        if !self.recorded.lock().contains(&index) {
+        let form = self.recorded.lock().get(&index).cloned().unwrap_or_default();
+        let [parts, is_original, ..] = form[..] else {
             return Ok(Some(Condition::RecordAt { key, offset }));
+        };
+        return Ok(None);
+        if name.parts() == Some(parts) || self.mixed.contains(&index) {
+            self.admitted.lock().push(name);
+            return Ok(None);
         }
-        self.admitted.lock().push(name);
-        Ok(None)
+        let message = format!(
+            "the number of parts of the values of `{index}` is {parts}, and a value with another number matches none \
+             of them. Restore their form, or use a new index. If both forms are meant, add `.mixed_index({index})` \
+             to the builder"
+        );
+        incidents::warn(
+            &self.node,
+            Finding::new("index-mixed", &message).with("index", &index.name),
+        );
+        // A program of an older build may have used several forms from the beginning, and must keep working.
+        match is_original == 1 && !self.declared.is_empty() {
+            true => Err(Fault::internal(message)),
+            false => Ok(None),
+        }
+    }
+
+    /// The records for the effect that first uses `indexes`.
+    #[cold]
+    pub(crate) fn records_for(&self, indexes: &[IndexName]) -> Vec<RecordWrite> {
+        let records = indexes.iter().map(|name| {
+            let index = Index::from(*name);
+            let is_original = !self.recorded.lock().contains_key(&index);
+            (index.key(), Bytes::from(vec![name.parts().unwrap_or_default(), is_original.into()]))
+        });
+        let records = records.chain([(StreamName::from_stored(LAST_CHANGE), Bytes::new())]);
+        records.map(|(key, value)| RecordWrite { key, value: Some(value) }).collect()
     }
 
     pub(crate) fn findings(&self) -> Vec<Finding> {
@@ -131,7 +168,7 @@ impl Indexes {
                 .with("kind", &index.kind)
         };
         let mut known = self.used_undeclared.lock().clone();
-        known.extend(self.recorded.lock().iter().cloned());
+        known.extend(self.recorded.lock().keys().cloned());
         known.difference(&self.declared).map(finding).collect()
     }
 
@@ -143,9 +180,9 @@ impl Indexes {
             )));
         }
         let recorded = self.recorded.lock();
-        let mut undeclared = recorded.difference(&self.declared);
+        let mut undeclared = recorded.keys().filter(|it| !self.declared.contains(it));
         match undeclared.find(|it| it.is_unique() == index.is_unique()) {
-            Some(former) if !recorded.contains(index) => Err(Fault::internal(format!(
+            Some(former) if !recorded.contains_key(index) => Err(Fault::internal(format!(
                 "the index `{index}` is new, and the journal's `{former}` is not declared. If they are one index, \
                  restore the former. Otherwise add `.index({former})` to the builder"
             ))),
@@ -159,18 +196,13 @@ impl Indexes {
         let mut next = journal.time_ms().map(|_| PREFIX.to_owned());
         while let Some(from) = next {
             let page = journal.records(PREFIX, &from, PAGE).await?;
-            let found = page.records.iter().filter_map(|(key, _)| Index::of_key(key));
+            let found = page
+                .records
+                .iter()
+                .filter_map(|(key, it)| Some((Index::of_key(key)?, it.value.clone())));
             self.recorded.lock().extend(found);
             next = page.next;
         }
         Ok(())
     }
-}
-
-/// The records for the effect that first uses `indexes`.
-#[cold]
-pub(crate) fn indexes_added(indexes: &[IndexName]) -> Vec<RecordWrite> {
-    let keys = indexes.iter().map(|name| Index::from(*name).key());
-    let keys = keys.chain([StreamName::from_stored(LAST_CHANGE)]);
-    keys.map(|key| RecordWrite { key, value: Some(Bytes::new()) }).collect()
 }

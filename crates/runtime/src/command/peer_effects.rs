@@ -126,6 +126,7 @@ impl PeerEffects {
                     message_id: id,
                     refused,
                     payload,
+                    code: None,
                     version: None,
                     tenant: None,
                 };

@@ -7,7 +7,7 @@ use catga_core::{
 use catga_engine::RecordWrite;
 
 use super::Commands;
-use super::admission::PayloadHashes;
+use super::admission::{AdmittedCommand, PayloadHashes};
 use super::commit::Writes;
 use super::faults::too_late;
 use super::streams::boundaries::has_begun;
@@ -73,7 +73,34 @@ impl Commands {
         let hashes = PayloadHashes::of_bytes(&event.payload);
         let mut call = self.admission.admit(&event.name, &event.payload, hashes, &context).await?;
         let writes = Writes { events: vec![event], records, conditions };
-        self.committer.append_writes(&mut call, writes, &context).await.map(drop)
+        self.append_to_stream(&mut call, writes, &context).await.map(drop)
+    }
+
+    /// Commits `writes`, whose events belong to one stream, if the tenant of the call may use that.
+    pub(super) async fn append_to_stream(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        writes: Writes,
+        context: &Context,
+    ) -> Result<Offset, Fault> {
+        let (stream, tenant) = (&writes.events[0].stream, context.tenant.as_deref());
+        if let Some(absent) = self.streams.tenants.admit(stream, tenant).await? {
+            let mut first = writes.clone();
+            first.conditions.push(absent);
+            let conflict = match self.committer.append_writes(call, first, context).await {
+                Err(fault) if fault.code() == FaultCode::Contention => fault,
+                appended => return appended,
+            };
+            // Another call may have begun the stream, also one that this node has not applied.
+            let admitted = async {
+                self.node.confirmed_head(call.until.saturating_sub(self.node.host.now())).await?;
+                self.streams.tenants.admit(stream, tenant).await
+            };
+            if admitted.await.map_err(|fault| fault.with_outcome(conflict.outcome()))?.is_some() {
+                return Err(conflict);
+            }
+        }
+        self.committer.append_writes(call, writes, context).await
     }
 
     /// Commits the request of an operator from any node.

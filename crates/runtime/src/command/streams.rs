@@ -7,13 +7,15 @@ pub(crate) mod queues;
 pub(crate) mod retention_queue;
 pub(crate) mod snapshots;
 pub(crate) mod tag_turn;
+pub(crate) mod tenants;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{
-    AggregateSlice, AggregateState, AggregateType, Boundary, Condition, EventIdentity, Fault,
-    IndexName, Offset, SnapshotCodec, Source, StagedPerson, StreamName, StreamSlice,
+    AggregateSlice, AggregateState, AggregateType, Boundary, Condition, Context, EventIdentity,
+    Fault, FaultCode, IndexName, Offset, SnapshotCodec, Source, StagedPerson, StreamName,
+    StreamSlice,
 };
 use catga_engine::Lookup;
 use catga_host::BoxFuture;
@@ -23,6 +25,7 @@ use self::boundaries::ended_key;
 pub(crate) use self::boundaries::{boundary_writes, not_ended};
 use self::queues::StreamQueues;
 use self::snapshots::Snapshots;
+use self::tenants::StreamTenants;
 use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
 use crate::base::telemetry::{Contended, StreamWait};
@@ -45,6 +48,7 @@ pub(crate) struct Streams {
     people: Arc<PersonKeys>,
     releases: Arc<Releases>,
     indexes: Arc<Indexes>,
+    pub(crate) tenants: StreamTenants,
     pub(super) queues: Arc<StreamQueues>,
     /// Separate, since a tag may have the name of a stream.
     tag_queues: Arc<StreamQueues>,
@@ -62,6 +66,7 @@ impl Streams {
     ) -> Self {
         let (queues, snapshots) = Default::default();
         Self {
+            tenants: StreamTenants::new(node.clone()),
             node,
             people,
             releases,
@@ -108,9 +113,15 @@ impl Streams {
     }
 
     /// Evicts the cached state of a stream that conflicts although it has not changed. After any other conflict the
-    /// cached state only lacks the newer events.
-    pub(crate) fn forget_state(&self, stream: &StreamName) {
+    /// cached state only lacks the newer events. Fails if the stream is another tenant's, or has ended.
+    pub(crate) async fn check_conflicting(
+        &self,
+        stream: &StreamName,
+        context: &Context,
+    ) -> Result<(), Fault> {
         self.aggregates.remove(stream);
+        self.tenants.admit(stream, context.tenant.as_deref()).await?;
+        self.check_not_ended(stream).await
     }
 
     /// Drops the cached state and the snapshot of `stream`, unless they have at least `version`.
@@ -250,6 +261,22 @@ impl Source for Streams {
 
     fn note_person(&self, id: &str, rust_name: &'static str) {
         self.people.id_types.note(&self.people.node, id, rust_name);
+    }
+
+    fn check_tenant<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        tenant: &'a str,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(async move {
+            let Some(_absent) = self.tenants.admit(stream, Some(tenant)).await? else {
+                return Ok(());
+            };
+            Err(Fault::new(
+                FaultCode::Contention,
+                "another command is beginning the stream; try again",
+            ))
+        })
     }
 
     fn use_index(&self, index: IndexName) -> BoxFuture<'_, Result<Option<Condition>, Fault>> {

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{
-    Event, Fault, Offset, RecordedEvent, Stream, StreamKey, StreamName, Tag, Timestamp,
+    Context, Event, Fault, FaultCode, Offset, RecordedEvent, Stream, StreamKey, StreamName, Tag,
+    Timestamp,
 };
 use catga_journal::{EventScan, Journal, PAGE_BYTES, Search};
 
@@ -44,6 +45,8 @@ pub struct Events {
     after: Option<HistoryCursor>,
     before: Option<HistoryCursor>,
     is_back: bool,
+    /// The tenant of the call that reads.
+    tenant: Option<Arc<str>>,
 }
 
 /// A page of events, with the cursor of the next page.
@@ -60,8 +63,8 @@ pub struct EventPage {
 
 impl Events {
     pub(crate) fn all(node: Arc<dyn Running>) -> Self {
-        let selection = Selection::default();
-        Self { node, selection, after: None, before: None, is_back: false }
+        let (selection, tenant) = (Selection::default(), Context::current().tenant);
+        Self { node, selection, after: None, before: None, is_back: false, tenant }
     }
 
     /// The events of one stream, in place of a stream that was chosen before.
@@ -116,6 +119,12 @@ impl Events {
     /// The events before a position, an event or a cursor.
     pub fn before(mut self, place: impl Into<HistoryCursor>) -> Self {
         self.before = Some(place.into());
+        self
+    }
+
+    /// Also the streams of [other tenants](crate::Builder::separate_tenants) than that of the current call.
+    pub fn all_tenants(mut self) -> Self {
+        self.tenant = None;
         self
     }
 
@@ -193,6 +202,11 @@ impl Events {
             skips |= search.since.is_some();
             next = next.moved_to(&scan);
             for event in found.into_iter().filter(|event| self.has(event, self.after)) {
+                let tenants = &self.node.commands().streams.tenants;
+                match tenants.admit_event(&event.meta, self.tenant.as_deref()).await {
+                    Err(it) if it.code() == FaultCode::Denied && scan.stream.is_none() => continue,
+                    admitted => admitted?,
+                }
                 let would_be = bytes + event.payload.len();
                 if let Some(last) = events.last()
                     && (events.len() >= limit || would_be > PAGE_BYTES)
@@ -232,6 +246,12 @@ impl Events {
         places.try_for_each(|place| {
             check_incarnation(&*self.node.commands().node.journal, place.position())
         })
+    }
+
+    /// Checks that the tenant of `reader` may read `stream`; called by a server that has admitted the reader.
+    #[doc(hidden)]
+    pub async fn check_tenant(&self, stream: &StreamName, reader: &Context) -> Result<(), Fault> {
+        self.node.commands().streams.tenants.admit(stream, reader.tenant.as_deref()).await.map(drop)
     }
 
     /// The offset range `(low, high]` that may contain matching events.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::future::{pending, ready};
 
-use catga_core::Fault;
 use catga_core::saga::{AttemptError, StepResult};
+use catga_core::{EncodedRejection, Fault};
 use catga_host::BoxFuture;
 use catga_runtime::{AttemptFuture, DueAttempt, Moment, SagaHook};
 use parking_lot::Mutex;
@@ -109,8 +109,10 @@ impl SagaHook for Injector {
             if attempt.has_time_limit { Box::pin(pending()) } else { failure() }
         };
         Some(match (fault, number) {
-            (StepFault::Rejected(_, error), _) => {
-                Box::pin(ready(Ok(StepResult::Rejection(error.clone()))))
+            (StepFault::Rejected(code, payload), _) => {
+                let error =
+                    EncodedRejection { payload: payload.clone(), code: Some((*code).into()) };
+                Box::pin(ready(Ok(StepResult::Rejection(error))))
             }
             (StepFault::FailsBriefly, ..=BRIEF_FAILURES) => failure(),
             (StepFault::Repeated, 1) => after(detach()?, failure()),

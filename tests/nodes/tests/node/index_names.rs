@@ -1,4 +1,4 @@
-//! Releases that rename, add or drop a unique or a blind index.
+//! Releases that rename, add or drop a unique or a blind index, or change the form of its values.
 
 use std::path::Path;
 
@@ -12,6 +12,7 @@ use futures_util::future::join_all;
 const EMAILS: Unique = Unique::new("user/e-mail");
 const RENAMED: Unique = Unique::new("member/e-mail");
 const HASHES: BlindIndex = BlindIndex::new("user/e-mail").digits(16);
+const PAIR: (&str, &str) = ("north", "ann@example.com");
 
 #[derive(DomainError, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
 #[error("it is taken")]
@@ -25,6 +26,11 @@ struct Register(u64);
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "user.hash")]
 struct Hash {}
+
+/// Claims, releases, reads and hashes a value of two parts. Replies which of these have failed.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "user.use-pair", reply = [bool; 4])]
+struct UsePair {}
 
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "user.imported", stream = User, key = user)]
@@ -56,6 +62,15 @@ struct Users(Unique, BlindIndex);
 impl Users {
     async fn hash(&self, _cmd: Hash, tx: &mut Tx) -> Answer<()> {
         Ok(self.1.hash(tx, "ann@example.com").await.map(drop)?)
+    }
+
+    async fn use_pair(&self, _cmd: UsePair, tx: &mut Tx) -> Answer<[bool; 4]> {
+        Ok([
+            self.0.claim(tx, &PAIR, &2, Taken).await.is_err(),
+            self.0.release(tx, &PAIR, &2).await.is_err(),
+            self.0.owner(tx, &PAIR).await.is_err(),
+            self.1.hash(tx, &PAIR).await.is_err(),
+        ])
     }
 
     async fn register(&self, Register(user): Register, tx: &mut Tx) -> Answer<(), Taken> {
@@ -257,4 +272,45 @@ async fn stored_names_outlast_a_restore() {
 
     let node = start(release(EMAILS, HASHES.digits(4)), dir).await;
     assert_refuses(&node, r#"BlindIndex::new("user/e-mail").digits(16)"#).await;
+}
+
+fn mixed(node: &Node) -> bool {
+    node.health().findings.iter().any(|it| it.code == "index-mixed")
+}
+
+/// `GOLDEN_INDEX_PARTS=DIR` writes such a directory.
+#[tokio::test]
+async fn a_value_with_another_number_of_parts_is_refused_unless_the_index_is_mixed() {
+    let (fresh, stored) = (registered().await, tempfile::tempdir().expect("a directory"));
+    if let Some(to) = std::env::var_os("GOLDEN_INDEX_PARTS") {
+        copy_dir(fresh.path(), Path::new(&to));
+    }
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/index-parts"), stored.path());
+    for dir in [fresh, stored] {
+        for (builder, is_refused, is_reported) in [
+            (release(EMAILS, HASHES), true, true),
+            (undeclared(EMAILS, HASHES), false, true),
+            (undeclared(EMAILS, HASHES).mixed_index(EMAILS).mixed_index(HASHES), false, false),
+        ] {
+            let node = start(builder, dir.path()).await;
+            assert_eq!(node.send(Register(2)).await, Err(Taken.into()));
+            assert_eq!(node.send(UsePair {}).await, Ok([is_refused; 4]));
+            assert_eq!(HASHES.find(&node.people(), &PAIR).await.is_err(), is_refused);
+            assert_eq!(mixed(&node), is_reported);
+            node.shutdown().await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_index_of_an_earlier_build_learns_its_form_and_reports_another() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let dir = dir.path();
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/index-names"), dir);
+    let restored = restore(dir.join("backups"), Which::Latest, dir.join("data"), "golden").await;
+    restored.expect("restored");
+    let node = start(release(EMAILS, HASHES), dir).await;
+    node.resume_restored().await.expect("resumed");
+    assert_eq!((node.send(Register(1)).await, mixed(&node)), (Ok(()), false));
+    assert_eq!((node.send(UsePair {}).await, mixed(&node)), (Ok([false; 4]), true));
 }

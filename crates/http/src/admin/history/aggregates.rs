@@ -74,7 +74,7 @@ impl<A: Aggregate + Serialize> StateReader for SerializedState<A> {
         stream: StreamName,
         at: At,
     ) -> BoxFuture<'static, Result<PastState<Value>, StateError>> {
-        let history = node.state_named::<A>(stream);
+        let history = node.state_named::<A>(stream).all_tenants();
         Box::pin(async move {
             let past = history.at(at).await?;
             let state = state_json(&past.state)?;

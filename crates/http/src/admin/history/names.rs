@@ -44,14 +44,16 @@ pub(in crate::admin) async fn stream_named(node: &Node, name: &str) -> Result<St
 
 /// The tag whose value has the text after its key. If no event has that one, the tag that events show as `text`.
 pub(super) async fn tag(node: &Node, text: &str) -> Result<Tag, Rejection> {
-    if !text.contains('/') && !has_any(node.events().tag(Tag::from_stored(text))).await? {
+    if !text.contains('/')
+        && !has_any(node.events().all_tenants().tag(Tag::from_stored(text))).await?
+    {
         return Err(Rejection::invalid("tag", "needs a name and a value, such as `sku/tea`"));
     }
     let Some((key, value)) = split(text) else { return Ok(Tag::from_stored(text)) };
     let own = Tag::new(key, value);
     let Some(shown) = StreamName::readings(key, value).into_iter().nth(1) else { return Ok(own) };
     let shown = Tag::from_stored(shown.as_str());
-    let is_used = async |tag: &Tag| has_any(node.events().tag(tag.clone())).await;
+    let is_used = async |tag: &Tag| has_any(node.events().all_tenants().tag(tag.clone())).await;
     Ok(if !is_used(&own).await? && is_used(&shown).await? { shown } else { own })
 }
 
@@ -63,7 +65,7 @@ fn split(name: &str) -> Option<(&str, &str)> {
 async fn existing(node: &Node, names: Vec<StreamName>) -> Result<Vec<StreamName>, Fault> {
     let mut found = Vec::new();
     for name in names {
-        if has_any(node.events().stream_named(name.clone())).await? {
+        if has_any(node.events().all_tenants().stream_named(name.clone())).await? {
             found.push(name);
         }
     }

@@ -51,7 +51,8 @@ impl Origins {
         (after, last): (u64, u64),
         budget: &ScanBudget,
     ) -> Result<Option<Self>, StateError> {
-        let base = match node.state_named::<A>(stream.clone()).at(At::Version(after)).await {
+        let history = node.state_named::<A>(stream.clone()).all_tenants();
+        let base = match history.at(At::Version(after)).await {
             // The first event that is kept replaces the state.
             Err(StateError::NoVersion { .. } | StateError::Forgotten { .. }) => None,
             base => Some(base?),

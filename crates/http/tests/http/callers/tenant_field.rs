@@ -135,3 +135,50 @@ async fn a_route_at_which_a_client_could_choose_the_tenant_is_an_error() {
     let exempt = routes().route("/a", list().for_operators().any_tenant());
     assert!(exempt.into_router(node).is_ok());
 }
+
+/// Admits every reader.
+#[derive(Query, Serialize, Deserialize, ToSchema)]
+#[query(name = "order.may-read", reply = bool)]
+struct MayRead {
+    order: Uuid,
+    #[serde(default)]
+    tenant: String,
+}
+
+struct Careless;
+
+#[service]
+impl Careless {
+    async fn may_read(&self, _query: MayRead) -> Answer<bool> {
+        Ok(true)
+    }
+}
+
+#[tokio::test]
+async fn only_routes_for_all_tenants_serve_the_stream_of_another() {
+    let routes = Routes::new("")
+        .callers(by_header)
+        .tenant_field("tenant")
+        .route("/orders", post::<Place>().caller_is("customer"))
+        .events_where::<Order, _>("/own/{order}", get::<MayRead>(), |it| *it)
+        .events_where::<Order, _>("/any/{order}", get::<MayRead>().any_tenant(), |it| *it)
+        .events_open::<Order>("/open/{order}")
+        .history::<Order>();
+    let builder = builder().service(|_| Careless).separate_tenants();
+    let served = Served::start_with(builder, routes, |it| it.operators("admin")).await;
+    let order = served.place(&[ACME], "a secret").await;
+    let own = format!("/own/{order}");
+    for accept in ["application/json", "text/event-stream"] {
+        assert_eq!(served.get(&own, &[GLOBEX, ("accept", accept)]).await.status, 403, "{accept}");
+    }
+    let operator = ("x-user", "8,us,admin");
+    for (path, reader) in [
+        (own, ACME),
+        (format!("/any/{order}"), GLOBEX),
+        (format!("/open/{order}"), GLOBEX),
+        (format!("/streams/order/{order}"), operator),
+        ("/events".to_owned(), operator),
+    ] {
+        assert!(served.get(&path, &[reader]).await.text().contains("a secret"), "{path}");
+    }
+}

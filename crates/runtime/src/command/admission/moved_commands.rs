@@ -36,7 +36,7 @@ impl Admission {
             return Err(unavailable(name));
         }
         Ok(Some(if outcome.refused {
-            StepResult::Rejection(outcome.payload)
+            StepResult::Rejection(outcome.rejection())
         } else {
             StepResult::Reply(outcome.payload)
         }))

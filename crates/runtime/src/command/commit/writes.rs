@@ -6,6 +6,7 @@ use bytes::Bytes;
 use catga_core::saga::StepResult;
 use catga_core::{Condition, Context, Fault, FaultCode, NewEvent, Offset, StreamName, Timestamp};
 use catga_engine::{Effect, RecordWrite, RecordedAnswer, Verdict};
+use catga_journal::RecordedOutcome;
 
 use super::{Committer, InternalEffect};
 use crate::command::admission::AdmittedCommand;
@@ -108,14 +109,15 @@ impl Committer {
         self.append(call, effect).await
     }
 
-    /// Records `answer` under the key of `call` from any node, unless that key has an effect.
+    /// Records `answer`, with the `code` of a rejection, under the key of `call` from any node, unless that key has an effect.
     pub(crate) async fn append_answer(
         &self,
         call: &mut AdmittedCommand<'_>,
-        answer: RecordedAnswer,
+        (answer, code): (RecordedAnswer, Option<&str>),
         context: &Context,
     ) -> Result<(), Fault> {
-        let effect = self.effect(call, context, answer, Vec::new(), Vec::new());
+        let mut effect = self.effect(call, context, answer, Vec::new(), Vec::new());
+        effect.records.extend(code.map(RecordedOutcome::code_write));
         self.append(call, effect).await.map(drop)
     }
 

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use catga_core::saga::StepResult;
 use catga_core::{
-    Answer, CallSite, CatchPanic, Context, Durable, Fault, FaultCode, Handle, Layer, Offset,
-    Request, Service, Source, Tx, UnkeyedCalls, ViewSet, handler_panicked,
+    Answer, CallSite, CatchPanic, Context, DomainError, Durable, EncodedRejection, Fault,
+    FaultCode, Handle, Layer, Offset, Request, Service, Source, Tx, UnkeyedCalls, ViewSet,
+    handler_panicked,
 };
 use catga_engine::{InvalidEffect, RecordedAnswer, Verdict};
+use catga_journal::RecordedOutcome;
 use catga_journal::failpoints::Failpoint;
 use smallvec::SmallVec;
 
@@ -22,7 +24,6 @@ use crate::command::admission::with_order;
 use crate::command::admission::{AdmittedCommand, InspectPayload};
 use crate::command::commit::{Proposal, changed_meanwhile};
 use crate::command::faults::{invalid_effect, too_late};
-use crate::command::indexes::indexes_added;
 use crate::command::payload_order::list_order;
 use crate::command::people::keys::people_added;
 use crate::command::sends::ids::{OF_MESSAGE, check_unused};
@@ -105,6 +106,12 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             if let Err(fault) = Box::pin(begun).await.unwrap_or_else(|_| Err(too_late())) {
                 return Ok(Execution::Failed(fault));
             }
+        }
+        if context.tenant.is_some()
+            && answer.is_ok()
+            && let Err(fault) = Box::pin(commands.streams.tenants.admit_appends(&tx)).await
+        {
+            return Ok(Execution::Failed(fault));
         }
         if let Err(fault) = commands.gate.admit_tx(call, &tx, answer.is_ok()).await {
             return Ok(Execution::Failed(fault));
@@ -271,7 +278,7 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             commands.committer.effect(call, context, recorded, staged.events, staged.conditions);
         effect.records = records;
         if !staged.indexes.is_empty() && answer.is_ok() {
-            effect.records.extend(indexes_added(&staged.indexes));
+            effect.records.extend(commands.indexes.records_for(&staged.indexes));
         }
         self.handled.add_to(&commands.node, M::NAME, &mut effect);
         effect.digest = with_order(effect.digest, order);
@@ -294,11 +301,14 @@ impl<S, E, H> DurableDispatch<S, E, H> {
         {
             effect.records.extend(PassedCause::annotation(cause));
         }
+        let code = answer.as_ref().err().and_then(|it| it.rejection()).map(DomainError::code);
         if let Some(joined) = call.joined {
             // No caller can ask for the answer.
             let answer = match std::mem::take(&mut effect.answer) {
                 RecordedAnswer::Reply(reply) => StepResult::Reply(reply),
-                RecordedAnswer::Rejection(error) => StepResult::Rejection(error),
+                RecordedAnswer::Rejection(payload) => {
+                    StepResult::Rejection(EncodedRejection { payload, code: code.map(Arc::from) })
+                }
                 RecordedAnswer::None => {
                     return Err(Fault::internal("a command has no answer").into());
                 }
@@ -309,8 +319,13 @@ impl<S, E, H> DurableDispatch<S, E, H> {
                 effect.answer = PassedCause::answer(cause);
             }
             (joined.writes)(answer)?.join(&mut effect);
-        } else if let Some(version) = self.versions.of_answer::<M>(call) {
-            effect.records.push(version.to_write());
+        } else {
+            if let Some(code) = code {
+                effect.records.push(RecordedOutcome::code_write(code));
+            }
+            if let Some(version) = self.versions.of_answer::<M>(call) {
+                effect.records.push(version.to_write());
+            }
         }
         if let (Some(key), None) = (&call.key, call.joined) {
             commands.admission.saga_keys.guard(key, &mut effect);

@@ -213,6 +213,24 @@ impl Source for StreamReader {
         self.streams.note_person(id, rust_name);
     }
 
+    fn check_tenant<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        tenant: &'a str,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(async move {
+            if self.streams.tenants.admit(stream, Some(tenant)).await?.is_none() {
+                return Ok(());
+            }
+            // The state came from an undecided effect, and the journal does not know the tenant yet.
+            let effect = self.used().started_from.last().cloned();
+            if let Some(effect) = effect {
+                self.streams.wait_for_decision(&effect, stream, self.until).await;
+            }
+            self.streams.check_tenant(stream, tenant).await
+        })
+    }
+
     fn use_index(&self, index: IndexName) -> BoxFuture<'_, Result<Option<Condition>, Fault>> {
         self.streams.use_index(index)
     }

@@ -2,8 +2,8 @@ use std::marker::PhantomData;
 
 use bytes::Bytes;
 use catga_core::{
-    Answer, CurrentCall, Durable, Failure, Fault, FaultCode, Handle, Layer, MessageId, Offset,
-    Request, Service, read_back,
+    Answer, CurrentCall, DomainError, Durable, Failure, Fault, FaultCode, Handle, Layer, MessageId,
+    Offset, Request, Service, read_back,
 };
 use catga_engine::RecordedAnswer;
 use catga_host::BoxFuture;
@@ -162,8 +162,9 @@ fn response<M: Request>(
     build: u64,
 ) -> Result<ForwardResponse, Fault> {
     let proposed = call.forwarded.as_mut().map(|it| std::mem::take(&mut it.proposed));
+    let code = answer.as_ref().err().and_then(Failure::rejection).map(|it| it.code().into());
     let answered = |refused: bool, payload: Bytes, message_id: MessageId| {
-        let outcome = RecordedOutcome { message_id, refused, payload, version, tenant: None };
+        let outcome = RecordedOutcome { message_id, refused, payload, code, version, tenant: None };
         ForwardResponse::Completed(EncodedAnswer { outcome, offset, stages: None, build })
     };
     match (offset, proposed) {

@@ -143,7 +143,9 @@ impl CommandVersions {
         };
         let payload = payload.map_err(unreadable)?;
         match outcome.refused {
-            true => Err(Failure::Domain(M::Format::decode_stored(&payload).map_err(undecodable)?)),
+            true => Err(Failure::Domain(
+                outcome.rejection().decode::<M::Format, _>().map_err(undecodable)?,
+            )),
             false => Ok(M::Format::decode_stored(&payload).map_err(undecodable)?),
         }
     }

@@ -313,6 +313,7 @@ fn answer(choices: &mut Choices<'_>) -> ForwardResponse {
                 refused: choices.flip(),
                 payload: Bytes::copy_from_slice(choices.bytes(90)),
                 version: choices.flip().then(|| answer_version(choices)),
+                code: choices.flip().then(|| choices.text(20).into()),
                 tenant: None,
             },
             offset: choices.flip().then(|| Offset(choices.number())),

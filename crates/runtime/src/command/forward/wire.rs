@@ -320,6 +320,9 @@ pub(super) struct Completed {
     /// Identifies the executable and the type that have written the payload; zero if unknown.
     #[prost(fixed64, tag = "8")]
     pub(super) build: u64,
+    /// The code of a rejection; none from an earlier build.
+    #[prost(string, optional, tag = "9")]
+    pub(super) code: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]

@@ -74,7 +74,7 @@ impl BlindIndex {
         tx: &mut Tx,
         value: &(impl StreamKey + Sync + ?Sized),
     ) -> Result<String, Fault> {
-        tx.use_index(self.into()).await?;
+        tx.use_index(IndexName::from(self).for_value(value)).await?;
         self.hash_with(&tx.blind_index_key(self.name).await?, value)
     }
 
@@ -91,7 +91,7 @@ impl BlindIndex {
         value: &(impl StreamKey + Sync + ?Sized),
     ) -> Result<Option<String>, Fault> {
         let (running, id) = (people.0.get()?, blind_index_id(self.name));
-        running.commands().indexes.admit(self.into()).await?;
+        running.commands().indexes.admit(IndexName::from(self).for_value(value)).await?;
         let keys = &running.commands().people;
         let cipher = Arc::clone(keys.person_cipher()?);
         let RecordedPerson::Known { key, .. } = keys.recorded_person(&id).await? else {

@@ -7,7 +7,7 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use catga_calls::{CallResponse, Headers, header};
 use catga_core::saga::StepResult;
-use catga_core::{Fault, FaultCode, FieldFault, Outcome, Position};
+use catga_core::{EncodedRejection, Fault, FaultCode, FieldFault, Outcome, Position};
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -25,7 +25,7 @@ const NOT_REPEATED: &str = "not-repeated";
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Said {
     Reply(Bytes),
-    Rejection(Bytes),
+    Rejection(EncodedRejection),
     Fault(Fault),
     /// The job has not run, and never will.
     Withdrawn,
@@ -133,7 +133,7 @@ impl CallAnswer {
             }
             (Said::Rejection(encoded), Some(it)) => Problem {
                 retryable: it.is_transient,
-                encoded: (!is_json).then(|| BASE64_STANDARD.encode(encoded)),
+                encoded: (!is_json).then(|| BASE64_STANDARD.encode(encoded.payload)),
                 value: it.value,
                 ..Problem::new(REJECTION, it.code, it.status, it.text)
             },
@@ -231,7 +231,11 @@ impl Problem {
 
     fn into_said(self, wait: Option<Duration>) -> Option<Said> {
         if let Some(encoded) = self.encoded {
-            return Some(Said::Rejection(BASE64_STANDARD.decode(encoded).ok()?.into()));
+            let payload = BASE64_STANDARD.decode(encoded).ok()?.into();
+            return Some(Said::Rejection(EncodedRejection {
+                payload,
+                code: Some(self.code.into()),
+            }));
         }
         let code = match self.r#type.strip_prefix(FAULT)? {
             WITHDRAWN => return Some(Said::Withdrawn),

@@ -1,6 +1,6 @@
 use bytes::Bytes;
 use catga_calls::header;
-use catga_core::{Context, Fault, FaultCode, Offset, Outcome, Position};
+use catga_core::{Context, EncodedRejection, Fault, FaultCode, Offset, Outcome, Position};
 use catga_fuzz::Choices;
 
 use super::answer::{CallAnswer, Rejected, Said};
@@ -43,7 +43,7 @@ fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
         let payload = Bytes::copy_from_slice(choices.bytes(30));
         let all = [
             Said::Reply(payload.clone()),
-            Said::Rejection(payload),
+            Said::Rejection(EncodedRejection { payload, code: Some("no".into()) }),
             Said::Fault(fault),
             Said::Withdrawn,
         ];

@@ -155,7 +155,9 @@ impl SagaAnswer {
             StepResult::Reply(_) | StepResult::Event(_) => {
                 Self::Reply(payload_json_in(format, &result.payload))
             }
-            StepResult::Rejection(error) => Self::Rejection(payload_json_in(format, &error)),
+            StepResult::Rejection(error) => {
+                Self::Rejection(payload_json_in(format, &error.payload))
+            }
             StepResult::Fault(_) => Self::Fault(result.whole_fault().to_string()),
         }
     }
@@ -182,7 +184,7 @@ pub(super) fn code_of(
 ) -> Option<&'static str> {
     match result.kind() {
         ResultKind::Reply | ResultKind::Event => None,
-        ResultKind::Rejection => (catalog.get(command?).ok()?.rejection_code)(&result.payload),
+        ResultKind::Rejection => (catalog.get(command?).ok()?.rejection_code)(&result.rejection()),
         ResultKind::Fault => Some(result.whole_fault().code().as_str()),
     }
 }

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use catga_core::saga::StepResult;
 use catga_core::{
-    EventMeta, Fault, FaultCode, Offset, Position, RecordedEvent, StreamName, Timestamp,
+    EncodedRejection, EventMeta, Fault, FaultCode, Offset, Position, RecordedEvent, StreamName,
+    Timestamp,
 };
 use prost::{Enumeration, Message};
 
@@ -25,7 +26,7 @@ pub(crate) struct StoredResult {
     /// The encoded result, or the message of a fault.
     #[prost(bytes = "bytes", tag = "2")]
     pub(super) payload: Bytes,
-    /// The code of a fault, or the name of an event.
+    /// The code of a fault or a rejection, or the name of an event.
     #[prost(string, tag = "3")]
     name: String,
     /// The version of the event, or of the command that replied; zero if it is not recorded.
@@ -58,6 +59,12 @@ impl StoredResult {
         self.kind() == ResultKind::Fault && self.name == FaultCode::StepTimedOut.as_str()
     }
 
+    /// A result that is a rejection.
+    pub(super) fn rejection(&self) -> EncodedRejection {
+        let code = (!self.name.is_empty()).then(|| self.name.as_str().into());
+        EncodedRejection { payload: self.payload.clone(), code }
+    }
+
     /// A result that is a fault, as operators read it.
     pub(super) fn whole_fault(&self) -> Fault {
         let code = FaultCode::parse(&self.name).unwrap_or(FaultCode::SagaFailed);
@@ -69,7 +76,7 @@ impl StoredResult {
         let payload = self.payload.clone();
         match self.kind() {
             ResultKind::Reply => StepResult::Reply(payload),
-            ResultKind::Rejection => StepResult::Rejection(payload),
+            ResultKind::Rejection => StepResult::Rejection(self.rejection()),
             ResultKind::Fault => {
                 let fault = self.whole_fault();
                 StepResult::Fault(match fault.code() {
@@ -106,7 +113,10 @@ impl From<StepResult> for StoredResult {
         let of = |kind: ResultKind, payload| Self { kind: kind.into(), payload, ..Self::default() };
         match result {
             StepResult::Reply(reply) => of(ResultKind::Reply, reply),
-            StepResult::Rejection(error) => of(ResultKind::Rejection, error),
+            StepResult::Rejection(error) => Self {
+                name: error.code.as_deref().unwrap_or_default().to_owned(),
+                ..of(ResultKind::Rejection, error.payload)
+            },
             StepResult::Fault(fault) => Self {
                 name: fault.code().as_str().to_owned(),
                 ..of(ResultKind::Fault, fault.message().to_owned().into())

@@ -41,7 +41,7 @@ impl Failed {
             }
             ResultKind::Rejection => {
                 let entry = catalog.get(&history.began.input.name).ok()?;
-                (entry.is_forbidden)(&answer.payload).then_some(Self::Forbidden)
+                (entry.is_forbidden)(&answer.rejection()).then_some(Self::Forbidden)
             }
             _ => None,
         }

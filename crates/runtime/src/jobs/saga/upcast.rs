@@ -51,7 +51,7 @@ pub(super) fn fields_in_doubt(catalog: &Catalog, history: &RunHistory) -> Vec<Fi
         match current_result(catalog, &step.plan, result).ok()? {
             StepResult::Reply(reply) => field_in_doubt(name, "reply", entry.reread_reply, &reply),
             StepResult::Rejection(error) => {
-                field_in_doubt(name, "rejection", entry.reread_rejection, &error)
+                field_in_doubt(name, "rejection", entry.reread_rejection, &error.payload)
             }
             _ => None,
         }

@@ -4,7 +4,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Context, Fault, FaultCode, MessageId, NO_CONTEXT, Offset, Outcome};
+use catga_core::{
+    Context, EncodedRejection, Fault, FaultCode, MessageId, NO_CONTEXT, Offset, Outcome,
+};
 use catga_engine::{Lookup, RecordedAnswer};
 use catga_host::timeout;
 use catga_journal::Survives;
@@ -108,7 +110,7 @@ impl<'a> CalleeJob<'a> {
         }
         if is_plain && !self.is_external {
             let begun = format!("{} {}", self.node.context.host.wall_ms(), self.node.context.name);
-            self.claim(JobMark::HandlerBegun, RecordedAnswer::Reply(begun.into())).await?;
+            self.claim(JobMark::HandlerBegun, RecordedAnswer::Reply(begun.into()), None).await?;
             if let Some(answer) = self.recorded_answer().await? {
                 return Ok(answer);
             }
@@ -215,7 +217,8 @@ impl<'a> CalleeJob<'a> {
             return Ok(recorded);
         }
         let limit = self.node.context.limits.answer_bytes;
-        if matches!(&answer.said, Said::Reply(it) | Said::Rejection(it) if it.len() > limit) {
+        if matches!(&answer.said, Said::Reply(it) | Said::Rejection(EncodedRejection { payload: it, .. }) if it.len() > limit)
+        {
             let message = format!(
                 "the handler has run, and its answer exceeds {limit} bytes (`limits.answer_bytes`)"
             );
@@ -230,7 +233,9 @@ impl<'a> CalleeJob<'a> {
                 if (self.message.rejected)(&error, false).is_some_and(|it| !it.is_transient)
                     && !Failpoint::UnrecordedRejectionEndsJob.is_active() =>
             {
-                self.record(JobMark::Answered, RecordedAnswer::Rejection(error)).await
+                let rejection = RecordedAnswer::Rejection(error.payload);
+                self.claim(JobMark::Answered, rejection, error.code.as_deref()).await?;
+                self.recorded_answer().await?.ok_or_else(unseen)
             }
             // Its text may quote personal data, so only this response has it.
             Said::Fault(fault) if fault.is_permanent() => {
@@ -250,12 +255,17 @@ impl<'a> CalleeJob<'a> {
 
     /// Claims the key, and returns the answer that it has then.
     async fn record(mut self, mark: JobMark, answer: RecordedAnswer) -> Result<CallAnswer, Fault> {
-        self.claim(mark, answer).await?;
+        self.claim(mark, answer, None).await?;
         self.recorded_answer().await?.ok_or_else(unseen)
     }
 
     /// Ready once this node has applied an effect with the key.
-    async fn claim(&self, mark: JobMark, answer: RecordedAnswer) -> Result<(), Fault> {
+    async fn claim(
+        &self,
+        mark: JobMark,
+        answer: RecordedAnswer,
+        code: Option<&str>,
+    ) -> Result<(), Fault> {
         let (commands, mut context) = (&self.node.commands, NO_CONTEXT.clone());
         let Context { key, key_owner, key_retention, .. } = self.context.clone();
         (context.key, context.key_owner, context.key_retention) = (key, key_owner, key_retention);
@@ -263,7 +273,7 @@ impl<'a> CalleeJob<'a> {
             .admission
             .admit(self.message.message.name, &[], mark.hashes(), &context)
             .await?;
-        match commands.committer.append_answer(&mut call, answer, &context).await {
+        match commands.committer.append_answer(&mut call, (answer, code), &context).await {
             Err(fault) if fault.code() == FaultCode::PayloadMismatch => {
                 commands.node.confirmed_head(commands.node.limits.deadline).await.map(drop)
             }

@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use catga_core::saga::StepResult;
 use catga_core::{
-    Answer, CallSite, Context, DomainError, Envelope, Fault, FaultCode, Format, Offset, Outcome,
-    Position, ReadLevel, Request, encoded, read_back,
+    Answer, CallSite, Context, DomainError, EncodedRejection, Envelope, Fault, FaultCode, Format,
+    Offset, Outcome, Position, ReadLevel, Request, encoded, read_back,
 };
 use catga_host::BoxFuture;
 use catga_journal::RecordedOutcome;
@@ -44,7 +44,7 @@ pub(crate) struct ExportedMessage {
     run: Run,
     /// A recorded answer in the current schema.
     pub(super) recorded: fn(&RecordedOutcome, Offset) -> Said,
-    pub(super) rejected: fn(&[u8], bool) -> Option<Rejected>,
+    pub(super) rejected: fn(&EncodedRejection, bool) -> Option<Rejected>,
     pub(super) reply_json: fn(&[u8]) -> Option<Vec<u8>>,
 }
 
@@ -73,7 +73,7 @@ impl ExportedMessage {
                 said::<M>(CommandVersions::of::<M>().decode::<M>(&[], outcome, Some(offset)))
             },
             rejected: |encoded, is_json| {
-                let error = M::Format::decode_stored::<M::Error>(encoded).ok()?;
+                let error = encoded.decode::<M::Format, M::Error>().ok()?;
                 let value = is_json.then(|| serde_json::to_value(&error).ok()).flatten();
                 let (code, status) = (error.code(), error.kind().status());
                 Some(Rejected {

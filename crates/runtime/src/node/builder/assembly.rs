@@ -243,6 +243,7 @@ impl Assembly {
     ) -> Node {
         let context = commands.node.clone();
         let NodeContext { name, host, journal, .. } = &*context;
+        commands.streams.tenants.rules.get_or_init(|| self.wiring.tenants);
         commands.releases.start(self.wiring.namesakes, now);
         self.wiring.views.link(&self.views);
         let metrics = Arc::new(Metrics::new(

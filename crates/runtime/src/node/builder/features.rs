@@ -1,9 +1,9 @@
-//! The options of the builder for balanced nodes, bridges, schedules, singletons and tests.
+//! The options of the builder for tenants, balanced nodes, bridges, schedules, singletons and tests.
 
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use catga_core::{Command, Layer, Service};
+use catga_core::{Command, IndexName, Layer, Service, Stream, StreamName};
 
 use super::Builder;
 use super::assembly::Assembly;
@@ -18,6 +18,33 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[doc(hidden)]
     pub fn current_backend(&self) -> &B {
         &self.backend
+    }
+
+    /// Refuses a call of one tenant that reads or writes a stream which another tenant began, with the fault `denied`.
+    /// Without this option, the call succeeds and is the finding `stream-shared`.
+    ///
+    /// A call without a tenant may use all streams, and all tenants may use those that it begins. Views and tables are
+    /// not separated.
+    #[must_use]
+    pub fn separate_tenants(mut self) -> Self {
+        self.steps.push(Box::new(|assembly| assembly.wiring.tenants.are_separate = true));
+        self
+    }
+
+    /// Declares that all tenants may use each stream of the aggregate `A`; see
+    /// [`separate_tenants`](Self::separate_tenants).
+    #[must_use]
+    pub fn shared_by_tenants<A: Stream>(mut self) -> Self {
+        let category = StreamName::of::<A>("").category().to_owned();
+        self.steps.push(Box::new(|assembly| _ = assembly.wiring.tenants.shared.insert(category)));
+        self
+    }
+
+    /// As [`index`](Self::index), for one whose values differ in their number of parts on purpose. Otherwise a node
+    /// refuses `(tenant, address)` in an index that has addresses, since it would find none of them.
+    #[must_use]
+    pub fn mixed_index(self, index: impl Into<IndexName>) -> Self {
+        self.index(index.into().mixed())
     }
 
     /// Runs handlers on the node that is called, so that the leader only orders their effects. That spreads slow

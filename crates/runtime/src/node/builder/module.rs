@@ -102,6 +102,11 @@ impl<E: Layer, H: Layer> Module<E, H> {
         Self(self.0.schedule_with(schedule))
     }
 
+    /// As [`Builder::shared_by_tenants`].
+    pub fn shared_by_tenants<A: catga_core::Stream>(self) -> Self {
+        Self(self.0.shared_by_tenants::<A>())
+    }
+
     /// As [`Builder::index`].
     pub fn index(self, index: impl Into<catga_core::IndexName>) -> Self {
         Self(self.0.index(index))

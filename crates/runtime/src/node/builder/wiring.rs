@@ -14,6 +14,7 @@ use crate::base::late::Late;
 use crate::base::message_type::MessageType;
 use crate::command::Running;
 use crate::command::releases::{EventSchemas, Namesakes};
+use crate::command::streams::tenants::TenantRules;
 use crate::command::views::{DeclaredTags, ViewReach, Views};
 use crate::jobs::outside::Dependencies;
 use crate::node::NodeInner;
@@ -38,6 +39,7 @@ pub struct Wiring {
     pub(crate) namesakes: Namesakes,
     pub(crate) inventory: Inventory,
     pub(crate) indexes: Vec<IndexName>,
+    pub(crate) tenants: TenantRules,
     /// The Rust type of each message name.
     names: BTreeMap<&'static str, MessageType>,
     /// The contracts of all clients.
@@ -61,6 +63,7 @@ impl Wiring {
             namesakes: Namesakes::default(),
             inventory: Inventory::default(),
             indexes: Vec::new(),
+            tenants: TenantRules::default(),
             names: BTreeMap::new(),
             contracts: Vec::new(),
             views: ViewReach::default(),

@@ -4,8 +4,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Boundary, CallSite, Fault, FaultCode, Offset, Position, RecordedEvent, StreamName,
-    Timestamp, panic_message,
+    Aggregate, Boundary, CallSite, Context, Fault, FaultCode, Offset, Position, RecordedEvent,
+    StreamName, Timestamp, panic_message,
 };
 
 use crate::Finding;
@@ -26,6 +26,8 @@ tokio::task_local! {
 pub struct StateHistory<A> {
     node: Arc<dyn Running>,
     stream: StreamName,
+    /// The tenant of the call that has asked.
+    tenant: Option<Arc<str>>,
     aggregate: PhantomData<fn() -> A>,
 }
 
@@ -110,7 +112,12 @@ pub enum StateError {
 
 impl<A: Aggregate> StateHistory<A> {
     pub(crate) fn new(node: Arc<dyn Running>, stream: StreamName) -> Self {
-        Self { node, stream, aggregate: PhantomData }
+        Self { node, stream, tenant: Context::current().tenant, aggregate: PhantomData }
+    }
+
+    /// Reads the stream also if it belongs to [another tenant](crate::Builder::separate_tenants).
+    pub fn all_tenants(self) -> Self {
+        Self { tenant: None, ..self }
     }
 
     /// Folds the events up to a point.
@@ -138,6 +145,7 @@ impl<A: Aggregate> StateHistory<A> {
         let Some(newest) = newest.events.into_iter().next() else {
             return Err(StateError::NoStream { stream: stream.clone() });
         };
+        self.node.commands().streams.tenants.admit(stream, self.tenant.as_deref()).await?;
         let last = newest.meta.version;
         if let At::Version(version) = at
             && !(1..=last).contains(&version)

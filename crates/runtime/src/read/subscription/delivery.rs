@@ -13,7 +13,6 @@ use super::ownership_epoch::OwnershipEpoch;
 use super::progress::SubscriberProgress;
 use crate::base::context::Feature;
 use crate::command::commit::Writes;
-use crate::command::indexes::indexes_added;
 use crate::command::people::keys::people_added;
 use crate::command::sends::names::check_replaced;
 use crate::command::sends::{Cause, SendOrigin};
@@ -178,6 +177,9 @@ async fn handle_with_tx(
     if let Err(fault) = check_begun(&*commands.node.journal, &tx.take_continued_streams()).await {
         return Ok(Err(unrecorded(fault)));
     }
+    if let Err(fault) = commands.streams.tenants.admit_appends(&tx).await {
+        return Ok(Err(unrecorded(fault)));
+    }
     let mut staged = match tx.finish() {
         Ok(staged) => staged,
         Err(fault) => return Ok(Err(unrecorded(fault))),
@@ -196,7 +198,7 @@ async fn handle_with_tx(
     subscription.views.guarded.check_caused(&commands.node, decider, &staged);
     let (added, mut records) = people_added(&staged.people);
     if !staged.indexes.is_empty() {
-        records.extend(indexes_added(&staged.indexes));
+        records.extend(commands.indexes.records_for(&staged.indexes));
     }
     let context = &event.meta.context();
     let (has_events, mut cause) = (!staged.events.is_empty(), None);

@@ -205,6 +205,7 @@ impl Batch {
                 writes.records.push(kept.write(&stream));
             }
             if stream.category() != catga_core::saga::CATEGORY {
+                commands.streams.tenants.keep_owner(&stream, kept, &mut writes).await?;
                 receipts.extend(receipts_before(&*commands.node.journal, &stream, kept).await?);
             }
         }

@@ -4,7 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::saga::{Action, AttemptError, EventMatcher, StepResult};
-use catga_core::{Fault, Offset, StreamName, Timestamp, payload_hash};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName, Timestamp, payload_hash};
 use catga_journal::{Filter, Journal};
 
 use super::event_wait::EventWait;
@@ -174,7 +174,8 @@ impl Signals {
                     early_events::check(&agenda.commands.node, saga, &event);
                 }
                 let place = (event.meta.position.offset, event.meta.index);
-                signals.push((place, wait.step, Ok(StepResult::Event(Box::new(event)))));
+                let result = self.result_of(agenda, saga, wait.step, event).await?;
+                signals.push((place, wait.step, Ok(result)));
             } else if let Some((offset, at, fault)) = wait.ended(journal, watched_from).await? {
                 self.stream_ends.insert(wait.step, at);
                 // Sorts after the stream's last event, which another step may wait for.
@@ -194,6 +195,24 @@ impl Signals {
         // An event between this read and the effect that renews its wait may wake nothing.
         (self.is_unread, self.read_at) = (!later.is_empty() || has_renewed_waits, now);
         Ok(signals.into_iter().map(|(_, step, result)| (step, result)))
+    }
+
+    /// The result of the wait `step`, which has found `event`. The stream of another tenant ends it with a fault.
+    async fn result_of(
+        &mut self,
+        agenda: &Agenda,
+        saga: &Instance,
+        step: u32,
+        event: RecordedEvent,
+    ) -> Result<StepResult, Fault> {
+        let tenant = saga.history.began.context.tenant.as_deref();
+        match agenda.commands.streams.tenants.admit_event(&event.meta, tenant).await {
+            Err(fault) if fault.code() == FaultCode::Denied => {
+                self.stream_ends.insert(step, event.meta.at);
+                Ok(StepResult::Fault(fault))
+            }
+            admitted => admitted.map(|()| StepResult::Event(Box::new(event))),
+        }
     }
 
     /// Marks the streams that have changed up to `end` as stale, or all streams if that is cheaper.

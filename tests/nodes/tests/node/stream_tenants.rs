@@ -1,0 +1,258 @@
+//! A stream belongs to the tenant that began it.
+
+use std::path::Path;
+use std::time::Duration;
+
+use catga::prelude::*;
+use catga::{At, Builder, DataDir, FaultCode, Limits, NodeHandle, StateError, Unique};
+use catga_testkit::{Wait, run};
+use catga_tests::{TestCluster, copy_dir};
+use futures_util::future::join_all;
+
+const NAMES: Unique = Unique::new("name");
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "folder.filed", stream = Folder, key = folder)]
+struct Filed {
+    folder: u32,
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+struct Folder {}
+
+#[aggregate(name = "folder", ended = "0s", snapshots)]
+impl Folder {
+    fn filed(&mut self, _event: &Filed) {}
+}
+
+const FILED: Filed = Filed { folder: 1 };
+
+/// The ways in which a command uses folder 1.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+enum Way {
+    Load,
+    Emit,
+    Create,
+    Append,
+    Publish,
+    DirectAppend,
+    BeginAgain,
+    Send,
+    Claim,
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "folder.use")]
+struct Use(Way);
+
+/// A saga that has this step, or else waits for an event. Replies whether it was denied.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "folder.review", reply = bool)]
+struct Review(Option<Way>);
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+enum Source {
+    State,
+    Stream,
+    Journal,
+    AllTenants,
+}
+
+/// Replies with the number of events that it sees.
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "folder.count", reply = usize)]
+struct Count(Source);
+
+struct Office(NodeHandle);
+
+#[service]
+impl Office {
+    async fn use_folder(&self, Use(way): Use, tx: &mut Tx) -> Answer<()> {
+        match way {
+            Way::Load => _ = tx.load::<Folder>(&1).await?,
+            Way::Emit => _ = tx.open::<Folder>(&1).await?.emit(FILED)?,
+            Way::Create => _ = tx.create(FILED)?,
+            Way::Append => tx.append(FILED),
+            Way::Publish => self.0.get()?.publish(FILED).await?,
+            Way::DirectAppend => _ = self.0.get()?.append([FILED]).await?,
+            Way::BeginAgain => tx.load::<Folder>(&1).await?.expect("begun").begin_again(FILED),
+            Way::Send => _ = tx.send(Use(Way::Append)),
+            Way::Claim => NAMES.claim(tx, "archive", &1, ()).await.expect("its own"),
+        }
+        Ok(())
+    }
+
+    async fn review(&self, Review(way): Review, saga: &Saga) -> Answer<bool> {
+        Ok(is_denied(match way {
+            Some(way) => saga.send(Use(way)).await,
+            None => saga.next::<Filed>(&1).await.map(drop).map_err(Failure::Fault),
+        }))
+    }
+
+    async fn count(&self, Count(source): Count) -> Answer<usize> {
+        let node = self.0.get()?;
+        let events = match source {
+            Source::Stream => node.events().stream::<Folder>(&1),
+            Source::Journal => node.events(),
+            Source::AllTenants => node.events().all_tenants(),
+            Source::State => {
+                return match node.state::<Folder>(&1).at(At::Latest).await {
+                    Err(StateError::Fault(fault)) => Err(fault.into()),
+                    state => Ok(state.expect("begun").version as usize),
+                };
+            }
+        };
+        Ok(events.page(100).await?.events.iter().filter(|it| it.meta.tenant.is_some()).count())
+    }
+
+    #[subscriber(name = "copies", each = "cluster", from = "start")]
+    async fn copy(&self, event: &Filed, tx: &mut Tx) -> Result<(), Fault> {
+        if event.folder == 2 {
+            tx.append(FILED);
+        }
+        Ok(())
+    }
+}
+
+fn office() -> Builder {
+    Catga::builder().index(NAMES).service(|n| Office(n.node_handle()))
+}
+
+/// A node in which `north` has begun the folder.
+async fn begun(builder: Builder) -> Node {
+    let node = builder.start().await.expect("it starts");
+    node.send(Use(Way::Create)).tenant("north").await.expect("begun");
+    node
+}
+
+fn is_denied<T>(answer: Answer<T>) -> bool {
+    answer.is_err_and(|it| it.into_fault().code() == FaultCode::Denied)
+}
+
+fn is_reported(node: &Node) -> bool {
+    node.health().findings.iter().any(|it| it.code == "stream-shared")
+}
+
+const WRITES: [Way; 4] = [Way::Emit, Way::Append, Way::Publish, Way::DirectAppend];
+
+#[tokio::test]
+async fn a_command_of_another_tenant_is_refused_or_else_reported() {
+    for way in WRITES.into_iter().chain([Way::Load, Way::Create]) {
+        for (builder, expected) in [
+            (office(), (false, true)),
+            (office().separate_tenants(), (true, false)),
+            (office().shared_by_tenants::<Folder>(), (false, false)),
+            (office().separate_tenants().shared_by_tenants::<Folder>(), (false, false)),
+        ] {
+            let node = begun(builder).await;
+            assert!(!is_denied(node.send(Use(way)).await), "{way:?}");
+            assert!(!is_denied(node.send(Use(way)).tenant("north").await) && !is_reported(&node));
+            let answer = node.send(Use(way)).tenant("south").await;
+            assert_eq!((is_denied(answer), is_reported(&node)), expected, "{way:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn all_tenants_use_unique_values_and_a_stream_that_none_began() {
+    let node = office().separate_tenants().start().await.expect("it starts");
+    node.publish(FILED).await.expect("begun");
+    for tenant in ["north", "south"] {
+        assert_eq!(node.send(Use(Way::Emit)).tenant(tenant).await, Ok(()));
+        assert_eq!(node.send(Use(Way::Claim)).tenant(tenant).await, Ok(()));
+    }
+}
+
+#[tokio::test]
+async fn a_query_reads_only_the_history_of_its_tenant() {
+    let node = begun(office().separate_tenants()).await;
+    node.send(Use(Way::Claim)).tenant("north").await.expect("claimed");
+    let count = async |source, tenant| node.ask(Count(source)).tenant(tenant).await;
+    for source in [Source::State, Source::Stream] {
+        assert_eq!(count(source, "north").await, Ok(1));
+        assert!(is_denied(count(source, "south").await), "{source:?}");
+    }
+    assert_eq!(count(Source::Journal, "north").await, Ok(2));
+    assert_eq!(count(Source::Journal, "south").await, Ok(0));
+    assert_eq!(count(Source::AllTenants, "south").await, Ok(2));
+}
+
+#[test]
+fn the_steps_and_waits_of_a_saga_have_its_tenant() {
+    run(1, async |host| {
+        let node = begun(office().separate_tenants().host(host)).await;
+        for (tenant, expected) in [("north", false), ("south", true)] {
+            assert_eq!(node.send(Review(Some(Way::Load))).tenant(tenant).await, Ok(expected));
+            let wait = || node.send(Review(None)).tenant(tenant).key(tenant);
+            wait().await.expect_err("it still waits");
+            node.publish(FILED).await.expect("recorded");
+            assert_eq!(wait().await, Ok(expected));
+        }
+    });
+}
+
+#[test]
+fn a_send_and_a_subscriber_have_the_tenant_of_their_cause() {
+    for is_send in [false, true] {
+        run(1, async |host| {
+            let node = begun(office().host(host)).await;
+            match is_send {
+                true => node.send(Use(Way::Send)).tenant("south").await.expect("sent"),
+                false => _ = node.append([Filed { folder: 2 }]).tenant("south").await.expect("new"),
+            }
+            Wait::secs(10).until("it is reported", || is_reported(&node)).await;
+        });
+    }
+}
+
+#[test]
+fn of_tenants_that_begin_a_stream_at_once_one_gets_it() {
+    for (way, is_balanced) in WRITES.into_iter().flat_map(|way| [(way, false), (way, true)]) {
+        run(1, async |host| {
+            let cluster = TestCluster::on_raft(&host, 1, 3);
+            let builder = || if is_balanced { office().balanced() } else { office() };
+            let nodes = cluster.start_all(|_| builder().separate_tenants()).await;
+            let call = |i: usize| nodes[i % 3].send(Use(way)).tenant(["north", "south"][i % 2]);
+            let answers = join_all((0..12).map(|i| call(i).into_future())).await;
+            let owner = usize::from(answers[0].is_err());
+            for (i, answer) in answers.iter().enumerate() {
+                let is_right =
+                    if i % 2 == owner { answer.is_ok() } else { is_denied(answer.clone()) };
+                assert!(is_right, "{way:?}: {answers:?}");
+            }
+        });
+    }
+}
+
+/// `GOLDEN_STREAM_TENANTS=DIR` writes such a directory.
+#[tokio::test]
+async fn a_stream_keeps_its_tenant_when_its_first_events_are_forgotten() {
+    let start = async |dir: &Path| {
+        let data = DataDir::new(dir).segment_bytes(4096);
+        // The first round of retention may have to wait for the subscriber.
+        let mut limits = Limits::default();
+        limits.forget_interval = Duration::from_secs(1);
+        let builder = office().separate_tenants().limits(limits);
+        builder.name("golden").data_dir(data).start().await.expect("it starts")
+    };
+    let [fresh, stored] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+    let node = start(fresh.path()).await;
+    node.send(Use(Way::Create)).tenant("north").await.expect("begun");
+    node.send(Use(Way::BeginAgain)).await.expect("begun again without a tenant");
+    let is_forgotten = async || node.ask(Count(Source::Stream)).await == Ok(0);
+    Wait::secs(60).until_async("the first event is forgotten", is_forgotten).await;
+    node.shutdown().await;
+    if let Some(to) = std::env::var_os("GOLDEN_STREAM_TENANTS") {
+        copy_dir(fresh.path(), Path::new(&to));
+    }
+    copy_dir(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/stream-tenants"),
+        stored.path(),
+    );
+    for dir in [fresh, stored] {
+        let node = start(dir.path()).await;
+        assert_eq!(node.send(Use(Way::Load)).tenant("north").await, Ok(()));
+        assert!(is_denied(node.send(Use(Way::Load)).tenant("south").await));
+        node.shutdown().await;
+    }
+}
