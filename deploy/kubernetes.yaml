@@ -42,6 +42,11 @@ spec:
   serviceName: orders-nodes
   replicas: 3
   podManagementPolicy: Parallel
+  # After each change of the pods, run rollout.sh. A rolling update ignores the disruption budget, and would stop a ready
+  # pod while another one is down. The `null` removes the default of an existing StatefulSet.
+  updateStrategy:
+    type: OnDelete
+    rollingUpdate: null
   selector:
     matchLabels:
       app: orders
