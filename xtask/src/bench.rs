@@ -74,7 +74,10 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         prerequisites::install_databases(args.only.as_deref());
     }
     if [OF_EVENTS, OF_TABLES, OF_BACKENDS, OF_STARTS, OF_SERVICES].contains(&&*args.name) {
-        catga_servers::install_missing()?;
+        // A benchmark needs few of them, and fails if it lacks one.
+        for error in catga_servers::install_missing() {
+            eprintln!("warning: {error:#}");
+        }
     }
     step::run(&mut command(args, &commit()))
 }

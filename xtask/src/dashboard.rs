@@ -3,9 +3,9 @@
 //! The built files are committed, so that `cargo run` needs no Node.js. [`STAMP`] ties them to their sources.
 
 use std::{
-    env, fs, iter,
+    fs,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Command,
 };
 
 use anyhow::{Context, Result, ensure};
@@ -73,15 +73,12 @@ pub(crate) fn test(order_saga: &Path) -> Result<()> {
 
 struct Page {
     root: PathBuf,
-    /// The directory of Node.js.
-    node: PathBuf,
 }
 
 impl Page {
     /// Installs Node.js and the packages of the lock file, unless they are there.
     fn with_packages() -> Result<Self> {
-        let node = catga_servers::NODE.install_if_missing()?;
-        let page = Self { root: Workspace::load()?.root, node };
+        let page = Self { root: Workspace::load()?.root };
         let lock = hash(&page.root, &["dashboard/package-lock.json"])?.to_string();
         let installed = page.root.join("dashboard/node_modules/.installed");
         if fs::read_to_string(&installed).unwrap_or_default() != lock {
@@ -93,11 +90,8 @@ impl Page {
     }
 
     fn npm(&self, line: &str) -> Result<Command> {
-        let path = env::var_os("PATH").unwrap_or_default();
-        let path = env::join_paths(iter::once(self.node.clone()).chain(env::split_paths(&path)))?;
-        let mut npm = Command::new(if cfg!(windows) { "npm.cmd" } else { "npm" });
+        let mut npm = catga_servers::npm()?;
         npm.args(line.split(' ')).current_dir(self.root.join("dashboard"));
-        npm.env("PATH", path).stdin(Stdio::null());
         Ok(npm)
     }
 }

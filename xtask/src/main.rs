@@ -29,6 +29,9 @@ use clap::Parser;
 enum Xtask {
     /// Run everything that must pass: format, tidy, lints, documentation, tests
     Test(test::Args),
+    /// Run a test program for `test`, and record the tests that lack a server
+    #[command(hide = true)]
+    Runner(test::runner::Args),
     /// Check the project's own rules: dependencies between crates, file sizes, names, links
     Tidy,
     /// Run a benchmark in release mode, print its table, and write target/bench/NAME.json
@@ -54,6 +57,7 @@ enum Xtask {
 fn main() -> ExitCode {
     let done = match Xtask::parse() {
         Xtask::Test(args) => test::run(&args),
+        Xtask::Runner(args) => test::runner::run(&args),
         Xtask::Tidy => tidy::run(),
         Xtask::Bench(args) => bench::run(&args),
         Xtask::Budget(args) => budget::run(&args),

@@ -27,6 +27,10 @@ impl Step {
         self.name
     }
 
+    pub(crate) fn run(self) -> Result<()> {
+        (self.work)()
+    }
+
     /// Creates a step that runs a program.
     ///
     /// The program gets no input, so that it never waits for an answer. Its standard error is

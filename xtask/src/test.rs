@@ -1,16 +1,21 @@
 //! `cargo xtask test`: runs everything that must pass. It needs only a Rust toolchain.
 
+mod kubernetes;
+mod left_out;
 mod linter;
+mod macos;
+pub(crate) mod runner;
+mod scope;
 mod tier;
 
 use std::{
-    env, num::NonZeroUsize, path::Path, process::Command, thread::available_parallelism,
+    env, num::NonZeroUsize, path::PathBuf, process::Command, thread::available_parallelism,
     time::Instant,
 };
 
 use anyhow::Result;
 
-use self::{linter::Linter, tier::Tier};
+use self::{left_out::LeftOut, linter::Linter, scope::Scope, tier::Tier};
 use crate::{
     budget, dashboard, docs, package, prerequisites,
     step::{Step, cargo, run_all, run_beside},
@@ -34,13 +39,20 @@ const CAMPAIGNS: [(&str, &str); 12] = [
     ("fuzzing", "fuzz --minutes 0.2"),
 ];
 
+/// What passes without root, but tests less.
+const WITH_ROOT: [&str; 3] = [
+    "order-cluster disk::a_node_with_a_full_disk_rejects_orders_until_there_is_space",
+    "order-cluster disk::a_full_disk_without_preallocation_rejects_orders_and_stays_readable",
+    "catga-chaos: the faults that need network namespaces or loop devices",
+];
+
 /// Options of `cargo xtask test`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Only the format, the lints, and the tests without servers, processes or searches of seeds
     #[arg(long, conflicts_with = "long")]
     quick: bool,
-    /// Also the budget, rustdoc, the packages, more repetitions, the searches for injected bugs, and campaigns with fresh seeds
+    /// Also the budget, rustdoc, the packages, cargo-deny, Kubernetes, a check for macOS, more repetitions, the searches for injected bugs, and campaigns with fresh seeds
     #[arg(long)]
     long: bool,
     /// Compile with clippy, in place of a step of its own. It is faster for a fresh clone, but other builds cannot use the results
@@ -49,22 +61,52 @@ pub(crate) struct Args {
     /// Only these steps, one after the other, such as `clippy,tests`
     #[arg(long, value_name = "STEP,…", value_delimiter = ',')]
     only: Vec<String>,
+    /// The file in which the run that has started this one lists what is left out
+    #[arg(long, hide = true)]
+    left_out: Option<PathBuf>,
+}
+
+/// What the steps of a run depend on.
+#[derive(Clone)]
+struct Plan {
+    tier: Tier,
+    linter: Linter,
+    scope: Scope,
+    left_out: LeftOut,
+    /// The path of this program.
+    this: PathBuf,
 }
 
 pub(crate) fn run(args: &Args) -> Result<()> {
     prerequisites::check_components()?;
-    // No step of its own, since each step that compiles needs it, also with `--only`.
-    catga_servers::install_build_tools()?;
+    let own_list = tempfile::NamedTempFile::new()?;
+    let left_out = LeftOut {
+        file: args.left_out.clone().unwrap_or_else(|| own_list.path().to_owned()),
+        is_strict: env::var("CI").is_ok_and(|it| !["", "0", "false"].contains(&&*it)),
+    };
     let tier = match (args.quick, args.long) {
         (true, _) => Tier::Quick,
         (_, true) => Tier::Long,
         _ => Tier::Standard,
     };
+    // No step of its own, since each step that compiles needs it, also with `--only`.
+    let has_tools = match catga_servers::install_build_tools() {
+        // Its packages, its documentation and its fuzzing build every crate.
+        Err(error) if tier == Tier::Long => return Err(error),
+        tools => left_out.unless_missing(&Scope::needs_kafka(), tools)?,
+    };
+    let scope = if has_tools { Scope::Workspace } else { Scope::WithoutKafka };
     let linter = if args.lint_in_build { Linter::InBuild } else { Linter::OwnStep };
-    let programs = Workspace::load()?.test_programs();
-    let tests = tests(tier, linter, &programs, prerequisites::has_nextest());
-    let (start, this) = (Instant::now(), env::current_exe()?);
-    let stages = stages(tier, linter, tests, &this)?;
+    let plan = Plan { tier, linter, scope, left_out, this: env::current_exe()? };
+    let done = run_stages(args, &plan);
+    if args.left_out.is_none() {
+        print!("{}", plan.left_out.report()?);
+    }
+    done
+}
+
+fn run_stages(args: &Args, plan: &Plan) -> Result<()> {
+    let (start, stages) = (Instant::now(), stages(plan)?);
     if !args.only.is_empty() {
         return run_all(chosen(stages, &args.only)?);
     }
@@ -73,9 +115,10 @@ pub(crate) fn run(args: &Args) -> Result<()> {
             run_all(steps)?;
         } else {
             let names: Vec<_> = beside.iter().map(Step::name).collect();
-            let mut other = Command::new(&this);
+            let mut other = Command::new(&plan.this);
             other.args(["test", "--only", &names.join(",")]).args(args.long.then_some("--long"));
             other.args(args.lint_in_build.then_some("--lint-in-build"));
+            other.arg("--left-out").arg(&plan.left_out.file);
             run_beside(steps, other)?;
         }
     }
@@ -90,28 +133,33 @@ struct Stage {
     beside: Vec<Step>,
 }
 
-/// Returns the steps. `this` is the path of this program.
-fn stages(tier: Tier, linter: Linter, tests: Command, this: &Path) -> Result<[Stage; 4]> {
+fn stages(plan: &Plan) -> Result<[Stage; 4]> {
+    let &Plan { tier, linter, ref left_out, ref this, .. } = plan;
+    let scope = plan.scope.options();
+    let with_plan = |name, work: fn(&Plan) -> Result<()>| {
+        let plan = plan.clone();
+        Step::check(name, move || work(&plan))
+    };
     let stage = |steps| Stage { steps, beside: Vec::new() };
     let texts = stage(vec![
         Step::program("format", arguments("fmt --all --check")),
         Step::check("tidy", tidy::run),
     ]);
-    let clippy = arguments("clippy --workspace --all-targets --locked -- -D warnings");
-    let (mut checks, mut tests) = (stage(Vec::new()), stage(vec![Step::program("tests", tests)]));
+    let clippy = arguments(&format!("clippy {scope} --all-targets -- -D warnings"));
+    let (mut checks, mut tests) = (stage(Vec::new()), stage(vec![with_plan("tests", run_tests)]));
     let mut campaigns = stage(Vec::new());
     if tier == Tier::Quick {
         checks.steps.push(Step::program("clippy", clippy));
     } else {
-        let build = linter.cargo("test --workspace --locked --tests --no-run --quiet");
+        let build = linter.cargo(&format!("test {scope} --tests --no-run --quiet"));
         checks.steps.push(Step::program("build", build));
-        checks.beside.push(Step::check("servers", catga_servers::install_missing));
-        checks.beside.push(Step::check("browser", dashboard::install_tools));
-        checks.beside.push(Step::check("page", dashboard::check_sources));
+        checks.beside.push(with_plan("servers", install_servers));
+        checks.beside.push(left_out.check("browser", dashboard::install_tools));
+        checks.beside.push(left_out.check("page", dashboard::check_sources));
         let order_saga = this.with_file_name(format!("order-saga{}", env::consts::EXE_SUFFIX));
         // It comes first, since the tests need the lock of the build directory to begin.
-        tests.beside.push(Step::check("dashboard", move || dashboard::test(&order_saga)));
-        let doctests = linter.cargo("test --doc --workspace --locked");
+        tests.beside.push(left_out.check("dashboard", move || dashboard::test(&order_saga)));
+        let doctests = linter.cargo(&format!("test --doc {scope}"));
         tests.beside.push(Step::program("doctests", yielding(doctests)));
         if linter == Linter::OwnStep {
             tests.beside.push(Step::program("clippy", yielding(clippy)));
@@ -119,14 +167,17 @@ fn stages(tier: Tier, linter: Linter, tests: Command, this: &Path) -> Result<[St
     }
     if tier == Tier::Long {
         // It needs an optimized build.
-        checks.beside.push(Step::check("budget", || budget::run(&budget::Args::default())));
+        checks.beside.push(left_out.check("budget", || budget::run(&budget::Args::default())));
         // Each compiles all libraries once more.
         tests.beside.extend([docs::step(), package::step(package::Depth::Check)]);
+        campaigns.steps.push(left_out.check("deny", deny));
+        campaigns.steps.push(left_out.check("kubernetes", kubernetes::check));
+        campaigns.steps.push(left_out.check("macos", macos::check));
         // Features that no crate of the workspace switches on.
         let srv = "check --locked --package catga --features mongodb-srv";
         let demo = "test --workspace --locked --features distributed-cluster/mongodb --test distributed_demo mongodb";
         for (name, line) in [("mongodb+srv", srv), ("demo over MongoDB", demo)] {
-            campaigns.steps.push(Step::program(name, arguments(line)));
+            campaigns.steps.push(left_out.program(name, arguments(line)));
         }
         // Each night tries other seeds.
         let seed = std::time::UNIX_EPOCH.elapsed()?.as_secs().to_string();
@@ -135,7 +186,7 @@ fn stages(tier: Tier, linter: Linter, tests: Command, this: &Path) -> Result<[St
             campaign.args(line.split(' '));
             campaign
                 .args(line.starts_with("sim").then_some(["--from", &seed]).into_iter().flatten());
-            campaigns.steps.push(Step::program(name, campaign));
+            campaigns.steps.push(left_out.program(name, campaign));
         }
     }
     Ok([texts, checks, tests, campaigns])
@@ -153,13 +204,47 @@ fn chosen(stages: [Stage; 4], names: &[String]) -> Result<Vec<Step>> {
     Ok(steps)
 }
 
-/// Returns the command that runs the unit tests, and the tests of `programs` that belong to `tier`.
-///
-/// It always names the whole workspace: with fewer packages, cargo would choose other features and build again.
-fn tests(tier: Tier, linter: Linter, programs: &[String], nextest: bool) -> Command {
+fn install_servers(plan: &Plan) -> Result<()> {
+    let mut errors = catga_servers::install_missing();
+    for error in &errors {
+        println!("{error:#}");
+    }
+    errors.retain(|error| !plan.left_out.excuses(error));
+    errors.into_iter().next().map_or(Ok(()), Err)
+}
+
+/// The advisories are left to the workflow, since they change without a commit.
+fn deny() -> Result<()> {
+    let mut deny = Command::new(catga_servers::CARGO_DENY.install_if_missing()?.join("cargo-deny"));
+    deny.args("--locked check --allow duplicate bans licenses sources".split(' '));
+    deny.current_dir(Workspace::load()?.root);
+    Step::program("deny", deny).run()
+}
+
+fn run_tests(plan: &Plan) -> Result<()> {
+    let (is_quick, nextest) = (plan.tier == Tier::Quick, prerequisites::has_nextest());
+    if !is_quick && !catga_servers::is_root() {
+        let why = "only root can mount disks and create networks";
+        WITH_ROOT.iter().try_for_each(|what| plan.left_out.add(what, why))?;
+    }
+    let leaves_out = !is_quick && !plan.left_out.is_strict && !catga_servers::is_all_installed();
+    let command = tests(plan, &plan.scope.test_programs()?, nextest, leaves_out);
+    let done = Step::program("tests", command).run();
+    if leaves_out && nextest {
+        println!("nextest has counted the tests that were left out as passed; their list follows");
+    }
+    done
+}
+
+/// Returns the command that runs the unit tests, and the tests of `programs` that belong to the tier.
+fn tests(plan: &Plan, programs: &[String], nextest: bool, leaves_out: bool) -> Command {
+    let Plan { tier, linter, scope, .. } = *plan;
     let runner = if nextest { "nextest run" } else { "test --no-fail-fast" };
     let targets = if tier == Tier::Quick { "--lib --bins" } else { "--tests" };
-    let mut tests = linter.cargo(&format!("{runner} --workspace --locked {targets}"));
+    let mut tests = linter.cargo(&format!("{runner} {} {targets}", scope.options()));
+    if leaves_out {
+        tests.args(runner::option(&plan.this, &plan.left_out));
+    }
     for program in programs.iter().filter(|it| tier == Tier::Quick && tier::is_quick(it)) {
         tests.args(["--test", program]);
     }
@@ -205,17 +290,25 @@ fn yielding(command: Command) -> Command {
 mod tests {
     use super::*;
 
+    fn plan(tier: Tier) -> Plan {
+        let left_out = LeftOut { file: "list".into(), is_strict: true };
+        Plan {
+            tier,
+            linter: Linter::OwnStep,
+            scope: Scope::Workspace,
+            left_out,
+            this: "xtask".into(),
+        }
+    }
+
     fn names(tier: Tier, only: &[&str]) -> Result<Vec<&'static str>> {
         let only: Vec<_> = only.iter().map(|&name| name.to_owned()).collect();
-        Ok(chosen(stages(tier, Linter::OwnStep, cargo(), Path::new("xtask"))?, &only)?
-            .iter()
-            .map(Step::name)
-            .collect())
+        Ok(chosen(stages(&plan(tier))?, &only)?.iter().map(Step::name).collect())
     }
 
     fn line(tier: Tier, nextest: bool) -> String {
         let programs = ["model", "processes"].map(str::to_owned);
-        let command = tests(tier, Linter::OwnStep, &programs, nextest);
+        let command = tests(&plan(tier), &programs, nextest, false);
         command.get_args().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
     }
 

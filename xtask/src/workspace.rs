@@ -151,7 +151,8 @@ mod tests {
         let us = workspace.members.iter().find(|member| member.name == "xtask").unwrap();
         assert_eq!(us.path, "xtask/Cargo.toml");
         assert!(us.imports.iter().any(|it| it.package == "anyhow"), "{:?}", us.imports);
-        assert!(us.imports.iter().all(|it| it.package != "tempfile"), "{:?}", us.imports);
+        let facade = workspace.members.iter().find(|member| member.name == "catga").unwrap();
+        assert!(facade.imports.iter().all(|it| it.package != "proptest"), "{:?}", facade.imports);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::env;
 
 use anyhow::Result;
 
-use crate::install::install;
+use crate::install::{find_or_install, install};
 use crate::program::Program;
 
 /// Node.js, in a version that Vite supports. That of Debian 12 is too old.
@@ -21,7 +21,7 @@ pub const NODE: Program = Program {
 pub(crate) const NODE_CHECK: &str = "--eval=const [major, minor] = process.versions.node.split('.'); \
                                      process.exit(major * 100 + Number(minor) >= 2019 ? 0 : 1)";
 
-const CHROMIUM: Program = Program {
+pub(crate) const CHROMIUM: Program = Program {
     name: "Chromium",
     programs: &["chromium", "chromium-browser", "google-chrome"],
     variable: "CHROMIUM_BIN",
@@ -35,11 +35,15 @@ const CHROMIUM: Program = Program {
 /// # Errors
 /// When it cannot be installed. The error says what to do.
 pub fn install_chromium_if_missing() -> Result<()> {
+    find_or_install(find_chromium, || install(&CHROMIUM))
+}
+
+fn find_chromium() -> Result<()> {
     let lists = [CHROMIUM.variable, "PATH"].map(|name| env::var_os(name).unwrap_or_default());
     let mut directories = lists.iter().flat_map(env::split_paths);
     // Links are not resolved, as they are for servers: they lead to a launcher of another name.
     if directories.any(|it| CHROMIUM.programs.iter().any(|name| it.join(name).is_file())) {
         return Ok(());
     }
-    install(&CHROMIUM)
+    Err(CHROMIUM.missing().into())
 }

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Result, ensure};
 
 use crate::install::{has, install_packages, say};
-use crate::user;
+use crate::{Missing, user};
 
 /// Each Debian package with the commands of which one succeeds if it is not needed.
 const TOOLS: [(&str, &[&str]); 2] = [
@@ -31,7 +31,9 @@ pub fn install_build_tools() -> Result<()> {
     let names = missing.join(" ");
     ensure!(
         user::is_root() && has("apt-get"),
-        "the feature `kafka` cannot be built: install what Debian calls `{names}`, and run this again"
+        Missing::noted(format!(
+            "the feature `kafka` cannot be built: install what Debian calls `{names}`"
+        ))
     );
     say(&format!("installing for the feature `kafka`: apt-get install {names}"));
     install_packages(&missing)

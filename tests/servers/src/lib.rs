@@ -1,4 +1,5 @@
-//! Real servers for tests and benchmarks: PostgreSQL, PgBouncer, Redis, MongoDB, NATS and RabbitMQ.
+//! Real servers for tests and benchmarks: PostgreSQL, PgBouncer, Redis, MongoDB, NATS, RabbitMQ, an issuer of
+//! tokens, and the API server of Kubernetes.
 //!
 //! `cargo xtask test` installs missing servers [once](install_missing), before the first test. Each test then starts a
 //! private server on a free port. The server stops when the test ends or is killed.
@@ -8,10 +9,16 @@ mod build_tools;
 #[cfg(feature = "certificates")]
 mod certificates;
 mod cloudevents;
+mod http;
 mod install;
+mod issuer;
+mod kubernetes;
+mod macos;
 mod missing;
 mod mongo;
 mod nats;
+mod needs;
+mod npm;
 mod openapi;
 mod openssl;
 mod pgbouncer;
@@ -23,6 +30,8 @@ mod program;
 mod rabbitmq;
 mod redis;
 mod tinyproxy;
+mod typescript;
+mod unpack;
 mod user;
 
 pub use browser::{NODE, install_chromium_if_missing};
@@ -31,18 +40,26 @@ pub use build_tools::install_build_tools;
 pub use certificates::{Ca, Certificates, Issued};
 pub use cloudevents::python_with_cloudevents;
 pub use install::install_packages;
-pub use missing::install_missing;
+pub use issuer::Issuer;
+pub use kubernetes::{KUBERNETES, Kubernetes};
+pub use macos::{MACOS, rustc_for_macos};
+pub use missing::Missing;
 pub use mongo::{Mongo, MongoSet};
 pub use nats::python::python_with_nats;
 pub use nats::{Nats, NatsCluster};
+pub use needs::{install_missing, is_all_installed};
+pub use npm::npm;
 pub use openapi::{ApiCheck, Example};
 pub use openssl::{OpenSsl, OpenSslServer};
 pub use pgbouncer::PgBouncer;
 pub use port::Port;
 pub use postgres::{Postgres, PostgresPair};
 pub use program::{
-    MONGODB, OPENSSL, PGBOUNCER, POSTGRES, PROMTOOL, Program, REDIS, TINYPROXY, VALGRIND,
+    CARGO_DENY, MONGODB, OPENSSL, PGBOUNCER, POSTGRES, PROMTOOL, Program, REDIS, TINYPROXY,
+    VALGRIND,
 };
 pub use rabbitmq::RabbitMq;
 pub use redis::Redis;
 pub use tinyproxy::Tinyproxy;
+pub use typescript::run_typescript_client;
+pub use user::is_root;

@@ -1,22 +1,29 @@
-use anyhow::Result;
+//! The error for a program that this machine lacks.
 
-use crate::program::ALL;
-use crate::{nats, rabbitmq};
+use std::{env, error, fmt, fs};
 
-/// Installs the missing servers that tests need, and prints each installation.
-///
-/// Debian packages need root. Otherwise, and for MongoDB, `micromamba` installs conda-forge packages into a private directory. NATS and the
-/// packages for Python are always installed with pip.
-///
-/// # Errors
-/// When a server cannot be installed. The error says what to do.
-pub fn install_missing() -> Result<()> {
-    for program in ALL {
-        program.install_if_missing()?;
+/// A program is not installed. The text says how to get it.
+#[derive(Debug)]
+pub struct Missing(String);
+
+impl Missing {
+    /// The environment variable that names a file for the text of this error. By that file, `cargo xtask test` tells a
+    /// test that lacks its server from one that has found a fault, also if a child process has looked for the server.
+    pub const NOTE: &str = "CATGA_MISSING_NOTE";
+
+    pub(crate) fn noted(text: String) -> Self {
+        if let Some(note) = env::var_os(Self::NOTE) {
+            // Without the note, the test counts as failed.
+            let _ = fs::write(note, &text);
+        }
+        Self(text)
     }
-    rabbitmq::install_if_missing()?;
-    crate::cloudevents::install_if_missing()?;
-    crate::openapi::install_if_missing()?;
-    nats::install::install_if_missing()?;
-    nats::python::install_if_missing()
 }
+
+impl fmt::Display for Missing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl error::Error for Missing {}

@@ -4,18 +4,17 @@ mod example;
 
 use std::fmt::Write as _;
 use std::fs;
-use std::io::{self, Write as _};
-use std::net::{Ipv4Addr, TcpStream};
 use std::process::Stdio;
 
 use anyhow::{Result, ensure};
 use serde_json::Value;
 
 pub use self::example::Example;
+use crate::http::get;
 use crate::pip::Requirements;
 use crate::program::private_directory;
 
-const TOOLS: Requirements =
+pub(crate) const TOOLS: Requirements =
     Requirements { name: "openapi-tools", pinned: include_str!("openapi/requirements.txt") };
 
 const DOCUMENT: &str = "openapi.json";
@@ -141,21 +140,7 @@ fn without_built_in_routes(mut document: Value) -> Value {
     document
 }
 
-/// The body of a response with the status 200.
-fn get(port: u16, path: &str) -> Result<String> {
-    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-    stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n").as_bytes())?;
-    let response = io::read_to_string(stream)?;
-    let (head, body) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));
-    ensure!(head.split(' ').nth(1) == Some("200"), "GET {path} has failed: {response}");
-    Ok(body.to_owned())
-}
-
 /// As `catga_fuzz::by_tier`, which xtask would have to build.
 fn is_long() -> bool {
     std::env::var_os("CATGA_LONG_TESTS").is_some()
-}
-
-pub(crate) fn install_if_missing() -> Result<()> {
-    TOOLS.python().map(drop).or_else(|missing| TOOLS.install(&missing))
 }

@@ -5,11 +5,13 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Error, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
-use crate::install::{install_packages, run, say};
+use crate::install::{
+    find_or_install, has, install_from_conda, install_packages, run, say, staged, succeeds,
+};
 use crate::program::private_directory;
-use crate::user;
+use crate::{Missing, unpack, user};
 
 pub(crate) struct Wheel {
     /// `name==version`.
@@ -30,10 +32,10 @@ impl Wheel {
         private_directory().join(self.package.replace("==", "-"))
     }
 
-    /// Installs the package without its dependencies. `missing` says why, in case that pip cannot be installed.
-    pub(crate) fn install(&self, missing: &Error) -> Result<()> {
+    /// Installs the package without its dependencies.
+    pub(crate) fn install(&self) -> Result<()> {
         let (package, hashes) = (self.package, self.hashes.join(" --hash=sha256:"));
-        install(package, &format!("{package} --hash=sha256:{hashes}\n"), &self.directory(), missing)
+        install(pip()?, package, &format!("{package} --hash=sha256:{hashes}\n"), &self.directory())
     }
 }
 
@@ -41,23 +43,22 @@ impl Requirements {
     /// A command for a Python that has these packages and no others.
     pub(crate) fn python(&self) -> Result<Command> {
         let (name, directory) = (self.name, self.directory()?);
-        ensure!(directory.is_dir(), "{name} is missing: run `cargo xtask test`, which installs it");
-        let mut python = Command::new("python3");
+        ensure!(directory.is_dir(), missing(name));
+        let mut python = python();
         // Without the cache of compiled modules, each start takes seconds.
         python.arg("-S").env("PYTHONPATH", directory).env_remove("PYTHONDONTWRITEBYTECODE");
         Ok(python)
     }
 
-    pub(crate) fn install(&self, missing: &Error) -> Result<()> {
-        ensure_pip(missing)?;
-        install(self.name, self.pinned, &self.directory()?, missing)
+    pub(crate) fn install_if_missing(&self) -> Result<()> {
+        // `pip` comes first, since it may install the Python on which the directory depends.
+        let install = || install(pip()?, self.name, self.pinned, &self.directory()?);
+        find_or_install(|| self.python(), install).map(drop)
     }
 
     /// It changes with the pins, and with Python, for whose version some wheels are built.
     fn directory(&self) -> Result<PathBuf> {
-        let version = Command::new("python3").arg("--version").output();
-        let version =
-            version.with_context(|| format!("{} needs Python 3.11 or later", self.name))?;
+        let version = python().arg("--version").output().map_err(|_| missing(self.name))?;
         let mut hasher = DefaultHasher::new();
         (self.pinned, version.stdout).hash(&mut hasher);
         // Hypothesis would parse each module elsewhere for constants, as code under test.
@@ -69,41 +70,49 @@ impl Requirements {
     }
 }
 
-fn install(name: &str, pinned: &str, target: &Path, missing: &Error) -> Result<()> {
-    ensure_pip(missing)?;
-    say(&format!("installing {name} for the tests in {}", target.display()));
-    fs::create_dir_all(target.parent().unwrap_or(target))?;
-    // Install into a staging directory, so that no test sees a partial installation.
-    let staging = tempfile::tempdir_in(private_directory())?;
-    let (requirements, files) = (staging.path().join("wheels.txt"), staging.path().join("files"));
-    fs::write(&requirements, pinned)?;
-    let mut pip = Command::new("python3");
-    // Python compiles the modules that a test imports, which are far fewer than all.
-    pip.args([
-        "-m",
-        "pip",
-        "install",
-        "--quiet",
-        "--no-deps",
-        "--only-binary=:all:",
-        "--no-compile",
-    ]);
-    pip.args(["--require-hashes", "--requirement"]).arg(requirements).arg("--target").arg(&files);
-    run(pip.env("PIP_DISABLE_PIP_VERSION_CHECK", "1").env("PIP_ROOT_USER_ACTION", "ignore"))?;
-    // Another process may have installed it concurrently.
-    if let Err(error) = fs::rename(files, target)
-        && !target.is_dir()
-    {
-        bail!("cannot install {name} in {}: {error}", target.display());
-    }
-    Ok(())
+pub(crate) fn missing(name: &str) -> Missing {
+    Missing::noted(format!(
+        "{name} is missing: run `cargo xtask test` with micromamba in the path, or with Python 3.11 or later and pip"
+    ))
 }
 
-fn ensure_pip(missing: &Error) -> Result<()> {
-    let mut pip = Command::new("python3");
-    if pip.args(["-m", "pip", "--version"]).output().is_ok_and(|output| output.status.success()) {
-        return Ok(());
+/// The Python that was installed for the tests, or else that of the path.
+pub(crate) fn python() -> Command {
+    let private = private_directory().join("python/bin/python3");
+    Command::new(if private.is_file() { private } else { "python3".into() })
+}
+
+fn install(mut pip: Command, name: &str, pinned: &str, target: &Path) -> Result<()> {
+    say(&format!("installing {name} for the tests in {}", target.display()));
+    let requirements = tempfile::NamedTempFile::new()?;
+    fs::write(&requirements, pinned)?;
+    // Python compiles the modules that a test imports, which are far fewer than all.
+    pip.args(["install", "--quiet", "--no-deps", "--only-binary=:all:", "--no-compile"]);
+    pip.args(["--require-hashes", "--requirement"]).arg(requirements.path());
+    pip.env("PIP_DISABLE_PIP_VERSION_CHECK", "1").env("PIP_ROOT_USER_ACTION", "ignore");
+    staged(target, |files| run(pip.arg("--target").arg(files)))
+}
+
+/// Returns a command for pip, after installing it if it is missing.
+fn pip() -> Result<Command> {
+    let runs = |code| succeeds(python().args(["-c", code]));
+    if !runs("import pip, sys; assert sys.version_info >= (3, 11)") && has("micromamba") {
+        install_from_conda("python=3.12 pip", &private_directory().join("python"))?;
     }
-    ensure!(user::is_root(), "{missing}. The tests install it if Python has pip");
-    install_packages(&["python3-pip"])
+    let mut pip = python();
+    pip.args(["-m", "pip"]);
+    if runs("import pip") {
+        return Ok(pip);
+    }
+    if user::is_root() {
+        install_packages(&["python3-pip"]).context("cannot install pip")?;
+        return Ok(pip);
+    }
+    ensure!(runs("pass") && has("apt-get"), "cannot install Python with pip");
+    let root = private_directory().join("python3-pip");
+    if !root.is_dir() {
+        staged(&root, |root| unpack::package("python3-pip", root))?;
+    }
+    pip.env("PYTHONPATH", root.join("usr/lib/python3/dist-packages"));
+    Ok(pip)
 }

@@ -6,9 +6,9 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, bail};
 
-use crate::browser::{NODE, NODE_CHECK};
-use crate::install::install;
-use crate::user;
+use crate::browser::{CHROMIUM, NODE, NODE_CHECK};
+use crate::install::{find_or_install, install};
+use crate::{KUBERNETES, Missing, rabbitmq, user};
 
 /// A server, and where to find it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct Program {
     pub directories: &'static [&'static str],
     /// The package of Debian and its descendants; empty if it has none.
     pub debian: &'static str,
-    /// The package of conda-forge; empty if it has none.
+    /// The packages of conda-forge, separated by blanks; empty if it has none.
     pub conda: &'static str,
 }
 
@@ -107,6 +107,19 @@ pub const VALGRIND: Program = Program {
     conda: "valgrind",
 };
 
+/// No server: the tool that checks the licences and sources of dependencies.
+pub const CARGO_DENY: Program = Program {
+    name: "cargo-deny",
+    programs: &["cargo-deny"],
+    variable: "CARGO_DENY_BIN",
+    directories: &[],
+    debian: "",
+    conda: "cargo-deny=0.19",
+};
+
+/// Their Debian packages work only where root installs them.
+pub(crate) const WITH_FIXED_PATHS: [Program; 3] = [CHROMIUM, VALGRIND, rabbitmq::PROGRAM];
+
 /// The servers that `Program::directory` can find. NATS and RabbitMQ have their own lookup.
 pub(crate) const ALL: [Program; 7] =
     [OPENSSL, TINYPROXY, POSTGRES, PGBOUNCER, REDIS, MONGODB, PROMTOOL];
@@ -127,19 +140,9 @@ impl Program {
         }
         let path = env::var_os("PATH").unwrap_or_default();
         let known = self.directories.iter().flat_map(|pattern| matching(pattern));
-        let private = private_directory().join(self.conda).join("bin");
+        let private = self.prefix().join("bin");
         let mut places = env::split_paths(&path).chain(known).chain([private]);
-        match places.find_map(|place| self.in_directory(&place)) {
-            Some(found) => Ok(found),
-            None => bail!(
-                "{} is missing: run `cargo xtask test`, which installs it, install {}, or set {} to \
-                 the directory of `{}`",
-                self.name,
-                self.package(),
-                self.variable,
-                self.programs[0]
-            ),
-        }
+        Ok(places.find_map(|place| self.in_directory(&place)).ok_or_else(|| self.missing())?)
     }
 
     /// Returns the [directory](Self::directory), after installing the programs if they are missing.
@@ -147,15 +150,25 @@ impl Program {
     /// # Errors
     /// When they cannot be installed. The error says what to do.
     pub fn install_if_missing(&self) -> Result<PathBuf> {
-        self.directory().or_else(|_| install(self).and_then(|()| self.directory()))
+        find_or_install(|| self.directory(), || install(self))
     }
 
-    /// Names the package for people.
-    pub(crate) fn package(&self) -> String {
-        match self.debian {
-            "" => format!("the package `{}` of conda-forge", self.conda),
-            debian => format!("the package `{debian}`"),
+    /// The directory of a private installation.
+    pub(crate) fn prefix(&self) -> PathBuf {
+        let packages = if self.conda.is_empty() { self.debian } else { self.conda };
+        private_directory().join(packages.replace([' ', '='], "-"))
+    }
+
+    pub(crate) fn missing(&self) -> Missing {
+        let Self { name, programs, variable, debian, conda, .. } = self;
+        let mut text = format!("{name} is missing: ");
+        if !debian.is_empty() {
+            text += &format!("install what Debian calls `{debian}`, or ");
         }
+        if !conda.is_empty() {
+            text += "run `cargo xtask test` with micromamba in the path, or ";
+        }
+        Missing::noted(format!("{text}set {variable} to the directory of `{}`", programs[0]))
     }
 
     /// Returns the real directory of the programs, if they are in `place` and can run. Resolves symlinks, because
@@ -167,6 +180,7 @@ impl Program {
             let mut version = Command::new(directory.join(program));
             let check = match *self {
                 NODE => NODE_CHECK,
+                KUBERNETES => "--help",
                 OPENSSL => "version",
                 TINYPROXY => "-v",
                 _ => "--version",
@@ -179,7 +193,7 @@ impl Program {
 }
 
 /// The directories that match `pattern`, in which one part has a `*`; the highest version first.
-fn matching(pattern: &str) -> Vec<PathBuf> {
+pub(crate) fn matching(pattern: &str) -> Vec<PathBuf> {
     let Some((before, after)) = pattern.split_once('*') else { return vec![pattern.into()] };
     let (parent, prefix) = before.rsplit_once('/').unwrap_or(("", before));
     let after = after.trim_start_matches('/');

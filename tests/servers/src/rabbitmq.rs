@@ -10,13 +10,12 @@ use anyhow::{Context, Result, bail};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::install::install;
+use crate::install::{find_or_install, install};
 use crate::process::Process;
-use crate::program::private_directory;
 use crate::{Port, Program};
 
 /// Not in `ALL`: its script has no `--version`, and would start a server.
-const PROGRAM: Program = Program {
+pub(crate) const PROGRAM: Program = Program {
     name: "RabbitMQ",
     programs: &["rabbitmq-server"],
     variable: "RABBITMQ_BIN",
@@ -175,10 +174,7 @@ impl RabbitMq {
 
 /// Installs RabbitMQ unless it is found.
 pub(crate) fn install_if_missing() -> Result<()> {
-    if find().is_err() && given().is_none() {
-        install(&PROGRAM)?;
-    }
-    find().map(drop)
+    find_or_install(find, || install(&PROGRAM)).map(drop)
 }
 
 fn given() -> Option<PathBuf> {
@@ -186,21 +182,18 @@ fn given() -> Option<PathBuf> {
 }
 
 /// Finds the directory: `RABBITMQ_BIN` if set, otherwise Debian's package, `PATH` or an earlier installation.
-fn find() -> Result<PathBuf> {
-    let Program { programs, variable, directories, debian, conda, .. } = PROGRAM;
+pub(crate) fn find() -> Result<PathBuf> {
+    let Program { programs, variable, directories, .. } = PROGRAM;
     let path = env::var_os("PATH").unwrap_or_default();
     let known = directories.iter().map(PathBuf::from).chain(env::split_paths(&path));
-    let known = known.chain([private_directory().join(conda).join("bin")]);
+    let known = known.chain([PROGRAM.prefix().join("bin")]);
     let places = given().map_or_else(|| known.collect(), |given| vec![given]);
     let found = places.into_iter().find(|place| place.join(programs[0]).is_file());
-    let found = found.with_context(|| {
-        format!(
-            "RabbitMQ is missing: run `cargo xtask test`, which installs it, install the package `{debian}`, or set \
-             {variable} to the directory of `{}`",
-            programs[0]
-        )
-    });
-    Ok(std::path::absolute(found?)?)
+    match found {
+        Some(found) => Ok(std::path::absolute(found)?),
+        None if given().is_some() => bail!("{variable} must be the directory of {}", programs[0]),
+        None => bail!(PROGRAM.missing()),
+    }
 }
 
 /// Returns an `env` argument that prepends `programs` to `PATH`. Conda installs Erlang there too.

@@ -40,7 +40,7 @@ impl User {
 }
 
 /// Returns true if this process runs as root. Checks the owner of `/proc/self`, or of a new file without `/proc`.
-pub(crate) fn is_root() -> bool {
+pub fn is_root() -> bool {
     let owner = fs::metadata("/proc/self").or_else(|_| tempfile::tempfile()?.metadata());
     owner.is_ok_and(|owner| owner.uid() == 0)
 }

@@ -4,7 +4,8 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use crate::pip::Wheel;
+use crate::install::find_or_install;
+use crate::pip::{self, Wheel};
 
 const CLIENT: Wheel = Wheel {
     package: "nats-py==2.17.0",
@@ -17,12 +18,12 @@ const CLIENT: Wheel = Wheel {
 /// When the client is not installed.
 pub fn python_with_nats() -> Result<Command> {
     let (package, directory) = (CLIENT.package, CLIENT.directory());
-    ensure!(directory.is_dir(), "{package} is missing: run `cargo xtask test`, which installs it");
-    let mut python = Command::new("python3");
+    ensure!(directory.is_dir(), pip::missing(package));
+    let mut python = pip::python();
     python.env("PYTHONPATH", directory);
     Ok(python)
 }
 
 pub(crate) fn install_if_missing() -> Result<()> {
-    python_with_nats().map(drop).or_else(|missing| CLIENT.install(&missing))
+    find_or_install(python_with_nats, || CLIENT.install()).map(drop)
 }

@@ -4,8 +4,8 @@ use std::process::Command;
 use anyhow::Result;
 use tempfile::TempDir;
 
-use super::get;
 use crate::Port;
+use crate::http::get;
 use crate::process::Process;
 
 /// A process of an example that serves HTTP, in a directory of its own. It stops on drop.

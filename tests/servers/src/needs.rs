@@ -1,0 +1,31 @@
+//! All that the standard tests need besides Rust.
+
+use anyhow::{Error, Result};
+
+use crate::program::ALL;
+use crate::{cloudevents, nats, npm, openapi, rabbitmq};
+
+type Action = fn() -> Result<()>;
+
+/// How to find, and how to install, what is no plain `Program`.
+const OTHERS: [(Action, Action); 6] = [
+    (|| rabbitmq::find().map(drop), rabbitmq::install_if_missing),
+    (|| cloudevents::SDK.python().map(drop), || cloudevents::SDK.install_if_missing()),
+    (|| openapi::TOOLS.python().map(drop), || openapi::TOOLS.install_if_missing()),
+    (|| nats::install::find().map(drop), nats::install::install_if_missing),
+    (|| nats::python::python_with_nats().map(drop), nats::python::install_if_missing),
+    (|| npm::node_with_packages().map(drop), npm::install_if_missing),
+];
+
+/// Installs the missing servers and clients, and prints each installation. Returns an error for each one that is still
+/// not usable, which says what to do.
+#[must_use]
+pub fn install_missing() -> Vec<Error> {
+    let programs = ALL.iter().filter_map(|program| program.install_if_missing().err());
+    programs.chain(OTHERS.iter().filter_map(|(_, install)| install().err())).collect()
+}
+
+/// Returns true if [`install_missing`] has nothing to do.
+pub fn is_all_installed() -> bool {
+    ALL.iter().all(|it| it.directory().is_ok()) && OTHERS.iter().all(|(find, _)| find().is_ok())
+}

@@ -1,0 +1,78 @@
+//! Tests the manifest and the rollout in `deploy` on a real API server.
+
+use std::{fs, path::Path};
+
+use anyhow::{Result, ensure};
+use catga_servers::{KUBERNETES, Kubernetes, OPENSSL};
+use serde_json::json;
+
+use crate::workspace::Workspace;
+
+const STRATEGY: &str = "  updateStrategy:\n    type: OnDelete\n    rollingUpdate: null\n";
+
+pub(super) fn check() -> Result<()> {
+    KUBERNETES.install_if_missing()?;
+    OPENSSL.install_if_missing()?;
+    let (server, deploy) = (Kubernetes::start()?, Workspace::load()?.root.join("deploy"));
+    let manifest = fs::read_to_string(deploy.join("kubernetes.yaml"))?;
+    for namespace in ["new", "existing"] {
+        server.kubectl(&format!("create namespace {namespace}"))?;
+        let standard = "pod-security.kubernetes.io/enforce=restricted";
+        server.kubectl(&format!("label namespace {namespace} {standard}"))?;
+        server.kubectl(&format!("config set-context --current --namespace {namespace}"))?;
+        // An existing installation has the default strategy.
+        server
+            .apply(&manifest.replace(STRATEGY, if namespace == "new" { STRATEGY } else { "" }))?;
+        wait_until(&server, "statefulset", "replicas", 3)?;
+    }
+    for pod in 0..3 {
+        set_ready(&server, pod, pod != 0)?;
+    }
+    wait_until(&server, "pdb", "currentHealthy", 2)?;
+    server.apply(&manifest.replace("orders:1", "orders:2"))?;
+    wait_until(&server, "statefulset", "observedGeneration", 2)?;
+    expect_releases(&server, "111")?;
+    check_rollout(&server, &deploy.join("rollout.sh"))
+}
+
+/// The pod that is not ready goes first, and each other one only when all are ready.
+fn check_rollout(server: &Kubernetes, script: &Path) -> Result<()> {
+    let one_round = || anyhow::Ok(server.command(script)?.args(["orders", "0"]).output()?);
+    for (pod, releases) in [(0, "211"), (1, "221"), (2, "222")] {
+        for _ in 0..2 {
+            let round = one_round()?;
+            ensure!(!round.status.success(), "the rollout has ended too early: {round:?}");
+            wait_until(server, "statefulset", "updatedReplicas", pod + 1)?;
+            expect_releases(server, releases)?;
+        }
+        set_ready(server, pod, true)?;
+        wait_until(server, "pdb", "disruptionsAllowed", 1)?;
+    }
+    wait_until(server, "statefulset", "readyReplicas", 3)?;
+    let round = one_round()?;
+    ensure!(round.status.success(), "the rollout does not end: {round:?}");
+    Ok(())
+}
+
+/// `expected` has the tag of each pod's image.
+fn expect_releases(server: &Kubernetes, expected: &str) -> Result<()> {
+    let images =
+        server.kubectl("get pods --output jsonpath={.items[*].spec.containers[0].image}")?;
+    let found: String = images.split(' ').filter_map(|image| image.rsplit(':').next()).collect();
+    ensure!(found == expected, "the pods have the releases {found}, and must have {expected}");
+    Ok(())
+}
+
+fn set_ready(server: &Kubernetes, pod: u8, is_ready: bool) -> Result<()> {
+    let condition = json!({"type": "Ready", "status": if is_ready { "True" } else { "False" }});
+    let patch = json!({"status": {"phase": "Running", "conditions": [condition]}});
+    server
+        .kubectl(&format!("patch pod orders-{pod} --subresource status --patch {patch}"))
+        .map(drop)
+}
+
+/// A budget can count an evicted pod for two minutes, if its successor appears at once.
+fn wait_until(server: &Kubernetes, kind: &str, field: &str, value: u8) -> Result<()> {
+    let condition = format!("jsonpath={{.status.{field}}}={value}");
+    server.kubectl(&format!("wait {kind}/orders --timeout 3m --for {condition}")).map(drop)
+}

@@ -1,0 +1,31 @@
+//! Checks the types of the code for macOS, on any system. It compiles no C, which would need the SDK of Apple.
+
+use anyhow::{Context, Result, ensure};
+use catga_servers::{MACOS, rustc_for_macos};
+
+use super::arguments;
+use crate::{step::Step, workspace::Workspace};
+
+/// Without `kafka`, whose build needs OpenSSL for macOS, and `mongodb`, whose driver takes minutes.
+const PACKAGES: &str = "--package catga --package order-cluster --package xtask \
+                        --features catga/personal,catga/postgres,catga/rabbitmq,catga/redis,catga/sqlite";
+
+pub(super) fn check() -> Result<()> {
+    let mut check = arguments(&format!("check --locked --target {MACOS} {PACKAGES}"));
+    // The compiler may be another one than that of the tests.
+    check.env("RUSTC", rustc_for_macos()?);
+    check.arg("--target-dir").arg(Workspace::load()?.target.join("macos"));
+    // Cargo does not run the build script of a library that is configured.
+    check.arg("--config").arg(format!("target.{MACOS}.{}.rustc-link-lib=[]", library_of_ring()?));
+    check.env("LIBSQLITE3_SYS_USE_PKG_CONFIG", "1");
+    Step::program("macos", check).run()
+}
+
+/// The `links` of ring, which contains its version.
+fn library_of_ring() -> Result<String> {
+    let id = arguments("pkgid --locked ring").output()?;
+    ensure!(id.status.success(), "cannot find ring: {id:?}");
+    let id = String::from_utf8(id.stdout)?;
+    let (_, version) = id.trim().rsplit_once('@').context("the id of ring has no version")?;
+    Ok(format!("ring_core_{}_", version.replace('.', "_")))
+}
