@@ -1,6 +1,7 @@
 //! Tests a single node of the order service over HTTP.
 
 mod doctor;
+mod issuer;
 mod metrics;
 mod openapi;
 mod settings;
