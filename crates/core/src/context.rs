@@ -87,6 +87,8 @@ pub struct Envelope {
     pub report: Option<Arc<OnceLock<Report>>>,
     /// True if the context inherits nothing from the current call.
     pub is_complete: bool,
+    /// True if a handler without a `Tx` goes on after the deadline.
+    pub runs_to_end: bool,
     /// The level of a query that another application answers.
     pub level: ReadLevel,
 }

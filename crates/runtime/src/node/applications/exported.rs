@@ -175,6 +175,7 @@ fn run<'a, M: Request>(
             context,
             report: Some(report.clone()),
             is_complete: true,
+            runs_to_end: true,
             level,
         }));
         let answer = match const { is_command::<M>() } {

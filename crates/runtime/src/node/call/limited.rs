@@ -30,7 +30,8 @@ pub(super) async fn run<M: Request>(
     envelope: Option<Box<Envelope>>,
     level: ReadLevel,
 ) -> Answer<M::Reply, M::Error> {
-    let deadline = envelope.as_ref().and_then(|envelope| envelope.context.deadline);
+    let deadline =
+        envelope.as_ref().filter(|it| !it.runs_to_end).and_then(|it| it.context.deadline);
     let is_local = || !node.applications.imported.contains(&TypeId::of::<M>());
     let Some(deadline) = deadline.filter(|_| is_local()) else {
         return node.read(message, envelope, level).await;

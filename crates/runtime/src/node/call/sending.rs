@@ -27,6 +27,13 @@ impl<'a, M: Command> Sending<'a, M> {
         Self { call: CallFuture::new(node, message, None) }
     }
 
+    /// Keeps the deadline from dropping a handler without a `Tx`; for servers, whose clients must not stop one halfway.
+    #[doc(hidden)]
+    pub fn run_to_end(mut self) -> Self {
+        self.call.envelope_mut().runs_to_end = true;
+        self
+    }
+
     /// Returns the answer together with the id and position of the command.
     ///
     /// # Cancel safety
