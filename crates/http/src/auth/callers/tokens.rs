@@ -49,6 +49,8 @@ pub struct Tokens {
     hook: Option<Hook>,
     keys: KeyLocation,
     ca: Option<PathBuf>,
+    allows_plain_http: bool,
+    is_proof_checked: bool,
     prefix: String,
 }
 
@@ -66,7 +68,8 @@ impl Tokens {
     pub fn of(issuer: impl AsRef<str>, audience: impl AsRef<str>) -> Self {
         let rules = ClaimRules::new(issuer.as_ref().trim(), audience.as_ref().trim());
         let (keys, prefix) = (KeyLocation::Discovery, String::new());
-        Self { rules, types: None, hook: None, keys, ca: None, prefix }
+        let (types, hook, ca, allows_plain_http, is_proof_checked) = Default::default();
+        Self { rules, types, hook, keys, ca, allows_plain_http, is_proof_checked, prefix }
     }
 
     /// Reads the key set (JWKS) at `url` in place of discovery. It must be `https`, except at `localhost`.
@@ -84,6 +87,20 @@ impl Tokens {
     /// Trusts the CAs in this file, or the issuer's own certificate, in place of the CAs of the system.
     pub fn issuer_ca(mut self, path: impl Into<PathBuf>) -> Self {
         self.ca = Some(path.into());
+        self
+    }
+
+    /// Allows discovery and keys by `http` from another machine, such as a container of Compose. A machine that can
+    /// change that traffic can then act as any caller.
+    pub fn allow_plain_http(mut self) -> Self {
+        self.allows_plain_http = true;
+        self
+    }
+
+    /// Accepts tokens that are bound to a key of their client (`cnf`), as with DPoP or mutual TLS. The node checks no
+    /// proof of that key, so each request must pass a gateway that does.
+    pub fn proof_checked_by_gateway(mut self) -> Self {
+        self.is_proof_checked = true;
         self
     }
 

@@ -3,10 +3,14 @@
 use std::fs;
 use std::sync::Arc;
 
+use axum::{Json, Router};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use catga_host::Host;
-use catga_http::{AuthenticationError, Principal, Routes, Tokens, get};
+use catga_http::{AuthenticationError, Principal, Routes, Server, Tokens, get};
+use catga_testkit::disk::SimDisk;
+use catga_testkit::network::SimNetwork;
+use catga_testkit::{Trace, VirtualHost};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use rustls::ServerConfig;
@@ -15,6 +19,8 @@ use serde_json::json;
 
 use super::issuer::{Issuer, bearer, forged, key_set};
 use crate::client::WAIT;
+use crate::configuration::configured;
+use crate::shop::TestApp;
 use crate::store::{Served, WhoAmI};
 
 fn routes(tokens: Tokens) -> Routes {
@@ -249,4 +255,60 @@ async fn keys_are_read_as_issuers_encode_them() {
         rejected.extend((status(&served, &token).await != 200).then_some(form));
     }
     assert_eq!(rejected, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_token_that_is_bound_to_a_key_needs_a_gateway_that_checks_its_proof() {
+    let issuer = Issuer::start(Some(vec![1]), None).await;
+    for (toml, expected) in [("", 401), ("http.tokens.proof_checked_by_gateway = true", 200)] {
+        let routes = routes(Tokens::of(&issuer.url, "store"));
+        let served = Served::start_with(configured(toml), routes, |server| server).await;
+        for method in ["jkt", "x5t#S256"] {
+            let token = bearer(&issuer.url, 1, &json!({"cnf": {method: "AAAA"}}));
+            assert_eq!(status(&served, &token).await, expected, "{method} {toml}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_client_of_an_opaque_token_learns_how_to_get_a_jwt() {
+    let issuer = Issuer::start(Some(vec![1]), None).await;
+    let served = Served::start(routes(Tokens::of(&issuer.url, "store"))).await;
+    for token in ["Bearer opaque", "Bearer five..parts.if.encrypted"] {
+        let (_, detail) = served.get("/me", &[("authorization", token)]).await.problem();
+        assert!(detail.contains("not a signed JWT") && detail.contains("`store`"), "{detail}");
+    }
+}
+
+#[test]
+fn an_issuer_on_another_machine_may_use_plain_http_if_a_setting_allows_it() {
+    const URL: &str = "http://login:8080";
+    catga_testkit::block_on(async {
+        let network = SimNetwork::new(1, Trace::new());
+        let start = async |name, toml| {
+            let host = VirtualHost::in_network(1, SimDisk::new(1), &network, name);
+            configured(toml).host(host).start().await.expect("it starts")
+        };
+        let metadata = Json(json!({"issuer": URL, "jwks_uri": format!("{URL}/keys")}));
+        let documents = Router::new()
+            .route("/.well-known/openid-configuration", axum::routing::get(metadata))
+            .route("/keys", axum::routing::get(Json(key_set(&[1]))));
+        let issuer = start("login", "").await;
+        let server = Server::new(issuer.clone(), Routes::new("").merge(documents));
+        let server = server.listen(std::net::SocketAddr::from(([0; 4], 8080)));
+        tokio::spawn(server.drain_on(std::future::pending()).run());
+        WAIT.until("the issuer serves", || issuer.endpoint().is_some()).await;
+
+        let routes = || routes(Tokens::of(URL, "store"));
+        let error = routes().into_router(start("strict", "").await).expect_err("it needs TLS");
+        assert!(error.to_string().contains("http.tokens.allow_plain_http"), "{error}");
+        let app =
+            TestApp::new(start("store", "http.tokens.allow_plain_http = true").await, routes());
+        let got = app.send("GET /me", &[("authorization", &bearer(URL, 1, &json!({})))], "").await;
+        // The simulated network lacks the proxy that the environment may name.
+        let has_proxy = ["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"]
+            .iter()
+            .any(|it| std::env::var_os(it).is_some());
+        assert!(got.status == 200 || has_proxy, "{}", got.text());
+    });
 }

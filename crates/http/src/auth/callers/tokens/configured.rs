@@ -31,6 +31,8 @@ impl Tokens {
         rules.required.extend(required);
         settings.types.assign(&mut tokens.types)?;
         settings.issuer_ca.assign(&mut tokens.ca)?;
+        settings.allow_plain_http.assign(&mut tokens.allows_plain_http)?;
+        settings.proof_checked_by_gateway.assign(&mut tokens.is_proof_checked)?;
         match (settings.keys_url.get()?, settings.keys_file.get()?) {
             (None, None) => Ok(tokens),
             (Some(url), None) => Ok(tokens.keys_at(url)),

@@ -16,22 +16,22 @@ const FETCH_WAIT: Duration = Duration::from_secs(5);
 
 const DOCUMENT_BYTES_MAX: usize = 1 << 20;
 
-/// A URL that is safe from tampering in transit: `https`, or `http` on loopback.
+/// A URL that is safe from tampering in transit: `https`, or `http` on loopback or in a trusted network.
 #[derive(Debug)]
 pub(super) struct SecureUrl(Uri);
 
 impl SecureUrl {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(super) fn parse(text: &str, allows_plain_http: bool) -> Result<Self, String> {
         if text.split('/').nth(2).is_some_and(|authority| authority.contains('@')) {
             return Err("the URL must not contain a user or a password".to_owned());
         }
         let url = text.trim().parse().ok().filter(|url: &Uri| match url.scheme_str() {
             Some("https") => url.host().is_some_and(|host| !host.is_empty()),
-            Some("http") => is_loopback(url),
+            Some("http") => allows_plain_http || is_loopback(url),
             _ => false,
         });
         url.map(Self).ok_or_else(|| {
-            format!("{text:?} must be a URL with `https`, or with `http` at localhost")
+            format!("{text:?} must be a URL with `https`, or with `http` at localhost or by `http.tokens.allow_plain_http`")
         })
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use catga_host::{Host, read_text};
 use serde::Deserialize;
 
+use super::Tokens;
 use super::fetch::{Fetcher, SecureUrl};
 use super::issuers::Issuers;
 use super::key_set::KeySet;
@@ -19,7 +20,7 @@ pub(super) enum KeyLocation {
 }
 
 pub(super) enum KeySource {
-    Discovery { issuers: Issuers, url: SecureUrl, fetcher: Fetcher },
+    Discovery { issuers: Issuers, url: SecureUrl, fetcher: Fetcher, allows_http: bool },
     Url { url: SecureUrl, fetcher: Fetcher },
     File(PathBuf),
 }
@@ -34,20 +35,17 @@ struct Metadata {
 impl KeySource {
     /// # Errors
     /// When a URL or a file is unusable. An issuer that cannot be reached is no error.
-    pub(super) fn new(
-        host: &Arc<dyn Host>,
-        issuers: &Issuers,
-        keys: &KeyLocation,
-        ca: Option<&Path>,
-    ) -> Result<Self, String> {
-        Ok(match keys {
+    pub(super) fn new(host: &Arc<dyn Host>, options: &Tokens) -> Result<Self, String> {
+        let (issuers, allows_http) = (options.rules.issuers.clone(), options.allows_plain_http);
+        let fetcher = || Fetcher::new(host, options.ca.as_deref());
+        Ok(match &options.keys {
             KeyLocation::Discovery => {
-                let url = SecureUrl::parse(&issuers.discovery_url())
+                let url = SecureUrl::parse(&issuers.discovery_url(), allows_http)
                     .map_err(|why| format!("{why}; or name the keys by `keys_at` or `keys_in`"))?;
-                Self::Discovery { issuers: issuers.clone(), url, fetcher: Fetcher::new(host, ca)? }
+                Self::Discovery { issuers, url, fetcher: fetcher()?, allows_http }
             }
             KeyLocation::Url(url) => {
-                Self::Url { url: SecureUrl::parse(url)?, fetcher: Fetcher::new(host, ca)? }
+                Self::Url { url: SecureUrl::parse(url, allows_http)?, fetcher: fetcher()? }
             }
             KeyLocation::File(path) => {
                 read_file(path)?.check().map_err(|why| format!("{}: {why}", path.display()))?;
@@ -58,7 +56,7 @@ impl KeySource {
 
     pub(super) async fn read(&self) -> Result<KeySet, String> {
         match self {
-            Self::Discovery { issuers, url, fetcher } => {
+            Self::Discovery { issuers, url, fetcher, allows_http } => {
                 let metadata: Metadata = serde_json::from_slice(&fetcher.get(url).await?)
                     .map_err(|_| format!("{url}: it is not JSON with `issuer` and `jwks_uri`"))?;
                 if !issuers.contains(&metadata.issuer) {
@@ -67,7 +65,7 @@ impl KeySource {
                         "{url}: it names the issuer {named:?}; if that is right, add it to the issuers"
                     ));
                 }
-                let keys = SecureUrl::parse(&metadata.jwks_uri)?;
+                let keys = SecureUrl::parse(&metadata.jwks_uri, *allows_http)?;
                 if keys.is_loopback() && !url.is_loopback() {
                     return Err(format!("{url}: it names keys on this machine, {keys}"));
                 }

@@ -34,6 +34,12 @@ pub(super) fn check(jwt: &Jwt<'_>, types: Option<&str>) -> Result<(), String> {
     }
 }
 
+/// Refuses a token that its issuer has meant to be useless without the proof of a key (RFC 7800).
+pub(super) fn check_unbound(jwt: &Jwt<'_>) -> Result<(), String> {
+    let why = "the token is bound to a key (`cnf`), whose proof this service does not check: send a bearer token";
+    if jwt.claims.get("cnf").is_none_or(Value::is_null) { Ok(()) } else { Err(why.to_owned()) }
+}
+
 /// RFC 7515, 4.1.9.
 fn media_type(text: &str) -> String {
     let text = text.to_ascii_lowercase();

@@ -79,13 +79,14 @@ fn keys_come_by_https_or_from_this_machine() {
     for url in
         ["https://login.example/a", " HTTPS://a.example ", "http://[::1]:80/", "http://localhost/"]
     {
-        assert!(SecureUrl::parse(url).is_ok(), "{url}");
+        assert!(SecureUrl::parse(url, false).is_ok(), "{url}");
     }
     for url in
         ["http://login.example", "http://localhost.example", "login.example", "ftp://localhost", ""]
     {
-        assert!(SecureUrl::parse(url).is_err(), "{url}");
+        assert!(SecureUrl::parse(url, false).is_err(), "{url}");
     }
-    let error = SecureUrl::parse("http://localhost:secret@a.example/").expect_err("it has a user");
+    let error =
+        SecureUrl::parse("http://localhost:secret@a.example/", true).expect_err("it has a user");
     assert!(!error.contains("secret"), "{error}");
 }

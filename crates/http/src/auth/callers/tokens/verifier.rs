@@ -36,16 +36,19 @@ impl TokenVerifier {
                 rules.grants.join("`, `")
             );
         }
-        let source = KeySource::new(host, &rules.issuers, &options.keys, options.ca.as_deref())
+        let source = KeySource::new(host, &options)
             .map_err(|why| format!("cannot use the keys of {issuer}: {why}"))?;
         Ok(Self { host: Arc::clone(host), keys: KeyStore::start(host, issuer, source), options })
     }
 
     async fn find(&self, request: &Parts, throttle: Throttle<'_>) -> Result<Found, AccessError> {
-        let is_jwt = |token: &&str| token.bytes().filter(|byte| *byte == b'.').count() == 2;
-        let Some(token) = bearer(&request.headers).filter(is_jwt) else {
-            return Ok(Found::Nothing);
-        };
+        let Some(token) = bearer(&request.headers) else { return Ok(Found::Nothing) };
+        if token.bytes().filter(|byte| *byte == b'.').count() != 2 {
+            return Ok(Found::Foreign(format!(
+                "the token is not a signed JWT: ask the issuer for an access token with the audience `{}`",
+                self.options.rules.audiences
+            )));
+        }
         // Uses ring, which is twice as fast as sha2 on processors without SHA instructions.
         let hash = digest(&SHA256, token.as_bytes());
         let hash = hash.as_ref().try_into().expect("SHA-256 has 32 bytes");
@@ -54,7 +57,7 @@ impl TokenVerifier {
         {
             return Ok(Found::Caller(caller));
         }
-        let Tokens { rules, types, hook, .. } = &self.options;
+        let Tokens { rules, types, hook, is_proof_checked, .. } = &self.options;
         let jwt = match Jwt::parse(token) {
             Ok(jwt) => jwt,
             Err(why) => return Ok(Found::Foreign(why)),
@@ -66,6 +69,7 @@ impl TokenVerifier {
             return Ok(Found::OtherAudience(why));
         }
         let caller = kind::check(&jwt, types.as_deref())
+            .and_then(|()| if *is_proof_checked { Ok(()) } else { kind::check_unbound(&jwt) })
             .and_then(|()| rules.caller(&jwt.claims, self.host.wall_ms()));
         let mut caller = match caller {
             Ok(caller) => caller,
@@ -95,12 +99,12 @@ impl Verifier for TokenVerifier {
     }
 
     fn selection(&self) -> Option<Selection> {
-        let Tokens { rules, types, .. } = &self.options;
+        let Tokens { rules, types, is_proof_checked, .. } = &self.options;
         let ClaimRules { issuers, audiences, audience_claims, id_claims, required, tenant, .. } =
             rules;
         let rules =
-            format!("{:?}", (issuers, audiences, audience_claims, id_claims, tenant, types));
-        Some(Selection { rules, required: required.clone() })
+            (issuers, audiences, audience_claims, id_claims, tenant, types, is_proof_checked);
+        Some(Selection { rules: format!("{rules:?}"), required: required.clone() })
     }
 
     fn scheme(&self) -> (&'static str, SecurityScheme) {
