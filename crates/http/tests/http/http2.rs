@@ -10,7 +10,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::client::{Headers, WAIT, complete};
 use crate::reads::STREAM;
@@ -43,6 +43,10 @@ impl Http2 {
     pub(crate) async fn wait_until_closed(&self) {
         WAIT.until("the server closes the connection", || self.0.is_closed()).await;
     }
+}
+
+fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
+    [&[0, 0, payload.len() as u8, kind, flags, 0, 0, 0, stream], payload].concat()
 }
 
 fn routes() -> Routes {
@@ -84,9 +88,6 @@ async fn a_body_that_is_reset_without_an_error_is_not_complete() {
         std::future::pending::<()>().await;
     });
     let served = Served::start(routes().merge(axum::Router::new().route("/up", upload))).await;
-    let frame = |kind, flags, stream, payload: &[u8]| {
-        [&[0, 0, payload.len() as u8, kind, flags, 0, 0, 0, stream], payload].concat()
-    };
     let (settings, post) = (frame(4, 0, 0, b""), frame(1, 4, 1, b"\x83\x86\x04\x03/up\x01\x01x"));
     let mut client = served.connect().await;
     let opening = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &settings, &post].concat();
@@ -94,4 +95,32 @@ async fn a_body_that_is_reset_without_an_error_is_not_complete() {
     let body = received.recv().await.expect("the route runs");
     client.write_all(&frame(3, 0, 1, &[0; 4])).await.expect("sent");
     assert!(body.collect().await.is_err());
+}
+
+/// Some proxies send such frames. Before 0.4.21, h2 closed the connection after a hundred.
+#[tokio::test]
+async fn an_empty_frame_after_each_body_keeps_the_connection_open() {
+    let upload = axum::routing::post(async |_: String| ());
+    let served = Served::start(routes().merge(axum::Router::new().route("/up", upload))).await;
+    let mut client = served.connect().await;
+    let opening = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(4, 0, 0, b"")].concat();
+    client.write_all(&opening).await.expect("sent");
+    for stream in (1..=u8::MAX).step_by(2) {
+        let post = frame(1, 4, stream, b"\x83\x86\x04\x03/up\x01\x01x");
+        let request = [
+            post,
+            frame(0, 0, stream, &[b'a'; 200]),
+            frame(0, 0, stream, b""),
+            frame(0, 1, stream, b""),
+        ];
+        client.write_all(&request.concat()).await.expect("sent");
+        // Skips all frames up to the head of the response.
+        let (mut head, mut payload) = ([0; 9], Vec::new());
+        while head[3] != 1 {
+            client.read_exact(&mut head).await.expect("the connection is open");
+            payload.resize(u16::from_be_bytes([head[1], head[2]]).into(), 0);
+            client.read_exact(&mut payload).await.expect("the frame is complete");
+        }
+        assert_eq!((head[8], payload[0]), (stream, 0x88), "the status is 200");
+    }
 }
