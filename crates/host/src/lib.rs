@@ -10,8 +10,6 @@ mod backoff;
 mod box_future;
 mod build_id;
 mod deadlines;
-#[cfg(feature = "pem")]
-mod der;
 mod disk;
 mod environment;
 mod file_size_limit;
@@ -33,6 +31,8 @@ mod timeout;
 #[cfg(feature = "tls-client")]
 pub mod tls_client;
 mod tokio_host;
+#[cfg(not(unix))]
+mod unsupported_system;
 mod variable_name;
 
 pub use background_writer::BackgroundWriter;

@@ -13,8 +13,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::pem::{Error, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use x509_parser::asn1_rs::{FromDer, Sequence};
+use x509_parser::nom::combinator::{complete, consumed};
+use x509_parser::nom::multi::many0;
 
-use crate::der::{self, SEQUENCE};
 use crate::text::{NotUtf8, read_bytes};
 
 /// Reads the file at `path` as [`decode`] does. Blocks.
@@ -33,8 +35,10 @@ pub fn read(path: &Path) -> Result<String, String> {
 /// When it is encoded as UTF-16 or UTF-32, or is an archive such as PKCS #12. Text between the blocks may have any other
 /// encoding.
 pub fn decode(pem: &[u8], from: impl Display) -> Result<String, String> {
-    let is_der = |all: &Vec<der::Element<'_>>| all.iter().all(|it| it.tag == SEQUENCE);
-    if let Some(all) = der::elements(pem).filter(is_der) {
+    // The tag of a sequence.
+    if pem.starts_with(&[0x30])
+        && let Ok(([], all)) = many0(complete(consumed(Sequence::from_der)))(pem)
+    {
         return all.iter().map(der_block).collect::<Option<_>>().ok_or_else(|| archive(&from));
     }
     if let Some(encoding) = NotUtf8::of(pem) {
@@ -114,13 +118,13 @@ pub fn read_private_key_text(path: &Path) -> Result<String, String> {
 }
 
 /// None if it is neither a certificate nor a private key.
-fn der_block(element: &der::Element<'_>) -> Option<String> {
+fn der_block((der, sequence): &(&[u8], Sequence<'_>)) -> Option<String> {
     // PKCS #12 begins like a key, but with the version 3.
-    let is_archive = element.content.starts_with(&[2, 1, 3]);
-    match der::signed_parts(element.content) {
-        Some(_) => Some(block("CERTIFICATE", element.whole)),
-        None if is_archive => None,
-        None => PrivateKeyDer::try_from(element.whole).ok().map(|key| key_block(&key)),
+    let is_archive = matches!(u8::from_der(&sequence.content), Ok((_, 3)));
+    match x509_parser::parse_x509_certificate(der) {
+        Ok(_) => Some(block("CERTIFICATE", der)),
+        Err(_) if is_archive => None,
+        Err(_) => PrivateKeyDer::try_from(*der).ok().map(|key| key_block(&key)),
     }
 }
 

@@ -1,18 +1,11 @@
 //! Parses the name of a CA, which becomes the issuer of the certificates that it signs.
 
 use rcgen::{DistinguishedName, DnType, DnValue};
+use x509_parser::asn1_rs::Tag;
+use x509_parser::prelude::{FromDer, RelativeDistinguishedName};
 
-const SEQUENCE: u8 = 0x30;
-const SET: u8 = 0x31;
-const OBJECT_ID: u8 = 0x06;
-const UTF8: u8 = 0x0c;
-const PRINTABLE: u8 = 0x13;
-const IA5: u8 = 0x16;
-
-/// Parses `subject`, the content of a DER sequence.
-///
-/// webpki returns only the raw bytes, and a full X.509 parser would add fifteen crates. If the name is not re-encoded
-/// to the same bytes, the signed certificate fails verification.
+/// Parses `subject`, the content of a DER sequence. If the name is not re-encoded to the same bytes, the signed
+/// certificate fails verification.
 ///
 /// # Errors
 /// When the name has string types that cannot be encoded again.
@@ -25,60 +18,19 @@ pub(super) fn read(subject: &[u8]) -> Result<DistinguishedName, String> {
 fn name(mut subject: &[u8]) -> Option<DistinguishedName> {
     let mut name = DistinguishedName::new();
     while !subject.is_empty() {
-        let mut part = take(&mut subject, SET)?;
-        let mut pair = take(&mut part, SEQUENCE)?;
-        let kind = object_id(take(&mut pair, OBJECT_ID)?)?;
-        let tag = *pair.first()?;
-        let text = String::from_utf8(take(&mut pair, tag)?.to_vec()).ok()?;
-        if !part.is_empty() || !pair.is_empty() {
-            return None;
-        }
-        let value = match tag {
-            UTF8 => DnValue::Utf8String(text),
-            PRINTABLE => DnValue::PrintableString(text.try_into().ok()?),
-            IA5 => DnValue::Ia5String(text.try_into().ok()?),
+        let (rest, part) = RelativeDistinguishedName::from_der(subject).ok()?;
+        let [pair] = Vec::from_iter(part.iter())[..] else { return None };
+        let text = pair.as_str().ok()?.to_owned();
+        let value = match pair.attr_value().tag() {
+            Tag::Utf8String => DnValue::Utf8String(text),
+            Tag::PrintableString => DnValue::PrintableString(text.try_into().ok()?),
+            Tag::Ia5String => DnValue::Ia5String(text.try_into().ok()?),
             _ => return None,
         };
-        name.push(DnType::CustomDnType(kind), value);
+        name.push(DnType::CustomDnType(pair.attr_type().iter()?.collect()), value);
+        subject = rest;
     }
     Some(name)
-}
-
-/// Takes the content of the next value if it has this tag.
-fn take<'a>(rest: &mut &'a [u8], tag: u8) -> Option<&'a [u8]> {
-    let [found, length, after @ ..] = *rest else { return None };
-    if *found != tag {
-        return None;
-    }
-    let (length, after) = match *length {
-        short if short < 0x80 => (usize::from(short), after),
-        0x81 => (usize::from(*after.first()?), &after[1..]),
-        0x82 => (usize::from(u16::from_be_bytes([*after.first()?, *after.get(1)?])), &after[2..]),
-        _ => return None,
-    };
-    let (content, after) = after.split_at_checked(length)?;
-    *rest = after;
-    Some(content)
-}
-
-/// Decodes an object id: seven bits of a number in each byte, with the first two numbers combined.
-fn object_id(bytes: &[u8]) -> Option<Vec<u64>> {
-    let (mut numbers, mut number) = (Vec::new(), 0_u64);
-    for byte in bytes {
-        number = number.checked_mul(128)? | u64::from(byte & 0x7f);
-        if byte & 0x80 == 0 {
-            match numbers.is_empty() {
-                true => {
-                    let first = (number / 40).min(2);
-                    numbers.extend([first, number - 40 * first]);
-                }
-                false => numbers.push(number),
-            }
-            number = 0;
-        }
-    }
-    let is_whole = bytes.last().is_some_and(|last| last & 0x80 == 0);
-    is_whole.then_some(numbers)
 }
 
 #[cfg(test)]
@@ -114,7 +66,7 @@ mod tests {
             let _ = read(&bytes);
             // With valid outer tags, the inner parsers are reached.
             let content = u8::try_from(bytes.len()).expect("short");
-            let mut pair = vec![SET, content + 2, SEQUENCE, content];
+            let mut pair = vec![0x31, content + 2, 0x30, content];
             pair.extend_from_slice(&bytes);
             let _ = read(&pair);
         }

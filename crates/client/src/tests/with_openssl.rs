@@ -30,6 +30,12 @@ fn certificates() -> OpenSsl {
         &format!("{own} {names} {leaf} {of_ca} -out issued"),
         &format!("{own} {leaf} {of_ca} -out issued-without-names"),
         &format!("{own} {names} {of_ca} -out issued-as-ca"),
+        // A negative serial number of 24 bytes, a name with two values in one part, a damaged extension, and a far end.
+        &format!(
+            "req -x509 -key key -subj /O=a+CN=localhost -set_serial -0x{} -addext certificatePolicies=DER:01 \
+             -days 2000000 -out odd",
+            "7f".repeat(24)
+        ),
         "x509 -in ca -outform DER -out ca.der",
         "pkey -in key -outform DER -out key.der",
         "pkcs12 -export -in self -inkey key -passout pass: -out self.p12",
@@ -100,6 +106,7 @@ async fn the_certificates_of_openssl_are_accepted_or_the_error_says_what_to_do()
                 (ca("limited-ca").legacy_certificates(), name, "only the common name"),
             ],
         ),
+        ("-cert odd -key key", vec![(ca("odd"), name, "ok")]),
         ("-cert issued-as-ca -key key", vec![(ca("ca"), name, "CA:FALSE")]),
         ("-cert v1 -tls1_2", vec![(ca("v1-ca").legacy_certificates(), name, "ok")]),
         (

@@ -1,87 +1,62 @@
 //! Reads the fields of a certificate (RFC 5280, 4.1) that rustls does not show, also in version 1.
 
-use jiff::civil::DateTime;
-use jiff::tz::Offset;
+use std::time::Duration;
+
 use rustls::CertificateError;
 use rustls::pki_types::{ServerName, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
-
-use crate::der::{BIT_STRING, Element, SEQUENCE, elements, signed_parts, tagged};
-
-const VERSION: u8 = 0xa0;
-const UTC_TIME: u8 = 0x17;
-
-/// The identifier 2.5.4.3, with its tag and length.
-const COMMON_NAME: [u8; 5] = [6, 3, 0x55, 4, 3];
+use x509_parser::asn1_rs::{Any, BitString, FromDer};
+use x509_parser::nom::Parser;
+use x509_parser::prelude::{ASN1Time, X509Certificate, X509CertificateParser, X509Version};
 
 pub(super) type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
 /// Nothing in it is verified.
-pub(super) struct Certificate<'a> {
-    /// It has no version, and no extensions.
-    pub(super) is_version_1: bool,
-    /// The `SubjectPublicKeyInfo`.
-    pub(super) key: Element<'a>,
-    issuer: &'a [u8],
-    validity: &'a [u8],
-    subject: &'a [u8],
-    signed: &'a [u8],
-    algorithm: &'a [u8],
-    signature: &'a [u8],
-}
+pub(super) struct Certificate<'a>(X509Certificate<'a>);
 
 impl<'a> Certificate<'a> {
     pub(super) fn read(der: &'a [u8]) -> Option<Self> {
-        let [outer] = tagged(der, [SEQUENCE])?;
-        let [signed, algorithm, signature] = signed_parts(outer.content)?;
-        let fields = elements(signed.content)?;
-        let has_version = fields.first()?.tag == VERSION;
-        let [_serial, _, issuer, validity, subject, key, more @ ..] =
-            &fields[usize::from(has_version)..]
-        else {
-            return None;
-        };
-        Some(Self {
-            is_version_1: !has_version && more.is_empty(),
-            key: *key,
-            issuer: issuer.content,
-            validity: validity.content,
-            subject: subject.content,
-            signed: signed.whole,
-            algorithm: algorithm.content,
-            signature: signature.content.strip_prefix(&[0])?,
-        })
+        let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);
+        let (rest, certificate) = parser.parse(der).ok()?;
+        rest.is_empty().then_some(Self(certificate))
+    }
+
+    pub(super) fn is_version_1(&self) -> bool {
+        self.0.version == X509Version::V1 && self.0.extensions().is_empty()
+    }
+
+    /// The `SubjectPublicKeyInfo`.
+    pub(super) fn key(&self) -> &'a [u8] {
+        self.0.subject_pki.raw
     }
 
     pub(super) fn is_self_issued(&self) -> bool {
-        self.issuer == self.subject
+        self.0.issuer.as_raw() == self.0.subject.as_raw()
     }
 
     pub(super) fn is_signed_by(&self, ca: &TrustAnchor<'_>, algorithms: &[Algorithm]) -> bool {
-        let named = algorithms.iter().filter(|it| *it.signature_alg_id() == *self.algorithm);
-        *ca.subject == *self.issuer
-            && has_signed(&ca.subject_public_key_info, named, self.signed, self.signature)
+        let (signed, signature) = (self.0.tbs_certificate.as_ref(), &self.0.signature_value.data);
+        // rustls names an algorithm by its bytes, which follow the signed part.
+        let algorithm = content(self.0.as_raw()).strip_prefix(signed).map(content);
+        let named = algorithms.iter().filter(|it| Some(&*it.signature_alg_id()) == algorithm);
+        *ca.subject == *content(self.0.issuer.as_raw())
+            && has_signed(&ca.subject_public_key_info, named, signed, signature)
     }
 
     pub(super) fn check_dates(&self, time: UnixTime) -> Result<(), CertificateError> {
-        let dates = elements(self.validity).unwrap_or_default();
-        match dates.iter().map(unix_time).collect::<Vec<_>>()[..] {
-            [Some(not_before), Some(_)] if time < not_before => {
+        match [self.0.validity.not_before, self.0.validity.not_after].map(unix_time) {
+            [not_before, _] if time < not_before => {
                 Err(CertificateError::NotValidYetContext { time, not_before })
             }
-            [Some(_), Some(not_after)] if time > not_after => {
+            [_, not_after] if time > not_after => {
                 Err(CertificateError::ExpiredContext { time, not_after })
             }
-            [Some(_), Some(_)] => Ok(()),
-            _ => Err(CertificateError::BadEncoding),
+            _ => Ok(()),
         }
     }
 
-    /// The first common name of the subject.
-    pub(super) fn common_name(&self) -> Option<&'a str> {
-        let sets = elements(self.subject)?;
-        let mut attributes = sets.iter().filter_map(|set| elements(set.content)).flatten();
-        let value = attributes.find_map(|it| it.content.strip_prefix(&COMMON_NAME))?;
-        str::from_utf8(elements(value)?.first()?.content).ok()
+    /// The first common name of the subject. `as_str` would refuse the T61String of older tools.
+    pub(super) fn common_name(&self) -> Option<&str> {
+        str::from_utf8(self.0.subject.iter_common_name().next()?.as_slice()).ok()
     }
 
     /// True if the common name is `server`. A first label `*` stands for one label (RFC 6125, 6.4.3).
@@ -103,24 +78,20 @@ pub(super) fn has_signed<'a>(
     message: &[u8],
     signature: &[u8],
 ) -> bool {
-    let Some([kind, bits]) = tagged(key, [SEQUENCE, BIT_STRING]) else { return false };
-    let Some(key) = bits.content.strip_prefix(&[0]) else { return false };
+    let Ok((bits, kind)) = Any::from_der(key) else { return false };
+    let Ok((_, key)) = BitString::from_der(bits) else { return false };
     algorithms.any(|algorithm| {
-        *algorithm.public_key_alg_id() == *kind.content
-            && algorithm.verify_signature(key, message, signature).is_ok()
+        *algorithm.public_key_alg_id() == *kind.data
+            && algorithm.verify_signature(&key.data, message, signature).is_ok()
     })
 }
 
-/// RFC 5280, 4.1.2.5. A time before 1970 counts as the beginning of that year.
-fn unix_time(time: &Element<'_>) -> Option<UnixTime> {
-    let century = match (time.tag, time.content.first()?) {
-        (UTC_TIME, b'5'..) => "19",
-        (UTC_TIME, _) => "20",
-        _ => "",
-    };
-    let text = [century.as_bytes(), time.content].concat();
-    let time = DateTime::strptime("%Y%m%d%H%M%SZ", text).ok()?;
-    // Not a `Timestamp`, which ends before 9999-12-31, the date for "never".
-    let since = time.duration_since(Offset::UTC.to_datetime(jiff::Timestamp::UNIX_EPOCH));
-    Some(UnixTime::since_unix_epoch(since.try_into().unwrap_or_default()))
+/// The first value of `der` without its tag and length, as rustls keeps names and keys. Empty if it is damaged.
+pub(super) fn content(der: &[u8]) -> &[u8] {
+    Any::from_der(der).map(|(_, value)| value.data).unwrap_or_default()
+}
+
+/// A time before 1970 counts as the beginning of that year.
+fn unix_time(time: ASN1Time) -> UnixTime {
+    UnixTime::since_unix_epoch(Duration::from_secs(time.timestamp().try_into().unwrap_or(0)))
 }

@@ -24,13 +24,21 @@ fn a_changed_certificate_is_not_signed_by_its_ca() {
             let algorithms = provider().signature_verification_algorithms.all;
             let in_2050 = UnixTime::since_unix_epoch(Duration::from_secs(2_524_608_000));
             let checks = [
-                certificate.is_version_1,
+                certificate.is_version_1(),
                 certificate.check_dates(in_2050).is_ok(),
                 certificate.common_name() == Some("localhost"),
                 certificate.is_signed_by(&roots.roots[0], algorithms),
             ];
             checks == [true; 4]
         });
-        assert_eq!(is_accepted, changed == *chain[1]);
+        // The parser tolerates other encodings of the envelope, which is not signed.
+        let (_, original) = x509_parser::parse_x509_certificate(&chain[1]).expect("it is valid");
+        let has = |part: &[u8]| changed.windows(part.len()).any(|it| it == part);
+        match is_accepted {
+            true => assert!(
+                has(original.tbs_certificate.as_ref()) && has(&original.signature_value.data)
+            ),
+            false => assert_ne!(changed, *chain[1]),
+        }
     });
 }

@@ -1,7 +1,6 @@
 //! Encrypts the connections of clients, with certificates from files that may change while the server runs.
 
 mod client_certificate;
-mod common_name;
 #[cfg(test)]
 mod fuzz;
 

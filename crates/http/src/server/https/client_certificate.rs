@@ -6,7 +6,6 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::EndEntityCert;
 
 use super::TlsServer;
-use super::common_name::common_name;
 
 /// How long a verification is cached. A connection may outlast its certificate, or the trust in its CA.
 const VERIFIED_FOR: Duration = Duration::from_secs(30);
@@ -47,8 +46,16 @@ impl ClientCertificate {
     }
 }
 
-fn name_in(certificate: &CertificateDer<'_>) -> Option<Arc<str>> {
-    let certificate = EndEntityCert::try_from(certificate).ok()?;
+fn name_in(der: &CertificateDer<'_>) -> Option<Arc<str>> {
+    let certificate = EndEntityCert::try_from(der).ok()?;
     let alternative = certificate.valid_uri_names().chain(certificate.valid_dns_names()).next();
-    alternative.or_else(|| common_name(certificate.subject())).map(Arc::from)
+    alternative.or_else(|| common_name(der)).map(Arc::from)
+}
+
+/// None if the subject has no or several common names.
+pub(super) fn common_name(der: &[u8]) -> Option<&str> {
+    let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+    let names = Vec::from_iter(certificate.subject.iter_common_name());
+    let [name] = names[..] else { return None };
+    name.as_str().ok()
 }

@@ -2,9 +2,8 @@ use std::sync::LazyLock;
 
 use catga_fuzz::Choices;
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair, PKCS_ED25519};
-use webpki::EndEntityCert;
 
-use super::common_name::common_name;
+use super::client_certificate::common_name;
 
 static KEY: LazyLock<KeyPair> =
     LazyLock::new(|| KeyPair::generate_for(&PKCS_ED25519).expect("a key"));
@@ -21,11 +20,11 @@ fn the_common_name_is_the_one_that_was_written() {
             params.distinguished_name.push(DnType::CommonName, name.as_str());
         }
         let certificate = params.self_signed(&*KEY).expect("it is signed");
-        let certificate = EndEntityCert::try_from(certificate.der()).expect("it is valid");
-        let subject = certificate.subject();
-        assert_eq!(common_name(subject), name.as_deref());
-        assert_eq!(common_name(&subject.repeat(2)), None, "two names are ambiguous");
-        let mut changed = subject.to_vec();
+        assert_eq!(common_name(certificate.der()), name.as_deref());
+        params.distinguished_name.push(DnType::CustomDnType(vec![2, 5, 4, 3]), "other");
+        let other = params.self_signed(&*KEY).expect("it is signed");
+        assert_eq!(common_name(other.der()).is_none(), name.is_some(), "two names are ambiguous");
+        let mut changed = certificate.der().to_vec();
         choices.change(&mut changed);
         assert!(common_name(&changed).is_none_or(|name| name.len() < changed.len()));
     });
