@@ -70,6 +70,8 @@ impl Location {
             }
         };
         connection.busy_timeout(BUSY_WAIT)?;
+        // On macOS, a plain sync leaves the data in the drive's cache. Any connection may run a checkpoint.
+        connection.execute_batch("pragma fullfsync = on;")?;
         connection.set_prepared_statement_cache_capacity(STATEMENTS);
         Ok(connection)
     }
@@ -87,6 +89,22 @@ impl Location {
         match self {
             Self::File(path) => path.display().to_string(),
             Self::Memory(_) => "the database in memory".to_owned(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_connection_syncs_through_the_cache_of_the_drive() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let location = Location::File(dir.path().join("a.db"));
+        for connection in [location.writer(), location.reader()] {
+            let is_on =
+                connection.expect("open").query_row("pragma fullfsync", [], |row| row.get(0));
+            assert_eq!(is_on, Ok(true));
         }
     }
 }

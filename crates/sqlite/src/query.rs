@@ -31,7 +31,9 @@ pub(crate) fn run(
         .map_err(|error| failed(&error))?;
     let mut statement = connection.prepare_cached(&query.sql).map_err(|error| failed(&error))?;
     bind(&mut statement, &query.params).map_err(|error| failed(&error))?;
-    let columns: Vec<_> = statement.column_names().map(str::to_owned).collect();
+    // A vector or an iterator, by the version of rusqlite.
+    let names = Vec::from_iter(statement.column_names());
+    let columns: Vec<_> = names.into_iter().map(str::to_owned).collect();
     let width = columns.len();
     let mut result = RowSet::new(columns);
     let mut rows = statement.raw_query();

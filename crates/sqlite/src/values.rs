@@ -1,5 +1,5 @@
 use catga_core::{SqlValue, varying_sql};
-use rusqlite::types::ValueRef;
+use rusqlite::types::{Null, ValueRef};
 use rusqlite::{Error, Result, Statement};
 
 /// Binds `values` to the placeholders of `statement`: the first one to `$1`.
@@ -67,16 +67,15 @@ fn with_text(sql: &str, number: usize, text: &str) -> String {
 }
 
 fn bind_value(statement: &mut Statement<'_>, index: usize, value: &SqlValue) -> Result<()> {
-    let mut bind = |value: ValueRef<'_>| statement.raw_bind_parameter(index, value);
     match value {
-        SqlValue::Null => bind(ValueRef::Null),
-        SqlValue::Bool(value) => bind(ValueRef::Integer((*value).into())),
-        SqlValue::Integer(value) => bind(ValueRef::Integer(*value)),
-        SqlValue::Real(value) => bind(ValueRef::Real(*value)),
-        SqlValue::Text(value) => bind(ValueRef::Text(value.as_bytes())),
-        SqlValue::Blob(value) => bind(ValueRef::Blob(value)),
-        SqlValue::Uuid(value) => bind(ValueRef::Text(value.to_string().as_bytes())),
-        SqlValue::Timestamp(value) => bind(ValueRef::Text(value.to_string().as_bytes())),
+        SqlValue::Null => statement.raw_bind_parameter(index, Null),
+        SqlValue::Bool(value) => statement.raw_bind_parameter(index, *value),
+        SqlValue::Integer(value) => statement.raw_bind_parameter(index, *value),
+        SqlValue::Real(value) => statement.raw_bind_parameter(index, *value),
+        SqlValue::Text(value) => statement.raw_bind_parameter(index, &value[..]),
+        SqlValue::Blob(value) => statement.raw_bind_parameter(index, &value[..]),
+        SqlValue::Uuid(value) => statement.raw_bind_parameter(index, value.to_string()),
+        SqlValue::Timestamp(value) => statement.raw_bind_parameter(index, value.to_string()),
         other => {
             let message = format!("SQLite cannot store {other}: store it as text");
             Err(Error::ToSqlConversionFailure(message.into()))
