@@ -15,14 +15,18 @@ use async_nats::jetstream::stream::{Config, RetentionPolicy, Stream};
 use catga_broker::{Bookmark, Entry, Reading, Readings, Unavailable};
 use futures_util::StreamExt;
 use futures_util::stream::{ReadyChunks, iter, try_unfold};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::JetStream;
 use super::stored::{StoredMessages, nanos, received};
 use crate::NatsConnection;
 
-/// How long the server keeps an ephemeral consumer without pull requests.
-const INACTIVE_THRESHOLD: Duration = Duration::from_secs(120);
+/// How long the server keeps an ephemeral consumer without pull requests. That of a killed node counts against the
+/// limits of its stream and account meanwhile.
+const INACTIVE_THRESHOLD: Duration = Duration::from_secs(5);
+
+/// After handlers have taken this long, the consumer may have expired: it pulls only while messages are awaited.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The messages of one pull request. The client asks for more when half of them are taken.
 const BATCH: usize = 32;
@@ -41,6 +45,8 @@ pub(super) struct StreamReader {
     keeps_all: bool,
     /// The sequence after the last message; zero before the first one.
     next: u64,
+    /// The bookmark after the last message.
+    last: Bookmark,
     /// None until the NATS client can parse the next message.
     consumer: Option<Box<Consumer>>,
     /// What has arrived and is not yet returned.
@@ -49,13 +55,15 @@ pub(super) struct StreamReader {
     search_pause: u32,
     /// The backlog that the inbox knows.
     reported: u64,
-    _connection: NatsConnection,
+    connection: NatsConnection,
 }
 
 struct Consumer {
     handle: PullConsumer,
     messages: ReadyChunks<pull::Stream>,
     delivered: u64,
+    /// When the last wait for messages ended.
+    polled_at: Instant,
 }
 
 impl StreamReader {
@@ -81,11 +89,12 @@ impl StreamReader {
             filter: filter.to_owned(),
             keeps_all,
             next: from.offset,
+            last: from,
             consumer: None,
             ready: VecDeque::new(),
             search_pause: 0,
             reported: 0,
-            _connection: connection,
+            connection,
         };
         let mut opening = reader.check(from).await?.map(Reading::Adopted);
         if from.offset == 0 && keeps_all && filter.is_empty() {
@@ -145,7 +154,12 @@ impl StreamReader {
     /// Adds what arrives within one idle period to `ready`.
     async fn receive(&mut self) -> Result<(), Unavailable> {
         let Some(consumer) = &mut self.consumer else { return self.begin().await };
-        let Ok(messages) = timeout(IDLE, consumer.messages.next()).await else {
+        if consumer.polled_at.elapsed() > PAUSE_MAX && consumer.handle.info().await.is_err() {
+            return self.renew().await;
+        }
+        let messages = timeout(IDLE, consumer.messages.next()).await;
+        consumer.polled_at = Instant::now();
+        let Ok(messages) = messages else {
             // The client reconnects silently, so only a request detects a lost server or consumer.
             let info = consumer.handle.info().await.map_err(Unavailable::new)?;
             if info.delivered.consumer_sequence != consumer.delivered {
@@ -160,6 +174,13 @@ impl StreamReader {
         let entries =
             messages.into_iter().map(|it| consumer.entry(&it.map_err(Unavailable::new)?)).collect();
         self.accept(entries).await
+    }
+
+    /// Forgets a consumer that is gone. It may have ended with its stream, so the bookmark is checked again.
+    async fn renew(&mut self) -> Result<(), Unavailable> {
+        self.consumer = None;
+        self.stream.info().await.map_err(Unavailable::new)?;
+        self.check(self.last).await.map(drop)
     }
 
     /// Takes the next message if its delivery would break the connection, and otherwise creates the consumer.
@@ -180,7 +201,8 @@ impl StreamReader {
         let messages = handle.stream().max_messages_per_batch(BATCH).messages().await;
         self.reported = handle.cached_info().num_pending;
         let messages = messages.map_err(Unavailable::new)?.ready_chunks(BATCH);
-        self.consumer = Some(Box::new(Consumer { handle, messages, delivered: 0 }));
+        self.consumer =
+            Some(Box::new(Consumer { handle, messages, delivered: 0, polled_at: Instant::now() }));
         self.ready.push_back(Ok(Reading::Waiting(self.reported)));
         Ok(())
     }
@@ -192,7 +214,7 @@ impl StreamReader {
     ) -> Result<(), Unavailable> {
         let mut known_first = None;
         for entry in entries {
-            if let Ok((Entry { offset, behind, .. }, _)) = entry {
+            if let Ok((Entry { offset, behind, .. }, proof)) = entry {
                 if self.keeps_all && (1..offset).contains(&self.next) {
                     let first = match known_first {
                         Some(first) => first,
@@ -201,6 +223,7 @@ impl StreamReader {
                     self.skip_removed(first.min(offset));
                 }
                 (self.next, self.reported) = (offset + 1, behind);
+                self.last = Bookmark { offset: self.next, proof };
             }
             self.ready.push_back(entry.map(|(entry, time)| Reading::entry(entry, time)));
         }
@@ -228,6 +251,7 @@ impl StreamReader {
                 let first = self.first_sequence().await?;
                 self.skip_removed(first.min(end.offset));
                 if std::mem::replace(&mut self.next, end.offset) < end.offset {
+                    self.last = end;
                     self.ready.push_back(Ok(Reading::Passed(end)));
                 }
             }
@@ -261,6 +285,19 @@ impl StreamReader {
             ..pull::Config::default()
         };
         self.stream.create_consumer(config).await.map_err(Unavailable::new)
+    }
+}
+
+/// Deletes the consumer, since the stream may allow no other. If that fails, the consumer expires.
+impl Drop for StreamReader {
+    fn drop(&mut self) {
+        let Some(consumer) = self.consumer.take() else { return };
+        let (connection, stream) = (self.connection.clone(), self.stream.clone());
+        let name = consumer.handle.cached_info().name.clone();
+        self.connection.thread().spawn(async move {
+            let _ = timeout(IDLE, stream.delete_consumer(&name)).await;
+            drop(connection);
+        });
     }
 }
 

@@ -3,6 +3,7 @@
 mod calls;
 mod conformance;
 mod fixture;
+mod inbox;
 mod log;
 mod login;
 mod outages;
