@@ -15,6 +15,21 @@ const DATABASE_BYTES_MAX: usize = 63;
 const FORM: &str = "write it as mongodb://user:password@host:port/database, with `@:/?%` in the password percent-encoded, \
                     a port up to 65535, and no blank, `$` or `/` in the database";
 
+/// Options of other clients that the driver refuses. None concerns the safety of the journal or of its connections.
+const IGNORED: [&str; 8] = [
+    "compressors",
+    "maxLifeTimeMS",
+    "serverSelectionTryOnce",
+    "timeoutMS",
+    "uuidRepresentation",
+    "waitQueueMultiple",
+    "waitQueueSize",
+    "zlibCompressionLevel",
+];
+
+/// Options that the driver refuses although they say what it does.
+const DEFAULTS: [&str; 3] = ["", "authMechanism=DEFAULT", "tlsAllowInvalidHostnames=false"];
+
 /// Where the replica set is, and how to log in. Neither `Display` nor `Debug` shows the password.
 pub(crate) struct Location {
     pub(crate) url: ConnectionString,
@@ -87,18 +102,48 @@ impl Location {
 }
 
 fn parse_url(text: &str) -> Result<ConnectionString, String> {
-    let parsed = ConnectionString::parse(text);
-    if parsed.is_err() && text.starts_with("mongodb+srv://") && !cfg!(feature = "srv") {
+    let (start, options) = text.split_once('?').unwrap_or((text, ""));
+    if let Ok(url) = ConnectionString::parse(text) {
+        return Ok(url);
+    }
+    if text.starts_with("mongodb+srv://") && !cfg!(feature = "srv") {
         return Err("mongodb+srv:// needs the feature `mongodb-srv` of `catga`".to_owned());
     }
-    // The driver may quote what it takes for a host or an option, and that may be a part of the password. So its reason
-    // is shown only if the rest is valid.
-    let (start, options) = text.split_once('?').unwrap_or((text, ""));
-    let is_about_options = !options.contains('@') && ConnectionString::parse(start).is_ok();
-    parsed.map_err(|error| match *error.kind {
-        ErrorKind::InvalidArgument { message, .. } if is_about_options => message,
-        _ => FORM.to_owned(),
+    // What looks like a host or an option may be a part of the password. So one is named only if the rest is valid.
+    if options.contains('@') && !start.contains('@') || ConnectionString::parse(start).is_err() {
+        return Err(FORM.to_owned());
+    }
+    let parse = |options: &[&str]| {
+        ConnectionString::parse(format!("{start}?{}", options.join("&"))).map_err(|error| {
+            match *error.kind {
+                ErrorKind::InvalidArgument { message, .. } => message,
+                _ => FORM.to_owned(),
+            }
+        })
+    };
+    let kept = Vec::from_iter(options.split('&').filter(|option| is_for_driver(option)));
+    parse(&kept).map_err(|why| {
+        let cause = (0..kept.len()).find(|last| parse(&kept[..=*last]).is_err_and(|it| it == why));
+        match cause.and_then(|index| kept[index].split_once('=')) {
+            _ if options.contains('@') => FORM.to_owned(),
+            // The driver tells only an offset, and may suggest the very name that it refuses.
+            Some((name, _)) if why.starts_with("Unsupported option") => {
+                format!("its option `{name}` is not supported")
+            }
+            Some((name, _)) => format!("at its option `{name}`: {why}"),
+            None => why,
+        }
     })
+}
+
+/// Warns of an option that is ignored.
+fn is_for_driver(option: &str) -> bool {
+    let name = option.split('=').next().unwrap_or_default();
+    if let Some(name) = IGNORED.iter().find(|it| it.eq_ignore_ascii_case(name)) {
+        tracing::warn!("the option `{name}` in the URL of MongoDB has no effect");
+        return false;
+    }
+    !DEFAULTS.iter().any(|it| it.eq_ignore_ascii_case(option))
 }
 
 impl fmt::Display for Location {
@@ -128,6 +173,11 @@ mod tests {
             ("\u{feff} mongodb://localhost\r\n", "localhost:27017/catga"),
             ("mongodb://app:s%40cret@a:1,b:2/shop?authSource=admin", "a:1,b:2/shop"),
             ("mongodb://a/?retryWrites=true&w=majority&journal=true&appName=shop", "a:27017/catga"),
+            (
+                "mongodb://u:p@a/?compressors=zstd&timeoutms=1&authMechanism=DEFAULT",
+                "a:27017/catga",
+            ),
+            ("mongodb://u:p@a/b?uuidRepresentation=standard&appName=@shop@&", "a:27017/b"),
             ("mongodb://a/?readConcernLevel=majority&readPreference=primary", "a:27017/catga"),
         ] {
             assert_eq!(Location::parse(text).expect(text).to_string(), shown);
@@ -144,6 +194,9 @@ mod tests {
             ("mongodb://app:1?secret=1@db", "percent-encoded"),
             ("mongodb://app:secret@db/?tls=maybe", "tls"),
             ("mongodb://app:secret@db/?w=1", "set `w=majority`"),
+            ("mongodb://db/?timeoutMS=1&w=1", "set `w=majority`"),
+            ("mongodb://db/?tls=true&tlsCRLFile=secret&appName=a", "`tlsCRLFile` is not supported"),
+            ("mongodb://app:secret@db/?authMechanism=secret", "its option `authMechanism`"),
             ("mongodb://db/?w=0", "set `w=majority`"),
             ("mongodb://db/?journal=false", "set `journal=true`"),
             ("mongodb://db/?readConcernLevel=local", "set `readConcernLevel=majority`"),

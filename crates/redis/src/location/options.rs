@@ -7,15 +7,22 @@ const SENTINEL_PORT: u16 = 26379;
 const KNOWN: &str = "the known options are user, password, defaultDatabase, ssl=true|false, sslHost, cacert, cert, \
                      key, serviceName, sentinelUser, sentinelPassword, sentinelSsl=true|false and abortConnect=false";
 
-/// Usual options of StackExchange.Redis that mean nothing here.
-const TUNING: [&str; 7] = [
+/// Usual options of StackExchange.Redis, redis-py and Lettuce that mean nothing here.
+const TUNING: [&str; 14] = [
     "allowadmin",
     "asynctimeout",
+    "clientname",
     "connectretry",
     "connecttimeout",
+    "decoderesponses",
+    "healthcheckinterval",
     "keepalive",
     "name",
+    "protocol",
+    "socketconnecttimeout",
+    "sockettimeout",
     "synctimeout",
+    "timeout",
 ];
 
 /// What an address says, in either form.
@@ -58,14 +65,16 @@ impl Options {
         let text = present(value);
         let name = name.to_ascii_lowercase().replace('_', "");
         match (&*name, value.to_ascii_lowercase().parse::<bool>()) {
-            ("user", _) => self.login.user = text,
+            ("user" | "username", _) => self.login.user = text,
             ("password", _) => self.login.password = text,
-            ("defaultdatabase", _) => self.set_database(value)?,
+            ("defaultdatabase" | "database" | "db", _) => self.set_database(value)?,
             ("ssl", Ok(is_on)) => self.has_tls = is_on,
             ("sslhost", _) => self.tls.name = text,
-            ("cacert", _) => self.tls.roots = Some(value.into()),
-            ("cert", _) => self.tls.certificate = Some(value.into()),
-            ("key", _) => self.tls.key = Some(value.into()),
+            ("cacert" | "sslcacerts", _) => self.tls.roots = Some(value.into()),
+            ("cert" | "sslcertfile", _) => self.tls.certificate = Some(value.into()),
+            ("key" | "sslkeyfile", _) => self.tls.key = Some(value.into()),
+            ("sslcertreqs", _) if ["required", "CERT_REQUIRED"].contains(&value) => {}
+            ("sslcertreqs", _) => return Err("replace `ssl_cert_reqs` by `cacert=FILE`".to_owned()),
             ("servicename" | "sentinelmasterid", _) => self.service = text,
             ("sentineluser" | "sentinelusername", _) => self.sentinel_login.user = text,
             ("sentinelpassword", _) => self.sentinel_login.password = text,

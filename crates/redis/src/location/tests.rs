@@ -11,6 +11,8 @@ fn addresses_are_read_in_all_forms() {
         ("redis://secret@cache", "cache:6379", None, Some("secret"), false),
         ("rediss://app:a%25b@cache:1?cacert=ca.pem", "cache:1", Some("app"), Some("a%b"), true),
         ("c:1, Password=a://B=, SSL=True,abortConnect=False", "c:1", None, Some("a://B="), true),
+        ("redis://c?db=2&username=app&password=p", "c:6379/2", Some("app"), Some("p"), false),
+        ("rediss://c?ssl_cert_reqs=required&ssl_ca_certs=ca.pem", "c:6379", None, None, true),
         ("c:1,user=app,password=p,defaultDatabase=2", "c:1/2", Some("app"), Some("p"), false),
     ] {
         let read = Location::parse(text).expect(text);
@@ -29,6 +31,8 @@ fn an_invalid_address_is_explained_and_not_quoted() {
         ("redis://:secret@a:1,b:2", "name one server"),
         ("a:1,b:2,password=secret", "name one server"),
         ("a:1,syncTimeout=5000", "remove `synctimeout`"),
+        ("redis://a?protocol=3", "remove `protocol`"),
+        ("rediss://a?ssl_cert_reqs=none", "replace `ssl_cert_reqs`"),
         ("a:1,proxy=secret", "the known options are"),
         ("a:1,sentinelPassword=secret", "add `serviceName=NAME`"),
         ("a:1,serviceName=shop,password=my,secret", "a password with a comma"),
