@@ -74,6 +74,12 @@ pub trait Topic: fmt::Display + Send + Sync + 'static {
     /// Makes one attempt to get the names of the partitions.
     fn partitions(&self) -> BoxFuture<'_, Result<Vec<String>, Unavailable>>;
 
+    /// One attempt to get the offset of each partition at which a new inbox begins; none for the oldest messages. It is
+    /// awaited only while the journal has no offset of this topic, so a partition that is added later is read whole.
+    fn starts(&self) -> Option<BoxFuture<'_, Result<Starts, Unavailable>>> {
+        None
+    }
+
     /// Makes one attempt to read `partition` from the offset `from` on; zero is before all messages.
     fn read<'a>(
         &'a self,
@@ -124,6 +130,9 @@ pub trait Topic: fmt::Display + Send + Sync + 'static {
     /// called for each message, and must not block.
     fn recorded(&self, _partition: &str, _offset: u64) {}
 }
+
+/// The name and an offset of each partition of a [`Topic`].
+pub type Starts = Vec<(String, u64)>;
 
 /// The messages of a partition of a [`Topic`].
 pub type Entries = BoxStream<'static, Result<Entry, Unavailable>>;

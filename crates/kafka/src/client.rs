@@ -11,9 +11,11 @@ use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::{ClientConfig, ClientContext};
 use tokio::runtime::Handle;
+use tokio::sync::oneshot;
 
-use crate::Kafka;
 use crate::context::Context;
+use crate::survey::stopped;
+use crate::{Kafka, KafkaTopic};
 
 /// The timeouts of the attempts to get metadata. Between two, the events tell whether another one is of use.
 const METADATA_TIMEOUTS_MS: [u64; 4] = [500, 1_000, 2_000, 4_000];
@@ -42,14 +44,25 @@ impl Connector {
         thread.map(drop).map_err(|error| Unavailable::new(format!("no thread: {error}")))
     }
 
+    /// Runs `work` on a new thread, and returns its result.
+    pub(crate) async fn call<T: Send + 'static>(
+        topic: &KafkaTopic,
+        work: impl FnOnce(&Self) -> Result<T, String> + Send + 'static,
+    ) -> Result<T, Unavailable> {
+        let (tx, rx) = oneshot::channel();
+        Self::spawn("kafka-connect", &topic.cluster, &topic.name, move |it| {
+            drop(tx.send(work(&it)))
+        })?;
+        rx.await.map_err(|_| stopped())?.map_err(Unavailable::new)
+    }
+
     /// A client with these further properties. It reads the TLS files.
     pub(crate) fn create<T: FromClientConfigAndContext<Context>>(
         &self,
         properties: &[(&str, &str)],
     ) -> Result<(T, Context), String> {
-        let mut config = self.cluster.config()?;
+        let mut config = self.cluster.config(properties)?;
         let _anchors = self.cluster.tls.as_ref().and_then(|tls| tls.add_anchors(&mut config));
-        config.extend(properties.iter().map(|&(name, value)| (name.into(), value.into())));
         config.set_log_level(RDKafkaLogLevel::Debug);
         let context = Context::new(self.cluster.login.clone(), self.runtime.clone());
         Ok((config.create_with_context(context.clone()).map_err(without_value)?, context))
@@ -122,7 +135,7 @@ pub(crate) fn check(config: &ClientConfig) -> Result<(), String> {
 fn without_value(error: KafkaError) -> String {
     match error {
         KafkaError::ClientConfig(_, _, name, _) => format!("librdkafka refuses its `{name}`"),
-        KafkaError::Nul(_) => "its brokers, its user or its password contain a NUL".to_owned(),
+        KafkaError::Nul(_) => "its brokers, its login or its properties contain a NUL".to_owned(),
         other => other.to_string(),
     }
 }

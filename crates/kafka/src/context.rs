@@ -34,6 +34,8 @@ pub(crate) struct Heard {
     pub(crate) positions: BTreeMap<i32, i64>,
     /// The text of the last error, which may be only the end of a partition.
     pub(crate) reason: String,
+    /// Why a broker has last refused the records of the present call.
+    pub(crate) refusal: Option<String>,
     /// Why the last connection has failed.
     cause: Option<String>,
 }
@@ -43,9 +45,10 @@ impl Context {
         Self { login, runtime, heard: Arc::default() }
     }
 
-    /// Adds the last failure of a connection to `error`.
+    /// Adds the last refusal, or else the last failure of a connection, to `error`.
     pub(crate) fn explain(&self, error: impl std::fmt::Display) -> String {
-        match &self.heard.lock().cause {
+        let heard = self.heard.lock();
+        match heard.refusal.as_ref().or(heard.cause.as_ref()) {
             // librdkafka takes the first bytes of any answer for its size.
             Some(cause) if cause.contains("Invalid response size") => {
                 format!("{error}; that port may belong to another program, or need TLS: {cause}")
@@ -62,7 +65,12 @@ impl ClientContext for Context {
     fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
         let mut heard = self.heard.lock();
         heard.events += 1;
-        if facility == "FAIL" {
+        if let Some((_, refusal)) = message.split_once("ProduceRequest failed: Broker: ") {
+            // Without the client's next actions.
+            heard.refusal = refusal.split(": ").next().map(str::to_owned);
+        }
+        let is_debug = matches!(level, RDKafkaLogLevel::Debug);
+        if facility == "FAIL" && (!is_debug || heard.cause.is_none()) {
             // Without the name of the thread.
             let cause = message.split_once("]: ").map_or(message, |(_, cause)| cause);
             heard.cause = Some(cause.to_owned());
@@ -75,7 +83,7 @@ impl ClientContext for Context {
         }
         drop(heard);
         // The bridge reports what stops it.
-        if !matches!(level, RDKafkaLogLevel::Debug) {
+        if !is_debug {
             tracing::debug!(facility, "librdkafka: {message}");
         }
     }

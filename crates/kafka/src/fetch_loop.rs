@@ -33,7 +33,10 @@ const PROPERTIES: &[(&str, &str)] = &[
     ("auto.offset.reset", "error"),
     // Both limit the queue of each partition, and the bytes also limit a fetch.
     ("queued.max.messages.kbytes", "1024"),
-    ("queued.min.messages", "10000"),
+    ("queued.min.messages", "1000"),
+    // One fetch may exceed those limits, and each record takes some 350 bytes more in the queue. A larger batch still
+    // arrives (KIP-74).
+    ("max.partition.fetch.bytes", "65536"),
     // A partition whose queue has room again waits for both, while the others have no records.
     ("fetch.queue.backoff.ms", "20"),
     ("fetch.wait.max.ms", "250"),

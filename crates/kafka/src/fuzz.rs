@@ -7,7 +7,7 @@ fn brokers_are_read_as_they_are_shown() {
         let kafka = Kafka::new(String::from_utf8_lossy(input));
         let shown = kafka.to_string();
         assert!(!shown.contains('@'), "{shown}");
-        if kafka.config().is_ok() {
+        if kafka.config(&[]).is_ok() {
             assert_eq!(Kafka::new(&shown).to_string(), shown);
         }
     });

@@ -1,5 +1,5 @@
-//! Copies the offsets of an inbox to a consumer group, where Kafka's tools see its lag. Nothing reads them back, so a
-//! failure only causes a warning.
+//! Copies the offsets of an inbox to a consumer group, where Kafka's tools see its lag. Those in the journal count,
+//! so a failure only causes a warning.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use rdkafka::{Offset, TopicPartitionList};
 
 use crate::KafkaTopic;
 use crate::client::{Connector, Consumer, serve};
+use crate::start::Start;
 
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -33,11 +34,19 @@ pub(crate) struct Group {
     _stop: mpsc::SyncSender<()>,
 }
 
+/// What a group has for a partition.
+pub(crate) struct Stored {
+    pub(crate) offset: u64,
+    is_ours: bool,
+}
+
 struct Committer {
     connector: Connector,
     name: String,
-    /// True if the program has named the group, and so gives it to the inbox.
+    /// True if the program has named the group or begins at its offsets, and so gives it to the inbox.
     is_chosen: bool,
+    /// True once the log has said that another consumer is ahead.
+    has_warned: bool,
     consumer: Option<Consumer>,
 }
 
@@ -45,10 +54,12 @@ impl Group {
     pub(crate) fn start(topic: &KafkaTopic) -> Result<Self, Unavailable> {
         let ((stop, stopped), uncommitted) =
             (mpsc::sync_channel(0), Arc::<Mutex<Offsets>>::default());
-        let (name, is_chosen) = (topic.group_name().to_owned(), topic.group.is_some());
+        let name = topic.group_name().to_owned();
+        let is_chosen = topic.group.is_some() || topic.start == Some(Start::Group);
         let group = Self { uncommitted: uncommitted.clone(), _stop: stop };
         Connector::spawn("kafka-group", &topic.cluster, &topic.name, move |connector| {
-            Committer { connector, name, is_chosen, consumer: None }.run(&uncommitted, &stopped);
+            Committer { connector, name, is_chosen, has_warned: false, consumer: None }
+                .run(&uncommitted, &stopped);
         })?;
         Ok(group)
     }
@@ -70,7 +81,7 @@ impl Committer {
             if offsets.is_empty() || (is_last && self.consumer.is_none()) {
                 continue;
             }
-            let Err(error) = self.commit(&offsets) else {
+            let Err(error) = self.commit(&mut offsets) else {
                 (offsets, is_failing) = (Offsets::new(), false);
                 continue;
             };
@@ -87,36 +98,68 @@ impl Committer {
         }
     }
 
-    fn commit(&mut self, offsets: &Offsets) -> Result<(), String> {
-        // A commit waits for the coordinator as long as a session lasts.
-        let properties = [("group.id", &*self.name), ("session.timeout.ms", "10000")];
+    fn commit(&mut self, offsets: &mut Offsets) -> Result<(), String> {
         let consumer = &*match &mut self.consumer {
             Some(consumer) => consumer,
-            none => none.insert(self.connector.consumer(&properties)?),
+            none => none.insert(consumer(&self.connector, &self.name)?),
         };
         let failed = |error| {
             serve(consumer);
             consumer.context().explain(error)
         };
-        let topic = &*self.connector.topic;
-        if !self.is_chosen {
-            let mut asked = TopicPartitionList::new();
-            for partition in offsets.keys() {
-                asked.add_partition(topic, *partition);
+        let (group, topic) = (&self.name, &*self.connector.topic);
+        let stored = stored(consumer, topic, offsets.keys().copied()).map_err(failed)?;
+        for (partition, other) in stored.iter().filter(|(_, it)| !it.is_ours) {
+            // Its consumer may be stopped for now, and would then skip records, or repeat them.
+            if !self.is_chosen {
+                return Err("the group has the offsets of another consumer: name a group with `KafkaTopic::group`".to_owned());
             }
-            let stored = consumer.committed_offsets(asked, TIMEOUT).map_err(failed)?;
-            for element in stored.elements() {
-                element.error().map_err(failed)?;
-                // Its consumer may be stopped for now, and would then skip records.
-                if matches!(element.offset(), Offset::Offset(_)) && element.metadata() != OURS {
-                    return Err("the group has the offsets of another consumer: name a group with `KafkaTopic::group`".to_owned());
+            if offsets.get(partition).is_some_and(|own| *own < other.offset) {
+                offsets.remove(partition);
+                if !std::mem::replace(&mut self.has_warned, true) {
+                    let what =
+                        "the inbox takes records that another consumer of its group has read";
+                    tracing::warn!(
+                        group,
+                        topic,
+                        "{what}; a new inbox skips them with `from_group`"
+                    );
                 }
             }
+        }
+        if offsets.is_empty() {
+            return Ok(());
         }
         list(topic, offsets)
             .and_then(|list| consumer.commit(&list, CommitMode::Sync))
             .map_err(failed)
     }
+}
+
+/// A client of the group `name`, which does not join it. Blocks.
+pub(crate) fn consumer(connector: &Connector, name: &str) -> Result<Consumer, String> {
+    // A commit waits for the coordinator as long as a session lasts.
+    connector.consumer(&[("group.id", name), ("session.timeout.ms", "10000")])
+}
+
+/// Those of `partitions` for which the group has an offset. Blocks.
+pub(crate) fn stored(
+    consumer: &Consumer,
+    topic: &str,
+    partitions: impl Iterator<Item = i32>,
+) -> KafkaResult<BTreeMap<i32, Stored>> {
+    let (mut asked, mut all) = (TopicPartitionList::new(), BTreeMap::new());
+    for partition in partitions {
+        asked.add_partition(topic, partition);
+    }
+    for element in consumer.committed_offsets(asked, TIMEOUT)?.elements() {
+        element.error()?;
+        if let Offset::Offset(offset) = element.offset() {
+            let (offset, is_ours) = (offset.unsigned_abs(), element.metadata() == OURS);
+            all.insert(element.partition(), Stored { offset, is_ours });
+        }
+    }
+    Ok(all)
 }
 
 fn list(topic: &str, offsets: &Offsets) -> KafkaResult<TopicPartitionList> {

@@ -8,6 +8,7 @@
 
 mod login;
 mod options;
+mod properties;
 mod tls;
 mod topic;
 
@@ -21,10 +22,13 @@ mod fetcher;
 mod group;
 mod proof;
 mod reader;
+mod start;
 mod survey;
 
 #[cfg(test)]
 mod fuzz;
+#[cfg(test)]
+mod tests;
 
 pub use login::KafkaToken;
 pub use options::Kafka;

@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt;
 use std::path::PathBuf;
@@ -8,7 +9,7 @@ use rdkafka::ClientConfig;
 
 use crate::login::Login;
 use crate::tls::Tls;
-use crate::{KafkaToken, KafkaTopic};
+use crate::{KafkaToken, KafkaTopic, properties};
 
 const DEFAULT_PORT: u16 = 9092;
 
@@ -39,13 +40,21 @@ pub struct Kafka {
     pub(crate) tls: Option<Tls>,
     pub(crate) login: Option<Login>,
     pub(crate) message_bytes_max: usize,
+    /// Those of the program, by their usual names.
+    properties: BTreeMap<String, String>,
 }
 
 impl Kafka {
     /// The bootstrap brokers: `host:port`, separated by commas. An invalid one fails the start of the node.
     pub fn new(brokers: impl AsRef<str>) -> Self {
         let brokers = parse_brokers(brokers.as_ref());
-        Self { brokers, tls: None, login: None, message_bytes_max: 1 << 20 }
+        Self {
+            brokers,
+            tls: None,
+            login: None,
+            message_bytes_max: 1 << 20,
+            properties: BTreeMap::new(),
+        }
     }
 
     /// Uses TLS, with the CAs of the system.
@@ -121,6 +130,17 @@ impl Kafka {
         Self { message_bytes_max: bytes, ..self }
     }
 
+    /// Sets a [property of librdkafka](https://github.com/confluentinc/librdkafka/blob/master/CONFIGURATION.md) in all
+    /// clients, such as `client.id` or `compression.type`.
+    ///
+    /// The node does not start if the property is unknown, has a method of its own, or carries a guarantee of the
+    /// bridges, as `acks` and `isolation.level` do.
+    #[must_use]
+    pub fn property(mut self, name: &str, value: impl Into<String>) -> Self {
+        self.properties.insert(properties::usual_name(name.trim()).to_owned(), value.into());
+        self
+    }
+
     /// A topic, for an outbox or an inbox.
     pub fn topic(&self, name: &str) -> KafkaTopic {
         KafkaTopic::new(self.clone(), name.trim().to_owned())
@@ -130,15 +150,18 @@ impl Kafka {
         Self { login: Some(Login::Password { mechanism, user, password }), ..self }
     }
 
-    /// The properties of a client. Blocks while it reads the TLS files.
+    /// The properties of a client that has these `own` ones. Blocks while it reads the TLS files.
     ///
     /// # Errors
-    /// When the brokers or the TLS files are invalid.
-    pub(crate) fn config(&self) -> Result<ClientConfig, String> {
+    /// When the brokers, the TLS files or the properties of the program are invalid.
+    pub(crate) fn config(&self, own: &[(&str, &str)]) -> Result<ClientConfig, String> {
         // Otherwise OpenSSL frees its state when the process exits, while threads of librdkafka still use it.
         openssl_sys::init();
-        let mut config: ClientConfig =
-            PROPERTIES.iter().map(|&(name, value)| (name.into(), value.into())).collect();
+        let mut config: ClientConfig = PROPERTIES
+            .iter()
+            .chain(own)
+            .map(|&(name, value)| (name.into(), value.into()))
+            .collect();
         let protocol = match (&self.tls, &self.login) {
             (None, None) => "plaintext",
             (None, Some(_)) => "sasl_plaintext",
@@ -153,6 +176,10 @@ impl Kafka {
         }
         if let Some(login) = &self.login {
             login.configure(&mut config);
+        }
+        for (name, value) in &self.properties {
+            properties::check(name, value, self.tls.is_some())?;
+            config.set(name, value);
         }
         Ok(config)
     }

@@ -6,7 +6,6 @@ use futures_util::future::join_all;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::{FutureProducer, FutureRecord, Producer};
-use tokio::sync::oneshot;
 
 use crate::KafkaTopic;
 use crate::client::Connector;
@@ -25,6 +24,8 @@ const PROPERTIES: &[(&str, &str)] = &[
     ("batch.size", "524288"),
     // The client's own retries store nothing twice, so they get most of the 15 s of a call.
     ("message.timeout.ms", "12000"),
+    // It retries a refusal such as that for too few replicas until the timeout, and only logs its cause.
+    ("debug", "broker"),
 ];
 
 /// What a record may have besides its key, its value and its headers.
@@ -46,11 +47,8 @@ pub(crate) struct TopicPublisher {
 
 impl TopicPublisher {
     pub(crate) async fn connect(topic: &KafkaTopic) -> Result<Self, Unavailable> {
-        let ((tx, rx), bytes_max) = (oneshot::channel(), topic.cluster.message_bytes_max);
-        Connector::spawn("kafka-connect", &topic.cluster, &topic.name, move |connector| {
-            let _ = tx.send(Self::create(&connector, bytes_max));
-        })?;
-        rx.await.map_err(|_| stopped())?.map_err(Unavailable::new)
+        let bytes_max = topic.cluster.message_bytes_max;
+        Connector::call(topic, move |connector| Self::create(connector, bytes_max)).await
     }
 
     /// Blocks.
@@ -114,6 +112,7 @@ impl Publisher for TopicPublisher {
         messages: &'a [BrokerMessage],
     ) -> BoxFuture<'a, Vec<PublishResult>> {
         Box::pin(async move {
+            self.context.heard.lock().refusal = None;
             let mut results = join_all(messages.iter().map(|it| self.produce(it))).await;
             // A broker rejects a whole batch, so find its cause by sending each of its records alone.
             for (message, result) in messages.iter().zip(&mut results) {

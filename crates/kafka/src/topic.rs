@@ -3,8 +3,8 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 
 use catga_broker::{
-    Bookmark, Destination, Entries, Publisher, Readings, Source, Topic, Unavailable, entries_of,
-    first_bookmark,
+    Bookmark, Destination, Entries, Publisher, Readings, Source, Starts, Topic, Unavailable,
+    entries_of, first_bookmark,
 };
 use catga_host::BoxFuture;
 use parking_lot::Mutex;
@@ -14,6 +14,7 @@ use crate::group::Group;
 use crate::proof::{self, Comparison};
 use crate::publisher::TopicPublisher;
 use crate::reader::PartitionReader;
+use crate::start::Start;
 use crate::survey::Surveyor;
 use crate::{Kafka, client};
 
@@ -26,6 +27,7 @@ pub struct KafkaTopic {
     pub(crate) first_offsets: BTreeMap<usize, u64>,
     /// The group that the program has named.
     pub(crate) group: Option<String>,
+    pub(crate) start: Option<Start>,
     /// The name of the inbox that reads this.
     inbox: Option<String>,
     pub(crate) clients: Arc<Clients>,
@@ -42,7 +44,7 @@ pub(crate) struct Clients {
 impl KafkaTopic {
     pub(crate) fn new(cluster: Kafka, name: String) -> Self {
         let (first_offsets, clients) = Default::default();
-        Self { cluster, name, first_offsets, group: None, inbox: None, clients }
+        Self { cluster, name, first_offsets, group: None, start: None, inbox: None, clients }
     }
 
     /// Lets an inbox skip the records of `partition` before `offset`, such as a batch that is damaged.
@@ -53,12 +55,33 @@ impl KafkaTopic {
     }
 
     /// Names the consumer group to which an inbox copies its offsets, so that Kafka's tools show its lag. The inbox
-    /// replaces the offsets that this group has. It never reads them: those that count are in the journal.
+    /// replaces the offsets of another consumer once it has reached them. Those that count are in the journal.
     ///
     /// By default the group has the name of the inbox, and the offsets of other consumers are left alone.
     #[must_use]
     pub fn group(self, name: &str) -> Self {
         Self { group: Some(name.trim().to_owned()), ..self }
+    }
+
+    /// Lets a new inbox begin at the offsets of its [group](Self::group), in place of a consumer that you have stopped.
+    ///
+    /// It reads a partition without an offset from the oldest record. While the group has no offset at all, it takes
+    /// nothing, and the health says so. An inbox that has offsets in the journal goes on at those.
+    #[must_use]
+    pub fn from_group(self) -> Self {
+        Self { start: Some(Start::Group), ..self }
+    }
+
+    /// Lets a new inbox skip the records that the topic has when the inbox first reaches it. An inbox that has offsets
+    /// in the journal goes on at those.
+    #[must_use]
+    pub fn from_now(self) -> Self {
+        Self { start: Some(Start::Now), ..self }
+    }
+
+    /// Topic names cannot contain a colon.
+    pub(crate) fn partition_name(&self, number: usize) -> String {
+        format!("{}:{number}", self.name)
     }
 
     pub(crate) fn group_name(&self) -> &str {
@@ -73,7 +96,7 @@ impl KafkaTopic {
     }
 
     fn check_options(&self) -> Result<(), String> {
-        client::check(&self.cluster.config()?)?;
+        client::check(&self.cluster.config(&[])?)?;
         if self.group.as_ref().is_some_and(|name| name.is_empty() || name.contains('\0')) {
             return Err("the name of its group must not be empty or contain a NUL".to_owned());
         }
@@ -103,12 +126,16 @@ impl Topic for KafkaTopic {
         self.check_options()
     }
 
-    /// Names each partition `TOPIC:NUMBER`. Topic names cannot contain a colon.
+    /// Names each partition `TOPIC:NUMBER`.
     fn partitions(&self) -> BoxFuture<'_, Result<Vec<String>, Unavailable>> {
         Box::pin(async {
             let count = self.surveyor()?.fresh().await?.partition_count()?;
-            Ok((0..count).map(|number| format!("{}:{number}", self.name)).collect())
+            Ok((0..count).map(|number| self.partition_name(number)).collect())
         })
+    }
+
+    fn starts(&self) -> Option<BoxFuture<'_, Result<Starts, Unavailable>>> {
+        Some(Box::pin(self.start?.offsets(self)))
     }
 
     fn read<'a>(

@@ -4,14 +4,18 @@ use std::future::pending;
 use std::pin::pin;
 use std::time::Duration;
 
-use catga_broker::Topic;
+use catga_broker::{Topic, Unavailable};
+use catga_core::NO_CONTEXT;
 use futures_util::StreamExt;
 use futures_util::future::{Either, select};
 use futures_util::stream::FuturesUnordered;
 
 use super::connection::Interruption;
-use super::partition::PartitionIntake;
+use super::partition::{PartitionIntake, moved};
+use super::partition_record::{PartitionRecord, record_writes};
 use super::{Intake, with_call_timeout};
+use crate::command::commit::Writes;
+use crate::command::stored::read;
 
 /// The wait between two checks for new partitions.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(30);
@@ -51,16 +55,37 @@ impl Intake<'_> {
         self.sleep(wait).await?;
         let work = self.lane(None).work;
         loop {
-            let error =
-                match self.while_owned(with_call_timeout(self.host(), topic.partitions())).await? {
-                    Ok(partitions) if partitions.is_empty() => "it has no partitions".to_owned(),
-                    Ok(partitions) => {
-                        work.recovered();
-                        return Ok(partitions);
-                    }
-                    Err(error) => error.to_string(),
-                };
+            let error = match self.while_owned(self.partitions(topic)).await? {
+                Ok(partitions) if partitions.is_empty() => "it has no partitions".to_owned(),
+                Ok(partitions) => {
+                    work.recovered();
+                    return Ok(partitions);
+                }
+                Err(error) => error.to_string(),
+            };
             self.wait_after(&work, &error).await?;
         }
+    }
+
+    /// Lists the partitions. If the inbox is new, one effect records where it begins in all of them.
+    async fn partitions(&self, topic: &dyn Topic) -> Result<Vec<String>, Unavailable> {
+        let partitions = with_call_timeout(self.host(), topic.partitions()).await?;
+        let Some(starts) = topic.starts() else { return Ok(partitions) };
+        let (commands, inbox) = (&self.handlers.commands, &self.target.inbox);
+        for partition in &partitions {
+            let key = inbox.partition_key(partition);
+            let record = read::<PartitionRecord>(&*commands.node.journal, &key).await;
+            if record.map_err(Unavailable::new)?.is_some() {
+                return Ok(partitions);
+            }
+        }
+        let mut writes = Writes::default();
+        for (partition, offset) in with_call_timeout(self.host(), starts).await? {
+            let record = PartitionRecord { offset, ..PartitionRecord::default() };
+            writes.append(record_writes(inbox.partition_key(&partition), None, &record));
+        }
+        let written = commands.committer.commit_writes(writes, &NO_CONTEXT).await;
+        written.map_err(Unavailable::new)?.ok_or_else(moved)?;
+        Ok(partitions)
     }
 }

@@ -300,3 +300,29 @@ async fn a_partition_is_read_after_a_denial_of_its_topic_although_another_kept_t
     let second = next(&mut readings).await;
     assert!(matches!(&second, Ok(Reading::Entry(entry, _)) if entry.offset == 1), "{second:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_new_inbox_begins_where_its_topic_says() {
+    let (cluster, dir) =
+        (Cluster::start(1, &[("t", 2)]), tempfile::tempdir().expect("a directory"));
+    let (producer, group) = (cluster.producer(&[]), cluster.consumer(IN));
+    let start = async |topic: KafkaTopic| {
+        let builder = ledger().take(Inbox::new(IN, topic).command::<Book>());
+        builder.data_dir(DataDir::new(dir.path())).start().await.expect("it starts")
+    };
+    producer.book(1).await;
+    producer.book(2).await;
+    group.commit(&list("t", 0, Offset::Offset(1)), CommitMode::Sync).expect("committed");
+    let topic = Kafka::new(cluster.brokers()).topic("t");
+    let node = start(topic.clone().from_group()).await;
+    assert_eq!(wait_until_counted(&node, 1).await, [2]);
+    wait_until(&node, "the group follows", async || committed(&group, 0) == Offset::Offset(2))
+        .await;
+    node.shutdown().await;
+
+    producer.send(FutureRecord::to("t").partition(1).payload(&*booking(3))).await;
+    let node = start(topic.from_now()).await;
+    assert_eq!(wait_until_counted(&node, 2).await, [2, 3]);
+    assert_eq!(status(&node, IN).dead_letters, 0);
+    node.shutdown().await;
+}
