@@ -12,3 +12,4 @@ pub(crate) mod message;
 pub(crate) mod params;
 pub(crate) mod preconditions;
 pub(crate) mod query_string;
+pub(crate) mod spelling;

@@ -117,6 +117,17 @@ impl TypeSchema {
         names
     }
 
+    /// True if a struct at any depth takes unknown fields.
+    pub(crate) fn has_open_struct(&self) -> bool {
+        let mut is_open = false;
+        for schema in self.definitions.iter().map(|it| &it.schema).chain([&self.root]) {
+            visit(&mut schema.clone(), &mut |part| {
+                is_open |= part["properties"].is_object() && part["additionalProperties"] != false;
+            });
+        }
+        is_open
+    }
+
     /// The root without the fields `names`, also without those of flattened structs and of variants.
     pub(super) fn without(&self, names: &[&str]) -> Value {
         self.removed(&self.root, names, DEPTH_MAX).unwrap_or_else(|| self.root.clone())

@@ -38,6 +38,11 @@ impl Invalid {
     }
 
     #[cold]
+    pub(crate) fn misspelt(name: &str, field: &str) -> Self {
+        Self::field(name, format!("must be spelt `{field}`"))
+    }
+
+    #[cold]
     pub(crate) fn body(detail: impl Into<String>) -> Self {
         Self { header: None, field: None, detail: detail.into() }
     }

@@ -18,7 +18,11 @@ use self::json_with_params::JsonWithParams;
 use crate::request::invalid::Invalid;
 use crate::request::params::Params;
 use crate::request::params::param_value::{ParamValue, ParamsDeserializer};
+use crate::request::spelling::{is_alike, misspelt_in_json};
 use crate::routes::fields::Fields;
+
+/// The most unknown parameters whose spelling is checked, since each is compared with all others.
+const UNKNOWN_MAX: usize = 100;
 
 /// Reads a message from the parameters of its path; None if that fails. [`read`] then reports why.
 ///
@@ -53,9 +57,16 @@ pub(crate) fn read<M: Message>(
         Ok(message) => {
             // Libraries and advertisers add parameters to a URL: unknown ones are no error.
             if params.is_query {
-                params.reject_not_utf8(&found.into_inner(), invalid);
+                let ignored = found.into_inner();
+                params.reject_not_utf8(&ignored, invalid);
+                invalid.extend(
+                    misspelt_param::<M>(params).or_else(|| misspelt_within(params, &ignored)),
+                );
             } else {
                 invalid.append(&mut found.into_inner());
+                if invalid.is_empty() && !params.fields.spellings.is_empty() {
+                    invalid.extend(misspelt_field::<M>(body, params));
+                }
             }
             if invalid.is_empty() {
                 return Some(message);
@@ -72,6 +83,31 @@ pub(crate) fn read<M: Message>(
         },
     }
     None
+}
+
+/// An ignored parameter that is a field in another spelling. Only an ignored one can be read twice.
+fn misspelt_param<M: Message>(params: &Params<'_>) -> Option<Invalid> {
+    params.unknown().take(UNKNOWN_MAX).find_map(|(name, value)| {
+        let field = params.fields.meant_by(name).filter(|it| params.get(it) != params.get(name))?;
+        let twice = ParamsDeserializer(params.iter().chain([(name, value)]));
+        decode::<M, _>(twice, None, None).is_ok().then(|| Invalid::misspelt(name, field))
+    })
+}
+
+/// The same within the JSON of a parameter.
+fn misspelt_within(params: &Params<'_>, ignored: &[Invalid]) -> Option<Invalid> {
+    ignored.iter().take(UNKNOWN_MAX).filter_map(|it| it.field.as_deref()).find_map(|path| {
+        let (_, name) = path.rsplit_once('.').filter(|_| params.get(path).is_none())?;
+        let field = params.fields.spellings.iter().find(|it| *it != name && is_alike(it, name))?;
+        Some(Invalid::misspelt(path, field))
+    })
+}
+
+/// The same in a body.
+fn misspelt_field<M: Message>(body: &[u8], params: &Params<'_>) -> Option<Invalid> {
+    let is_readable =
+        |json: &str| attempt::<M>(json.as_bytes(), params, &RefCell::default(), None).is_ok();
+    misspelt_in_json(str::from_utf8(body).ok()?, &params.fields.spellings, &is_readable)
 }
 
 fn begins_an_object(body: &[u8]) -> bool {

@@ -18,7 +18,7 @@ use crate::routes::fields::Fields;
 
 /// The parameters of a request, from the path and the query string.
 pub(crate) struct Params<'a> {
-    fields: &'a Fields,
+    pub(super) fields: &'a Fields,
     /// Sorted by name. Only lists and unknown parameters have more than one text.
     pub(crate) given: Vec<Param<'a>>,
     /// True if there is no body: a missing list is empty then.
@@ -89,8 +89,7 @@ impl<'a> Params<'a> {
         let mut json: Option<Value> = None;
         let mut rejected = Vec::new();
         for (name, text) in form_urlencoded::parse(query.as_bytes()) {
-            let name = self.fields.list_name(&name).unwrap_or(&name);
-            let Some((name, _)) = self.fields.by_name.get_key_value(name) else { continue };
+            let Some(name) = self.fields.meant_by(&name) else { continue };
             let json = json.get_or_insert_with(|| {
                 serde_json::from_slice(without_mark(body)).unwrap_or_default()
             });

@@ -1,9 +1,10 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
 use crate::openapi::schema::{alternatives, list, properties, types};
 use crate::openapi::type_schema::TypeSchema;
+use crate::request::spelling::is_alike;
 
 /// The deepest nesting of schemas that is followed.
 const DEPTH: usize = 8;
@@ -20,6 +21,8 @@ pub(crate) struct Fields {
     others: Option<Shape>,
     /// True if it has flattened structs: serde then does not report unknown fields.
     pub(crate) has_flattened: bool,
+    /// The names of the fields at any depth; empty if each unknown field is an error anyway.
+    pub(crate) spellings: BTreeSet<String>,
 }
 
 pub(crate) struct Field {
@@ -56,7 +59,19 @@ impl Fields {
         let mut fields = Self::default();
         fields.required = fields.add(&message.root, message, DEPTH);
         fields.is_object = is_object(&message.root, message, DEPTH);
+        if message.has_open_struct() {
+            fields.spellings = message.field_names(&[]);
+        }
         fields
+    }
+
+    /// The field `name`, perhaps in another spelling, or a list with `[]`.
+    pub(crate) fn meant_by(&self, name: &str) -> Option<&String> {
+        let plain = name.strip_suffix("[]").unwrap_or(name);
+        let alike = || self.by_name.iter().find(|(field, _)| is_alike(field, plain));
+        let exact = [name, plain].into_iter().find_map(|it| self.by_name.get_key_value(it));
+        let (meant, field) = exact.or_else(alike)?;
+        (plain == name || meant == name || field.shape.items.is_some()).then_some(meant)
     }
 
     pub(crate) fn shape(&self, name: &str) -> &Shape {

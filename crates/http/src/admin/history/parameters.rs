@@ -5,6 +5,7 @@ use catga_runtime::{At, HistoryCursor};
 use super::{NextPage, Rejection};
 use crate::request::invalid::Invalid;
 use crate::request::query_string::not_utf8;
+use crate::request::spelling::is_alike;
 
 /// The query string of a request. Unknown parameters are rejected, since ignoring a misspelled filter would silently
 /// change the result.
@@ -37,8 +38,12 @@ impl Parameters {
         Self { given: given.collect(), not_utf8, known: Vec::new(), invalid: Vec::new() }
     }
 
-    /// Returns the invalid values. Ignores unknown parameters, as query routes do.
-    pub(crate) fn into_invalid(self) -> Vec<Invalid> {
+    /// Returns the invalid values. Ignores unknown parameters unless they are misspelt, as query routes do.
+    pub(crate) fn into_invalid(mut self) -> Vec<Invalid> {
+        for (name, _) in &self.given {
+            let meant = self.known.iter().find(|known| **known != name && is_alike(known, name));
+            self.invalid.extend(meant.map(|known| Invalid::misspelt(name, known)));
+        }
         self.invalid
     }
 
