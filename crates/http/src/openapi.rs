@@ -6,3 +6,4 @@ mod components;
 pub(crate) mod document;
 pub(crate) mod schema;
 pub(crate) mod type_schema;
+mod variants;

@@ -10,6 +10,7 @@ use super::schema::{COMPOSITIONS, NAMED, Schemas, list, list_mut, remove, to_jso
 use super::type_schema::{
     DEPTH_MAX, Definition, TypeSchema, Usage, is_standard, reference, resolved, target,
 };
+use super::variants::name_variants;
 
 #[derive(Default)]
 pub(super) struct Components {
@@ -104,8 +105,10 @@ impl Components {
                 if let Some(index) = target(part) {
                     part["$ref"] = json!(format!("{NAMED}{}", names[&index]));
                 }
+                bound_tuple(part);
             });
         }
+        names.values().for_each(|name| name_variants(name, &mut named));
         named
     }
 
@@ -177,6 +180,14 @@ fn outline(schema: &Value) -> Value {
         allow_other_fields(part);
     });
     outline
+}
+
+/// Says `items: false` in another way, since `openapi-python-client` reads no document that has it.
+fn bound_tuple(schema: &mut Value) {
+    if schema["items"] == false && schema["prefixItems"].is_array() {
+        remove(schema, "items");
+        schema["maxItems"] = json!(list(schema, "prefixItems").len());
+    }
 }
 
 fn allow_other_fields(schema: &mut Value) -> bool {

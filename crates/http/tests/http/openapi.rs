@@ -126,6 +126,7 @@ async fn a_body_has_the_bounds_that_the_server_applies() {
     assert_eq!(of("properties fixed maxItems"), 2);
     assert_eq!(of("properties fixed items maximum"), 255);
     assert_eq!(of("properties pair prefixItems 1 type"), "string");
+    assert!(of("properties tuple maxItems") == 2 && of("properties tuple items").is_null());
     assert_eq!(of("properties sku type"), "string");
     assert_eq!(of("properties by_number propertyNames type"), "string");
     assert_eq!(of("properties units enum"), &json!(["One", "Other"]));
@@ -165,4 +166,18 @@ async fn each_route_of_events_has_an_id_of_its_own() {
     );
     assert_eq!(parameter(one, "orderId")["schema"]["format"], "uuid");
     assert_eq!(parameter(one, "limit")["schema"]["maximum"], 1000);
+}
+
+#[tokio::test]
+async fn each_variant_that_is_an_object_has_a_name() {
+    let schemas = &document().await["components"]["schemas"];
+    for (of, index, variant) in [
+        ("External", 3, "Fields"),
+        ("Adjacent", 0, "Unit"),
+        ("Formula", 1, "Negated"),
+        ("Formula", 2, "Priced"),
+    ] {
+        let reference = format!("#/components/schemas/{of}{variant}");
+        assert_eq!(schemas[of]["oneOf"][index], json!({ "$ref": reference }));
+    }
 }
