@@ -44,6 +44,8 @@ pub const STATUS: &str = "Catga-Status";
 pub const RECORDED: &str = "Catga-Recorded";
 /// Marks the answer of a job whose handler takes no `Tx`. It may have had an effect, whatever the answer is.
 pub const EXTERNAL: &str = "Catga-External";
+/// Marks the failure of a direct call whose handler had a side effect before it, such as another command.
+pub const SIDE_EFFECTS: &str = "Catga-Side-Effects";
 /// Lists the events that the saga of a job or a command has got.
 pub const GOT: &str = "Catga-Got";
 

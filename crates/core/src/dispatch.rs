@@ -1,6 +1,7 @@
 //! Dispatch within a node. It owns the registry, which finds handlers and subscribers by type, and runs them inside
 //! their layers. A message goes in; its answer comes out, also if the handler panics.
 
+mod counted_call;
 mod lazy;
 mod map_panic;
 mod panics;
@@ -14,13 +15,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{self, Poll};
 
+#[doc(hidden)]
+pub use self::counted_call::within_layers;
 use self::lazy::Lazy;
 use self::map_panic::MapPanic;
 pub use self::panics::{CatchPanic, panic_message};
 pub use self::registry::{Registry, TypeMap};
-use self::side_effects::{TrackSideEffects, is_command};
 #[doc(hidden)]
-pub use self::side_effects::{count_call, count_side_effects};
+pub use self::side_effects::{SideEffects, count_call, count_side_effects};
+use self::side_effects::{TrackSideEffects, is_command};
 pub use self::slot::{IN_PLACE_BYTES, Slot};
 #[doc(hidden)]
 pub use self::unkeyed_calls::UnkeyedCalls;

@@ -42,7 +42,7 @@ pub use dispatch::{
     TypeMap, check, deliver_recorded, handler_panicked, panic_message,
 };
 #[doc(hidden)]
-pub use dispatch::{UnkeyedCalls, count_call, count_side_effects};
+pub use dispatch::{SideEffects, UnkeyedCalls, count_call, count_side_effects, within_layers};
 pub use effect::{AttemptId, Condition, NewEvent};
 pub use event::{
     Boundary, EventFile, EventIdentity, EventMeta, EventSample, EventShape, EventVisitor,

@@ -153,6 +153,7 @@ impl Node {
                     E::NAME,
                     reasons.join("; ")
                 ))
+                .with_outcome(catga_core::Outcome::Unknown)
             });
         }
         self.0.commands.append(&event).await.inspect_err(|fault| {

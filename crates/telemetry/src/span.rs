@@ -40,6 +40,8 @@ pub enum SpanKind {
     Internal = 1,
     /// Answers another process.
     Server = 2,
+    /// Calls another process.
+    Client = 3,
     /// Handles an event asynchronously.
     Consumer = 5,
 }

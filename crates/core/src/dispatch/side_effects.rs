@@ -1,5 +1,4 @@
-//! Tracks the side effects of a command without a [`Tx`](crate::Tx), so that a later fault does not report "not
-//! executed".
+//! Tracks the side effects of a command or a request, so that a later failure does not report "not executed".
 
 use std::any::TypeId;
 use std::cell::Cell;
@@ -40,7 +39,38 @@ pub fn count_call<M: Request>(is_first_poll: bool, polled: &Poll<Answer<M::Reply
 }
 
 pin_project_lite::pin_project! {
-    /// The future of a handler of `M` without a `Tx`.
+    /// Polls a future. Its output comes with the number of side effects that it may have had.
+    #[derive(Debug)]
+    #[must_use = "futures do nothing unless polled"]
+    pub struct SideEffects<F> {
+        #[pin]
+        future: F,
+        effects: i32,
+    }
+}
+
+impl<F> SideEffects<F> {
+    /// Watches `future`.
+    #[inline]
+    pub const fn of(future: F) -> Self {
+        Self { future, effects: 0 }
+    }
+}
+
+impl<F: Future> Future for SideEffects<F> {
+    type Output = (F::Output, i32);
+
+    #[inline]
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let (this, before) = (self.project(), COUNT.get());
+        let polled = this.future.poll(cx);
+        *this.effects = this.effects.wrapping_add(COUNT.get().wrapping_sub(before));
+        polled.map(|output| (output, *this.effects))
+    }
+}
+
+pin_project_lite::pin_project! {
+    /// The future of a handler of `M` with its layers.
     #[must_use = "futures do nothing unless polled"]
     pub(crate) struct TrackSideEffects<F, M> {
         #[pin]

@@ -26,6 +26,7 @@ use bytes::Bytes;
 use catga_core::{
     Answer, CatchPanic, Context, CurrentCall, Dispatch, Durable, Envelope, Failure, Fault,
     FaultCode, Format, Handle, Layer, NO_CONTEXT, Offset, Report, Request, Service, Slot, check,
+    within_layers,
 };
 use catga_journal::RecordedOutcome;
 use catga_journal::failpoints::Failpoint;
@@ -122,7 +123,7 @@ where
                 // The innermost edge layer continues in `execute`.
                 let call = EdgeCall { dispatch: self, message, context, report, stopwatch };
                 // Avoids `CurrentCall::scope`, which would move the large future once more.
-                let mut call = pin!(CatchPanic::new(self.edge.around(call)));
+                let mut call = pin!(CatchPanic::new(within_layers(&*self.edge, call)));
                 poll_fn(|cx| current.enter(|| call.as_mut().poll(cx))).await
             };
             let answer =

@@ -7,7 +7,7 @@ use std::task::Poll;
 
 use catga_core::{
     Answer, Call, CatchPanic, Context, Dispatch, Envelope, Layer, NO_CONTEXT, Report, Request,
-    Slot, check,
+    Slot, check, within_layers,
 };
 
 use crate::base::context::check_incarnation;
@@ -50,7 +50,7 @@ impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
                 report: &mut report,
                 stopwatch: observed.stopwatch.as_deref(),
             };
-            let answer = CatchPanic::new(self.edge.around(call)).await;
+            let answer = CatchPanic::new(within_layers(&*self.edge, call)).await;
             let answer =
                 answer.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
             observed.finish::<M>((&self.metrics, node), &answer, report, envelope.as_deref());

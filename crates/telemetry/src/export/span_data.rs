@@ -41,10 +41,12 @@ pub(super) fn of(span: Span) -> SpanData {
     SpanData {
         span_context: span_context(trace, span.state.as_deref()),
         parent_span_id: span.parent.unwrap_or(0).into(),
-        parent_span_is_remote: span.parent.is_some() && span.kind != SpanKind::Internal,
+        parent_span_is_remote: span.parent.is_some()
+            && matches!(span.kind, SpanKind::Server | SpanKind::Consumer),
         span_kind: match span.kind {
             SpanKind::Internal => otel::SpanKind::Internal,
             SpanKind::Server => otel::SpanKind::Server,
+            SpanKind::Client => otel::SpanKind::Client,
             SpanKind::Consumer => otel::SpanKind::Consumer,
         },
         name: span.name,

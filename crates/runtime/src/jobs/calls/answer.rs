@@ -41,6 +41,8 @@ pub(crate) struct CallAnswer {
     pub(crate) recorded_at: Option<Position>,
     /// True if its handler takes no `Tx`, and may have had an effect although it has no reply.
     pub(crate) is_external: bool,
+    /// True if it is no reply, although a side effect has preceded it.
+    pub(crate) has_side_effects: bool,
     /// The events that its saga has got.
     pub(crate) got: GotEvents,
     /// Set if its handler has failed. Zero if that counts as an attempt.
@@ -105,9 +107,14 @@ impl CallAnswer {
             said,
             recorded_at: None,
             is_external: false,
+            has_side_effects: false,
             got: GotEvents::default(),
             postponed: None,
         }
+    }
+
+    pub(crate) fn fault(&self) -> Option<&Fault> {
+        if let Said::Fault(fault) = &self.said { Some(fault) } else { None }
     }
 
     /// The response. `rejected` describes a rejection, and is none for any other answer.
@@ -159,7 +166,15 @@ impl CallAnswer {
                 Problem::new(FAULT, NOT_REPEATED, 409, detail.to_owned())
             }
         };
-        if self.is_external && problem.status == 503 {
+        if self.has_side_effects {
+            headers.set(header::SIDE_EFFECTS, true);
+        }
+        // A node reads the header, so that a fault such as `denied` keeps its status there.
+        if self.has_side_effects && is_json {
+            (problem.outcome, problem.retryable) =
+                ("unknown".to_owned(), problem.retryable && !self.is_external);
+        }
+        if (self.is_external || self.has_side_effects) && problem.status == 503 {
             // A proxy takes 503 for a request that has not run, and would run the handler again.
             problem.status = 504;
         }
@@ -204,6 +219,7 @@ impl CallAnswer {
             said,
             recorded_at,
             is_external: is_set(header::EXTERNAL),
+            has_side_effects: is_set(header::SIDE_EFFECTS),
             postponed: postponed.map(|ms: u32| Duration::from_millis(ms.into())),
             got: got.map_or_else(GotEvents::default, |it| it.unwrap_or_else(GotEvents::unknown)),
         })

@@ -62,6 +62,7 @@ fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
                 .flip()
                 .then(|| std::time::Duration::from_millis(choices.below(9) as u64)),
             got: if choices.flip() { GotEvents::unknown() } else { GotEvents::default() },
+            has_side_effects: choices.flip(),
         };
         let rejected = Rejected {
             code: "no",

@@ -21,7 +21,7 @@ use super::answer::{CallAnswer, Said};
 use super::description::{self, Description};
 use super::hedging::Hedging;
 use super::seen_position::SeenPosition;
-use super::{CallCounts, check_resumed, request};
+use super::{CallCounts, CallSpan, check_resumed, request};
 use crate::base::context::{NodeContext, last_event};
 use crate::base::race::yield_now;
 use crate::jobs::agenda::Agenda;
@@ -227,7 +227,7 @@ impl Link {
     pub(crate) async fn call(
         &self,
         agenda: &Agenda,
-        request: CallRequest,
+        mut request: CallRequest,
         repeat: Repeat,
         within: Duration,
     ) -> CallAnswer {
@@ -240,8 +240,12 @@ impl Link {
             return Fault::new(FaultCode::Overloaded, message).into();
         };
         let (mut attempts, is_counted) = (Attempts::default(), !request.name.starts_with("catga."));
-        let answer =
-            self.attempt(&agenda.commands.node, request, (repeat, within), &mut attempts).await;
+        let node = &agenda.commands.node;
+        let span = is_counted.then(|| CallSpan::of_caller(node, &self.application, &mut request));
+        let answer = self.attempt(node, request, (repeat, within), &mut attempts).await;
+        if let Some((span, answer)) = span.flatten().zip(answer.as_ref()) {
+            span.end(answer.fault());
+        }
         if is_counted {
             self.counts.count(answer.as_ref().map(|answer| &answer.said));
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use catga_core::{
     Answer, Call, CatchPanic, Context, Dispatch, EncodedCommand, Envelope, Fault, FaultCode, Layer,
-    MessageId, NO_CONTEXT, Outcome, Report, Request, Slot, check,
+    MessageId, NO_CONTEXT, Outcome, Report, Request, Slot, check, within_layers,
 };
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
@@ -64,7 +64,8 @@ impl<M: Request, L: Layer> Dispatch<M> for SagaDispatch<L> {
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let mut report = None;
             let caller = Caller::new::<M>(&self.agenda, &self.views, context, &mut report);
-            let answer = CatchPanic::new(self.layers.around(SagaCall { caller, message })).await;
+            let call = SagaCall { caller, message };
+            let answer = CatchPanic::new(within_layers(&*self.layers, call)).await;
             let answer =
                 answer.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
             observed.finish::<M>((&self.metrics, node), &answer, report, envelope.as_deref());
@@ -177,6 +178,8 @@ impl<'a> Caller<'a> {
             if is_new || matches!(self.progress(&id, asked).await?, Progress::Absent) {
                 offer = self.begin((&id, key.as_ref()), (&input, asked), cause, &mut call).await?;
             }
+            // Its steps run, whatever this call ends with.
+            catga_core::count_side_effects(1);
             let may_be_foreign = offer.is_none() && tenant_beside_key(context).is_some();
             if may_be_foreign {
                 Box::pin(self.check_tenant(&id)).await?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_calls::{CallRequest, CallResponse};
-use catga_core::{Fault, FaultCode, Outcome};
+use catga_core::{Fault, FaultCode, Outcome, SideEffects};
 use catga_journal::Survives;
 use catga_telemetry::FaultTexts;
 
@@ -21,7 +21,7 @@ use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::answer::{CallAnswer, Said};
 use crate::jobs::calls::description::{self, Description, EventDescription};
 use crate::jobs::calls::request::CallHeaders;
-use crate::jobs::calls::{CallCounts, check_resumed, decryption, origin};
+use crate::jobs::calls::{CallCounts, CallSpan, check_resumed, decryption, origin};
 use crate::node::NodeInner;
 use crate::read::subscription::Lineage;
 use crate::upkeep::copies::page;
@@ -70,7 +70,7 @@ impl Audience {
         request: CallRequest,
     ) -> Result<CallResponse, Fault> {
         let CallRequest { name, headers, body } = request;
-        let headers = self.read_headers(caller, &headers)?;
+        let mut headers = self.read_headers(caller, &headers)?;
         node.context.lifecycle.check()?;
         check_resumed(&node.agenda).await?;
         let Some(message) = self.messages.get(&*name) else {
@@ -81,6 +81,7 @@ impl Audience {
             return Ok(CallAnswer::unrecorded(Said::Reply(reply))
                 .into_response(name == description::NAME, None));
         };
+        let span = CallSpan::of_callee(&node.context, caller, &name, &mut headers.context);
         let answer = match headers.job_since {
             Some(_) if !message.is_command => {
                 Err(Fault::invalid(format!("`{name}` is a query, and no job")))
@@ -90,6 +91,9 @@ impl Audience {
             }
             None => direct_call(&node, message, &headers, body).await,
         };
+        if let Some(span) = span {
+            span.end(answer.as_ref().map_or_else(Some, CallAnswer::fault));
+        }
         if let Some(counts) = self.counts.get(caller) {
             counts.count(answer.as_ref().ok().map(|answer| &answer.said));
         }
@@ -205,12 +209,14 @@ async fn direct_call(
     let journal = &*node.context.journal;
     let job = message.job_of(node, headers);
     job.iter().for_each(|job| context.job = job.handle());
-    let answer = message.run(node, &payload, context, headers).await;
+    let (answer, effects) = SideEffects::of(message.run(node, &payload, context, headers)).await;
+    let has_side_effects =
+        effects > 0 && message.is_command && !matches!(answer.said, Said::Reply(_));
     let got = match job {
         Some(job) => job.got(journal).await.unwrap_or_else(|_| GotEvents::unknown()),
         None => GotEvents::default(),
     };
-    Ok(CallAnswer { is_external, got, ..answer })
+    Ok(CallAnswer { is_external, has_side_effects, got, ..answer })
 }
 
 /// Removes the text of a handler's fault for background work, which would store it beyond an erasure here.

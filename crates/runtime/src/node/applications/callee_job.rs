@@ -368,11 +368,9 @@ impl<'a> CalleeJob<'a> {
             said => said,
         };
         Ok(CallAnswer {
-            said,
             recorded_at: Some(self.node.context.position(offset)),
             is_external: self.is_external,
-            got: GotEvents::default(),
-            postponed: None,
+            ..CallAnswer::unrecorded(said)
         })
     }
 

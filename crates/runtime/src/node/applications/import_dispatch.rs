@@ -10,7 +10,7 @@ use catga_calls::{CallRequest, header};
 use catga_core::saga::StepResult;
 use catga_core::{
     Answer, Call, CallSite, CatchPanic, Context, Dispatch, Envelope, Fault, FaultCode, Kind, Layer,
-    NO_CONTEXT, Outcome, ReadLevel, Report, Request, Slot, check,
+    NO_CONTEXT, Outcome, ReadLevel, Report, Request, Slot, check, within_layers,
 };
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
@@ -70,7 +70,7 @@ impl<M: Request, E: Layer> Dispatch<M> for ImportDispatch<E> {
             let mut report = None;
             let call =
                 ImportedCall { callee: &self.callee, message, context, level, report: &mut report };
-            let answer = CatchPanic::new(self.edge.around(call)).await;
+            let answer = CatchPanic::new(within_layers(&*self.edge, call)).await;
             let answer =
                 answer.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
             if let Some((metrics, observed)) = observed {
@@ -190,6 +190,7 @@ impl Callee {
                 other => StepResult::Fault(link.unreadable(&format_args!("it is {other:?}"))),
             };
             answer.postponed.into_iter().filter(|it| !it.is_zero()).for_each(CallSite::postpone);
+            catga_core::count_side_effects(answer.has_side_effects.into());
             match &result {
                 StepResult::Fault(fault) if fault.code() == FaultCode::DependencyUnavailable => {
                     let is_down = answer.postponed.is_none() && !CallSite::has_called();
@@ -199,7 +200,11 @@ impl Callee {
                         link.postponed.inc();
                     }
                 }
-                _ if repeat == Repeat::Command => CallSite::note_call(),
+                _ if repeat == Repeat::Command => {
+                    CallSite::note_call();
+                    // The answer tells whether the command itself is a side effect.
+                    catga_core::count_side_effects(-1);
+                }
                 _ => {}
             }
             result

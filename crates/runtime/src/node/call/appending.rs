@@ -107,15 +107,14 @@ fn run(
         if let Some(seen) = context.after {
             crate::base::context::check_incarnation(&*node.context.journal, seen)?;
         }
-        let side_effects = i32::from(context.key.is_none() && context.message_id.is_none());
-        if side_effects > 0 {
+        if context.key.is_none() && context.message_id.is_none() {
             UnkeyedCalls::note_publication();
         }
-        count_side_effects(side_effects);
+        count_side_effects(1);
         let (offset, version) =
             append.run(&node.commands, &context).await.inspect_err(|fault| {
                 if fault.outcome() == Outcome::NotExecuted {
-                    count_side_effects(-side_effects);
+                    count_side_effects(-1);
                 }
             })?;
         let (host, wait) = (&node.context.host, node.context.limits.visible_wait);
