@@ -7,5 +7,6 @@ pub(crate) mod problem;
 pub(crate) mod reconnect;
 pub(crate) mod reply;
 pub(crate) mod saga_accepted;
+pub(crate) mod side_effects;
 pub(crate) mod sse;
 pub(crate) mod streams;

@@ -15,6 +15,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::request::invalid::Invalid;
+use crate::response::side_effects;
 
 /// The supported content codings, as `Accept-Encoding` lists them.
 pub(crate) const CODINGS: &str = "gzip, deflate";
@@ -39,7 +40,7 @@ tokio::task_local! {
 ///     Err(Problem::of(StatusCode::CONFLICT, "export.running", "an export is running; try again later"))
 /// }
 /// ```
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Problem {
     status: StatusCode,
     /// For `Retry-After`.
@@ -50,7 +51,7 @@ pub struct Problem {
 }
 
 /// Problem details (RFC 9457): why a request failed.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Problem)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ProblemBody {
@@ -81,15 +82,18 @@ pub(crate) struct ProblemBody {
 
 impl Problem {
     /// A rejection by the program, with a stable `code` for clients and a `detail` for people. Its outcome is
-    /// `not-executed`.
+    /// `not-executed`, unless the request has had a side effect, such as a command.
     pub fn of(status: StatusCode, code: &'static str, detail: &str) -> Self {
         let mut problem = Self::new(status, code, detail, current_trace());
         problem.body.r#type = format!("urn:catga:refusal:{code}");
         problem
     }
 
+    /// For a request that has had a side effect, which a retry would repeat.
     pub(crate) fn with_unknown_outcome(mut self) -> Self {
-        (self.body.outcome, self.body.retryable) = ("unknown", false);
+        self.body.retryable &= self.body.outcome == "unknown";
+        self.status = side_effects::unrepeated(self.status);
+        (self.body.outcome, self.body.status) = ("unknown", self.status.as_u16());
         self
     }
 
@@ -212,7 +216,7 @@ impl Problem {
         {
             headers.insert(RETRY_AFTER, HeaderValue::from(self.retry_after_s));
         }
-        if let Some(challenge) = self.challenge {
+        if let Some(challenge) = self.challenge.clone() {
             headers.insert(WWW_AUTHENTICATE, challenge);
         } else if self.status == StatusCode::UNAUTHORIZED {
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
@@ -221,6 +225,8 @@ impl Problem {
             // On no other 415: it distinguishes codings from media types (RFC 9110, 12.5.3).
             headers.insert(ACCEPT_ENCODING, HeaderValue::from_static(CODINGS));
         }
+        // For `side_effects::correct`.
+        response.extensions_mut().insert(self);
         response
     }
 }

@@ -22,14 +22,14 @@ use crate::auth::layer_recheck::LayerRecheck;
 use crate::auth::principal::private_for_principals;
 use crate::openapi::document;
 use crate::openapi::document::BuiltIn;
-use crate::response::reconnect;
 use crate::response::saga_accepted::answer_path;
 use crate::response::streams::StreamLimiter;
+use crate::response::{reconnect, side_effects};
 use crate::routes::operation::{Handler, Operation};
 use crate::routes::route_path::{path_conflicts, path_faults};
 use crate::server::connections::{connection_limiter, plain_router};
 use crate::server::drain::DrainGate;
-use crate::server::observer::{Observer, observe, observe_layers};
+use crate::server::observer::{Observer, observe, observe_layers, own_routes};
 use crate::server::{drain, upgrade};
 use crate::{RoutesError, admin};
 
@@ -256,12 +256,13 @@ impl Assembly {
 
     /// Serves the axum routes of the program.
     fn of_program(&self, router: Router, audience: Audience) -> Router {
-        let router = router.layer(from_fn(refuse_personal));
+        let router = router.layer(from_fn(refuse_personal)).layer(from_fn(side_effects::watch));
         let mut router = router.layer(Extension(self.settings.drain.clone()));
         if let Some(reader) = self.settings.principal.clone() {
             router = router.layer(from_fn_with_state(reader, private_for_principals));
         }
-        self.until_draining(self.guarded(router, audience))
+        let traced = from_fn_with_state(self.observer.clone(), own_routes::trace);
+        self.until_draining(self.guarded(router, audience).layer(traced))
     }
 
     fn guarded(&self, router: Router, audience: Audience) -> Router {

@@ -16,7 +16,9 @@ use axum::http::header::ETAG;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
-use catga_core::{Answer, CatchPanic, Decryption, Failure, Fault, FaultCode, Outcome, Report};
+use catga_core::{
+    Answer, CatchPanic, Decryption, Failure, Fault, FaultCode, Outcome, Report, SideEffects,
+};
 use catga_runtime::RouteKeys;
 
 pub(crate) use self::stream_check::{Doubt, ReplyCheck, StreamCheck};
@@ -92,6 +94,7 @@ enum CallError<E> {
     Precondition(PreconditionFailed),
     Domain(E),
     Fault(Fault),
+    AfterSideEffects(Box<Self>),
 }
 
 impl<E> From<Failure<E>> for CallError<E> {
@@ -156,13 +159,18 @@ impl<M: catga_core::Request> Endpoint<M> {
         let started = self.observer.node.host().now();
         let (mut parts, body) = request.into_parts();
         let mut headers = CallHeaders::read(&parts.headers, D::IS_COMMAND);
-        let span = self.metrics.open_span(&mut headers, started);
+        let span = self.observer.open_span(&mut headers, started);
         let mut report = None;
         let answered = self.answer::<D>(&mut parts, body, &mut headers, &mut report);
-        let answered = CatchPanic::new(answered).await.unwrap_or_else(|panic| {
+        let (answered, effects) = SideEffects::of(CatchPanic::new(answered)).await;
+        let answered = answered.unwrap_or_else(|panic| {
             // The panic may come after the handler, from the program's code for the reply or the location.
             let fault = Fault::new(FaultCode::Panicked, panic);
             Err(CallError::Fault(after_handler::<M, D>(fault)))
+        });
+        let answered = answered.map_err(|error| match D::IS_COMMAND && effects > 0 {
+            true => CallError::AfterSideEffects(Box::new(error)),
+            false => error,
         });
         let response = self.finish(answered, &headers, report, &self.metrics, started);
         if let Some(span) = span {
@@ -347,6 +355,9 @@ impl<M: catga_core::Request> Endpoint<M> {
             }
             CallError::Domain(error) => Problem::rejection(&error, trace),
             CallError::Fault(fault) => self.guard.problem(&fault, is_repeatable, trace),
+            CallError::AfterSideEffects(error) => {
+                self.problem(*error, is_repeatable, trace).with_unknown_outcome()
+            }
         }
     }
 }

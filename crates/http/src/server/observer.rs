@@ -1,6 +1,7 @@
 //! Observes requests: each becomes metrics, a span and a line of the access log.
 
 mod conventions;
+pub(crate) mod own_routes;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
-use catga_core::{MessageId, TraceContext};
+use catga_core::{MessageId, SideEffects, TraceContext};
 use catga_host::Host;
 use catga_runtime::Node;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -19,9 +20,11 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Unit;
 
 use self::conventions::ServerDurations;
+use self::own_routes::RequestTrace;
 use crate::auth::layer_recheck::LayerRecheck;
 use crate::response::problem::FAULT_TEXTS;
 use crate::response::reply::{POSITION, is_private, keep_private, set_position};
+use crate::response::side_effects;
 
 /// The target of the log line of each request, so that a filter can exclude it.
 const ACCESS: &str = "catga_http::access";
@@ -190,6 +193,7 @@ pub(crate) async fn observe(
     if !response.headers().contains_key(&POSITION) {
         set_position(&mut response, observer.node.position());
     }
+    let trace = trace.or(response.extensions().get::<RequestTrace>().map(|it| it.0.trace_id));
     metrics.record(&mut response, started, trace, None);
     response
 }
@@ -208,7 +212,11 @@ pub(crate) async fn observe_layers(
         .into_iter()
         .any(|it| request.headers().contains_key(it));
     let (request, admission) = recheck.remember(request);
-    let mut response = FAULT_TEXTS.scope(observer.node.fault_texts(), next.run(request)).await;
+    let response = FAULT_TEXTS.scope(observer.node.fault_texts(), next.run(request));
+    let (mut response, effects) = SideEffects::of(response).await;
+    if effects > 0 && !method.is_safe() {
+        side_effects::correct(&mut response);
+    }
     let status = response.status();
     let DeferredRecord { metrics, trace, message, was_private } =
         response.extensions_mut().remove().unwrap_or_else(|| {

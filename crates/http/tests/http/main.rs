@@ -36,6 +36,8 @@ mod reconnecting;
 mod sagas;
 mod serving;
 mod shop;
+mod side_effects;
+mod spellings;
 mod stale_views;
 mod startup_listener;
 mod statuses;

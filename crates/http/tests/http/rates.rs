@@ -5,7 +5,8 @@ use std::sync::Arc;
 use axum::Router;
 use axum::http::request::Parts;
 use catga_http::{
-    ApiKeys, AuthenticationError, Authenticator, Principal, Rate, Routes, Server, Tokens, get, post,
+    ApiKeys, AuthenticationError, Authenticator, Caller, Principal, Rate, Routes, Server, Tokens,
+    get, post,
 };
 use serde_json::json;
 use tokio::sync::Barrier;
@@ -145,4 +146,35 @@ async fn parallel_guesses_all_count_and_do_not_lock_out_api_keys() {
     let wait: u64 = limited.header("retry-after").and_then(|it| it.parse().ok()).expect("seconds");
     assert!(wait > 4 * 3600, "{wait}");
     assert_eq!(served.get("/me", &[("x-api-key", &key)]).await.status, 200);
+}
+
+#[tokio::test]
+async fn wrong_credentials_limit_an_open_axum_route_only_if_it_asks_for_the_caller() {
+    let issuer = Issuer::start(Some(vec![1]), None).await;
+    let router = Router::new()
+        .route("/hook", axum::routing::post("received"))
+        .route("/maybe", axum::routing::get(async |_: Option<Caller>| ()))
+        .route("/caller", axum::routing::get(async |_: Caller| ()));
+    let routes = Routes::new("")
+        .callers(Tokens::of(&issuer.url, "store").prefix("token:"))
+        .callers(by_header)
+        .failed_authentications(Rate::per_hour(1))
+        .merge_open(router)
+        .fallback_open(axum::routing::any("page"));
+    let served = Served::start(routes).await;
+    let foreign = bearer("https://bank.example", 2, &json!({}));
+    for header in [
+        ("authorization", "Basic YTpi"),
+        ("authorization", &foreign),
+        ("x-user", "wrong"),
+        ("x-user", "ann"),
+    ] {
+        for line in ["POST /hook", "POST /other"] {
+            assert_eq!(statuses(&served, 3, line, &[header]).await, [200; 3], "{header:?}");
+        }
+        // A right guess looks like a wrong one, and no handler takes its caller for a guest.
+        for line in ["GET /maybe", "GET /caller"] {
+            assert_eq!(statuses(&served, 1, line, &[header]).await, [429], "{header:?}");
+        }
+    }
 }

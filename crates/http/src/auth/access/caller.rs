@@ -7,10 +7,12 @@ use std::time::Duration;
 use axum::extract::{FromRequestParts, OptionalFromRequestParts};
 use axum::http::request::Parts;
 use catga_core::{Context, Fault};
+use tokio::sync::Notify;
 
 use super::{AccessError, Guard};
 use crate::request::call_headers::CallHeaders;
 use crate::response::problem::current_trace;
+use crate::server::observer::own_routes::RequestTrace;
 use crate::{Principal, Problem};
 
 /// How often [`Caller::ended`] asks the authenticator.
@@ -48,6 +50,10 @@ pub(super) struct AuthenticatedCaller {
     pub(super) guard: Arc<Guard>,
 }
 
+/// The extension of a request whose caller is unknown. It lets `Option<Caller>`, which cannot fail, end the request.
+#[derive(Clone, Default)]
+pub(super) struct CallerWanted(pub(super) Arc<Notify>);
+
 impl Caller {
     /// Checks that the caller has `grant`.
     ///
@@ -75,6 +81,13 @@ impl Caller {
         guard.recheck(principal, &self.request).await.is_some()
     }
 
+    async fn extract(request: &Parts) -> Option<Self> {
+        let Some(CallerWanted(wanted)) = request.extensions.get() else { return Self::of(request) };
+        // The guard drops this future, and responds itself.
+        wanted.notify_one();
+        std::future::pending().await
+    }
+
     pub(crate) fn of(request: &Parts) -> Option<Self> {
         let authenticated = request.extensions.get::<AuthenticatedCaller>()?.clone();
         Some(Self { authenticated, request: Arc::new(request.clone()) })
@@ -93,17 +106,24 @@ impl Deref for Caller {
 /// idempotency key added to this context is scoped to the caller.
 impl From<Caller> for Context {
     fn from(caller: Caller) -> Self {
-        let mut headers = CallHeaders::read(&caller.request.headers, false);
-        headers.set_caller(&caller);
-        headers.context().clone()
+        headers_of_caller(&caller, &caller.request).context().clone()
     }
+}
+
+pub(super) fn headers_of_caller(caller: &Principal, request: &Parts) -> CallHeaders {
+    let mut headers = CallHeaders::read(&request.headers, false);
+    headers.set_caller(caller);
+    if let Some(RequestTrace(trace)) = request.extensions.get() {
+        headers.set_trace(*trace);
+    }
+    headers
 }
 
 impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(request: &mut Parts, _: &S) -> Result<Self, Problem> {
-        Self::of(request).ok_or_else(|| {
+        Self::extract(request).await.ok_or_else(|| {
             let missing = || AccessError::unauthenticated("this route needs a caller");
             request.extensions.get().cloned().unwrap_or_else(missing).problem(current_trace())
         })
@@ -114,7 +134,7 @@ impl<S: Sync> OptionalFromRequestParts<S> for Caller {
     type Rejection = Infallible;
 
     async fn from_request_parts(request: &mut Parts, _: &S) -> Result<Option<Self>, Infallible> {
-        Ok(Self::of(request))
+        Ok(Self::extract(request).await)
     }
 }
 

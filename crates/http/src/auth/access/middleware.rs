@@ -13,11 +13,11 @@ use axum::response::Response;
 use catga_core::CurrentCall;
 use hyper::body::Frame;
 
-use super::caller::AuthenticatedCaller;
+use super::caller::{AuthenticatedCaller, CallerWanted, headers_of_caller};
 use super::{AccessError, AdmittedClient, Guard};
 use crate::auth::exposures::Exposure;
-use crate::request::call_headers::CallHeaders;
 use crate::response::reply::keep_private;
+use crate::server::observer::own_routes::RequestTrace;
 use crate::server::observer::{new_trace, trace_in};
 
 /// Puts all routes and fallbacks of `router` behind `guard`.
@@ -46,6 +46,9 @@ pub(crate) async fn admit(
             parts.extensions.insert(error);
             Ok(AdmittedClient::Anonymous)
         }
+        Err(error @ AccessError::RateLimited(..)) if guard.admits_anyone() => {
+            return run_throttled(&guard, (parts, body), next, error).await;
+        }
         sender => sender,
     };
     let principal = match sender.and_then(|sender| guard.admit_as(sender, &parts)) {
@@ -57,14 +60,12 @@ pub(crate) async fn admit(
             }
             return response;
         }
-        Err(error) => {
-            let trace = trace_in(&parts.headers).unwrap_or_else(|| new_trace(&*guard.access.host));
-            return error.problem(trace).into_response();
-        }
+        Err(error) => return error.problem(trace_id(&parts, &guard)).into_response(),
     };
-    let mut headers = CallHeaders::read(&parts.headers, false);
-    headers.set_caller(&principal);
-    if let Some((tracer, trace)) = guard.access.tracer.as_ref().zip(headers.context().trace) {
+    let mut headers = headers_of_caller(&principal, &parts);
+    if let Some((tracer, trace)) = guard.access.tracer.as_ref().zip(headers.context().trace)
+        && parts.extensions.get::<RequestTrace>().is_none()
+    {
         headers.set_trace(tracer.admit(trace));
     }
     let call = match watch_client_key(&parts, &guard) {
@@ -79,6 +80,31 @@ pub(crate) async fn admit(
     }
     let call = CurrentCall::of(headers.context());
     response.map(|body| Body::new(BodyInCall { body, call }))
+}
+
+/// Serves an open route to an address that has sent too many wrong credentials, as a webhook with a token of its own
+/// does. The credential may be unchecked, so a handler that asks for the caller ends with `error`.
+async fn run_throttled(
+    guard: &Guard,
+    (mut parts, body): (Parts, Body),
+    next: Next,
+    error: AccessError,
+) -> Response {
+    let (trace, wanted) = (trace_id(&parts, guard), CallerWanted::default());
+    if let Err(error) = guard.admit_as(AdmittedClient::Anonymous, &parts) {
+        return error.problem(trace).into_response();
+    }
+    parts.extensions.insert(wanted.clone());
+    tokio::select! {
+        biased;
+        response = next.run(Request::from_parts(parts, body)) => response,
+        () = wanted.0.notified() => error.problem(trace).into_response(),
+    }
+}
+
+fn trace_id(parts: &Parts, guard: &Guard) -> u128 {
+    let of_span = parts.extensions.get::<RequestTrace>().map(|it| it.0.trace_id);
+    of_span.or_else(|| trace_in(&parts.headers)).unwrap_or_else(|| new_trace(&*guard.access.host))
 }
 
 /// Reports a handler that uses the `Idempotency-Key` of its request as a key of the program. Making the key the

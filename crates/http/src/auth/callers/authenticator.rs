@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::request::Parts;
-use catga_core::CatchPanic;
+use catga_core::{CatchPanic, SideEffects, count_side_effects};
 use catga_host::{BoxFuture, Host, timeout};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 
@@ -120,7 +120,11 @@ impl<A: Authenticator> Verifier for ProgramVerifier<A> {
         Box::pin(async move {
             throttle()?;
             let found = CatchPanic::new(async { self.authenticator.authenticate(request).await });
-            match timeout(&*self.host, AUTHENTICATION_WAIT, found).await {
+            let (found, effects) =
+                SideEffects::of(timeout(&*self.host, AUTHENTICATION_WAIT, found)).await;
+            // Its calls may be repeated, by its contract.
+            count_side_effects(-effects);
+            match found {
                 Ok(Ok(Ok(principal))) => Ok(principal.map_or(Found::Nothing, Found::Caller)),
                 Ok(Ok(Err(error))) => Err(error.into()),
                 Ok(Err(panic)) => Err(AccessError::Panicked(panic)),

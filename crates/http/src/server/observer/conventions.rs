@@ -11,7 +11,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Unit;
 
-use super::{RouteLabels, RouteMetrics};
+use super::{Observer, RouteLabels, RouteMetrics};
 use crate::request::call_headers::CallHeaders;
 
 /// The buckets of the conventions, plus three smaller ones, since most requests take less than 5 ms.
@@ -54,7 +54,7 @@ impl ServerDurations {
     }
 }
 
-impl RouteMetrics {
+impl Observer {
     /// Opens the span of a request, and makes it the trace of the call. None without a collector.
     #[inline]
     pub(crate) fn open_span(
@@ -62,13 +62,15 @@ impl RouteMetrics {
         headers: &mut CallHeaders,
         started: Duration,
     ) -> Option<Box<OpenSpan>> {
-        let tracer = self.observer.node.tracer()?;
+        let tracer = self.node.tracer()?;
         let span = tracer.open_entry(headers.context().trace, started)?;
         headers.set_trace(span.trace());
         headers.carry_state(tracer);
         Some(Box::new(span))
     }
+}
 
+impl RouteMetrics {
     /// Exports the span of a request, if it is kept.
     pub(crate) fn end_span(&self, open: OpenSpan, status: StatusCode, started: Duration) {
         let Some(tracer) = self.observer.node.tracer() else { return };
@@ -78,6 +80,8 @@ impl RouteMetrics {
             return;
         }
         let RouteLabels { method, route } = &self.labels;
+        // A fallback takes all paths.
+        let route = if route == "none" { "/*" } else { route };
         let mut span = open.end(format!("{method} {route}"), started, took);
         span.kind = SpanKind::Server;
         span.set_text("http.request.method", method);
