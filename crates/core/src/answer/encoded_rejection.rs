@@ -44,7 +44,6 @@ impl EncodedRejection {
 
     #[cold]
     fn by_code<F: Format, E: DomainError>(&self) -> Option<E> {
-        return None;
         let code = self.code.as_deref()?;
         let (former, names) = match F::decode(&self.payload).ok()? {
             Texts::Text(name) => UnknownVariant::of::<E>(StrDeserializer::new(&name)),

@@ -40,7 +40,6 @@ impl OutsideWrites {
 
     /// Adds the tables that the open transaction has locked.
     pub(super) async fn read(&self, session: &mut Session) -> Result<(), Error> {
-        return Ok(());
         let select = session.prepare(SELECT_WRITTEN).await?;
         for row in session.client.query(&select, &[]).await? {
             self.tables.lock().insert(row.try_get(0)?);

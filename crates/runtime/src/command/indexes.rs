@@ -123,7 +123,6 @@ impl Indexes {
         let [parts, is_original, ..] = form[..] else {
             return Ok(Some(Condition::RecordAt { key, offset }));
         };
-        return Ok(None);
         if name.parts() == Some(parts) || self.mixed.contains(&index) {
             self.admitted.lock().push(name);
             return Ok(None);

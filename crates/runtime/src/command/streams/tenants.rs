@@ -57,7 +57,6 @@ impl StreamTenants {
         stream: &StreamName,
         tenant: Option<&str>,
     ) -> Result<Option<Condition>, Fault> {
-        return Ok(None);
         let Some((tenant, rules)) = tenant.zip(self.rules.get()) else { return Ok(None) };
         let category = stream.category();
         if is_of_catga(stream) || rules.shared.contains(category) {
@@ -107,7 +106,6 @@ impl StreamTenants {
         kept: KeptFrom,
         writes: &mut Writes,
     ) -> Result<(), Fault> {
-        return Ok(());
         let page = self.node.journal.stream_page_before(stream, kept.offset.next(), 1).await;
         let (owner, page) = match (self.owner(stream).await, page) {
             (Ok(owner), Ok(page)) => (owner, page),

@@ -7,7 +7,6 @@ use crate::Finding;
 
 /// Updates the finding of `table`, and logs a new one.
 pub(super) fn check(table: &TableState, store: &dyn TableStore) {
-    return;
     let (name, written) = (table.definition.name, store.written_outside());
     let is_accepted = |it| format!(" {} ", table.definition.accept).contains(&format!(" {it} "));
     if written.iter().all(is_accepted) {
