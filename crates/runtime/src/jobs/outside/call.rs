@@ -77,7 +77,10 @@ impl<E: fmt::Display> Outside<E> {
         let permit = dependency.acquire(self.timeout.min(self.left(deadline))).await?;
         let token_wait_max = match site {
             // A rescheduled attempt would spend each new token on its first call, and never reach this call.
-            CallSite::Attempt if CallSite::has_called() => Duration::MAX,
+            CallSite::Attempt if CallSite::has_called() => {
+                dependency.wait_for_token(self.left(deadline)).await;
+                Duration::MAX
+            }
             CallSite::Attempt => TOKEN_WAIT_MAX,
             CallSite::Other | CallSite::Transaction => Duration::ZERO,
         };

@@ -32,6 +32,8 @@ pub(super) struct Dependency {
     host: OnceLock<Arc<dyn Host>>,
     node: OnceLock<Weak<NodeContext>>,
     running: Semaphore,
+    /// The queue of the attempts that wait for a token; `running` bounds it.
+    next_token: Semaphore,
     state: Mutex<State>,
 }
 
@@ -53,7 +55,15 @@ impl Dependency {
     pub(super) fn new(name: &'static str, metrics: DependencyMetrics) -> Self {
         let running = Semaphore::new(CONCURRENCY.0 as usize);
         let (host, node) = Default::default();
-        Self { name, metrics, host, node, running, state: Mutex::default() }
+        Self {
+            name,
+            metrics,
+            host,
+            node,
+            running,
+            next_token: Semaphore::new(1),
+            state: Mutex::default(),
+        }
     }
 
     pub(super) fn start(&self, node: &Arc<NodeContext>) {
@@ -118,6 +128,21 @@ impl Dependency {
         self.metrics.rejected_by_concurrency.inc();
         let why = format!("{running}{BUSY}{ahead} are waiting");
         Err(self.unavailable(&why, BUSY_WAIT))
+    }
+
+    /// Waits in FIFO order until a token is due, unless that takes more than `wait_max`. It reserves none: attempts
+    /// that time out would leave their tokens unused, and their retries would wait ever longer.
+    pub(super) async fn wait_for_token(&self, wait_max: Duration) {
+        let Some(rate) = self.state.lock().rate else { return };
+        let turn = async {
+            let _first = self.next_token.acquire().await;
+            let wait = self.state.lock().bucket.wait(rate, self.host().now());
+            if !wait.is_zero() && wait < wait_max {
+                self.host().sleep(wait).await;
+            }
+        };
+        // After a timeout, the reservation fails.
+        let _ = timeout(self.host(), wait_max, turn).await;
     }
 
     /// Reserves a token that is available within `wait_max`, and returns the wait for it.

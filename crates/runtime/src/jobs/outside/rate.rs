@@ -81,6 +81,11 @@ pub(crate) struct TokenBucket {
 }
 
 impl TokenBucket {
+    /// The time until the next token is available.
+    pub(crate) fn wait(self, rate: Rate, now: Duration) -> Duration {
+        (self.full_at.saturating_sub(now) + rate.interval()).saturating_sub(rate.refill_time())
+    }
+
     /// Reserves a token that is available within `wait_max`, and returns the wait for it.
     pub(crate) fn reserve(
         &mut self,
@@ -88,12 +93,11 @@ impl TokenBucket {
         now: Duration,
         wait_max: Duration,
     ) -> Result<Duration, Duration> {
-        let full_at = self.full_at.max(now) + rate.interval();
-        let wait = (full_at - now).saturating_sub(rate.refill_time());
+        let wait = self.wait(rate, now);
         if wait > wait_max {
             return Err(wait);
         }
-        self.full_at = full_at;
+        self.full_at = self.full_at.max(now) + rate.interval();
         Ok(wait)
     }
 }
