@@ -51,7 +51,7 @@ impl Failures {
 
     /// Schedules the next attempt without counting a failure.
     pub(crate) fn postpone(&mut self, error: &str, wait: Duration, commands: &Commands) {
-        self.next_attempt = Now::of(commands).after(wait);
+        self.next_attempt = Now::of(commands).after(wait.max(retry_after::of(error)));
         // This wait is no failure, and the dependency has its own finding.
         self.last_error = shortened(&retry_after::without(error));
     }

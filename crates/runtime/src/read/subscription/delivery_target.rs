@@ -8,6 +8,7 @@ use catga_core::{
 use catga_host::BoxFuture;
 use futures_util::TryFutureExt;
 
+use crate::base::retry_after;
 use crate::command::sends::CurrentJob;
 use crate::read::bridge::{BridgeMonitor, Inbox, InboxTarget, OutboxTarget};
 
@@ -121,7 +122,10 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
             let delivered = delivered.map_err(|error| (error, CallSite::has_called()));
             let (delivered, postponed) = CallSite::Attempt.scope(delivered).await;
             delivered.map_err(|(error, has_called)| match postponed {
-                Some(wait) => DeliveryError::Postponed { error, wait, has_called },
+                Some(wait) => {
+                    let wait = wait.max(retry_after::of(error.reason()));
+                    DeliveryError::Postponed { error, wait, has_called }
+                }
                 None if is_permanent_fault(&error) => DeliveryError::Permanent(error),
                 None => DeliveryError::Failed(error),
             })
