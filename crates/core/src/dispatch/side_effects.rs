@@ -108,11 +108,12 @@ impl<F: Future<Output = Answer<M::Reply, M::Error>>, M: Request> Future for Trac
     }
 }
 
-/// Marks the outcome of a retryable or internal fault as unknown. Other faults, such as `denied`, are the handler's
+/// Marks the outcome of a fault that invites a retry as unknown. Other faults, such as `denied`, are the handler's
 /// own answer, and clients do not retry them.
 #[cold]
 fn put_in_doubt(fault: &mut Fault) {
-    if fault.is_retryable() || fault.code() == FaultCode::Internal {
+    if fault.is_retryable() || matches!(fault.code(), FaultCode::Internal | FaultCode::WrongVersion)
+    {
         *fault = fault.clone().with_outcome(Outcome::Unknown);
     }
 }

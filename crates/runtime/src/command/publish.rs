@@ -2,7 +2,7 @@
 
 use catga_core::{
     Condition, Context, Event, EventIdentity, Fault, FaultCode, NO_CONTEXT, NewEvent, Offset,
-    Source, StreamPlace, new_event,
+    Outcome, Source, StreamPlace, count_side_effects, new_event,
 };
 use catga_engine::RecordWrite;
 
@@ -106,6 +106,14 @@ impl Commands {
     /// Commits the request of an operator from any node.
     pub(crate) async fn request_writes(&self, writes: Writes) -> Result<(), Fault> {
         self.request_effect(writes).await.map(drop)
+    }
+
+    /// As [`request_writes`](Self::request_writes), for a request that is a side effect of the handler which makes it.
+    pub(crate) async fn request_side_effect(&self, writes: Writes) -> Result<(), Fault> {
+        count_side_effects(1);
+        self.request_writes(writes).await.inspect_err(|fault| {
+            count_side_effects(-i32::from(fault.outcome() == Outcome::NotExecuted));
+        })
     }
 
     /// As [`request_writes`](Self::request_writes); returns the offset of the effect.

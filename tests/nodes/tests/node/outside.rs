@@ -7,3 +7,4 @@ mod jobs;
 mod limits;
 mod modules;
 mod retries;
+mod several_actions;

@@ -190,7 +190,7 @@ impl SagaHandle<'_> {
 
     /// Commits the `writes` of a request, whose condition is that the saga is as it was loaded.
     pub(super) async fn record(&self, request: &str, writes: Writes) -> Result<(), Fault> {
-        self.agenda.commands.request_writes(writes).await.map_err(|fault| match fault.code() {
+        self.agenda.commands.request_side_effect(writes).await.map_err(|fault| match fault.code() {
             FaultCode::Contention if self.version.is_some() => {
                 self.wrong_state(request, "it has just changed; look at its status again")
             }

@@ -195,11 +195,11 @@ impl Sends<'_> {
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
         send.record.failures = Failures::default();
-        commands.request_writes(send.rewrite(commands, Some(Now::of(commands).ready()))).await
+        commands.request_side_effect(send.rewrite(commands, Some(Now::of(commands).ready()))).await
     }
 
     async fn discard_stored(self, name: &str, mut send: StoredSend) -> Result<(), Fault> {
-        self.0.commands.request_writes(send.removal()).await?;
+        self.0.commands.request_side_effect(send.removal()).await?;
         tracing::info!(send = name, command = send.record.command.name, "discarded a send");
         Ok(())
     }
