@@ -126,7 +126,9 @@ fn resembles(name: &str, key: &SettingKey, variable: &str) -> bool {
     }
     // Shorter names are close to those of other programs, as `CLUSTER_ID` is to `CLUSTER_IP`.
     let typos_max = usize::from(variable.len() >= 10);
-    is_short && strsim::osa_distance(name, &variable) <= typos_max
+    // `POSTGRES_CONNECTION` may belong to the program, but without `Journal__In` the orders stay on the local disk.
+    (is_short || variable.starts_with("journal"))
+        && strsim::osa_distance(name, &variable) <= typos_max
 }
 
 /// The setting of a short name, such as `PORT` or `ADMIN_TOKEN_FILE`.

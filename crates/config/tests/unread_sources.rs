@@ -59,6 +59,7 @@ fn a_misspelled_variable_of_a_setting_is_a_warning() {
         assert!(!found[0].contains("hunter2"), "{found:?}");
         assert!(warnings(&[(name, "hunter2"), (meant, "5s")]).is_empty(), "{name}");
     }
+    assert!(warnings(&[("JOURNAL_IN", "postgres")]).concat().ends_with("Journal__In"));
     let of_others = [("CATGA_PORT", "tcp://10.0.0.1:80"), ("CLUSTER_IP", "a"), ("NATS_URL", "a")];
     assert!(warnings(&of_others).is_empty());
 }

@@ -267,6 +267,13 @@ impl Options {
         let dir = data_dir.unwrap_or_else(|| default_dir(node.as_deref().unwrap_or("node1")));
         let settings = Box::new(Settings::read(application, self.with_parent, Some(port))?);
         let (servers, name) = on_servers::find(application, &settings.config, &dir, &parent)?;
+        if !is_of_node(&dir) && is_of_node(&dir.join("node1")) {
+            return Err(format!(
+                "{} holds the data directories of several nodes: set DATA_DIR to that of one",
+                dir.display()
+            )
+            .into());
+        }
         let storage = Storage::Servers(Box::new(servers), self.data(dir));
         Ok(Task::RunNode(NodeOptions { name, storage, with_parent: self.with_parent, settings }))
     }
@@ -362,7 +369,6 @@ impl Options {
 /// Checks that `dir` can hold the data directories of all nodes. Inside the data directory of one node, they would
 /// form a new, empty cluster.
 fn check_parent_dir(dir: &Path) -> Result<(), String> {
-    let is_of_node = |dir: &Path| dir.join("identity").is_file();
     let why = if is_of_node(dir) && !is_of_node(&dir.join("node1")) {
         "has the data of one node, and a new cluster in it would have none of its data: run that node \
          with --nodes 1, or with its NODE_ID if it has peers, or set DATA_DIR to another directory"
@@ -372,6 +378,10 @@ fn check_parent_dir(dir: &Path) -> Result<(), String> {
         return Ok(());
     };
     Err(format!("the data directory {} {why}", dir.display()))
+}
+
+fn is_of_node(dir: &Path) -> bool {
+    dir.join("identity").is_file()
 }
 
 fn default_dir(node: &str) -> PathBuf {

@@ -126,6 +126,11 @@ async fn a_file_puts_all_nodes_of_the_machine_on_postgres() {
     let _all = all.stdout(Stdio::null()).kill_on_drop(true).spawn().expect("it runs");
     wait_until_paid(([127, 0, 0, 1], port).into()).await;
     assert_paid_in("postgres", ([127, 0, 0, 1], port + 2).into()).await;
+    let (url, parent) = (postgres.url(), machine.path("data"));
+    let variables =
+        [("Journal__In", "postgres"), ("Postgres__Connection", &*url), ("DATA_DIR", &*parent)];
+    let error = machine.refusal("fourth", &variables).await;
+    assert!(error.contains("several nodes"), "{error}");
 }
 
 #[tokio::test]
