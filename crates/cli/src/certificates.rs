@@ -72,7 +72,10 @@ pub fn make<N: AsRef<str>>(
     params.distinguished_name.push(DnType::CommonName, format!("{cluster}, for development"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+    let ca = CertifiedIssuer::self_signed(
+        params,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+    )?;
     write(dir.join(CA), &ca.pem(), 0o644)?;
     if keeps_ca_key {
         write(dir.join(CA_KEY), &ca.key().serialize_pem(), 0o600)?;
@@ -84,7 +87,7 @@ pub fn make<N: AsRef<str>>(
         params.subject_alt_names = vec![SanType::URI(name.try_into()?)];
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let certificate = params.signed_by(&key, &ca)?;
         write(dir.join(format!("{node}.pem")), &certificate.pem(), 0o644)?;
         write(dir.join(format!("{node}.key")), &key.serialize_pem(), 0o600)?;
