@@ -33,6 +33,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 pub(crate) struct SocketSettings {
     pub(crate) connect_timeout: Duration,
     keepalive: Option<TcpKeepalive>,
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has this option"))]
     user_timeout: Duration,
     /// The user as whom a server must run behind a Unix socket.
     peer: Option<String>,
