@@ -19,4 +19,5 @@ pub(crate) mod reads;
 pub(crate) mod releases;
 pub(crate) mod requests;
 pub(crate) mod shop;
+mod tenants;
 pub(crate) mod world;

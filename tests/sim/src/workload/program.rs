@@ -32,7 +32,7 @@ pub(crate) fn add_to(
 ) -> Builder {
     let has_tables = world.has(Feature::Tables);
     let accounts = Accounts(Arc::clone(world));
-    let mut builder = builder.tables(database.clone()).service(|_| accounts);
+    let mut builder = builder.separate_tenants().tables(database.clone()).service(|_| accounts);
     builder = Shop::add_to(builder, world, release);
     builder = match release {
         Release::First => builder.service(move |wiring| first::Wallets {

@@ -12,6 +12,7 @@ use fastrand::Rng;
 use super::accounts::{Account, Changed, SAVINGS};
 use super::history::{Entry, Happened};
 use super::releases::first;
+use super::tenants::check_stranger;
 use super::world::World;
 use crate::Violation;
 use crate::cluster::Endpoints;
@@ -107,7 +108,7 @@ impl Read {
     pub(crate) async fn run(self, nodes: Endpoints<'_>, world: &World) {
         let pages = self.pages(nodes, world).await;
         let verdict = check_pages(world, self, &pages).and(self.former_state(nodes, world).await);
-        if let Err(violation) = verdict {
+        if let Err(violation) = verdict.and(check_stranger(self.account, nodes, world).await) {
             world.oracle.report_violation(violation);
         }
     }

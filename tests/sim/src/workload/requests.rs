@@ -14,6 +14,7 @@ use super::names::{CLAIMED_NAME, Toggle};
 use super::program::{QUEUE, TOPIC};
 use super::reads::Read;
 use super::releases::{Release, first, second};
+use super::tenants::tenant_of;
 use super::world::World;
 use crate::cluster::Endpoints;
 
@@ -133,7 +134,9 @@ impl Request {
         match self {
             Self::Change(change) | Self::Post { change, .. } => {
                 let correlation = change.account.to_string();
-                let call = node.send(change).key(key).correlation(correlation);
+                let tenant = tenant_of(change.account, change.token);
+                let mut call = node.send(change).key(key).correlation(correlation);
+                call.context_mut().tenant = tenant.map(Into::into);
                 response(call.deadline(DEADLINE).await.map(Some))
             }
             Self::Toggle(toggle) => {
