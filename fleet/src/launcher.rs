@@ -64,6 +64,7 @@ struct Application {
     routes: Box<dyn Fn() -> Routes>,
     routes_of_callers: Option<Box<dyn Fn() -> Routes>>,
     cluster: Box<dyn Fn(Cluster) -> Cluster>,
+    local_cluster: Box<dyn Fn(Cluster) -> Cluster>,
     readers: Option<EventReaders>,
     /// The paths of the rejected settings, each with the reason.
     refused: Vec<(&'static str, String)>,
@@ -128,6 +129,7 @@ impl Launcher {
             routes: Box::new(move || Routes::new(name)),
             routes_of_callers: None,
             cluster: Box::new(|cluster| cluster),
+            local_cluster: Box::new(|cluster| cluster),
             readers: None,
             refused: Vec::new(),
             title: name,
@@ -158,6 +160,13 @@ impl Launcher {
     /// Sets the function that changes the options of a member, such as its timeouts. Settings override them.
     pub fn cluster(mut self, change: impl Fn(Cluster) -> Cluster + 'static) -> Self {
         self.application.cluster = Box::new(change);
+        self
+    }
+
+    /// Sets a function that follows that of [`cluster`](Self::cluster) if all members are at `localhost` and
+    /// `CLUSTER_ADDRESS` is unset. It may set timeouts that would be too short for a network.
+    pub fn local_cluster(mut self, change: impl Fn(Cluster) -> Cluster + 'static) -> Self {
+        self.application.local_cluster = Box::new(change);
         self
     }
 

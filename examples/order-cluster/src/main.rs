@@ -67,7 +67,7 @@ fn main() -> ExitCode {
             .routes_of_callers(|| feed::with_route(routes_of_callers())),
     };
     launcher
-        .cluster(fast_elections)
+        .local_cluster(fast_elections)
         .reading(readers())
         .refusing("http.tokens.tenant_claim", "its customers have no tenants")
         .welcome("The order service", welcome::welcome)

@@ -182,7 +182,11 @@ impl Member {
             Some(dir) => cluster.tls(certificates::of(dir, &self.name)),
             None => cluster,
         };
-        (application.cluster)(cluster).with_variables(config.variables())
+        let mut cluster = (application.cluster)(cluster);
+        if self.all.are_local() && !config.framework().cluster.address.is_set() {
+            cluster = (application.local_cluster)(cluster);
+        }
+        cluster.with_variables(config.variables())
     }
 
     /// Returns true if the nodes use TLS.

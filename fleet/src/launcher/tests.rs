@@ -11,6 +11,7 @@ use catga::{Config, Routes};
 use clap::{Arg, Command};
 
 use super::Launcher;
+use super::members::Members;
 use super::options::Options;
 use super::runner::{disk_errors, forwarded, status_access, warnings};
 use super::settings::{Settings, load, own_variables};
@@ -195,4 +196,20 @@ fn the_runner_reports_problems_of_the_machine_and_the_settings() {
     assert_eq!(warnings(&checks[..2], "WARN catga_cluster: no leader\n"), "");
     let line = "WARN catga::logging: ignoring LOG_FORMAT";
     assert_eq!(warnings(&checks[..3], line), format!("warning: open files: few\n\n{line}\n\n"));
+}
+
+#[test]
+fn the_options_of_a_local_cluster_do_not_reach_a_network() {
+    let quick = |it: catga::Cluster| it.election_timeout(std::time::Duration::from_millis(123));
+    let application = launcher(&["shop"]).local_cluster(quick).application;
+    for (host, text, is_local) in [
+        ("localhost", "", true),
+        ("localhost", "cluster.address = 'http://localhost:1'", false),
+        ("shop.example", "", false),
+    ] {
+        let members = Members::parse(&[1, 2, 3].map(|port| format!("http://{host}:{port}")));
+        let member = members.and_then(|it| it.find(Some("node1"), None)).expect("a member");
+        let cluster = member.cluster(&application, catga::DataDir::new("data"), &config(text, &[]));
+        assert_eq!(format!("{:?}", cluster.expect("valid")).contains("123ms"), is_local, "{host} {text}");
+    }
 }
