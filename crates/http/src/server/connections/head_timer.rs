@@ -71,7 +71,7 @@ impl Timer for HeadTimer {
     }
 }
 
-/// Ends when the client has sent nothing for too long. hyper drops it when the head is complete.
+/// Ends when the client has sent nothing for too long. hyper polls it until the head is complete.
 struct HeadSleep {
     idle_until: Duration,
     /// Set once a part of the head has arrived.
@@ -115,12 +115,6 @@ impl Future for HeadSleep {
             }
             *sleep = Some(host.sleep((deadline - now).min(timeouts.idle).min(timeouts.head)));
         }
-    }
-}
-
-impl Drop for HeadSleep {
-    fn drop(&mut self) {
-        self.state.phase.begin_request();
     }
 }
 

@@ -4,7 +4,10 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 
 use super::head_timer::HeadTimer;
@@ -18,6 +21,10 @@ pub(super) async fn serve(open: OpenConnection<'_>) -> hyper::Result<()> {
         HeadTimer::new(shared.host.clone(), timeouts, phase.clone(), shared.limiter.clone());
     let mut http = Builder::new();
     http.timer(timer).header_read_timeout(timeouts.idle).max_header_size(HEAD_BYTES_MAX);
+    let service = service_fn(move |request: Request<Incoming>| {
+        service.bodies.phase.begin_request();
+        service.call(request)
+    });
     // With upgrades, for peers.
     let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
     let drain_flag = draining.clone();
