@@ -210,6 +210,10 @@ fn the_options_of_a_local_cluster_do_not_reach_a_network() {
         let members = Members::parse(&[1, 2, 3].map(|port| format!("http://{host}:{port}")));
         let member = members.and_then(|it| it.find(Some("node1"), None)).expect("a member");
         let cluster = member.cluster(&application, catga::DataDir::new("data"), &config(text, &[]));
-        assert_eq!(format!("{:?}", cluster.expect("valid")).contains("123ms"), is_local, "{host} {text}");
+        assert_eq!(
+            format!("{:?}", cluster.expect("valid")).contains("123ms"),
+            is_local,
+            "{host} {text}"
+        );
     }
 }

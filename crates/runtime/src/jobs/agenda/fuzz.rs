@@ -30,7 +30,7 @@ fn pointers_round_trip_and_sort_by_time() {
 
 fn decoded<T: Message + Default + PartialEq>(bytes: &[u8]) -> Option<T> {
     let key = StreamName::from_stored("key");
-    assert!(decode::<T>(&key, &Bytes::from([&[3], bytes].concat())).is_err(), "a newer format");
+    assert!(decode::<T>(&key, &Bytes::from([&[4], bytes].concat())).is_err(), "a newer format");
     let value: T = decode(&key, &Bytes::from([&[1], bytes].concat())).ok()?;
     assert!(decode::<T>(&key, &encode(&value)).is_ok_and(|again| again == value));
     Some(value)

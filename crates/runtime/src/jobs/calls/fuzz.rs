@@ -55,6 +55,7 @@ fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
         let (said, recorded_at) =
             (choices.one_of(&all).clone(), choices.flip().then_some(position));
         let answer = CallAnswer {
+            has_side_effects: choices.flip() && !matches!(said, Said::Reply(_)),
             said,
             recorded_at,
             is_external: choices.flip(),
@@ -62,7 +63,6 @@ fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
                 .flip()
                 .then(|| std::time::Duration::from_millis(choices.below(9) as u64)),
             got: if choices.flip() { GotEvents::unknown() } else { GotEvents::default() },
-            has_side_effects: choices.flip(),
         };
         let rejected = Rejected {
             code: "no",
