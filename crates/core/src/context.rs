@@ -87,8 +87,9 @@ pub struct Envelope {
     pub report: Option<Arc<OnceLock<Report>>>,
     /// True if the context inherits nothing from the current call.
     pub is_complete: bool,
-    /// True if a handler without a `Tx` goes on after the deadline.
-    pub runs_to_end: bool,
+    /// True if the program has set the deadline on this very command. Only that drops a handler without a `Tx`, since
+    /// any other may be a client's.
+    pub has_own_deadline: bool,
     /// The level of a query that another application answers.
     pub level: ReadLevel,
 }

@@ -26,7 +26,7 @@ impl<M: Command> Dispatch<M> for SendCommand {
         message: M,
         headers: &mut CallHeaders,
     ) -> impl Future<Output = Replied<M::Reply, M::Error>> + Send {
-        let mut call = node.send(message).run_to_end();
+        let mut call = node.send(message);
         if let Some(context) = headers.take_context() {
             *call.context_mut() = context;
         }

@@ -121,7 +121,8 @@ async fn a_hanging_command_without_a_tx_ends_in_doubt_at_its_deadline() {
     assert_eq!(node.send(Print { jams: false }).deadline(Duration::MAX).await, Ok(()));
     let call = node.send(Print { jams: true }).deadline(MINUTE);
     assert_eq!(outcome_after_a_minute(call).await, Outcome::Unknown);
-    let of_a_client = node.send(Print { jams: true }).deadline(MINUTE).run_to_end();
+    let mut of_a_client = node.send(Print { jams: true });
+    of_a_client.context_mut().deadline = Some(MINUTE);
     assert!(tokio::time::timeout(2 * MINUTE, of_a_client).await.is_err());
 }
 

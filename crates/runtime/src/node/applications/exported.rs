@@ -175,7 +175,7 @@ fn run<'a, M: Request>(
             context,
             report: Some(report.clone()),
             is_complete: true,
-            runs_to_end: true,
+            has_own_deadline: false,
             level,
         }));
         let answer = match const { is_command::<M>() } {

@@ -30,15 +30,17 @@ pub(super) async fn run<M: Request>(
     envelope: Option<Box<Envelope>>,
     level: ReadLevel,
 ) -> Answer<M::Reply, M::Error> {
-    let deadline =
-        envelope.as_ref().filter(|it| !it.runs_to_end).and_then(|it| it.context.deadline);
+    let is_command = TypeId::of::<M::Kind>() == TypeId::of::<CommandKind>();
+    let deadline = envelope
+        .as_ref()
+        .filter(|it| it.has_own_deadline || !is_command)
+        .and_then(|it| it.context.deadline);
     let is_local = || !node.applications.imported.contains(&TypeId::of::<M>());
     let Some(deadline) = deadline.filter(|_| is_local()) else {
         return node.read(message, envelope, level).await;
     };
     let limit = deadline.saturating_add(GRACE);
     let answer = timeout(&*node.context.host, limit, node.read(message, envelope, level)).await;
-    let is_command = TypeId::of::<M::Kind>() == TypeId::of::<CommandKind>();
     answer.map_err(|_| too_late(M::NAME, is_command, deadline))?
 }
 

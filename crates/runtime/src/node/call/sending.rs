@@ -2,6 +2,7 @@ use std::fmt;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{self, Poll};
+use std::time::Duration;
 
 use catga_core::{Answer, Command, Context, Replied};
 
@@ -27,13 +28,6 @@ impl<'a, M: Command> Sending<'a, M> {
         Self { call: CallFuture::new(node, message, None) }
     }
 
-    /// Keeps the deadline from dropping a handler without a `Tx`; for servers, whose clients must not stop one halfway.
-    #[doc(hidden)]
-    pub fn run_to_end(mut self) -> Self {
-        self.call.envelope_mut().runs_to_end = true;
-        self
-    }
-
     /// Returns the answer together with the id and position of the command.
     ///
     /// # Cancel safety
@@ -49,6 +43,12 @@ impl<'a, M: Command> Sending<'a, M> {
 impl<M: Command> CallOptions for Sending<'_, M> {
     fn context_mut(&mut self) -> &mut Context {
         &mut self.call.envelope_mut().context
+    }
+
+    fn deadline(mut self, deadline: Duration) -> Self {
+        let envelope = self.call.envelope_mut();
+        (envelope.context.deadline, envelope.has_own_deadline) = (Some(deadline), true);
+        self
     }
 
     fn context(mut self, context: Context) -> Self {
