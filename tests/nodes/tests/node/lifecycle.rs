@@ -175,7 +175,8 @@ async fn conflicting_handler_stops_after_its_reruns() {
     let id: OrderId = Uuid::from_u128(7).into();
     node.send(ImportOrder { id }).await.expect("imported");
     let lost = fault(node.send(Lose(id)).await);
-    assert_eq!((lost.code(), lost.outcome()), (FaultCode::Contention, Outcome::NotExecuted));
+    // The handler has published events outside of its transaction.
+    assert_eq!((lost.code(), lost.outcome()), (FaultCode::Contention, Outcome::Unknown));
     assert_eq!(runs.load(Ordering::Relaxed), 1 + 3);
     // Breaks the reference cycle between the node and its service.
     node.shutdown().await;
