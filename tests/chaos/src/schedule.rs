@@ -53,6 +53,9 @@ pub(crate) async fn run(
     Ok(schedule.fault_log.into_inner())
 }
 
+/// How often a round repeats faults that have missed their target. The other lanes often leave no leader.
+const REPEATS_MAX: usize = 8;
+
 struct Schedule<'a, C> {
     cluster: &'a Cluster,
     now: C,
@@ -67,7 +70,9 @@ impl<C: Fn() -> u64> Schedule<'_, C> {
         let mut deck = lane.to_vec();
         while !deck.is_empty() {
             rng.shuffle(&mut deck);
-            for nemesis in deck.clone() {
+            let (mut round, mut repeats) = (deck.clone(), 0..REPEATS_MAX);
+            round.reverse();
+            while let Some(nemesis) = round.pop() {
                 tokio::time::sleep(Duration::from_millis(rng.u64(300..4_000))).await;
                 if Instant::now() >= self.until {
                     return Ok(());
@@ -76,6 +81,9 @@ impl<C: Fn() -> u64> Schedule<'_, C> {
                 let outcome = nemesis.inject(self.cluster, &mut rng).await;
                 let outcome = outcome.with_context(|| format!("do {}", nemesis.name()))?;
                 self.note(nemesis, begun, &outcome)?;
+                if matches!(outcome, FaultOutcome::OtherKind(..)) && repeats.next().is_some() {
+                    round.push(nemesis);
+                }
                 if matches!(outcome, FaultOutcome::Skipped(_)) {
                     // Impossible faults stay impossible.
                     deck.retain(|other| *other != nemesis);
