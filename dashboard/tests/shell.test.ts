@@ -31,8 +31,11 @@ flow('a pass leaves the address, and its end keeps the view', async ({ open, che
   await page.getByLabel('Keep the pass').check();
   assert.deepEqual(await kept(), [pass, pass]);
 
+  // An open page could notice the end first, and would then load again without a pass.
+  const address = page.url();
+  await page.goto('about:blank');
   await cluster.ask('DELETE', `/cluster/passes/${id}`);
-  await page.reload();
+  await page.goto(address);
   await page.getByText('Your pass was revoked.').waitFor();
   assert.deepEqual(await kept(), [null, null]);
   assert.equal(new URL(page.url()).hash, '#/deliveries?sendsFrom=..');
