@@ -1,5 +1,4 @@
 use std::io::Read;
-use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
@@ -10,57 +9,72 @@ use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use bytes::Bytes;
 use flate2::read::GzDecoder;
-use utoipa_swagger_ui::Config;
 
 use crate::request::accept::takes_gzip;
+
+/// A file of Swagger UI.
+struct File {
+    name: &'static str,
+    bytes: &'static [u8],
+    is_gzip: bool,
+}
+
+/// As `build.rs` has listed them.
+static FILES: &[File] = include!(concat!(env!("OUT_DIR"), "/swagger_files.rs"));
+
+/// Replaces the file of that name, which shows a sample API.
+static INITIALIZER: File = File {
+    name: "swagger-initializer.js",
+    bytes: include_bytes!("swagger/initializer.js"),
+    is_gzip: false,
+};
 
 /// Serves the OpenAPI document and Swagger UI.
 pub(crate) fn router(document: String) -> Router {
     let document = Bytes::from(document);
-    // Relative, because a proxy may serve the node under a prefix.
-    let config = Arc::new(Config::from("../openapi.json"));
-    let page = config.clone();
     Router::new()
         .route(
             "/openapi.json",
             get(async move || ([(CONTENT_TYPE, "application/json")], document.clone())),
         )
         .route("/swagger-ui", get(async || Redirect::permanent("swagger-ui/")))
-        .route(
-            "/swagger-ui/",
-            get(async move |headers: HeaderMap| file("", page.clone(), &headers)),
-        )
+        .route("/swagger-ui/", get(async |headers: HeaderMap| file("/", &headers)))
         .route(
             "/swagger-ui/{*path}",
-            get(async move |Path(path): Path<String>, headers: HeaderMap| {
-                file(&path, config.clone(), &headers)
-            }),
+            get(async |Path(path): Path<String>, headers: HeaderMap| file(&path, &headers)),
         )
 }
 
-fn file(path: &str, config: Arc<Config<'static>>, request: &HeaderMap) -> Response {
-    let Ok(Some(file)) = utoipa_swagger_ui::serve(path, config) else {
+fn file(path: &str, request: &HeaderMap) -> Response {
+    let name = if path == "/" { "index.html" } else { path };
+    let Some(file) = [&INITIALIZER].into_iter().chain(FILES).find(|file| file.name == name) else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let mut response = Response::default();
+    let mut response = Response::new(Body::from(file.bytes));
     let headers = response.headers_mut();
-    if let Ok(content_type) = HeaderValue::try_from(file.content_type) {
-        headers.insert(CONTENT_TYPE, content_type);
-    }
-    let mut bytes = file.bytes.into_owned();
-    if file.gzpipped {
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type(name)));
+    if file.is_gzip {
         // The program contains the files compressed, and every browser accepts that.
         headers.insert(VARY, HeaderValue::from_static("accept-encoding"));
         if takes_gzip(request) {
             headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
         } else {
             let mut plain = Vec::new();
-            if GzDecoder::new(&*bytes).read_to_end(&mut plain).is_err() {
+            if GzDecoder::new(file.bytes).read_to_end(&mut plain).is_err() {
                 return StatusCode::INTERNAL_SERVER_ERROR.into_response();
             }
-            bytes = plain;
+            *response.body_mut() = Body::from(plain);
         }
     }
-    *response.body_mut() = Body::from(bytes);
     response
+}
+
+fn content_type(name: &str) -> &'static str {
+    match name.rsplit('.').next() {
+        Some("css") => "text/css",
+        Some("html") => "text/html",
+        Some("js") => "text/javascript",
+        Some("png") => "image/png",
+        _ => "application/octet-stream",
+    }
 }

@@ -183,6 +183,16 @@ async fn openapi_describes_the_messages_and_swagger_ui_shows_it() {
     // Relative, for a proxy with a prefix.
     assert!(String::from_utf8_lossy(&got.body).contains(r#""url": "../openapi.json""#));
     assert_eq!(document["servers"], json!([{"url": "."}]));
+    for (name, content_type, part) in [
+        ("index.html", "text/html", "swagger-initializer.js"),
+        ("swagger-ui-bundle.js", "text/javascript", "SwaggerUIBundle"),
+        ("swagger-ui.css", "text/css", ".swagger-ui"),
+        ("favicon-32x32.png", "image/png", "PNG"),
+    ] {
+        let got = shop.send(&format!("GET /swagger-ui/{name}"), &[], "").await;
+        assert_eq!(got.header("content-type"), Some(content_type), "{name}");
+        assert!(String::from_utf8_lossy(&got.body).contains(part), "{name}");
+    }
     assert_eq!(shop.send("GET /swagger-ui/nothing.js", &[], "").await.status, 404);
 }
 
