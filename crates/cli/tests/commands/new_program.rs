@@ -73,7 +73,10 @@ fn a_new_program_has_the_tested_sources_dependencies_and_profiles() {
         let mut expected = settings(&ours, profile);
         // Only our tests want the assertions of openraft.
         expected.remove(&("[profile.dev.package.openraft]", "debug-assertions = true"));
-        assert_eq!(settings(&manifest, profile), expected);
+        // A program builds our crates once, and does not edit them.
+        let mut written = settings(&manifest, profile);
+        written.retain(|(_, line)| !matches!(*line, "incremental = false" | "codegen-units = 1"));
+        assert_eq!(written, expected);
     }
 }
 
