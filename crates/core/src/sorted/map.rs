@@ -80,6 +80,16 @@ impl<K, V> VecMap<K, V> {
         self.0.into_iter().map(|(_, value)| value)
     }
 
+    /// Takes the entry with the lowest key.
+    pub fn pop_first(&mut self) -> Option<(K, V)> {
+        if self.is_empty() { None } else { Some(self.0.remove(0)) }
+    }
+
+    /// Takes the entry with the highest key.
+    pub fn pop_last(&mut self) -> Option<(K, V)> {
+        self.0.pop()
+    }
+
     /// Keeps only the entries that `keep` accepts.
     pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
         self.0.retain_mut(|(key, value)| keep(key, value));

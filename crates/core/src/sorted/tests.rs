@@ -34,6 +34,7 @@ fn a_map_behaves_like_a_b_tree() {
                 _ => assert_eq!(map.remove(&key), tree.remove(&key)),
             }
         }
+        assert_eq!((map.pop_first(), map.pop_last()), (tree.pop_first(), tree.pop_last()));
     }
 }
 
