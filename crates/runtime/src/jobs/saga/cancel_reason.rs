@@ -20,8 +20,9 @@ pub(super) fn private(reason: &str) -> String {
 }
 
 /// The message of the fault with which `saga` answers a request that has `reason`.
-pub(super) fn message(saga: &impl std::fmt::Display, reason: &str) -> String {
-    format!("saga {saga}{CANCELLED}: {reason}")
+pub(super) fn message(saga: &impl std::fmt::Display, reason: &str, is_failing: bool) -> String {
+    let is_noted = is_failing && matches!(reason, BY_DEADLINE | BY_PARENT);
+    format!("saga {saga}{CANCELLED}: {reason}{}", if is_noted { WHILE_FAILING } else { "" })
 }
 
 /// The part of such a message that a caller or a parent gets.

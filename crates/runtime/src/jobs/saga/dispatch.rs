@@ -298,15 +298,15 @@ impl<'a> Caller<'a> {
         }
         let mut machine = Machine::new(agenda, saga);
         machine.advance();
-        if machine.saga.record.block.is_some() {
+        if machine.run.saga.record.block.is_some() {
             // The worker runs into the same blocker and reports it.
-            machine.saga.unblock(Now::of(commands));
+            machine.run.saga.unblock(Now::of(commands));
         }
-        let writes = machine.saga.take_writes();
+        let writes = machine.run.saga.take_writes();
         // A retry is not handed over: the former call may have committed the effect and started a worker.
         let is_offered = self.context.message_id.is_none()
             && machine.function.is_some()
-            && machine.saga.record.is_running();
+            && machine.run.saga.record.is_running();
         (writes, is_offered.then(|| agenda.handovers.offer(id, call, machine)).flatten())
     }
 

@@ -80,7 +80,7 @@ impl Handovers {
         if journal.outcome(record.offset).await?.message_id != handover.call {
             return Ok(None);
         }
-        handover.machine.saga.begun(record.offset);
+        handover.machine.run.saga.begun(record.offset);
         Ok(Some(handover))
     }
 

@@ -33,7 +33,7 @@ impl RestingSagas {
         let mut dropped = Vec::new();
         let mut table = self.0.lock();
         let age = table.by_age.last_key_value().map_or(0, |(last, _)| last + 1);
-        let job = machine.saga.id.job().to_owned();
+        let job = machine.run.saga.id.job().to_owned();
         table.bytes += bytes_of(&machine);
         table.by_age.insert(age, job.clone());
         table.by_job.insert(job, (age, machine));
@@ -66,5 +66,5 @@ impl Table {
 }
 
 fn bytes_of(machine: &Machine) -> usize {
-    machine.saga.history.bytes + STEP_BYTES * machine.saga.history.steps.len()
+    machine.run.saga.history.bytes + STEP_BYTES * machine.run.saga.history.steps.len()
 }

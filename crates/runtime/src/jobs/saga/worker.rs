@@ -58,16 +58,18 @@ pub(crate) async fn run(
             Some(handover) => (handover.machine, Some(handover.answer)),
             None => (load(agenda, resting, &id, mailbox).await?, None),
         };
-        if !machine.saga.has_ended() && agenda.holds(machine.saga.record.incarnation).await? {
+        if !machine.run.saga.has_ended()
+            && agenda.holds(machine.run.saga.record.incarnation).await?
+        {
             // Check again after taking the pointers, so that a concurrent resume is not lost.
             let pointers = mailbox.take();
-            if matches!(agenda.holds(machine.saga.record.incarnation).await, Ok(true)) {
+            if matches!(agenda.holds(machine.run.saga.record.incarnation).await, Ok(true)) {
                 return Ok(());
             }
             mailbox.put(pointers);
             continue;
         }
-        let context = machine.context.clone();
+        let context = machine.run.context.clone();
         let trace_id = context.trace.map(|trace| format!("{:032x}", trace.trace_id));
         let span = tracing::debug_span!("saga", saga = %id, trace_id);
         machine.take_over();
@@ -90,15 +92,16 @@ pub(crate) async fn run(
             Ok(()) => {
                 let machine = worker.machine.into_inner();
                 if let Some(occurrence) = occurrence
-                    && let Some(answer) = machine.saga.history.answer()
+                    && let Some(answer) = machine.run.saga.history.answer()
                 {
                     Box::pin(occurrence.answered(answer.is_success(), "`sagas status`")).await;
                 } else if let Some(failed) =
-                    unawaited::Failed::of(&machine.saga.history, &agenda.catalog)
+                    unawaited::Failed::of(&machine.run.saga.history, &agenda.catalog)
                 {
                     Box::pin(unawaited::report(&agenda.commands.node, &id, failed)).await?;
                 }
-                if machine.saga.history.steps.len() >= LONG_REPLAY_STEPS && machine.is_waiting() {
+                if machine.run.saga.history.steps.len() >= LONG_REPLAY_STEPS && machine.is_waiting()
+                {
                     resting.put(machine);
                 }
                 // The saga's own pointer may arrive during the effect that removes it.
@@ -131,7 +134,7 @@ async fn load(
 ) -> Result<Box<Machine>, Fault> {
     let journal = &*agenda.commands.node.journal;
     if let Some(machine) = resting.take(id.job())
-        && machine.saga.is_current(journal).await?
+        && machine.run.saga.is_current(journal).await?
     {
         return Ok(machine);
     }
@@ -175,7 +178,7 @@ impl Worker<'_> {
 
         loop {
             // With the version, a saga that advances between crashes is not suspected of them.
-            let item = (mailbox.job.as_str(), self.machine().saga.record.version);
+            let item = (mailbox.job.as_str(), self.machine().run.saga.record.version);
             let is_waiting = {
                 let (attempt, turn) = mailbox.work.admit(item).await.map_err(Stop::Interrupted)?;
                 let steps = pin!(self.run_steps(attempt));
@@ -198,13 +201,14 @@ impl Worker<'_> {
             let machine = self.machine();
             machine.wake(&pointers).await?;
             machine.advance();
-            if machine.signals.is_unread
-                && (machine.saga.pending.events.is_empty() || Failpoint::WaitAfterRead.is_active())
+            if machine.run.signals.is_unread
+                && (machine.run.saga.pending.events.is_empty()
+                    || Failpoint::WaitAfterRead.is_active())
             {
                 machine.read_signals(event_waits).await?;
                 machine.advance();
             }
-            if machine.saga.has_changes() {
+            if machine.run.saga.has_changes() {
                 if Failpoint::StepBeforePlan.is_active() {
                     machine.start_attempts();
                 }
@@ -216,12 +220,12 @@ impl Worker<'_> {
             // Read once: a drain that began between two reads would wait for attempts that were never started.
             let (is_draining, has_mail) = (agenda.is_draining(), !self.mailbox.is_empty());
             let machine = self.machine();
-            if machine.saga.has_ended() || (is_draining && !machine.is_calling()) {
+            if machine.run.saga.has_ended() || (is_draining && !machine.is_calling()) {
                 return Ok(false);
             }
-            if has_mail || machine.has_more || machine.signals.is_unread {
+            if has_mail || machine.run.has_more || machine.run.signals.is_unread {
                 yield_now().await;
-            } else if !machine.saga.record.is_running() {
+            } else if !machine.run.saga.record.is_running() {
                 return Ok(true);
             } else if !is_draining && let Some((step, command)) = machine.start_attempts() {
                 self.call_hook(Moment::BeforeEffect).await?;
@@ -240,7 +244,7 @@ impl Worker<'_> {
 
     /// Commits the next effect. Faults are retried here, since loading the saga again would repeat its calls.
     async fn commit(&mut self) -> Result<(), Fault> {
-        let (agenda, writes) = (self.agenda, self.machine().saga.take_writes());
+        let (agenda, writes) = (self.agenda, self.machine().run.saga.take_writes());
         let commit = || agenda.commands.committer.commit_writes(writes.clone(), &self.context);
         let committed = self.while_calling(pin!(agenda.retrying(&self.mailbox.work, commit))).await;
         self.committed(committed.flatten().ok_or_else(changed_meanwhile)?);
@@ -249,7 +253,7 @@ impl Worker<'_> {
 
     fn committed(&mut self, offset: Offset) {
         self.pointers.clear();
-        let saga = &mut self.machine.get_mut().saga;
+        let saga = &mut self.machine.get_mut().run.saga;
         saga.committed(offset);
         if let Some(answer) = saga.history.answer()
             && let Some(caller) = self.caller.take()
@@ -271,30 +275,30 @@ impl Worker<'_> {
     ) -> Result<(), Stop> {
         let agenda = self.agenda;
         let (runs_ahead, span) =
-            (self.may_run_ahead && self.machine().is_idle(), self.machine().span(step));
-        let saga = &self.machine().saga;
+            (self.may_run_ahead && self.machine().is_idle(), self.machine().run.span(step));
+        let saga = &self.machine().run.saga;
         let origin = saga.origin(step, saga.history.step(step).identity);
         let cause = saga.cause_of_step(step);
         let (last, has_event) = (Mutex::new(None), AtomicBool::new(false));
         let joined = |answer: StepResult| {
             let is_rerun = last.lock().replace(answer.clone()).is_some();
             let mut machine = self.machine.lock();
-            machine.now = Now::of(&agenda.commands);
+            machine.run.now = Now::of(&agenda.commands);
             if !runs_ahead {
-                let change = machine.change_for(step, answer).ok();
+                let change = machine.run.change_for(step, answer).ok();
                 let event = change.map(|change| SagaEvent {
-                    note: machine.note_of(step),
-                    ..SagaEvent::new(machine.now.wall, step, change)
+                    note: machine.run.note_of(step),
+                    ..SagaEvent::new(machine.run.now.wall, step, change)
                 });
                 has_event.store(event.is_some(), Ordering::Relaxed);
-                return Ok(machine.saga.draft(event.as_ref()));
+                return Ok(machine.run.saga.draft(event.as_ref()));
             }
             if is_rerun {
                 return Err(changed_meanwhile());
             }
             machine.finish_command(step, answer);
             machine.advance();
-            Ok(machine.saga.take_writes())
+            Ok(machine.run.saga.take_writes())
         };
         let handler = &agenda.joined_handlers[command.name.as_str()];
         let joined = JoinedJob { origin: &origin, cause: Some(&cause), writes: &joined };
@@ -307,7 +311,10 @@ impl Worker<'_> {
             (Ok(offset), Some(_)) if runs_ahead => self.committed(offset),
             (Ok(offset), Some(answer)) => {
                 self.machine().finish_command(step, answer);
-                self.machine().saga.draft_committed(offset, has_event.load(Ordering::Relaxed))?;
+                self.machine()
+                    .run
+                    .saga
+                    .draft_committed(offset, has_event.load(Ordering::Relaxed))?;
             }
             (Err(_), Some(_)) if runs_ahead => return Err(Stop::RanAhead),
             // If the command's effect is still in flight, either it or the record of this failure conflicts.
@@ -362,7 +369,7 @@ impl Worker<'_> {
     async fn linger(&mut self) -> bool {
         let (agenda, machine) = (self.agenda, self.machine());
         let time = match machine.is_idle() {
-            true if machine.saga.history.steps.len() < LONG_REPLAY_STEPS => return false,
+            true if machine.run.saga.history.steps.len() < LONG_REPLAY_STEPS => return false,
             true => LINGER,
             // The function holds running steps that it may await later.
             false => agenda.commands.node.limits.attempt_timeout,

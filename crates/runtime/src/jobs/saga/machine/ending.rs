@@ -6,14 +6,16 @@ use catga_core::saga::StepResult;
 use catga_core::{Fault, FaultCode};
 use catga_journal::failpoints::Failpoint;
 
-use super::Machine;
+use super::attempts::Attempts;
 use super::open_steps::OpenSteps;
+use super::run::Run;
 use super::signals::Signals;
-use crate::base::error_texts::shortened;
+use crate::base::error_texts::{ErrorWatch, shortened};
 use crate::command::catalog::Handler;
 use crate::command::streams::retention_queue::RetentionQueue;
 use crate::jobs::saga::cursors::CursorRecords;
 use crate::jobs::saga::event::{RunStart, SagaChange, StepKind};
+use crate::jobs::saga::function::Function;
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::run_history::RunOutcome;
 use crate::jobs::saga::{SagaId, cancel_reason};
@@ -22,11 +24,15 @@ use crate::jobs::sends::SendRecord;
 /// The delay before the compensation of an external step that did not succeed is sent once more.
 const REPEAT_AFTER: Duration = Duration::from_hours(24);
 
-impl Machine {
-    /// Records the answer of the function.
-    pub(super) fn answer(&mut self, mut answer: StepResult) -> Result<(), Blocker> {
+impl Run {
+    /// The event that records the answer of the function.
+    pub(super) fn answered(
+        &self,
+        mut answer: StepResult,
+        watch: ErrorWatch,
+    ) -> Result<SagaChange, Blocker> {
         if let StepResult::Fault(fault) = &mut answer {
-            let text = self.agenda.commands.node.error_texts.clean(self.error_watch, &*fault);
+            let text = self.agenda.commands.node.error_texts.clean(watch, &*fault);
             // The original code could wrongly claim that nothing was executed, or that a retry helps.
             *fault = Fault::new(
                 FaultCode::SagaFailed,
@@ -36,46 +42,32 @@ impl Machine {
         let answer = self
             .checked(Some(&self.saga.history.began.input.name), answer)
             .map_err(Blocker::by_code)?;
-        self.close(SagaChange::Answered(answer));
-        Ok(())
+        Ok(SagaChange::Answered(answer))
     }
 
-    /// Answers a cancelled saga once its running attempts have ended, and the function has the results that it awaits.
-    pub(super) fn cancel_if_idle(&mut self) -> bool {
-        if self.running().next().is_some()
-            || self.next_deferred().is_some()
-            || self.cancel_waits_for_withdrawal()
-        {
-            return false;
-        }
+    /// The event that answers a cancelled saga.
+    pub(super) fn cancelled(&self, is_failing: bool) -> SagaChange {
         let reason = self.cancel.as_deref().unwrap_or_default();
-        let mut message = cancel_reason::message(&self.saga.id, reason);
-        if matches!(reason, cancel_reason::BY_DEADLINE | cancel_reason::BY_PARENT)
-            && self.is_failing()
-        {
-            message.push_str(cancel_reason::WHILE_FAILING);
-        }
-        let fault = Fault::new(FaultCode::SagaCancelled, message);
-        self.close(SagaChange::Answered(StepResult::Fault(fault).into()));
-        true
+        let message = cancel_reason::message(&self.saga.id, reason, is_failing);
+        SagaChange::Answered(
+            StepResult::Fault(Fault::new(FaultCode::SagaCancelled, message)).into(),
+        )
     }
 
-    /// True if a cancelled saga was paused, or awaits a step whose attempts have had no result.
-    fn is_failing(&self) -> bool {
-        let Some(function) = &self.function else { return self.has_lost_function };
+    /// True if the function awaits a step whose attempts have had no result.
+    pub(super) fn is_failing(&self, function: &Function) -> bool {
         let mut steps = function.open.keys().copied();
         steps.any(|step| function.awaits(step) && self.saga.failures.get(step).is_some())
     }
 
-    /// Drops the function and records the `outcome` of the run.
-    pub(super) fn close(&mut self, outcome: SagaChange) {
-        self.function = None;
-        self.results.clear();
+    /// Releases the open steps, and records the `outcome` of the run.
+    pub(super) fn close(&mut self, outcome: SagaChange, attempts: &mut Attempts) {
+        attempts.results.clear();
         self.signals.stream_ends.clear();
         self.saga.failures.clear();
         for step in 0..self.saga.history.steps.len() as u32 {
             if self.saga.history.step(step).is_open() {
-                self.release(step);
+                self.release(step, attempts);
             }
         }
         self.signals.is_unread = !self.saga.history.children.is_empty();

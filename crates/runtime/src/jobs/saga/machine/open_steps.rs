@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::jobs::agenda::time::Clock;
 use crate::jobs::saga::event::StepKind;
+use crate::jobs::saga::function::Function;
 use crate::jobs::saga::instance::Instance;
 use crate::jobs::saga::run_history::{RecordedStep, RunHistory};
 
@@ -80,4 +81,13 @@ impl OpenSteps {
             kind => kind.is_external().then_some(&mut self.external),
         }
     }
+}
+
+/// The open steps of a group that the function awaits.
+pub(super) fn awaited_in(
+    group: &BTreeSet<u32>,
+    function: Option<&Function>,
+) -> impl Iterator<Item = u32> {
+    let steps = group.iter().copied().take_while(move |_| function.is_some());
+    steps.filter(move |step| function.is_some_and(|function| function.awaits(*step)))
 }

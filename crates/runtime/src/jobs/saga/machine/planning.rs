@@ -1,11 +1,15 @@
+//! Records the steps that the function asks for, and those that it drops.
+
 use catga_core::saga::{Action, RequestId, StepRequest};
 use catga_core::{Due, EncodedCommand};
 use catga_journal::failpoints::Failpoint;
 
-use super::Machine;
+use super::attempts::{Attempts, PARALLEL_MAX};
+use super::run::Run;
 use crate::command::catalog::Handler;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::time::{Clock, Time};
+use crate::jobs::calls::RemoteJob;
 use crate::jobs::saga::event::{Plan, RunStart, SagaChange, StepKind};
 use crate::jobs::saga::event_waits::{wait_key, wait_value};
 use crate::jobs::saga::function::Function;
@@ -21,27 +25,32 @@ const INPUT_BYTES_MAX: usize = 512;
 /// The effect size at which planning stops. The log accepts entries of up to 16 MiB.
 const EFFECT_BYTES_MAX: usize = 7 << 20;
 
-impl Machine {
+impl Run {
     /// Records the steps that the function has dropped and asked for. Returns the input of the next run, if it has
     /// asked for one.
     pub(super) fn plan_requests(
         &mut self,
         function: &mut Function,
+        attempts: &mut Attempts,
     ) -> Result<Option<StoredCommand>, Blocker> {
         let wall = self.now.wall;
         if !function.new.is_empty() {
             self.now.wall = function.time_of_batch(wall, &self.saga.history);
         }
-        let planned = self.plan_batch(function);
+        let planned = self.plan_batch(function, attempts);
         self.now.wall = wall;
         planned
     }
 
-    fn plan_batch(&mut self, function: &mut Function) -> Result<Option<StoredCommand>, Blocker> {
+    fn plan_batch(
+        &mut self,
+        function: &mut Function,
+        attempts: &mut Attempts,
+    ) -> Result<Option<StoredCommand>, Blocker> {
         for step in std::mem::take(&mut function.dropped) {
             if self.saga.history.step(step).is_open() {
                 let note = self.note_of(step);
-                self.release(step);
+                self.release(step, attempts);
                 self.push_noted(step, SagaChange::Abandoned(()), note);
             }
         }
@@ -121,8 +130,8 @@ impl Machine {
     }
 
     /// Drops the attempt and the wait of an open step, and cancels its child.
-    pub(super) fn release(&mut self, step: u32) {
-        self.attempts.remove(&step);
+    pub(super) fn release(&mut self, step: u32, attempts: &mut Attempts) {
+        attempts.remove(step);
         let Instance { id, history, failures, pending, .. } = &mut self.saga;
         failures.remove(step);
         let plan = &history.step(step).plan;
@@ -189,6 +198,26 @@ impl Machine {
         Ok(plan)
     }
 
+    /// True if a new step may have to wait for its first attempt: behind other steps, or for the next owner.
+    fn may_be_queued(&self, kind: StepKind, operation: &str) -> bool {
+        let is_imported = || {
+            self.agenda
+                .catalog
+                .get(operation)
+                .is_ok_and(|it| matches!(it.handler, Handler::Imported(_)))
+        };
+        let is_crowded = match kind {
+            StepKind::Command if is_imported() => self.saga.history.unsettled.len() >= PARALLEL_MAX,
+            StepKind::Command => !self.open.commands.is_empty() || !self.open.retries.is_empty(),
+            // A command may take one of the slots.
+            _ if kind.is_external() => {
+                self.open.external.len() + self.open.retries.len() + 1 >= PARALLEL_MAX
+            }
+            _ => return false,
+        };
+        is_crowded || self.agenda.is_draining()
+    }
+
     /// Replans an open step if a new release awaits it after it was abandoned, or has another kind of handler for it.
     fn resume(&mut self, step: u32, request: &StepRequest) -> Result<(), String> {
         let recorded = self.saga.history.step(step);
@@ -223,6 +252,26 @@ impl Machine {
         {
             self.bind_if_imported(step, &command.name, request.is_detached);
         }
+    }
+
+    /// Binds `step`, or its compensation once the function has ended, if another application has the `command`.
+    pub(super) fn bind_if_imported(&mut self, step: u32, command: &str, is_detached: bool) -> bool {
+        let Ok(Handler::Imported(imported)) =
+            self.agenda.catalog.get(command).map(|it| &it.handler)
+        else {
+            return false;
+        };
+        let round = self.saga.history.step(step).remote.as_ref().map_or(0, |it| it.undo_rounds);
+        let (application, command) = (imported.application.clone(), command.to_owned());
+        let job = RemoteJob {
+            application,
+            command,
+            since_ms: self.now.wall.as_millis(),
+            round,
+            is_detached,
+        };
+        self.push(step, SagaChange::Called(Box::new(job)));
+        true
     }
 
     /// Records a plan together with the wait for its event, or the start of its child.

@@ -9,13 +9,15 @@ use catga_core::saga::AttemptError;
 use catga_core::{Due, Retry};
 use catga_host::Backoff;
 
-use super::{Machine, streaks};
+use super::run::Run;
+use super::streaks;
 use crate::base::supervisor::Outage;
 use crate::jobs::agenda::downtime::record_clocks;
 use crate::jobs::agenda::time::Now;
 use crate::jobs::calls::AT_WORK;
 use crate::jobs::outside::is_at_limit;
 use crate::jobs::saga::event::{Plan, SagaChange};
+use crate::jobs::saga::function::Function;
 
 /// A delay of zero would never grow, and each failure is an effect.
 const DELAY_MIN: Duration = Duration::from_millis(1);
@@ -33,8 +35,13 @@ pub(super) fn is_queued<T>(attempted: &Result<T, AttemptError>) -> bool {
 ///
 /// An attempt that an outage of the other system has postponed counts too: otherwise the step would never give up.
 #[cold]
-pub(super) fn record(machine: &mut Machine, step: u32, error: &AttemptError) -> bool {
-    let Some(retry) = policy(machine, step) else { return false };
+pub(super) fn record(
+    run: &mut Run,
+    function: Option<&Function>,
+    step: u32,
+    error: &AttemptError,
+) -> bool {
+    let Some(retry) = policy(run, function, step) else { return false };
     let (error, postponed) = match error {
         AttemptError::Transient(error) => (error, Duration::ZERO),
         // The step only waits for a slow handler of another application.
@@ -43,61 +50,61 @@ pub(super) fn record(machine: &mut Machine, step: u32, error: &AttemptError) -> 
         AttemptError::Permanent(_) => return false,
     };
     if Outage::is_awaited(error) {
-        postpone(machine, step, error, postponed.max(OUTAGE_WAIT));
+        postpone(run, step, error, postponed.max(OUTAGE_WAIT));
     } else {
-        count(machine, (step, retry), error, postponed);
+        count(run, (step, retry), error, postponed);
     }
     true
 }
 
 /// Why `step` has ended without a result, to follow its name.
-pub(super) fn why_given_up(machine: &Machine, step: u32) -> &'static str {
-    match policy(machine, step).map(|retry| retry.delays_after(failed(machine, step))) {
+pub(super) fn why_given_up(run: &Run, function: Option<&Function>, step: u32) -> &'static str {
+    match policy(run, function, step).map(|retry| retry.delays_after(failed(run, step))) {
         Some(None) => "had no result after its last attempt",
         _ => "had no result in time",
     }
 }
 
 /// A compensation has no policy.
-fn policy(machine: &Machine, step: u32) -> Option<Retry> {
-    let function = machine.function.as_ref().filter(|_| machine.saga.history.outcome.is_none())?;
+fn policy(run: &Run, function: Option<&Function>, step: u32) -> Option<Retry> {
+    let function = function.filter(|_| run.saga.history.outcome.is_none())?;
     function.open.get(&step)?.1.retry
 }
 
-fn failed(machine: &Machine, step: u32) -> u32 {
-    machine.saga.failures.get(step).map_or(0, |it| it.attempts)
+fn failed(run: &Run, step: u32) -> u32 {
+    run.saga.failures.get(step).map_or(0, |it| it.attempts)
 }
 
-fn postpone(machine: &mut Machine, step: u32, error: &str, wait: Duration) {
-    machine.saga.failures.change(step, |it| it.postpone(error, wait, &machine.agenda.commands));
-    machine.agenda.metrics.count_step("postponed");
-    streaks::note_failure(machine, step, Some(wait));
+fn postpone(run: &mut Run, step: u32, error: &str, wait: Duration) {
+    run.saga.failures.change(step, |it| it.postpone(error, wait, &run.agenda.commands));
+    run.agenda.metrics.count_step("postponed");
+    streaks::note_failure(run, step, Some(wait));
 }
 
 /// Uses up an attempt, and records the time of the next one or that there is none.
-fn count(machine: &mut Machine, (step, retry): (u32, Retry), error: &str, postponed: Duration) {
-    let (commands, before) = (&machine.agenda.commands, failed(machine, step));
+fn count(run: &mut Run, (step, retry): (u32, Retry), error: &str, postponed: Duration) {
+    let (commands, before) = (&run.agenda.commands, failed(run, step));
     let (attempts, now) = (before.saturating_add(1), Now::of(commands));
     let delay = retry.delays_after(attempts).map(|(first, longest)| {
         let backoff = Backoff::new(first.max(DELAY_MIN), longest.max(DELAY_MIN));
         backoff.delay(before, commands.node.host.random()).max(postponed)
     });
-    machine.saga.failures.change(step, |it| {
+    run.saga.failures.change(step, |it| {
         // After the last attempt, the wait only keeps another from beginning before the step has ended.
         it.add_with(delay.unwrap_or(commands.node.limits.attempt_timeout), error, commands);
         // A delay may be long, so it counts downtimes as a timer does.
         it.next_attempt.set_after = delay.and_then(|it| now.time_of(Due::After(it)).set_after);
     });
-    record_clocks(now, &mut machine.saga.pending);
-    machine.agenda.metrics.count_step("failed");
-    streaks::note_failure(machine, step, None);
-    let plan = &machine.saga.history.step(step).plan;
-    let (saga, what) = (&machine.saga.id, plan.label());
+    record_clocks(now, &mut run.saga.pending);
+    run.agenda.metrics.count_step("failed");
+    streaks::note_failure(run, step, None);
+    let plan = &run.saga.history.step(step).plan;
+    let (saga, what) = (&run.saga.id, plan.label());
     if delay.is_some() {
         tracing::warn!(%saga, what, attempts, error, "a step of a saga failed; trying again");
     } else {
         tracing::warn!(%saga, what, attempts, error, "the last attempt at a step of a saga failed");
         let plan = Plan { due: Some(now.time_of(Due::NOW)), is_queued: false, ..plan.clone() };
-        machine.push(step, SagaChange::Planned(Box::new(plan)));
+        run.push(step, SagaChange::Planned(Box::new(plan)));
     }
 }

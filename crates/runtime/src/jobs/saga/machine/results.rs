@@ -1,0 +1,131 @@
+//! Records the result or the failure of a step.
+
+use catga_core::Fault;
+use catga_core::saga::{AttemptError, StepResult};
+
+use super::attempts::Attempts;
+use super::run::Run;
+use super::streaks;
+use crate::base::error_texts::shortened;
+use crate::command::catalog::AttemptResult;
+use crate::jobs::saga::StepState;
+use crate::jobs::saga::event::{SagaChange, StoredResult};
+use crate::jobs::saga::function::Function;
+use crate::jobs::saga::record::Blocker;
+use crate::jobs::saga::summary::fault_code;
+use crate::jobs::saga::upcast::{current_result, stored_result};
+
+impl Run {
+    /// The event that records `result`.
+    pub(in crate::jobs::saga) fn change_for(
+        &self,
+        step: u32,
+        result: StepResult,
+    ) -> Result<SagaChange, Blocker> {
+        let result = match result {
+            StepResult::Fault(fault) if self.saga.history.outcome.is_some() => {
+                let reason = format!("{} has failed: {fault}", self.describe(step));
+                return Err(Blocker::by_step(step, &reason).with_code(Some(fault.code().as_str())));
+            }
+            StepResult::Fault(fault) if fault.is_permanent() => {
+                StepResult::Fault(Fault::new(fault.code(), shortened(fault.message())))
+            }
+            result => result,
+        };
+        if self.saga.history.outcome.is_none() {
+            let result = self.checked(self.saga.history.step(step).plan.command(), result);
+            return result.map(SagaChange::Completed).map_err(|why| self.unrecordable(step, &why));
+        }
+        let (StepResult::Rejection(error), Some(command)) = (result, self.command_of(step, None))
+        else {
+            return Ok(SagaChange::Compensated(()));
+        };
+        let entry = self.agenda.catalog.get(&command.name).ok();
+        let text = entry.map(|entry| (entry.rejection)(&error)).unwrap_or_default();
+        let reason = format!("{} was rejected: {text}", self.describe(step));
+        Err(Blocker::by_step(step, &reason)
+            .with_code(entry.and_then(|it| (it.rejection_code)(&error))))
+    }
+
+    /// Upcasts the deferred result of `step`.
+    pub(super) fn recorded(&self, step: u32, result: &StoredResult) -> AttemptResult {
+        current_result(&self.agenda.catalog, &self.saga.history.step(step).plan, result)
+            .map_err(AttemptError::Permanent)
+    }
+
+    /// Encodes the result of a `command` or of another step, unless it is too large.
+    pub(super) fn checked(
+        &self,
+        command: Option<&str>,
+        result: StepResult,
+    ) -> Result<StoredResult, String> {
+        let result = stored_result(&self.agenda.catalog, command, result);
+        let (bytes, limit) = (result.payload.len(), self.agenda.commands.node.limits.answer_bytes);
+        if bytes <= limit {
+            return Ok(result);
+        }
+        Err(format!(
+            "the answer has {bytes} bytes, and the limit is {limit} (`limits.answer_bytes`)"
+        ))
+    }
+
+    pub(super) fn complete(&mut self, step: u32, change: SagaChange, attempts: &mut Attempts) {
+        let note = self.note_of(step);
+        let outcome = match &change {
+            SagaChange::Completed(result) => {
+                // Except for a timeout, the result of a child is its answer.
+                if self.saga.history.children.contains(&step) && !result.is_timeout() {
+                    self.push(step, SagaChange::ChildEnded(result.is_success()));
+                }
+                self.release(step, attempts);
+                StepState::of(result).as_str()
+            }
+            _ => {
+                self.saga.failures.remove(step);
+                self.repeat_compensation_later(step);
+                "compensated"
+            }
+        };
+        self.agenda.metrics.count_step(outcome);
+        tracing::debug!(saga = %self.saga.id, step = self.saga.history.step(step).plan.label(), outcome, "step ended");
+        self.push_noted(step, change, note);
+    }
+
+    pub(super) fn fail(
+        &mut self,
+        step: u32,
+        error: &str,
+        function: Option<&Function>,
+    ) -> Result<(), Blocker> {
+        self.agenda.metrics.count_step("failed");
+        let what = self.describe(step);
+        let (is_retried, attempts) = self
+            .saga
+            .failures
+            .change(step, |it| (it.add(error, &self.agenda.commands), it.attempts));
+        streaks::note_failure(self, step, None);
+        if !is_retried && !self.has_own_time(step, function) {
+            let reason = format!("{what} has failed {attempts} times: {error}");
+            return Err(Blocker::by_step(step, &reason).with_code(fault_code(error)));
+        }
+        tracing::warn!(saga = %self.saga.id, what, attempts, error, "a step of a saga failed; trying again");
+        Ok(())
+    }
+
+    pub(super) fn unrecordable(&self, step: u32, why: &str) -> Blocker {
+        Blocker {
+            step: Some(step),
+            ..Blocker::by_code(format!("cannot record {}: {why}", self.describe(step)))
+        }
+    }
+
+    fn describe(&self, step: u32) -> String {
+        let plan = &self.saga.history.step(step).plan;
+        match plan.compensation.as_ref().filter(|_| self.saga.history.outcome.is_some()) {
+            Some(command) => {
+                format!("the compensation `{}` of step `{}`", command.name, plan.label())
+            }
+            None => format!("step `{}`", plan.label()),
+        }
+    }
+}
