@@ -3,7 +3,7 @@ groups:
   - name: catga
     rules:
       - alert: CatgaNodeDown
-        expr: up == 0 and on (job) last_over_time(catga_has_leader[7d])
+        expr: up == 0 and on (job) (catga_applied_offset or last_over_time(catga_has_leader[7d]))
         for: 1m
         labels:
           severity: critical
@@ -146,3 +146,46 @@ groups:
           severity: info
         annotations:
           summary: "{{ $labels.instance }} drops spans. The collector is down or too slow."
+      # Generated from crates/runtime/src/base/findings/table.rs, up to the end.
+      - alert: CatgaNotReady
+        expr: catga_findings{code=~"draining|journal-stopped|journal-unavailable|node-behind|node-superseded|release-outdated"} > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has the finding {{ $labels.code }}. Its /health says what to do."
+      - alert: CatgaNeedsOperator
+        expr: catga_findings{code=~"journal-degraded|projection-stopped|sagas-paused|sagas-stuck|subscriber-paused|table-stopped"} > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has the finding {{ $labels.code }}. Its /health says what to do."
+      - alert: CatgaNeedsOperator
+        expr: catga_findings{code=~"backups-unusable|breaker-open|calls-waiting|certificate-expiring|certificate-refused|checkpoint-failing|clock-differs|credentials-unreadable|cursor-unwritten|dead-letters|delivery-failing|disk-space-low|downtime-not-counted|erasure-missed|event-schema-held|events-passed-over|forgetting-overdue|handler-missing|https-files-refused|import-mismatch|import-restarted|import-restored|import-several-journals|jobs-held|lease-time-long|metadata-dropped|nearly-full|rehearsal-failed|restored-jobs-held|saga-missed-events|saga-missing|schedule-overdue|schedule-rejected|schedules-unknown|sends-dead|sends-failing|sent-saga-failed|steps-failing|subscriber-missed-events|subscriber-without-owner|subscribers-overlap|table-dead-letters|traces-off|view-incomplete|work-failing|work-not-started|work-stalled"} > 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has the finding {{ $labels.code }}. Its /health says what to do."
+      - alert: CatgaNeedsOperator
+        expr: catga_findings{code=~"module-degraded|spans-dropped|view-refolding"} > 0
+        for: 3m
+        labels:
+          severity: info
+        annotations:
+          summary: "{{ $labels.instance }} has the finding {{ $labels.code }}. Its /health says what to do."
+      - alert: CatgaNeedsProgrammer
+        expr: catga_findings{code=~"aggregate-name-shared|call-repeated|check-panicked|command-cross-site|command-name-shared|cookie-lost|copy-incomplete|event-in-doubt|event-name-shared|event-not-imported|event-unknown|events-moved|events-unguarded|events-untagged|field-ignored|field-in-doubt|import-unerasable|index-mixed|index-undeclared|key-empty|key-guessable|key-shared|layer-unused|person-id-shared|personal-unverified|retry-in-doubt|retry-ran-twice|saga-event-dropped|saga-event-early|saga-event-shared|saga-events-unchecked|sagas-large|schedule-skipped|send-forbidden|send-name-shared|state-unguarded|step-in-doubt|stream-shared|table-writes-outside|tag-unguarded|tag-unmatched|variants-alike|view-unproven"} > 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has the finding {{ $labels.code }}. Its /health says what to do."
+      - alert: CatgaOtherFinding
+        expr: catga_findings{code!~"draining|journal-stopped|journal-unavailable|node-behind|node-superseded|release-outdated|journal-degraded|projection-stopped|sagas-paused|sagas-stuck|subscriber-paused|table-stopped|backups-unusable|breaker-open|calls-waiting|certificate-expiring|certificate-refused|checkpoint-failing|clock-differs|credentials-unreadable|cursor-unwritten|dead-letters|delivery-failing|disk-space-low|downtime-not-counted|erasure-missed|event-schema-held|events-passed-over|forgetting-overdue|handler-missing|https-files-refused|import-mismatch|import-restarted|import-restored|import-several-journals|jobs-held|lease-time-long|metadata-dropped|nearly-full|rehearsal-failed|restored-jobs-held|saga-missed-events|saga-missing|schedule-overdue|schedule-rejected|schedules-unknown|sends-dead|sends-failing|sent-saga-failed|steps-failing|subscriber-missed-events|subscriber-without-owner|subscribers-overlap|table-dead-letters|traces-off|view-incomplete|work-failing|work-not-started|work-stalled|module-degraded|spans-dropped|view-refolding|aggregate-name-shared|call-repeated|check-panicked|command-cross-site|command-name-shared|cookie-lost|copy-incomplete|event-in-doubt|event-name-shared|event-not-imported|event-unknown|events-moved|events-unguarded|events-untagged|field-ignored|field-in-doubt|import-unerasable|index-mixed|index-undeclared|key-empty|key-guessable|key-shared|layer-unused|person-id-shared|personal-unverified|retry-in-doubt|retry-ran-twice|saga-event-dropped|saga-event-early|saga-event-shared|saga-events-unchecked|sagas-large|schedule-skipped|send-forbidden|send-name-shared|state-unguarded|step-in-doubt|stream-shared|table-writes-outside|tag-unguarded|tag-unmatched|variants-alike|view-unproven"} > 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has the finding {{ $labels.code }}. Its /health says what to do."

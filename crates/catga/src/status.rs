@@ -5,8 +5,8 @@ pub use catga_runtime::{
     SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair, SagasSeen,
 };
 pub use catga_runtime::{
-    CertificateStatus, ClusterStatus, CompensationState, Finding, Health, LeaseStatus, MemberState,
-    MemberStatus, ModuleStatus, NodeState, OwnerlessSubscriber, ProjectionStatus, Rehearsal,
-    SagaState, SagaStatus, SagaSummary, ScheduleStatus, SendStatus, StepState, StepStatus,
-    SubscriberState, SubscriberStatus,
+    CertificateStatus, ClusterStatus, CompensationState, Finding, FindingClass, Health,
+    LeaseStatus, MemberState, MemberStatus, ModuleStatus, NodeState, OwnerlessSubscriber,
+    ProjectionStatus, Rehearsal, SagaState, SagaStatus, SagaSummary, ScheduleStatus, SendStatus,
+    StepState, StepStatus, SubscriberState, SubscriberStatus,
 };

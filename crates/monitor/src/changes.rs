@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_runtime::{ClusterStatus, MemberState};
+use catga_runtime::{ClusterStatus, FindingCode, MemberState};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -198,7 +198,9 @@ impl Seen {
         remembered: &mut Remembered,
     ) {
         let (own, mut before) = (status.node.as_str(), std::mem::take(&mut self.findings));
-        for finding in findings.iter().filter(|finding| finding.code != "draining") {
+        for finding in
+            findings.iter().filter(|finding| finding.code != FindingCode::Draining.as_str())
+        {
             let mut parameters = finding.public_parameters();
             parameters.insert("code".to_owned(), finding.code.clone());
             if self.findings.insert(parameters.clone()) && !before.remove(&parameters) {

@@ -3,6 +3,7 @@
 pub(crate) mod context;
 pub(crate) mod copied_streams;
 pub(crate) mod error_texts;
+pub(crate) mod findings;
 pub(crate) mod followers;
 pub(crate) mod guarded_tags;
 pub(crate) mod hex;

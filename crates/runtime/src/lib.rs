@@ -14,13 +14,15 @@ mod node;
 mod read;
 mod upkeep;
 
+#[doc(hidden)]
+pub use base::findings::{FindingCode, FindingStore};
 pub use base::history_cursor::{HistoryCursor, ParseCursorError};
 pub use base::payload_json::{payload_json, payload_json_in};
 pub use base::peers::{PeerCalls, PeerRequests};
 pub use base::start_error::{StartError, StartFault};
 pub use base::status::{
-    CertificateStatus, ClusterStatus, Finding, NodeState, ProjectionStatus, SubscriberState,
-    SubscriberStatus,
+    CertificateStatus, ClusterStatus, Finding, FindingClass, NodeState, ProjectionStatus,
+    SubscriberState, SubscriberStatus,
 };
 #[doc(hidden)]
 pub use base::telemetry::{

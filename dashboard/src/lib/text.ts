@@ -1,5 +1,6 @@
 import english from '../texts/en.json';
 import { visible } from './escape';
+import { FINDINGS } from './findings';
 import type { Exact } from './json';
 
 type English = typeof english;
@@ -17,7 +18,9 @@ export type Texts = Record<string, Record<string, Template>>;
 /** The pseudo-language, which brackets each translated text so that a test finds the others. */
 export const PSEUDO = 'en-XA';
 
-const templates = new Map<string, Template>();
+const templates = new Map<string, Template>(
+  FINDINGS.map(({ code, title }) => [`overview.finding.${code}`, title]),
+);
 let tag = 'en';
 let plurals = new Intl.PluralRules(tag);
 let numbers = new Intl.NumberFormat(tag);

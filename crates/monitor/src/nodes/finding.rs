@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use catga_runtime::Finding;
+use catga_runtime::{Finding, FindingCode};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -13,25 +13,6 @@ const FINDINGS_MAX: usize = 100;
 
 const MESSAGE_BYTES_MAX: usize = 1000;
 const PARAMETER_BYTES_MAX: usize = 200;
-
-/// The parameters that name a declaration of the program, each with the codes for which that holds. A program's own
-/// check may put anything into a parameter of the same name.
-const PUBLIC: &[(&str, &[&str])] = &[
-    ("subscriber", &["dead-letters", "subscriber-paused", "delivery-failing", "cursor-unwritten"]),
-    ("projection", &["projection-stopped", "checkpoint-failing", "view-refolding"]),
-    ("table", &["table-stopped", "table-dead-letters"]),
-    ("system", &["breaker-open", "calls-waiting"]),
-    (
-        "application",
-        &["import-mismatch", "import-restored", "import-restarted", "import-several-journals"],
-    ),
-    ("command", &["handler-missing", "sent-saga-failed"]),
-    ("module", &["module-degraded"]),
-    ("what", &["nearly-full"]),
-    ("kind", WORK),
-];
-
-const WORK: &[&str] = &["work-stalled", "work-failing", "work-not-started"];
 
 /// The kinds of work whose name is a declaration. The name of a task may contain an address.
 const DECLARED_WORK: &[&str] = &["subscriber", "inbox", "outbox", "table", "projection"];
@@ -86,12 +67,11 @@ impl NodeFinding {
     }
 
     pub(crate) fn public_parameters(&self) -> BTreeMap<String, String> {
-        let (code, kind) = (&self.code.as_str(), self.parameters.get("kind"));
+        let kind = self.parameters.get("kind");
         let is_declared = kind.is_some_and(|kind| DECLARED_WORK.contains(&kind.as_str()));
         let mut parameters = self.parameters.clone();
         parameters.retain(|name, _| {
-            PUBLIC.iter().any(|(public, codes)| public == name && codes.contains(code))
-                || (name == "name" && is_declared && WORK.contains(code))
+            FindingCode::is_public(&self.code, name) && (name != "name" || is_declared)
         });
         parameters
     }

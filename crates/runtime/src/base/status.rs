@@ -10,8 +10,8 @@ use catga_core::{Each, NodeName, Offset, Position, Quarantined};
 use catga_journal::{EngineVersions, Guarantees};
 
 pub use self::certificate::CertificateStatus;
-pub use self::finding::Finding;
-use crate::MemberStatus;
+pub use self::finding::{Finding, FindingClass};
+use crate::{FindingCode, MemberStatus};
 
 /// The status of a cluster, as one node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -149,21 +149,21 @@ impl SubscriberStatus {
         let mut warnings = Vec::new();
         if let SubscriberState::Paused { error } = &self.state {
             let message = format!("subscriber `{name}` is paused: {error}");
-            warnings.push(Finding::new("subscriber-paused", message).with("subscriber", name));
+            warnings.push(FindingCode::SubscriberPaused.finding(message).with("subscriber", name));
         }
         if self.is_owner && *dead_letters > 0 {
             let message = format!(
                 "subscriber `{name}` has {dead_letters} dead letters, and {parked} events wait \
                  behind them"
             );
-            warnings.push(Finding::new("dead-letters", message).with("subscriber", name));
+            warnings.push(FindingCode::DeadLetters.finding(message).with("subscriber", name));
         }
         if let Some(error) = self.deferred_error.as_ref().filter(|_| self.is_owner) {
             let message = format!(
                 "subscriber `{name}` retries {} events, and later events of their streams wait: {error}",
                 self.deferred
             );
-            warnings.push(Finding::new("delivery-failing", message).with("subscriber", name));
+            warnings.push(FindingCode::DeliveryFailing.finding(message).with("subscriber", name));
         }
         warnings
     }

@@ -19,7 +19,9 @@ use self::disk_space::disk_space_warning;
 use self::unstarted::Unstarted;
 use crate::node::NodeInner;
 use crate::node::modules::module_warnings;
-use crate::{CertificateStatus, Finding, ModuleStatus, Node, NodeState, ProjectionStatus};
+use crate::{
+    CertificateStatus, Finding, FindingCode, ModuleStatus, Node, NodeState, ProjectionStatus,
+};
 
 /// How often a node checks itself, so that a finding has its start time even if no probe asks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -46,7 +48,7 @@ pub struct Health {
 impl Node {
     /// Checks the health of the node.
     pub fn health(&self) -> Health {
-        let mut findings: Vec<_> = unreadiness(self).map(Finding::blocking).collect();
+        let mut findings: Vec<_> = unreadiness(self).collect();
         findings.extend(degradations(self));
         findings.iter_mut().for_each(|it| self.0.context.error_texts.show(&mut it.message));
         self.0.checks.date(&mut findings, Timestamp::from_millis(self.0.context.host.wall_ms()));
@@ -124,27 +126,28 @@ impl Node {
 fn unreadiness(node: &Node) -> impl Iterator<Item = Finding> {
     let (journal, commands) = (&node.0.context.journal, &node.0.commands);
     let state = match node.0.state() {
-        NodeState::Draining => Some(Finding::new("draining", "the node is draining")),
+        NodeState::Draining => Some(FindingCode::Draining.finding("the node is draining")),
         _ if journal.failure().is_some() => {
-            Some(Finding::new("journal-stopped", "the journal has stopped"))
+            Some(FindingCode::JournalStopped.finding("the journal has stopped"))
         }
         // Commands wait for an election, so a node stays ready during one.
-        _ => journal.unavailable().map(|why| Finding::new("journal-unavailable", why)),
+        _ => journal.unavailable().map(|why| FindingCode::JournalUnavailable.finding(why)),
     };
     let superseded = commands.ids.superseded.get();
-    let superseded = superseded.map(|fault| Finding::new("node-superseded", fault.message()));
+    let superseded = superseded.map(|fault| FindingCode::NodeSuperseded.finding(fault.message()));
     let outdated = commands.releases.outdated();
-    let outdated = outdated.map(|fault| Finding::new("release-outdated", fault.message()));
-    let behind = journal.behind().map(|why| Finding::new("node-behind", why));
+    let outdated = outdated.map(|fault| FindingCode::ReleaseOutdated.finding(fault.message()));
+    let behind = journal.behind().map(|why| FindingCode::NodeBehind.finding(why));
     [state, behind, superseded, outdated].into_iter().flatten()
 }
 
 fn degradations(node: &Node) -> Vec<Finding> {
     let (inner, commands) = (&node.0, &node.0.commands);
     let mut findings = Vec::from_iter(module_warnings(node));
-    findings
-        .extend(inner.context.journal.degraded().map(|why| Finding::new("journal-degraded", why)));
-    findings.extend(disk_space_warning(node).map(|why| Finding::new("disk-space-low", why)));
+    findings.extend(
+        inner.context.journal.degraded().map(|why| FindingCode::JournalDegraded.finding(why)),
+    );
+    findings.extend(disk_space_warning(node).map(|why| FindingCode::DiskSpaceLow.finding(why)));
     findings.extend(nearly_full::findings(node));
     findings.extend(inner.projections.warnings());
     findings.extend(inner.tables.warnings());
@@ -155,17 +158,19 @@ fn degradations(node: &Node) -> Vec<Finding> {
     findings.extend(inner.subscriptions.ownerless_findings(&inner.commands));
     findings.extend(inner.agenda.health_warnings());
     findings.extend(commands.node.supervisor.findings());
-    findings.extend(commands.clock.clock_warning().map(|why| Finding::new("clock-differs", why)));
+    findings
+        .extend(commands.clock.clock_warning().map(|why| FindingCode::ClockDiffers.finding(why)));
     let held = commands.releases.warnings(inner.context.journal.term()).into_iter();
-    findings.extend(held.map(|why| Finding::new("event-schema-held", why)));
+    findings.extend(held.map(|why| FindingCode::EventSchemaHeld.finding(why)));
     findings.extend(inner.context.incidents.findings(inner.context.host.now()));
     findings.extend(balance_warnings(node));
     let untraced = inner.context.tracer.as_deref().and_then(NodeTracer::export_failure);
-    findings
-        .extend(untraced.map(|why| Finding::new("traces-off", format!("traces are off: {why}"))));
+    findings.extend(
+        untraced.map(|why| FindingCode::TracesOff.finding(format!("traces are off: {why}"))),
+    );
     let refusal = inner.context.tracer.as_deref().and_then(NodeTracer::export_refusal);
     let dropped =
-        |why| Finding::new("spans-dropped", format!("the collector takes no spans: {why}"));
+        |why| FindingCode::SpansDropped.finding(format!("the collector takes no spans: {why}"));
     findings.extend(refusal.map(dropped));
     let certificate = commands.node.peers.as_ref().and_then(|peers| peers.certificate());
     findings.extend(certificate.iter().flat_map(CertificateStatus::warnings));
@@ -181,7 +186,7 @@ fn balance_warnings(node: &Node) -> Vec<Finding> {
     };
     let directory = &balance.directory;
     let sagas = directory.saga_warning(&node.0.context.name, &leader);
-    let mut warnings = Vec::from_iter(sagas.map(|why| Finding::new("saga-missing", why)));
+    let mut warnings = Vec::from_iter(sagas.map(|why| FindingCode::SagaMissing.finding(why)));
     // A leader that announces no handlers may have any handler.
     if leader == node.0.context.name || directory.knows(&leader) {
         let missing = node.0.remote_commands.iter().filter(|it| !directory.has_handler(it));
@@ -189,7 +194,7 @@ fn balance_warnings(node: &Node) -> Vec<Finding> {
             let message = format!(
                 "no running node has a handler for `{command}`: start a node with its service"
             );
-            Finding::new("handler-missing", message).with("command", command)
+            FindingCode::HandlerMissing.finding(message).with("command", command)
         }));
     }
     warnings

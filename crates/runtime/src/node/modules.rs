@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use crate::Finding;
+use crate::{Finding, FindingCode};
 use crate::{Node, Wiring};
 
 /// The status of a [module](crate::Builder::module).
@@ -71,6 +71,6 @@ pub(crate) fn module_warnings(node: &Node) -> impl Iterator<Item = Finding> {
     let degraded = node.modules().into_iter().filter(|module| !module.degraded.is_empty());
     degraded.map(|it| {
         let message = format!("module `{}` is degraded: {}", it.name, it.degraded.join(", "));
-        Finding::new("module-degraded", message).with("module", it.name)
+        FindingCode::ModuleDegraded.finding(message).with("module", it.name)
     })
 }

@@ -1,5 +1,6 @@
 /** Turns findings and silent members into the rows that tell an operator what to do. */
 import { format, hasText, href, t, tOr, type Params, type Schemas, type Tone } from '../../lib';
+import { FINDINGS } from '../../lib/findings';
 import type { IconName } from '../../ui/icons';
 import { isGone, jobs, readers, sagaCount, type Member, type Nodes } from './nodes';
 
@@ -21,10 +22,6 @@ export interface Trouble {
 const CLOCK_OFFSET_MS = 5000;
 
 const TONES: Tone[] = ['bad', 'warn', 'plain'];
-
-/** The codes whose work has stopped until an operator acts. */
-const STOPPED =
-  /^(sagas-(stuck|paused)|subscriber-paused|(projection|table)-stopped|journal-degraded)$/;
 
 /** The codes whose message says no more than their title. */
 const WITHOUT_CAUSE = ['dead-letters', 'draining', 'journal-stopped'];
@@ -71,9 +68,10 @@ function describe(nodes: Nodes, id: string, finding: Finding, others: Finding[])
   const example =
     reason && t(counts.count === 1 ? 'overview.reason' : 'overview.example', { reason });
   const cause = example ?? (WITHOUT_CAUSE.includes(code) ? undefined : message);
+  const severity = FINDINGS.find((it) => it.code === code)?.severity;
   return {
     id,
-    tone: blocking || STOPPED.test(code) ? 'bad' : 'warn',
+    tone: blocking || severity === 'critical' ? 'bad' : 'warn',
     title,
     detail: cause ?? remedyOf(code),
     sinceMs: Math.min(...all.map((it) => it.sinceMs)),

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use crate::Finding;
+use crate::{Finding, FindingCode};
 
 /// The TLS certificate with which a node identifies itself to its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,14 +33,14 @@ impl CertificateStatus {
 
     /// Problems with the certificate, for the health of the node.
     pub(crate) fn warnings(&self) -> Vec<Finding> {
-        let refused = self.refused.iter().map(|why| Finding::new("certificate-refused", why));
+        let refused = self.refused.iter().map(|why| FindingCode::CertificateRefused.finding(why));
         let mut warnings: Vec<_> = refused.collect();
         if self.valid_for < self.life / WARN_FRACTION {
             let message = match self.valid_for.as_secs() {
                 0 => "this node's certificate has expired: peers reject new connections".to_owned(),
                 left => format!("this node's certificate expires in {left} s"),
             };
-            warnings.push(Finding::new("certificate-expiring", message));
+            warnings.push(FindingCode::CertificateExpiring.finding(message));
         }
         warnings
     }

@@ -9,6 +9,8 @@ use catga_core::Timestamp;
 pub struct Finding {
     /// The kind of the problem, such as `work-stalled`. Codes are stable; messages are not.
     pub code: &'static str,
+    /// Who must act.
+    pub class: FindingClass,
     /// What the problem concerns, such as the name of a subscriber.
     pub parameters: BTreeMap<&'static str, String>,
     /// The problem and its remedy, for operators. It may quote the data of any caller.
@@ -19,23 +21,41 @@ pub struct Finding {
     pub is_blocking: bool,
 }
 
+/// Who must act on a [`Finding`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FindingClass {
+    /// The node does not serve.
+    NotReady,
+    /// The node serves, but some work or resource needs care.
+    NeedsOperator,
+    /// The node has noticed a likely mistake in the program, which a release must correct.
+    NeedsProgrammer,
+}
+
+impl FindingClass {
+    /// The name in `/health`, such as `needs-operator`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::NotReady => "not-ready",
+            Self::NeedsOperator => "needs-operator",
+            Self::NeedsProgrammer => "needs-programmer",
+        }
+    }
+}
+
 impl Finding {
-    /// A finding that does not keep the node from serving. The node sets its start time.
+    /// A finding of the program, which needs an operator and leaves the node ready. The node sets its start time.
     pub fn new(code: &'static str, message: impl Into<String>) -> Self {
         let (parameters, since) = (BTreeMap::new(), Timestamp::from_millis(0));
-        Self { code, parameters, message: message.into(), since, is_blocking: false }
+        let class = FindingClass::NeedsOperator;
+        Self { code, class, parameters, message: message.into(), since, is_blocking: false }
     }
 
     /// Adds a parameter. It should name the subject: a finding whose parameters change counts as a new one.
     #[must_use]
     pub fn with(mut self, parameter: &'static str, value: impl fmt::Display) -> Self {
         self.parameters.insert(parameter, value.to_string());
-        self
-    }
-
-    /// Makes the node not ready.
-    pub(crate) fn blocking(mut self) -> Self {
-        self.is_blocking = true;
         self
     }
 }

@@ -2,7 +2,7 @@
 
 use catga_host::Environment;
 
-use crate::{Finding, StartFault};
+use crate::{Finding, FindingCode, StartFault};
 
 /// Every program reads this variable, also one without a configuration: the remedy must not need a release.
 const VARIABLE: &str = "CATGA_HOLD_JOBS";
@@ -24,5 +24,5 @@ pub(super) fn finding() -> Finding {
     let message = format!(
         "this node runs no subscriber, bridge, send, schedule or saga step: start it without {VARIABLE} after the repair"
     );
-    Finding::new("jobs-held", message)
+    FindingCode::JobsHeld.finding(message)
 }

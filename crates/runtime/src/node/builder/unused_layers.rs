@@ -2,7 +2,7 @@
 
 use std::any::type_name;
 
-use crate::Finding;
+use crate::{Finding, FindingCode};
 
 /// Follows the layers and the services of one builder or module.
 #[derive(Debug, Default)]
@@ -53,7 +53,7 @@ impl UnusedLayers {
                 "the layer `{layer}` never runs, since it wraps only the services that are added after it; add it \
                  before them"
             );
-            Finding::new("layer-unused", message).with("layer", layer)
+            FindingCode::LayerUnused.finding(message).with("layer", layer)
         };
         self.names().map(finding).collect()
     }

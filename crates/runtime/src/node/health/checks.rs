@@ -7,7 +7,7 @@ use catga_core::{Timestamp, panic_message};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use crate::Finding;
+use crate::{Finding, FindingCode};
 
 /// Returns the findings of a part outside the node; none once that part no longer exists.
 pub(crate) type Check = Arc<dyn Fn() -> Option<Vec<Finding>> + Send + Sync>;
@@ -24,7 +24,7 @@ pub(crate) struct Checks {
 /// The finding of a check that has panicked, which must not hide the other findings.
 fn panicked(panic: &(dyn Any + Send)) -> Finding {
     let message = format!("a health check of the program panicked: {}", panic_message(panic));
-    Finding::new("check-panicked", message)
+    FindingCode::CheckPanicked.finding(message)
 }
 
 impl Checks {

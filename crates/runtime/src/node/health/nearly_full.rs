@@ -4,7 +4,7 @@ use catga_engine::RememberedKeys;
 use catga_journal::FillLevel;
 
 use crate::base::status::approximately;
-use crate::{Finding, Node};
+use crate::{Finding, FindingCode, Node};
 
 /// Warn when a table has this percentage of its limit.
 const WARN_PERCENT: usize = 80;
@@ -14,7 +14,7 @@ pub(crate) fn findings(node: &Node) -> Vec<Finding> {
     let keys = keys_warning(node.0.context.journal.keys(), node.0.context.limits.keys);
     let held = node.held().into_iter().map(|held| (held.what, warning(&held)));
     let finding = |(what, warning): (_, Option<String>)| {
-        Some(Finding::new("nearly-full", warning?).with("what", what))
+        Some(FindingCode::NearlyFull.finding(warning?).with("what", what))
     };
     let others = [("keys", keys), ("dead letters", dead_letters_warning(node))];
     others.into_iter().chain(held).filter_map(finding).collect()

@@ -12,7 +12,7 @@ use crate::base::supervisor::BACKOFF;
 use crate::command::leases::checked_name;
 use crate::jobs::leases::Leases;
 use crate::node::NodeInner;
-use crate::{Finding, Lease, Node, StartFault};
+use crate::{Finding, FindingCode, Lease, Node, StartFault};
 
 /// A failure within this time after another continues its streak. A streak is a finding for as long.
 const STREAK_GAP: Duration = Duration::from_mins(10);
@@ -141,7 +141,7 @@ impl Streak {
             let message = format!(
                 "singleton `{name}` has ended {failures} time(s) on this node: {last_error}"
             );
-            Finding::new("work-failing", message).with("kind", "singleton").with("name", name)
+            FindingCode::WorkFailing.finding(message).with("kind", "singleton").with("name", name)
         })
     }
 }

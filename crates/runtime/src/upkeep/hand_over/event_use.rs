@@ -10,11 +10,11 @@ use catga_journal::Filter;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
-use crate::Finding;
 use crate::base::race::yield_now;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::{HandOverRecord, Link, Repeat, request};
 use crate::read::subscription::Lineage;
+use crate::{Finding, FindingCode};
 
 /// The name of the query whose reply is an [`EventUse`].
 pub(crate) const NAME: &str = "catga.event-use";
@@ -72,7 +72,7 @@ impl EventWatch {
                 "{reader} reads `{event}` without importing it, and since the move only {writer} records it; \
                  import it or remove its readers, and check what has used their state meanwhile"
             );
-            let finding = Finding::new("event-not-imported", message);
+            let finding = FindingCode::EventNotImported.finding(message);
             finding.with("application", &link.application).with("event", event)
         };
         Ok(missed.map(finding).collect())

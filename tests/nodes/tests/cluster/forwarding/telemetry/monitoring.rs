@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use catga::status::Finding;
 use catga_testkit::run;
 use catga_tests::TestCluster;
 use serde_json::Value;
@@ -44,6 +45,7 @@ fn the_dashboard_and_the_alerts_fit_the_page_of_a_node() {
         }
         // The leader counts the open sagas from time to time.
         tokio::time::sleep(Duration::from_secs(20)).await;
+        shops.nodes[shops.leader()].register_check(|| Some(vec![Finding::new("shelf-empty", "")]));
         shops.metrics(shops.leader()).await
     });
     let queries = queries();

@@ -1,0 +1,280 @@
+//! The declarations of all findings, by their class and the severity of their alert.
+//!
+//! Each has its text in `docs/operate/health.md`, its code, its parameters, its lifetime, and its title in the
+//! dashboard. A viewer sees only `pub` parameters, so they must name declarations of the program, and never data.
+//! After a change, run `UPDATE_MANUAL=1 cargo test -p catga-runtime --lib findings`, and `cargo xtask dashboard`.
+
+use super::code::{Declaration, Lifetime, findings};
+use crate::FindingClass;
+
+findings! {
+    NotReady, "critical" {
+        /// The node shuts down.
+        Draining = "draining" (), Cause, "A shutdown has begun on {node}";
+        /// Its journal has stopped.
+        JournalStopped = "journal-stopped" (), Cause, "The journal has stopped on {node}";
+        /// Its journal cannot record anything.
+        JournalUnavailable = "journal-unavailable" (), Cause, "{node} cannot record commands";
+        /// It has not applied what the cluster has committed 10 s ago.
+        NodeBehind = "node-behind" (), Cause, "{node} cannot keep up with the cluster";
+        /// Another process has taken its name.
+        NodeSuperseded = "node-superseded" (), Process, "Another process has taken the name of {node}";
+        /// It [cannot read](upgrade.md#events-that-change) events that the cluster records.
+        ReleaseOutdated = "release-outdated" (), Cause, "The release of {node} is outdated";
+    }
+
+    NeedsOperator, "critical" {
+        /// A disk is full, slow or corrupt, the archive has lost its segments, old checkpoints, segments or backups
+        /// cannot be removed (backups: for two days after the last attempt), the store is nearly full, or a node of the
+        /// application runs on another journal.
+        JournalDegraded = "journal-degraded" (), Cause, "The journal needs care on {node}";
+        /// A fold of the projection [has failed](../reference/view-rules.md#projections-that-fail).
+        ProjectionStopped = "projection-stopped" (pub projection), Cause,
+            "The projection {projection} has stopped on {node}";
+        /// Sagas are [paused](operating-sagas.md#health).
+        SagasPaused = "sagas-paused" (), Cause, "Sagas are paused";
+        /// Sagas are [stuck](operating-sagas.md#health).
+        SagasStuck = "sagas-stuck" (), Cause, "Sagas are stuck";
+        /// The subscriber is [paused](../reference/subscriber-rules.md#findings).
+        SubscriberPaused = "subscriber-paused" (pub subscriber), Cause, "The subscriber {subscriber} is paused";
+        /// The table [has stopped](../reference/view-rules.md#when-a-table-stops).
+        TableStopped = "table-stopped" (pub table), Cause, "The table {table} has stopped on {node}";
+    }
+
+    NeedsOperator, "warning" {
+        /// The [backup directory](backup.md) could not be used at the start, or was missing at a backup. It lasts until
+        /// an operator makes a backup.
+        BackupsUnusable = "backups-unusable" (), Cause, "No backups can be made on {node}";
+        /// Its [circuit breaker](../reference/outside-calls.md#monitoring) is open.
+        BreakerOpen = "breaker-open" (pub system), Cause, "Calls of {system} are refused on {node}";
+        /// Its [queue of calls](../reference/outside-calls.md#monitoring) is nearly full.
+        CallsWaiting = "calls-waiting" (pub system), Cause, "Calls of {system} wait on {node}";
+        /// The node's certificate for its peers expires soon.
+        CertificateExpiring = "certificate-expiring" (), Cause, "A certificate expires soon on {node}";
+        /// The node has refused a new certificate for its peers.
+        CertificateRefused = "certificate-refused" (), Cause, "A certificate was refused on {node}";
+        /// Its [checkpoints](../reference/view-rules.md#checkpoints) fail.
+        CheckpointFailing = "checkpoint-failing" (pub projection), Cause, "Checkpoints of {projection} fail on {node}";
+        /// The members do not confirm the wall clock of this node, which leads or asks for a lease.
+        ClockDiffers = "clock-differs" (), Cause, "The members do not confirm the clock of {node}";
+        /// The server goes on with its former keys.
+        CredentialsUnreadable = "credentials-unreadable" (), Cause, "{node} cannot read the keys of callers";
+        /// This node [cannot write the cursor](../reference/subscriber-rules.md#cursors) of a subscriber with `each =
+        /// "node"` to its disk.
+        CursorUnwritten = "cursor-unwritten" (pub subscriber), Cause, "{node} cannot write the cursor of {subscriber}";
+        /// The subscriber has [dead letters](../guide/projections-and-subscribers.md#dead-letters).
+        DeadLetters = "dead-letters" (pub subscriber), Cause, "The subscriber {subscriber} has dead letters";
+        /// An [event keeps failing](../guide/projections-and-subscribers.md#events-that-fail).
+        DeliveryFailing = "delivery-failing" (pub subscriber), Cause, "Deliveries to {subscriber} keep failing";
+        /// Less than 256 MiB are [free](monitor.md#disk-space).
+        DiskSpaceLow = "disk-space-low" (), Cause, "Disk space is low on {node}";
+        /// Timers fire late, since no leader has recorded a [downtime](../reference/schedule-rules.md#downtimes).
+        DowntimeNotCounted = "downtime-not-counted" (), Day, "Timers fire late after a downtime";
+        /// The backups [list a person as erased](../reference/personal-data-rules.md#erasures-and-backups) whose data
+        /// this restored journal has. Erase the person again, and restart the node. Each start checks the list.
+        ErasureMissed = "erasure-missed" (), Day, "A restore has undone an erasure";
+        /// A changed event waits for the end of an [upgrade](upgrade.md#events-that-change).
+        EventSchemaHeld = "event-schema-held" (), Cause, "A changed event waits for the upgrade";
+        /// Its owner had a [release without that event](../reference/subscriber-rules.md#another-type-of-event).
+        EventsPassedOver = "events-passed-over" (subscriber, event), Day, "A subscriber has passed over events";
+        /// See [what delays forgetting](../reference/retention-rules.md#what-delays-forgetting).
+        ForgettingOverdue = "forgetting-overdue" (), Cause, "Forgetting is overdue";
+        /// No running node has this [handler](backends.md#balanced-execution).
+        HandlerMissing = "handler-missing" (pub command), Cause, "No node has a handler for {command}";
+        /// The server goes on with its former certificate.
+        HttpsFilesRefused = "https-files-refused" (), Cause, "The files for HTTPS were refused on {node}";
+        /// The application does not export the message, or not in [this version](../reference/calls.md#releases). One
+        /// that is down is `work-failing`.
+        ImportMismatch = "import-mismatch" (pub application, message), Cause, "{application} lacks an imported message";
+        /// The application has [lost its journal](../reference/calls.md#restores), which was in memory.
+        ImportRestarted = "import-restarted" (pub application), Day, "{application} has lost its journal";
+        /// The application has [another journal](../reference/calls.md#restores) than before.
+        ImportRestored = "import-restored" (pub application), Cause, "{application} was restored";
+        /// [Several journals](../reference/calls.md#one-journal-for-each-name) have answered for it in turn, so a key
+        /// may count twice.
+        ImportSeveralJournals = "import-several-journals" (pub application), Day, "{application} has several journals";
+        /// The node was started with [`CATGA_HOLD_JOBS`](#a-job-that-ends-the-process).
+        JobsHeld = "jobs-held" (), Process, "Jobs are held on {node}";
+        /// A holder of [leases](../reference/lease-rules.md#when-a-lease-passes-on) has a `limits.lease_time` of more
+        /// than ten minutes.
+        LeaseTimeLong = "lease-time-long" (), Day, "A holder of leases has a long lease time";
+        /// Events were recorded without their caller, tenant and cause, since an [engine
+        /// version](upgrade.md#engine-versions) before 4 is active.
+        MetadataDropped = "metadata-dropped" (), Day, "Events were recorded without their metadata";
+        /// A table or queue has reached 80 % of its [limit](../reference/limits.md).
+        NearlyFull = "nearly-full" (pub what), Cause, "The limit of {what} is nearly reached on {node}";
+        /// This build [cannot run](operating-sagas.md#health) some open sagas or sends.
+        RehearsalFailed = "rehearsal-failed" (), Cause, "The build of {node} cannot run some open sagas or sends";
+        /// The jobs of a restored backup are [held](operating-sagas.md#health).
+        RestoredJobsHeld = "restored-jobs-held" (), Cause, "The jobs of a restored backup are held";
+        /// A saga waits for events that may be
+        /// [forgotten](../reference/retention-rules.md#readers-that-hold-nothing-up), or has [passed over an
+        /// event](../reference/saga-rules.md#which-events-a-saga-gets), also [across
+        /// applications](../reference/calls.md#the-events-of-a-called-saga).
+        SagaMissedEvents = "saga-missed-events" (), Day, "A saga may have missed an event";
+        /// No running node has this [saga](backends.md#balanced-execution).
+        SagaMissing = "saga-missing" (), Cause, "No node has the code of a saga";
+        /// An [occurrence](../reference/schedule-rules.md#occurrences) is overdue.
+        ScheduleOverdue = "schedule-overdue" (schedule), Cause, "The schedule {schedule} is overdue";
+        /// Its last [occurrence](../reference/schedule-rules.md#occurrences) was rejected, or its saga has failed.
+        ScheduleRejected = "schedule-rejected" (schedule), Cause, "The last occurrence of a schedule has failed";
+        /// The journal has [schedules](operating-sagas.md#health) that the leader lacks.
+        SchedulesUnknown = "schedules-unknown" (), Cause, "The leader lacks some schedules";
+        /// [Sends](operating-sagas.md#health) are dead letters.
+        SendsDead = "sends-dead" (), Cause, "Sends are dead letters";
+        /// [Sends](operating-sagas.md#health) keep failing.
+        SendsFailing = "sends-failing" (), Cause, "Sends keep failing";
+        /// A saga that a send or an inbox has begun has failed by a fault, or until its deadline. The log names each
+        /// one.
+        SentSagaFailed = "sent-saga-failed" (pub command), Day, "A sent saga of {command} has failed";
+        /// [Steps of sagas](operating-sagas.md#health) keep failing.
+        StepsFailing = "steps-failing" (), Cause, "Steps of sagas keep failing";
+        /// Its events were [forgotten](../reference/retention-rules.md#readers-that-hold-nothing-up) before it read
+        /// them.
+        SubscriberMissedEvents = "subscriber-missed-events" (subscriber), Day, "A subscriber has missed events";
+        /// [Hand it over or remove it](../guide/projections-and-subscribers.md#renaming-or-removing-a-subscriber).
+        SubscriberWithoutOwner = "subscriber-without-owner" (subscriber, each), Cause, "A subscriber has no owner";
+        /// See [renaming a subscriber](../reference/subscriber-rules.md#renaming).
+        SubscribersOverlap = "subscribers-overlap" (subscriber, other), Cause, "Two subscribers overlap";
+        /// The table has [dead letters](../reference/view-rules.md#dead-letters-of-a-table).
+        TableDeadLetters = "table-dead-letters" (pub table), Cause, "The table {table} has dead letters";
+        /// A collector is named but [cannot be used](telemetry.md#variables), such as by gRPC in a build without it.
+        /// Correct the variable, or set `OTEL_SDK_DISABLED=true`.
+        TracesOff = "traces-off" (), Process, "Traces are off on {node}";
+        /// The view [lacks events](../reference/view-rules.md#where-a-view-came-from).
+        ViewIncomplete = "view-incomplete" (projection, table), Cause, "A view lacks events on {node}";
+        /// [Background work](#background-work) keeps failing.
+        WorkFailing = "work-failing" (pub kind, pub name), Cause, "The {kind} {name} keeps failing on {node}";
+        /// This follower has had a schedule, a subscriber or a bridge for 2 minutes, and the leader has not started it.
+        /// Complete the release.
+        WorkNotStarted = "work-not-started" (pub kind, pub name), Cause, "The leader has not started work of {node}";
+        /// [Background work](#background-work) does not advance.
+        WorkStalled = "work-stalled" (pub kind, pub name), Cause, "The {kind} {name} does not advance on {node}";
+    }
+
+    NeedsOperator, "info" {
+        /// A part of this [module](../guide/modules.md) has a finding.
+        ModuleDegraded = "module-degraded" (pub module), Cause, "The module {module} is degraded on {node}";
+        /// The collector has refused the last batch of spans, or was away for five minutes. Check its address and the
+        /// credentials in `OTEL_EXPORTER_OTLP_HEADERS`. The finding ends when it takes a batch.
+        SpansDropped = "spans-dropped" (), Cause, "The collector takes no spans of {node}";
+        /// Wait: the node [folds all events again](../reference/view-rules.md#a-new-executable), and serves the
+        /// checkpoint meanwhile.
+        ViewRefolding = "view-refolding" (pub projection), Cause,
+            "The projection {projection} is folded again on {node}";
+    }
+
+    NeedsProgrammer, "warning" {
+        /// Two aggregates [share a name](../reference/event-versions.md#names-that-are-shared).
+        AggregateNameShared = "aggregate-name-shared" (category), Cause, "Two aggregates share a name";
+        /// A handler with a `Tx` has published, or sent a command without a key, and then ran again after a conflict.
+        /// Use `tx.send`.
+        CallRepeated = "call-repeated" (handler), Day, "A handler has repeated a call";
+        /// A check of `node.register_check` has a bug.
+        CheckPanicked = "check-panicked" (), Cause, "A health check has panicked on {node}";
+        /// A page of [another origin](../reference/authentication.md#a-principal-without-callers) has sent a command.
+        CommandCrossSite = "command-cross-site" (command), Day, "A page of another origin has sent a command";
+        /// A command was sent with the [name of another type](../reference/event-versions.md#names-that-are-shared),
+        /// whose handler runs it.
+        CommandNameShared = "command-name-shared" (command), Day, "Two commands share a name";
+        /// A layer has rotated a cookie at the [recheck of a stream](../reference/http.md#streams-behind-layers).
+        CookieLost = "cookie-lost" (), Day, "A rotated cookie was lost";
+        /// A release imports a further type of events, whose earlier ones [are not
+        /// copied](../reference/calls.md#copies).
+        CopyIncomplete = "copy-incomplete" (application), Day, "The copy of imported events is incomplete";
+        /// A recorded event [may be another one](../reference/event-versions.md#names-that-are-shared) of that name.
+        EventInDoubt = "event-in-doubt" (event, version, category), Process, "A recorded event is in doubt";
+        /// Two events [share a name](../reference/event-versions.md#names-that-are-shared).
+        EventNameShared = "event-name-shared" (event, version, category), Process, "Two events share a name";
+        /// After [a move](../reference/calls.md#checks), one side reads an event that only the other records. The
+        /// former monolith reports it for both.
+        EventNotImported = "event-not-imported" (application, event), Cause, "An event is read but not imported";
+        /// The history has an event [that its aggregate does not
+        /// fold](../reference/event-versions.md#events-that-are-renamed).
+        EventUnknown = "event-unknown" (event, category), Process, "The history has an unknown event";
+        /// A reader misses [events that have moved](../reference/event-versions.md#events-that-move). For a load, it
+        /// lasts until a restart.
+        EventsMoved = "events-moved" (event, category), Day, "A reader misses events that have moved";
+        /// Events were served [without a principal](../reference/authentication.md#a-principal-without-callers).
+        EventsUnguarded = "events-unguarded" (path), Day, "Events were served without a principal";
+        /// A reader or a guard misses [events that lack a tag](../reference/event-versions.md#events-that-move).
+        EventsUntagged = "events-untagged" (event, tag), Day, "Recorded events lack a tag";
+        /// A command from another release has run [without the value of a
+        /// field](../reference/command-versions.md#fields-that-a-node-lacks).
+        FieldIgnored = "field-ignored" (command), Day, "A command has run without one of its fields";
+        /// A `Personal`, or a command or an answer that is stored or comes from a peer, has a [field that may be
+        /// renamed](../reference/event-versions.md#fields-that-may-be-renamed).
+        FieldInDoubt = "field-in-doubt" (command, part, type), Day, "A field may be renamed";
+        /// Background work [decrypts its personal data](../reference/calls.md#personal-data), and no erasure would
+        /// reach an error text.
+        ImportUnerasable = "import-unerasable" (application), Day, "Erasures would miss imported personal data";
+        /// A `Unique` or a `BlindIndex` was used for a value with [another number of
+        /// parts](../reference/service-rules.md#names-of-indexes).
+        IndexMixed = "index-mixed" (index), Day, "An index has values of different forms";
+        /// The journal has, or a handler uses, a `Unique` or a `BlindIndex` that the node [does not
+        /// declare](../reference/service-rules.md#names-of-indexes). `kind` is `unique`, or the digits of a blind
+        /// index.
+        IndexUndeclared = "index-undeclared" (index, kind), Cause, "An index is not declared";
+        /// The program has sent a command with an empty or blank idempotency key, so an equal command with that key
+        /// does not run.
+        KeyEmpty = "key-empty" (command), Day, "A command has an empty idempotency key";
+        /// A request [without a principal](../reference/authentication.md#a-principal-without-callers) has reached a
+        /// command by a key that can be guessed.
+        KeyGuessable = "key-guessable" (command), Day, "An idempotency key can be guessed";
+        /// An [axum route](../guide/http.md#axum-and-tower) shares the key of its client with all callers, or two
+        /// tenants use one [key](../reference/authentication.md#owners-of-keys).
+        KeyShared = "key-shared" (command, path), Day, "Callers share an idempotency key";
+        /// A [layer](../reference/service-rules.md#layers) was added after all services, and never runs.
+        LayerUnused = "layer-unused" (layer), Process, "A layer never runs";
+        /// Ids of two types have one number, or two tenants use one id, and so they are [one
+        /// person](../reference/personal-data-rules.md#ids-of-people).
+        PersonIdShared = "person-id-shared" (between), Day, "Two people share an id";
+        /// An inbox or the program's own code has read an encrypted
+        /// [`Personal`](../reference/personal-data-rules.md#values-from-outside), which may be that of any person. For
+        /// the program's code, it lasts until a restart.
+        PersonalUnverified = "personal-unverified" (inbox), Day, "Personal data was read without a check";
+        /// A command with `Some(None)` or a similar value has got a recorded answer, which may be that of the command
+        /// with `None`. Use an enum.
+        RetryInDoubt = "retry-in-doubt" (command), Day, "A command may have got the answer of another";
+        /// A request has run as [two commands of one
+        /// route](../reference/command-versions.md#routes-and-handlers-that-change), or with both a `Tx` and a `Saga`.
+        RetryRanTwice = "retry-ran-twice" (command, other), Day, "A request has run twice";
+        /// A saga has [dropped an event](../reference/saga-rules.md#dropped-events) with a future that has lost a
+        /// `select`, or with a child that was timed out or cancelled.
+        SagaEventDropped = "saga-event-dropped" (command), Day, "A saga has dropped an event";
+        /// A saga has got a [copied event from before its beginning](../reference/calls.md#imports).
+        SagaEventEarly = "saga-event-early" (command), Day, "A saga has got an event from before its beginning";
+        /// Two sagas that one transaction has sent for different times get the [same
+        /// event](../reference/saga-rules.md#which-events-a-saga-gets).
+        SagaEventShared = "saga-event-shared" (command), Day, "Two sagas get the same event";
+        /// A run is too long for the search for [dropped events](../reference/saga-rules.md#dropped-events).
+        SagaEventsUnchecked = "saga-events-unchecked" (command), Day, "A saga is too long to be checked";
+        /// [Sagas](operating-sagas.md#health) are past half of the limits of a run.
+        SagasLarge = "sagas-large" (), Cause, "Sagas approach the limits of a run";
+        /// The command of the last [occurrence](../reference/schedule-rules.md#occurrences) could not be made.
+        ScheduleSkipped = "schedule-skipped" (schedule), Cause, "A schedule has skipped an occurrence";
+        /// A send, its saga or an inbox message was rejected as `Forbidden`. No caller gets that answer.
+        SendForbidden = "send-forbidden" (command), Day, "A send was forbidden";
+        /// Two tenants or two commands use one [name of a send](../reference/schedule-rules.md#names-of-sends), or a
+        /// name is written both as a tuple and as a text.
+        SendNameShared = "send-name-shared" (command), Day, "Two sends share a name";
+        /// A `Tx` has read the [latest state](../guide/history.md#former-states) of an aggregate without `tx.load`.
+        StateUnguarded = "state-unguarded" (category), Day, "A handler has read a state without a guard";
+        /// A [renamed step](../reference/saga-rules.md#renamed-steps) may have run twice.
+        StepInDoubt = "step-in-doubt" (command), Day, "A renamed step may have run twice";
+        /// A tenant has used a [stream that another began](../reference/authentication.md#streams-of-tenants).
+        StreamShared = "stream-shared" (category), Day, "Two tenants share a stream";
+        /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), and a
+        /// rebuild would repeat that.
+        TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";
+        /// A job records the tag of a [guard](../reference/service-rules.md#guards) later, without that guard.
+        TagUnguarded = "tag-unguarded" (handler), Day, "A guarded tag is recorded without its guard";
+        /// The tag of a [guard](../reference/service-rules.md#guards) may be misspelt.
+        TagUnmatched = "tag-unmatched" (handler), Day, "A guarded tag may be misspelt";
+        /// An `untagged` enum [reads a variant as another
+        /// one](../reference/event-versions.md#values-that-cannot-be-read-back).
+        VariantsAlike = "variants-alike" (message, part), Process, "An enum reads a variant as another one";
+        /// The view [may be wrong](../reference/view-rules.md#where-a-view-came-from).
+        ViewUnproven = "view-unproven" (projection, table), Cause, "A view may be wrong on {node}";
+    }
+}
