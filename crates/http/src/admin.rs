@@ -25,17 +25,15 @@ mod sagas;
 mod schedules;
 mod sends;
 mod subscribers;
-mod token;
 pub(crate) mod who_am_i;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
 use axum::extract::Path;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, delete, post};
 use catga_core::FaultCode;
 use catga_monitor::{ClusterPerformance, Monitor, ServerFacts};
 use catga_runtime::{MembershipError, Node};
@@ -46,15 +44,15 @@ use self::history::HistoryState;
 pub(crate) use self::history::parameters::Parameters;
 pub(crate) use self::history::{Aggregates, parameters};
 use self::request::AdminRequest;
-pub use self::token::{AdminToken, AdminTokenError};
-pub(crate) use self::who_am_i::program;
 use crate::auth::access::{Access, Audience, Guard};
 use crate::auth::passes::Passes;
+use crate::base::drain::DrainState;
+use crate::base::handler::{Handler, handler};
+use crate::base::trace::trace_in;
+use crate::observer::Observer;
 use crate::openapi::document::BuiltIn;
+use crate::openapi::operation::Operation;
 use crate::response::problem::Problem;
-use crate::routes::RouteSettings;
-use crate::routes::operation::Operation;
-use crate::server::observer::{Observer, trace_in};
 
 /// The state of the operator routes.
 #[derive(Clone)]
@@ -72,6 +70,14 @@ struct AdminState {
     passes: Arc<Passes>,
 }
 
+/// The settings of the server that the operator routes need.
+pub(crate) struct AdminSettings<'a> {
+    pub(crate) backups: Option<BackupDirectory>,
+    pub(crate) body_wait: Duration,
+    pub(crate) drain: DrainState,
+    pub(crate) monitor: &'a OnceLock<Monitor>,
+}
+
 /// The operator routes, each behind its [`gate`].
 pub(crate) struct AdminRouters {
     /// Routes at reserved paths, which the program must not use.
@@ -83,7 +89,7 @@ pub(crate) struct AdminRouters {
 pub(crate) fn routers(
     observer: &Arc<Observer>,
     access: &Arc<Access>,
-    settings: &RouteSettings,
+    settings: AdminSettings<'_>,
     aggregates: Aggregates,
     version: String,
     catalog: Catalog,
@@ -98,17 +104,18 @@ pub(crate) fn routers(
         catalog: Arc::new(catalog),
         body_wait: settings.body_wait,
         passes: Arc::clone(&access.passes),
-        backups: settings.backups.clone(),
+        backups: settings.backups,
         scans: catga_monitor::Scans::new(Arc::clone(observer.node.host())),
-        history: HistoryState::new(aggregates, settings.drain.clone()),
+        history: HistoryState::new(aggregates, settings.drain),
     };
     let guard = Arc::new(Guard::new(access, Audience::Operators));
-    let router = |routes: Vec<(BuiltIn, MethodRouter<AdminState>)>| {
+    let router = |routes: Vec<(BuiltIn, Handler<AdminState>)>| {
         let mut router = Router::new();
         for (operation, handler) in routes {
+            let handler = handler.bound_to(state.clone()).on(&operation.method);
             router = router.route(operation.path, gate::guarded(handler, &operation, &guard));
         }
-        router.with_state(state.clone())
+        router
     };
     AdminRouters { reserved: router(routes()), unreserved: router(unreserved_routes()) }
 }
@@ -132,7 +139,7 @@ pub(crate) fn unreserved_operations(
 }
 
 /// The routes that the program can shadow.
-fn unreserved_routes() -> Vec<(BuiltIn, MethodRouter<AdminState>)> {
+fn unreserved_routes() -> Vec<(BuiltIn, Handler<AdminState>)> {
     let routes = history::routes().into_iter().chain(sagas::routes()).chain(subscribers::routes());
     let routes = routes.chain(passes::routes()).chain([who_am_i::route()]);
     let routes = routes.chain([incident::route()]);
@@ -146,12 +153,12 @@ fn unreserved_routes() -> Vec<(BuiltIn, MethodRouter<AdminState>)> {
 }
 
 /// The OpenAPI description and the handler of each route.
-fn routes() -> Vec<(BuiltIn, MethodRouter<AdminState>)> {
+fn routes() -> Vec<(BuiltIn, Handler<AdminState>)> {
     let mut routes = vec![
-        (REMOVE, delete(remove)),
-        (PROMOTE, post(promote)),
-        (LEAD, post(lead)),
-        (backup::OPERATION, post(backup::back_up)),
+        (REMOVE, handler(remove)),
+        (PROMOTE, handler(promote)),
+        (LEAD, handler(lead)),
+        (backup::OPERATION, handler(backup::back_up)),
     ];
     routes.extend(dead_letters::routes());
     routes.extend(people::routes());

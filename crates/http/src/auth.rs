@@ -1,6 +1,7 @@
 //! Decides who a caller is, what it may do, and how often. Credentials go in; a principal or a refusal comes out.
 
 pub(crate) mod access;
+pub(crate) mod admin_token;
 pub(crate) mod callers;
 mod challenge;
 mod cookies;

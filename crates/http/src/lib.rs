@@ -37,17 +37,20 @@
 
 mod admin;
 mod auth;
+mod base;
 mod calls;
+mod connections;
+mod error;
+mod observer;
 mod openapi;
 mod request;
 mod response;
 mod routes;
+mod schema;
 mod server;
 
-#[doc(hidden)]
-pub use admin::who_am_i::offer_commands_as;
-pub use admin::{AdminToken, AdminTokenError};
 pub use auth::access::Caller;
+pub use auth::admin_token::{AdminToken, AdminTokenError};
 #[cfg(feature = "https")]
 pub use auth::callers::Certificates;
 #[cfg(feature = "tokens")]
@@ -58,18 +61,20 @@ pub use auth::callers::{
 pub use auth::layer_recheck::Recheck;
 pub use auth::passes::Role;
 pub use auth::rates::Rate;
+pub use base::drain::draining::Draining;
+#[doc(hidden)]
+pub use base::program::offer_commands_as;
 pub use calls::HttpCalls;
+#[cfg(feature = "https")]
+pub use connections::https::Https;
+pub use error::{RoutesError, ServeError};
 pub use response::location::path_segment;
 pub use response::page::{Page, Paged};
 pub use response::problem::Problem;
 pub use routes::Routes;
 pub use routes::route::{Route, delete, get, patch, post, put};
 pub use server::configured::setting_faults;
-pub use server::drain::draining::Draining;
-pub use server::error::{RoutesError, ServeError};
 pub use server::from_env::{backups_from_env, backups_from_variables, check_environment};
-#[cfg(feature = "https")]
-pub use server::https::Https;
 #[allow(deprecated, reason = "programs may still use the old name")]
 pub use server::startup_listener::Entrance;
 pub use server::startup_listener::StartupListener;

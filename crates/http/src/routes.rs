@@ -2,31 +2,29 @@
 
 mod assembly;
 mod callers;
-pub(crate) mod endpoint;
-pub(crate) mod event_route;
+mod drain_gate;
+mod endpoint;
+mod event_route;
 mod events;
 mod exports;
 mod fallback;
-pub(crate) mod fields;
 mod merging;
 pub(crate) mod metrics_page;
-pub(crate) mod operation;
 mod policy_faults;
 pub(crate) mod route;
-pub(crate) mod route_path;
 mod settings;
+pub(crate) mod streams;
 mod swagger;
 mod tenant_field;
 
 use std::convert::Infallible;
 use std::fmt;
-use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
-use axum::routing::{MethodRouter, Route as AxumRoute};
+use axum::routing::Route as AxumRoute;
 use catga_core::Aggregate;
 use catga_runtime::Node;
 use serde::Serialize;
@@ -35,14 +33,14 @@ use utoipa::ToSchema;
 
 pub(crate) use self::assembly::{Assembly, Routers};
 use self::callers::AccessOptions;
-pub(crate) use self::events::EventsOperation;
+use self::events::EventsOperation;
 use self::exports::MountExports;
 pub(crate) use self::settings::RouteSettings;
 use crate::admin::Aggregates;
 use crate::auth::access::Audience;
 use crate::auth::principal::PrincipalReader;
-use crate::routes::endpoint::Endpoint;
-use crate::routes::operation::Operation;
+use crate::openapi::operation::Operation;
+use crate::routes::endpoint::Exchanges;
 use crate::{Route, RoutesError};
 
 /// The HTTP interface of a service: which message is served at which path.
@@ -90,11 +88,8 @@ type ApplyLayer = Box<dyn Fn(Router) -> Router + Send>;
 /// A route without the type of its message.
 struct ErasedRoute {
     operation: Operation,
-    mount: Mount,
+    exchanges: Box<dyn Exchanges>,
 }
-
-/// Builds the handler of an operation. For a saga, also builds the handler of its answer route.
-type Mount = Box<dyn FnOnce(&Operation, &Assembly) -> (MethodRouter, Option<MethodRouter>) + Send>;
 
 impl Routes {
     /// Creates an empty set of routes. `title` is the name of the service in OpenAPI.
@@ -129,14 +124,8 @@ impl Routes {
         M: catga_core::Request + ToSchema,
         M::Reply: ToSchema,
     {
-        let operation = Operation::of(path, &route);
-        let mount = move |operation: &Operation, assembly: &Assembly| {
-            let endpoint =
-                Arc::new(Endpoint::new(operation, (route.created, route.versions), assembly));
-            let answer = route.mount_answer.filter(|_| endpoint.saga.is_some());
-            ((route.mount)(endpoint.clone()), answer.map(|mount| mount(endpoint)))
-        };
-        self.routes.push(ErasedRoute { operation, mount: Box::new(mount) });
+        let operation = Operation::of::<M>(path, &route.options);
+        self.routes.push(ErasedRoute { operation, exchanges: Box::new(route.typed) });
         self
     }
 

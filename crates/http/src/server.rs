@@ -1,22 +1,14 @@
-//! Owns the port: connections, TLS, draining and the settings of a server. Sockets go in; requests for the
-//! [routes](crate::routes) and links of peers come out.
+//! Owns the port and the life of a server: its settings, its start and its shutdown. [Routes](crate::routes) go in,
+//! and are served on its [connections](crate::connections).
 
 pub(crate) mod configured;
-pub(crate) mod connections;
-pub(crate) mod drain;
-pub(crate) mod error;
 mod exit_watch;
 pub(crate) mod from_env;
-#[cfg(feature = "https")]
-pub(crate) mod https;
-pub(crate) mod observer;
 pub(crate) mod origins;
 mod run;
 mod shutdown_signal;
 pub(crate) mod startup_listener;
 mod unread_settings;
-pub(crate) mod upgrade;
-pub(crate) mod watched_files;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -25,8 +17,8 @@ use std::time::Duration;
 use catga_host::BoxFuture;
 use catga_runtime::{Backups, Node};
 
-use crate::response::streams::StreamLimits;
-use crate::server::connections::ClientLimits;
+use crate::connections::ClientLimits;
+use crate::routes::streams::StreamLimits;
 use crate::{AdminToken, Routes, ServeError};
 
 /// Serves `routes` until the process is asked to stop, then drains the node and returns.

@@ -132,9 +132,25 @@ impl Monitor {
         question: Question,
         request: &R,
     ) -> Vec<(NodeName, Result<A, Unanswered>)> {
+        let mut decoded = Vec::new();
+        for (name, answer) in self.ask_all_encoded(question, &encode(request)).await {
+            decoded.push((name, answer.and_then(|bytes| decode(&bytes))));
+        }
+        decoded
+    }
+
+    /// Not generic, since `join_all` is much code for each type of future.
+    async fn ask_all_encoded(
+        &self,
+        question: Question,
+        request: &Result<Bytes, Unanswered>,
+    ) -> Vec<(NodeName, Result<Bytes, Unanswered>)> {
         let members = self.asked(self.node().cluster().status().members);
         let ask = |MemberStatus { name, .. }| async move {
-            let answer = self.ask(&name, question, request).await;
+            let answer = match request.clone() {
+                Ok(body) => Questions::of(self.node()).ask(&name, question, body).await,
+                Err(why) => Err(why),
+            };
             (name, answer)
         };
         join_all(members.into_iter().map(ask)).await

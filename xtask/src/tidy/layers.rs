@@ -1,4 +1,4 @@
-//! Checks that each layer of the runtime imports only the layers before it.
+//! Checks that each layer of a crate imports only the layers before it.
 
 use std::collections::BTreeMap;
 
@@ -11,25 +11,48 @@ use super::{
 };
 
 const RUNTIME: &str = "crates/runtime/src/";
-const LAYERS: [&str; 6] = ["base", "command", "read", "jobs", "upkeep", "node"];
+const RUNTIME_LAYERS: &[&str] = &["base", "command", "read", "jobs", "upkeep", "node"];
+
+const HTTP: &str = "crates/http/src/";
+const HTTP_LAYERS: &[&str] = &[
+    "base",
+    "response",
+    "schema",
+    "request",
+    "connections",
+    "auth",
+    "error",
+    "observer",
+    "openapi",
+    "admin",
+    "calls",
+    "routes",
+    "server",
+];
 
 pub(super) fn check(rust: &[RustFile<'_>]) -> Vec<Finding> {
-    let root = rust.iter().find(|rust| rust.file.path.strip_prefix(RUNTIME) == Some("lib.rs"));
-    let layers = root.map(layers_of_names).unwrap_or_default();
+    let mut findings = check_crate(rust, RUNTIME, RUNTIME_LAYERS);
+    findings.extend(check_crate(rust, HTTP, HTTP_LAYERS));
+    findings
+}
+
+fn check_crate(rust: &[RustFile<'_>], source: &str, order: &[&str]) -> Vec<Finding> {
+    let root = rust.iter().find(|rust| rust.file.path.strip_prefix(source) == Some("lib.rs"));
+    let layers = root.map(|root| layers_of_names(root, order)).unwrap_or_default();
     let mut findings = Vec::new();
     for rust in rust.iter().filter(|rust| !rust.file.is_test()) {
         let path = &rust.file.path;
-        let Some(below) = path.strip_prefix(RUNTIME).filter(|it| *it != "lib.rs") else { continue };
+        let Some(below) = path.strip_prefix(source).filter(|it| *it != "lib.rs") else { continue };
         let folder = below.trim_end_matches(".rs").split('/').next();
-        let Some(own) = LAYERS.iter().position(|layer| Some(*layer) == folder) else {
-            let remedy = format!("move it to one of {}", LAYERS.join(", "));
+        let Some(own) = order.iter().position(|layer| Some(*layer) == folder) else {
+            let remedy = format!("move it to one of {}", order.join(", "));
             findings.push(Finding::error(path, 1, "the file belongs to no layer", remedy));
             continue;
         };
         let code = items(rust.tokens.clone()).into_iter().filter(|item| !item.is_test_module());
         for name in names_in_root(code.flat_map(|item| item.tokens).collect()) {
             if let Some(&layer) = layers.get(&name.to_string()).filter(|layer| **layer > own) {
-                let what = format!("`{}` imports `{name}` of `{}`", LAYERS[own], LAYERS[layer]);
+                let what = format!("`{}` imports `{name}` of `{}`", order[own], order[layer]);
                 let remedy = "move it to an earlier layer, or let the later layer pass it in";
                 findings.push(Finding::error(path, name.span().start().line, what, remedy));
             }
@@ -39,8 +62,8 @@ pub(super) fn check(rust: &[RustFile<'_>]) -> Vec<Finding> {
 }
 
 /// The layer of each name in the root of the crate: of the layers themselves, and of what the root re-exports.
-fn layers_of_names(root: &RustFile<'_>) -> BTreeMap<String, usize> {
-    let mut layers: BTreeMap<_, _> = LAYERS.map(str::to_owned).into_iter().zip(0..).collect();
+fn layers_of_names(root: &RustFile<'_>, order: &[&str]) -> BTreeMap<String, usize> {
+    let mut layers: BTreeMap<_, _> = order.iter().map(ToString::to_string).zip(0..).collect();
     for item in items(root.tokens.clone()).into_iter().filter(|item| item.keyword() == "use") {
         let path = words(item.tokens.into_iter().collect());
         let Some(layer) = path.get(2).and_then(|first| layers.get(first)).copied() else {
@@ -98,6 +121,13 @@ mod tests {
         assert_eq!(errors("read/a.rs", "use crate::{Limits, command::a, read::b};"), 0);
         assert_eq!(errors("base/a.rs", "/// [`Node`](crate::Node)\npub(crate) fn f() {}"), 0);
         assert_eq!(errors("base/a.rs", "#[cfg(test)] mod tests { use crate::Node; }"), 0);
+    }
+
+    #[test]
+    fn the_http_crate_has_its_own_order() {
+        let files = [("lib.rs", ""), ("auth.rs", "use crate::{request::a, routes::b};")];
+        let files = files.map(|(path, text)| File::new(&[HTTP, path].concat(), text));
+        assert_eq!(check(&files::rust(&files).0).len(), 1);
     }
 
     #[test]

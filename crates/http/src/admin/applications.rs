@@ -3,7 +3,6 @@
 use axum::extract::{Path, State};
 use axum::http::Method;
 use axum::response::Response;
-use axum::routing::{MethodRouter, delete, get, post};
 use catga_runtime::Backups;
 use serde::Serialize;
 use serde_json::json;
@@ -13,17 +12,18 @@ use super::AdminState;
 use super::backup::{BackupMade, in_directory};
 use super::request::{AdminRequest, object};
 use crate::Role;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::openapi::schema::named;
+use crate::schema::json::named;
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 5] {
+pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 5] {
     [
-        (LOST, get(lost)),
-        (RESUME, post(resume)),
-        (HAND_OVER, post(hand_over)),
-        (IMPORTERS, get(importers)),
-        (FORGET, delete(forget)),
+        (LOST, handler(lost)),
+        (RESUME, handler(resume)),
+        (HAND_OVER, handler(hand_over)),
+        (IMPORTERS, handler(importers)),
+        (FORGET, handler(forget)),
     ]
 }
 

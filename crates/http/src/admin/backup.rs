@@ -14,8 +14,8 @@ use utoipa::ToSchema;
 
 use super::AdminState;
 use crate::openapi::document::BuiltIn;
-use crate::openapi::schema::named;
 use crate::response::problem::Problem;
+use crate::schema::json::named;
 
 pub(super) const OPERATION: BuiltIn = BuiltIn {
     method: Method::POST,

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::extract::State;
 use axum::http::Method;
 use axum::response::Response;
-use axum::routing::{MethodRouter, get};
 use catga_runtime::{Inventory, Node};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -13,9 +12,10 @@ use utoipa::ToSchema;
 use super::AdminState;
 use super::request::AdminRequest;
 use crate::Role;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::BuiltIn;
-use crate::openapi::schema::named;
-use crate::routes::operation::Operation;
+use crate::openapi::operation::Operation;
+use crate::schema::json::named;
 
 /// The messages, events, imports and exports of the asked node, each list by name.
 #[derive(Debug, Serialize, ToSchema)]
@@ -124,8 +124,8 @@ fn neighbours(all: &BTreeMap<String, BTreeSet<&'static str>>) -> Vec<Neighbour> 
 }
 
 /// The OpenAPI description and the handler of the route.
-pub(super) fn route() -> (BuiltIn, MethodRouter<AdminState>) {
-    (SHOW, get(show))
+pub(super) fn route() -> (BuiltIn, Handler<AdminState>) {
+    (SHOW, handler(show))
 }
 
 const SHOW: BuiltIn = BuiltIn {

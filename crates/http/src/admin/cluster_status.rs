@@ -1,13 +1,13 @@
 use axum::http::Method;
-use axum::routing::get;
 use axum::{Json, Router};
 use catga_runtime::{Node, NodeState};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use crate::base::drain::DrainState;
+use crate::base::handler::get;
 use crate::openapi::document::BuiltIn;
-use crate::openapi::schema::named;
-use crate::server::drain::DrainState;
+use crate::schema::json::named;
 
 pub(crate) const OPERATION: BuiltIn = BuiltIn {
     method: Method::GET,

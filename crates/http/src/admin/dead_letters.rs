@@ -2,7 +2,6 @@ use axum::Json;
 use axum::extract::Path;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, delete, get, post};
 use catga_core::{Fault, FaultCode, Position};
 use catga_runtime::{DeadLetter, HistoryCursor};
 use serde::Serialize;
@@ -11,13 +10,14 @@ use utoipa::ToSchema;
 use super::AdminState;
 use super::request::AdminRequest;
 use crate::Role;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::openapi::schema::named;
 use crate::response::problem::Problem;
+use crate::schema::json::named;
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 3] {
-    [(LIST, get(list)), (RETRY, post(retry)), (DISCARD, delete(discard))]
+pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 3] {
+    [(LIST, handler(list)), (RETRY, handler(retry)), (DISCARD, handler(discard))]
 }
 
 const SUBSCRIBER: (&str, &str) = ("subscriber", "The name of the subscriber");

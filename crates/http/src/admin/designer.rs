@@ -2,7 +2,6 @@
 
 use axum::http::Method;
 use axum::response::Response;
-use axum::routing::{MethodRouter, get};
 use catga_core::Fault;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -10,12 +9,13 @@ use utoipa::ToSchema;
 use super::AdminState;
 use super::request::AdminRequest;
 use crate::Role;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::BuiltIn;
-use crate::openapi::schema::named;
+use crate::schema::json::named;
 
 /// The OpenAPI description and the handler of the route.
-pub(super) fn route() -> (BuiltIn, MethodRouter<AdminState>) {
-    (LIST, get(list))
+pub(super) fn route() -> (BuiltIn, Handler<AdminState>) {
+    (LIST, handler(list))
 }
 
 const LIST: BuiltIn = BuiltIn {

@@ -4,22 +4,21 @@
 use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderValue, StatusCode};
-use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use axum::routing::MethodRouter;
 use serde_json::{Map, Value};
 
-use super::AdminState;
 use super::operator::Operator;
 use crate::auth::access::{Guard, admit};
+use crate::base::middleware::{Next, from_fn_with_state};
+use crate::base::trace::{new_trace, trace_in};
 use crate::openapi::document::BuiltIn;
 use crate::request::preconditions;
 use crate::response::problem::current_trace;
 use crate::response::sse;
-use crate::server::observer::{new_trace, trace_in};
 use crate::{Problem, Role};
 
 /// The most bytes of a problem that is read to remove its text.
@@ -32,10 +31,10 @@ struct Gate {
 }
 
 pub(super) fn guarded(
-    handler: MethodRouter<AdminState>,
+    handler: MethodRouter,
     operation: &BuiltIn,
     guard: &Arc<Guard>,
-) -> MethodRouter<AdminState> {
+) -> MethodRouter {
     let gate = Gate { guard: guard.clone(), role: operation.role };
     let handler = match operation.method.is_safe() {
         true => handler,
@@ -44,14 +43,14 @@ pub(super) fn guarded(
     handler.route_layer(from_fn_with_state(gate, admit_operator))
 }
 
-async fn admit_operator(State(gate): State<Gate>, request: Request, next: Next) -> Response {
+async fn admit_operator(gate: Gate, request: Request, next: Next) -> Response {
     let (mut head, body) = request.into_parts();
     let checked = gate.guard.access.passes.check(&head.headers).await;
     let trace = trace_in(&head.headers);
     let trace = || trace.unwrap_or_else(|| new_trace(&*gate.guard.access.host));
     let refuse = |why: &str| Problem::new(StatusCode::FORBIDDEN, "role-too-low", why, trace());
     let mut response = match (checked, gate.role) {
-        (None, _) => admit(State(gate.guard.clone()), Request::from_parts(head, body), next).await,
+        (None, _) => admit(gate.guard.clone(), Request::from_parts(head, body), next).await,
         (Some(Err(error)), _) => error.problem(trace()).into_response(),
         (Some(Ok(_)), None) => {
             refuse("this route admits no pass: use the admin token").into_response()
@@ -98,7 +97,7 @@ async fn without_text(response: Response) -> Response {
 
 /// Logs before the change, since a client that disconnects cancels the request, but perhaps not its effect.
 async fn log_change(
-    State((operation, role)): State<(&'static str, Option<Role>)>,
+    (operation, role): (&'static str, Option<Role>),
     request: Request,
     next: Next,
 ) -> Response {

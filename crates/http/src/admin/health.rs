@@ -4,7 +4,6 @@ use std::sync::Arc;
 use axum::http::header::CACHE_CONTROL;
 use axum::http::request::Parts;
 use axum::http::{HeaderName, StatusCode};
-use axum::routing::get;
 use axum::{Json, Router};
 use catga_core::Decryption;
 use catga_runtime::{Finding, Node, NodeState};
@@ -13,9 +12,9 @@ use serde::Serialize;
 use crate::Role;
 use crate::auth::access::{Access, Audience, Guard};
 use crate::auth::layer_probe::LayerProbe;
-use crate::routes::RouteSettings;
-use crate::server::connections::Encryption;
-use crate::server::drain::DrainState;
+use crate::base::drain::DrainState;
+use crate::base::handler::get;
+use crate::connections::Encryption;
 
 /// No cache may pass on the reasons that an operator has got.
 const NO_STORE: [(HeaderName, &str); 1] = [(CACHE_CONTROL, "no-store")];
@@ -74,18 +73,19 @@ struct HealthState {
 pub(crate) fn router(
     node: &Node,
     version: String,
-    settings: &RouteSettings,
+    drain: &DrainState,
+    tls: Option<&Arc<dyn Encryption>>,
     access: &Arc<Access>,
     layers: Option<LayerProbe>,
 ) -> Router {
     let state = HealthState {
         node: node.clone(),
         version,
-        drain: settings.drain.clone(),
+        drain: drain.clone(),
         access: Arc::clone(access),
         layers: layers.map(Arc::new),
     };
-    register_checks(node, access, settings.tls.as_ref());
+    register_checks(node, access, tls);
     let (ready, started, alive) = (state.clone(), state.clone(), state.clone());
     Router::new()
         .route("/health", get(async move |request: Parts| (NO_STORE, state.health(&request).await)))

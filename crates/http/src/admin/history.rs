@@ -24,7 +24,6 @@ use axum::extract::{Path, State};
 use axum::http::Method;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
 use catga_core::{Fault, Offset, Position, StreamName};
 use catga_monitor::CauseTrees;
 use catga_runtime::{Events, HistoryCursor, Node};
@@ -39,10 +38,11 @@ use self::views::{Effect, EventList};
 use super::AdminState;
 use crate::Caller;
 use crate::Role;
+use crate::base::drain::DrainState;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::openapi::schema::named;
 use crate::response::sse;
-use crate::server::drain::DrainState;
+use crate::schema::json::named;
 
 /// The default page size.
 const LIMIT: usize = 100;
@@ -64,13 +64,13 @@ impl HistoryState {
 }
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> Vec<(BuiltIn, MethodRouter<AdminState>)> {
+pub(super) fn routes() -> Vec<(BuiltIn, Handler<AdminState>)> {
     let events = [
-        (EVENTS, get(events)),
-        (EFFECT, get(effect)),
-        (STREAM, get(stream)),
-        (OWN_EVENTS, get(events)),
-        (OWN_EFFECT, get(effect)),
+        (EVENTS, handler(events)),
+        (EFFECT, handler(effect)),
+        (STREAM, handler(stream)),
+        (OWN_EVENTS, handler(events)),
+        (OWN_EFFECT, handler(effect)),
     ];
     events.into_iter().chain(states::routes()).chain(searches::routes()).collect()
 }

@@ -3,7 +3,6 @@
 use axum::extract::State;
 use axum::http::{Method, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
 use catga_core::{FaultCode, Position, RecordedEvent};
 use catga_runtime::{Incident, IncidentRun, Node, StateError};
 
@@ -13,6 +12,7 @@ use super::history::parameters::Parameters;
 use super::history::rejection::Rejection;
 use super::request::{AdminRequest, object};
 use crate::Role;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
 
 /// The most streams of one file.
@@ -22,8 +22,8 @@ const STREAMS_MAX: usize = 100;
 const EVENT_BYTES_MIN: usize = 200;
 
 /// The OpenAPI description and the handler of the route.
-pub(super) fn route() -> (BuiltIn, MethodRouter<AdminState>) {
-    (EXPORT, get(export))
+pub(super) fn route() -> (BuiltIn, Handler<AdminState>) {
+    (EXPORT, handler(export))
 }
 
 const fn param(name: &'static str, description: &'static str) -> QueryParam {

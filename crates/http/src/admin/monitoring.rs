@@ -4,19 +4,19 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::Method;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
 use catga_monitor::{ClusterNodes, ClusterSeries, SeriesQuery};
 
 use super::AdminState;
 use super::history::rejection::Rejection;
 use super::request::AdminRequest;
 use crate::Role;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::openapi::schema::named;
+use crate::schema::json::named;
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 2] {
-    [(NODES, get(nodes)), (SERIES, get(series))]
+pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 2] {
+    [(NODES, handler(nodes)), (SERIES, handler(series))]
 }
 
 const NODES: BuiltIn = BuiltIn {

@@ -6,14 +6,13 @@ use std::sync::{Arc, OnceLock};
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{Path, State};
+use axum::extract::Path;
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH,
     REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::{IntoResponse, Redirect, Response};
-use axum::routing::get;
 use bytes::Bytes;
 use catga_config::Settings;
 #[cfg(feature = "dashboard")]
@@ -23,7 +22,8 @@ use flate2::write::GzEncoder;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::ServeError;
-use crate::request::accept::takes_gzip;
+use crate::base::accept::takes_gzip;
+use crate::base::handler::get;
 
 #[cfg(not(feature = "dashboard"))]
 const FILES: &[(&str, &[u8])] = &[];
@@ -74,18 +74,16 @@ pub(crate) fn router(options: &DashboardOptions) -> Router {
     if !options.has_page {
         return Router::new();
     }
-    let index = async |State(all): State<Arc<[Prepared]>>, request: HeaderMap| {
-        file(&all, "index.html", &request)
-    };
-    let other = async |State(all): State<Arc<[Prepared]>>,
-                       Path(path): Path<String>,
-                       request: HeaderMap| { file(&all, &path, &request) };
+    let all: Arc<[_]> = FILES.iter().map(|_| Prepared::default()).collect();
+    let shared = Arc::clone(&all);
+    let index = async move |request: HeaderMap| file(&shared, "index.html", &request);
+    let other =
+        async move |Path(path): Path<String>, request: HeaderMap| file(&all, &path, &request);
     Router::new()
         // Relative, because a proxy may serve the node under a prefix. The browser keeps the fragment.
         .route("/cluster/dashboard", get(async || Redirect::temporary("dashboard/")))
         .route(PATH, get(index))
         .route("/cluster/dashboard/{*path}", get(other))
-        .with_state(FILES.iter().map(|_| Prepared::default()).collect::<Arc<[_]>>())
 }
 
 fn file(all: &[Prepared], path: &str, request: &HeaderMap) -> Response {

@@ -6,15 +6,15 @@ use axum::Extension;
 use axum::extract::{Path, State};
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
-use axum::routing::{MethodRouter, delete, get, post};
 use catga_core::Fault;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::{AdminRequest, AdminState};
 use crate::auth::passes::Pass;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::openapi::schema::named;
+use crate::schema::json::named;
 use crate::{Caller, Role};
 
 const LIFETIME: Duration = Duration::from_hours(12);
@@ -25,8 +25,13 @@ const LIFETIME_OF_CALLERS_MAX: Duration = Duration::from_hours(1);
 
 const NAME_BYTES_MAX: usize = 100;
 
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 4] {
-    [(LIST, get(list)), (CREATE, post(create)), (REVOKE, delete(revoke)), (LOG_OUT, post(log_out))]
+pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 4] {
+    [
+        (LIST, handler(list)),
+        (CREATE, handler(create)),
+        (REVOKE, handler(revoke)),
+        (LOG_OUT, handler(log_out)),
+    ]
 }
 
 const LIST: BuiltIn = BuiltIn {

@@ -2,21 +2,21 @@ use axum::Json;
 use axum::extract::Path;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, post};
 use catga_core::{Fault, FaultCode};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::AdminState;
 use super::request::AdminRequest;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::openapi::schema::named;
 use crate::request::query_string::not_utf8;
 use crate::response::problem::Problem;
+use crate::schema::json::named;
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 2] {
-    [(ERASE, post(erase)), (ROTATE, post(rotate))]
+pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 2] {
+    [(ERASE, handler(erase)), (ROTATE, handler(rotate))]
 }
 
 const ERASE: BuiltIn = BuiltIn {

@@ -3,26 +3,26 @@
 use axum::extract::State;
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
-use axum::routing::{MethodRouter, get, post};
 use catga_monitor::{AdviceList, HotStreams, LastProfile, SlowCommands};
 
 use super::AdminState;
 use super::request::AdminRequest;
 use crate::Role;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::openapi::schema::named;
+use crate::schema::json::named;
 
 /// The length of a profile without `seconds`.
 const PROFILE_SECONDS: u64 = 10;
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 5] {
+pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 5] {
     [
-        (ADVICE, get(advice)),
-        (SLOW, get(slow)),
-        (HOT_STREAMS, get(hot_streams)),
-        (PROFILE, get(profile)),
-        (START_PROFILE, post(start_profile)),
+        (ADVICE, handler(advice)),
+        (SLOW, handler(slow)),
+        (HOT_STREAMS, handler(hot_streams)),
+        (PROFILE, handler(profile)),
+        (START_PROFILE, handler(start_profile)),
     ]
 }
 

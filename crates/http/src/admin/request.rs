@@ -18,7 +18,7 @@ use super::history::parameters::{Parameters, limit};
 use super::history::rejection::Rejection;
 use super::operator::Operator;
 use crate::openapi::document::{ParamType, QueryParam};
-use crate::openapi::schema::Schemas;
+use crate::schema::json::Schemas;
 
 pub(super) const FROM: QueryParam = QueryParam {
     name: "from",

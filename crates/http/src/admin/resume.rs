@@ -2,15 +2,15 @@
 
 use axum::http::Method;
 use axum::response::Response;
-use axum::routing::{MethodRouter, post};
 
 use super::AdminState;
 use super::request::AdminRequest;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::BuiltIn;
 
 /// The OpenAPI description and the handler.
-pub(super) fn route() -> (BuiltIn, MethodRouter<AdminState>) {
-    (RESUME, post(resume))
+pub(super) fn route() -> (BuiltIn, Handler<AdminState>) {
+    (RESUME, handler(resume))
 }
 
 const RESUME: BuiltIn = BuiltIn {

@@ -7,7 +7,6 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Method};
 use axum::response::Response;
-use axum::routing::{MethodRouter, get, post};
 use catga_core::{Fault, FaultCode};
 use catga_runtime::{Node, SagaHandle};
 use serde::Deserialize;
@@ -18,22 +17,23 @@ use super::history::parameters::Parameters;
 use super::history::rejection::Rejection;
 use super::request::AdminRequest;
 use crate::Role;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::openapi::schema::named_object;
 use crate::request::body;
 use crate::request::call_headers::CallHeaders;
+use crate::schema::json::named_object;
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 8] {
+pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 8] {
     [
-        (list::OPERATION, get(list::list)),
-        (STATUS, get(status)),
-        (CANCEL, post(cancel)),
-        (RETRY, post(retry)),
-        (SKIP, post(skip)),
-        (ACCEPT, post(accept)),
-        (REPLACE, post(replace)),
-        (SETTLE, post(settle)),
+        (list::OPERATION, handler(list::list)),
+        (STATUS, handler(status)),
+        (CANCEL, handler(cancel)),
+        (RETRY, handler(retry)),
+        (SKIP, handler(skip)),
+        (ACCEPT, handler(accept)),
+        (REPLACE, handler(replace)),
+        (SETTLE, handler(settle)),
     ]
 }
 

@@ -3,7 +3,6 @@
 use axum::extract::Path;
 use axum::http::Method;
 use axum::response::Response;
-use axum::routing::{MethodRouter, delete, get};
 use catga_core::Timestamp;
 use catga_runtime::ScheduleStatus;
 use serde::Serialize;
@@ -12,12 +11,13 @@ use utoipa::ToSchema;
 use super::AdminState;
 use super::request::AdminRequest;
 use crate::Role;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::BuiltIn;
-use crate::openapi::schema::named_object;
+use crate::schema::json::named_object;
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 2] {
-    [(LIST, get(list)), (REMOVE, delete(remove))]
+pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 2] {
+    [(LIST, handler(list)), (REMOVE, handler(remove))]
 }
 
 const LIST: BuiltIn = BuiltIn {

@@ -3,7 +3,6 @@
 use axum::extract::Path;
 use axum::http::Method;
 use axum::response::Response;
-use axum::routing::{MethodRouter, delete, get, post};
 use catga_core::{Fault, FaultCode, Timestamp};
 use catga_runtime::{Node, SendStatus};
 use serde::Serialize;
@@ -13,12 +12,18 @@ use utoipa::ToSchema;
 use super::AdminState;
 use super::request::{AdminRequest, FROM, LIMIT, page};
 use crate::Role;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::openapi::schema::named_object;
+use crate::schema::json::named_object;
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 4] {
-    [(LIST, get(list)), (SHOW, get(show)), (RETRY, post(retry)), (DISCARD, delete(discard))]
+pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 4] {
+    [
+        (LIST, handler(list)),
+        (SHOW, handler(show)),
+        (RETRY, handler(retry)),
+        (DISCARD, handler(discard)),
+    ]
 }
 
 const DEAD_LETTERS: QueryParam = QueryParam {

@@ -3,7 +3,6 @@
 use axum::extract::Path;
 use axum::http::Method;
 use axum::response::Response;
-use axum::routing::{MethodRouter, delete, get, post};
 use catga_core::{Each, Fault, FaultCode};
 use catga_runtime::{HistoryCursor, Node, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
 use serde::Serialize;
@@ -13,17 +12,18 @@ use utoipa::ToSchema;
 use super::AdminState;
 use super::request::AdminRequest;
 use crate::Role;
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::openapi::schema::named;
+use crate::schema::json::named;
 
 /// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 5] {
+pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 5] {
     [
-        (LIST, get(list)),
-        (REMOVE, delete(remove)),
-        (HAND_OVER, post(hand_over)),
-        (RESUME, post(resume)),
-        (SKIP, post(skip)),
+        (LIST, handler(list)),
+        (REMOVE, handler(remove)),
+        (HAND_OVER, handler(hand_over)),
+        (RESUME, handler(resume)),
+        (SKIP, handler(skip)),
     ]
 }
 

@@ -6,11 +6,8 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{MatchedPath, Request};
 use axum::http::{Method, StatusCode};
-use axum::middleware::{Next, from_fn};
-use axum::response::Response;
-use axum::routing::{MethodRouter, get};
+use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
-use catga_runtime::OPERATOR_PROGRAM;
 use futures_util::FutureExt;
 use serde::Serialize;
 use tower::ServiceExt;
@@ -20,22 +17,14 @@ use super::page::{self, DashboardOptions};
 use super::{AdminRequest, AdminState, unreserved_routes};
 use crate::Role;
 use crate::auth::passes::Pass;
+use crate::base::handler::{Handler, handler};
+use crate::base::middleware::{Next, from_fn};
+use crate::base::program::program;
 use crate::openapi::document::BuiltIn;
-use crate::openapi::schema::named;
+use crate::schema::json::named;
 
-/// Notes that this process offers the operator commands, so that the dashboard and `--help` show them with its `name`.
-#[doc(hidden)]
-pub fn offer_commands_as(name: &str) {
-    OPERATOR_PROGRAM.get_or_init(|| name.to_owned());
-}
-
-/// The name of the program that has the operator commands.
-pub(crate) fn program() -> &'static str {
-    OPERATOR_PROGRAM.get().map_or("catga", String::as_str)
-}
-
-pub(super) fn route() -> (BuiltIn, MethodRouter<AdminState>) {
-    (WHO_AM_I, get(show))
+pub(super) fn route() -> (BuiltIn, Handler<AdminState>) {
+    (WHO_AM_I, handler(show))
 }
 
 const WHO_AM_I: BuiltIn = BuiltIn {
@@ -67,8 +56,8 @@ impl About {
         let probe =
             preceding.clone().layer(from_fn(async |request: Request, _: Next| {
                 match request.extensions().get::<MatchedPath>() {
-                    Some(_) => StatusCode::OK,
-                    None => StatusCode::NOT_FOUND,
+                    Some(_) => StatusCode::OK.into_response(),
+                    None => StatusCode::NOT_FOUND.into_response(),
                 }
             }));
         let is_hidden = |path: &&str| {

@@ -15,6 +15,8 @@ use catga_core::CatchPanic;
 use catga_host::{Host, timeout};
 use tower::ServiceExt;
 
+use crate::base::handler::handler;
+
 /// The response behind the layers. No layer takes it for a success, and none refuses with it.
 pub(super) const REACHED: StatusCode = StatusCode::MISDIRECTED_REQUEST;
 
@@ -40,11 +42,16 @@ impl LayerProbe {
     ) -> Self {
         let reached = async || (REACHED, [(CACHE_CONTROL, "no-store")]);
         // A layer may decide by the matched path.
-        let paths: BTreeSet<_> = routes.iter().map(|(_, path)| path).collect();
-        let router =
-            paths.into_iter().fold(Router::new(), |all, path| all.route(path, any(reached)));
+        let paths: BTreeSet<_> = routes.iter().map(|(_, path)| path.as_str()).collect();
+        let router = paths
+            .into_iter()
+            .fold(Router::new(), |all, path| all.route(path, any(handler(reached))));
         routes.extend(["/", "/metrics"].map(|path| (Method::GET, path.to_owned())));
-        Self { layers: layered(router.fallback(reached)), routes, passed: AtomicUsize::new(0) }
+        Self {
+            layers: layered(router.fallback(handler(reached))),
+            routes,
+            passed: AtomicUsize::new(0),
+        }
     }
 
     /// True if the layers let a stranger reach each route.

@@ -23,8 +23,9 @@ use super::cookies;
 use super::exposures::Exposure;
 use super::layer_probe::{REACHED, STRANGER};
 use super::principal::PrincipalReader;
+use crate::base::handler::handler;
+use crate::request::detached::detached;
 use crate::response::sse;
-use crate::response::streams::detached;
 
 /// How long the admission by layers lasts if they refuse strangers. Otherwise it lasts for [`RECHECK_INTERVAL`].
 const LEASE: Duration = Duration::from_secs(5);
@@ -97,7 +98,11 @@ impl LayerRecheck {
             (REACHED, [(CACHE_CONTROL, "no-store")])
         };
         // A fallback keeps the matched path and the parameters that the request has.
-        Arc::new(Self { layers: layered(Router::new().fallback(reached)), access, principal })
+        Arc::new(Self {
+            layers: layered(Router::new().fallback(handler(reached))),
+            access,
+            principal,
+        })
     }
 
     /// Adds an admission to a request whose response may last: a stream, a long poll or a WebSocket.

@@ -184,7 +184,8 @@ impl PassError {
             Self::Unknown => ("pass-unknown", "this node does not know the pass"),
             Self::Unreadable(fault) => return Problem::fault_for_caller(&fault, true, trace),
         };
-        let detail = format!("{why}; `{} dashboard` creates a new one", crate::admin::program());
+        let detail =
+            format!("{why}; `{} dashboard` creates a new one", crate::base::program::program());
         Problem::new(StatusCode::UNAUTHORIZED, code, &detail, trace)
     }
 }

@@ -1,11 +1,11 @@
 use std::fmt;
 use std::sync::Arc;
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::HeaderMap;
-use axum::middleware::Next;
 use axum::response::Response;
 
+use crate::base::middleware::Next;
 use crate::response::reply::keep_private;
 
 type Read = dyn Fn(&HeaderMap) -> Option<String> + Send + Sync;
@@ -33,7 +33,7 @@ impl fmt::Debug for PrincipalReader {
 
 /// Keeps the responses of axum routes to a principal out of shared caches.
 pub(crate) async fn private_for_principals(
-    State(reader): State<PrincipalReader>,
+    reader: PrincipalReader,
     request: Request,
     next: Next,
 ) -> Response {

@@ -6,11 +6,11 @@ use serde_json::{Map, Value, json};
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::Schema;
 
-use super::schema::{COMPOSITIONS, NAMED, Schemas, list, list_mut, remove, to_json, visit};
-use super::type_schema::{
+use super::variants::name_variants;
+use crate::schema::json::{COMPOSITIONS, NAMED, Schemas, list, list_mut, remove, to_json, visit};
+use crate::schema::type_schema::{
     DEPTH_MAX, Definition, TypeSchema, Usage, is_standard, reference, resolved, target,
 };
-use super::variants::name_variants;
 
 #[derive(Default)]
 pub(super) struct Components {
@@ -91,9 +91,12 @@ impl Components {
         for part in schemas.iter_mut().chain([&mut *paths]) {
             each_object(part, &mut |part| open_flattened(part, &definitions));
         }
-        let built_in: BTreeMap<_, _> = self.built_in.into_iter().collect();
-        let mut named: Map<_, _> =
-            built_in.into_iter().map(|(name, it)| (name, to_json(&it))).collect();
+        let mut named = Map::new();
+        for (name, schema) in self.built_in {
+            named.insert(name, to_json(&schema));
+        }
+        // In case the program enables `preserve_order`.
+        named.sort_keys();
         let mut names = BTreeMap::new();
         for index in reachable(paths, &schemas) {
             let name = free_name(&definitions[index], |name| named.contains_key(name));

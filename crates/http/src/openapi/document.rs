@@ -8,20 +8,20 @@ mod problems;
 mod responses;
 mod security;
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 
 use axum::http::Method;
 use serde_json::{Value, json};
 
 pub(crate) use self::built_in::{BuiltIn, ParamType, QueryParam};
+pub(crate) use self::events::EventsDescription;
 use self::security::Security;
 use super::components::Components;
-use super::schema::named;
 use crate::auth::access::Access;
+use crate::openapi::operation::Operation;
+use crate::openapi::route_path::has_shape;
 use crate::response::problem::ProblemBody;
-use crate::routes::EventsOperation;
-use crate::routes::operation::Operation;
-use crate::routes::route_path::has_shape;
+use crate::schema::json::named;
 
 /// The group of the built-in routes.
 const CLUSTER_TAG: &str = "cluster";
@@ -35,7 +35,7 @@ struct Document<'a> {
     /// The schema of each error response.
     problem: Value,
     /// The ids of the operations.
-    ids: BTreeSet<String>,
+    ids: HashSet<String>,
     paths: Value,
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn write(
     title: &str,
     version: &str,
     operations: &[&Operation],
-    events: &[EventsOperation],
+    events: &[EventsDescription<'_>],
     built_in: &[BuiltIn],
     access: &Access,
 ) -> String {
@@ -62,7 +62,7 @@ pub(crate) fn write(
         events::add(&mut document, events);
     }
     for operation in built_in {
-        if !events.iter().any(|own| has_shape(&own.path, operation.path)) {
+        if !events.iter().any(|own| has_shape(own.path, operation.path)) {
             operation.add_to(&mut document);
         }
     }

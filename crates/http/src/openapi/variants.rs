@@ -3,8 +3,8 @@
 
 use serde_json::{Map, Value, json};
 
-use super::schema::{NAMED, alternatives, has_type, list, list_mut, properties};
 use crate::request::spelling::is_alike;
+use crate::schema::json::{NAMED, alternatives, has_type, list, list_mut, properties};
 
 /// Moves each variant of the schema `of` that is an object into a schema of its own.
 pub(super) fn name_variants(of: &str, named: &mut Map<String, Value>) {

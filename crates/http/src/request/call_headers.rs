@@ -9,10 +9,8 @@ use axum::http::{HeaderMap, HeaderValue};
 use catga_core::{Context, Fault, ReadLevel, TraceContext};
 
 use self::prefer::WaitPreference;
-use crate::Principal;
-use crate::auth::access::{Access, AdmittedClient};
+use crate::base::invalid::Invalid;
 use crate::request::body;
-use crate::request::invalid::Invalid;
 
 /// A longer `X-Correlation-Id` is truncated.
 const CORRELATION_BYTES_MAX: usize = 255;
@@ -33,6 +31,8 @@ pub(crate) struct CallHeaders {
     context: Context,
     /// False if no header set anything: the call then carries no context.
     has_context: bool,
+    /// True if a query inherits nothing from the current call.
+    pub(crate) is_complete: bool,
     pub(crate) level: Option<ReadLevel>,
     /// True if `Content-Type` is JSON.
     pub(crate) sends_json: bool,
@@ -72,6 +72,11 @@ impl CallHeaders {
         call
     }
 
+    /// The options of a query that is asked again.
+    pub(crate) fn of(context: Context, level: Option<ReadLevel>) -> Self {
+        Self { context, has_context: true, is_complete: true, level, ..Self::default() }
+    }
+
     /// The context of the call; None if no header set anything.
     pub(crate) fn take_context(&mut self) -> Option<Context> {
         std::mem::take(&mut self.has_context).then(|| self.context.clone())
@@ -83,21 +88,13 @@ impl CallHeaders {
         self.context.principal = principal;
     }
 
-    pub(crate) fn set_admitted(&mut self, admitted: &AdmittedClient, access: &Access) {
-        match admitted {
-            AdmittedClient::Caller(caller) => self.set_caller(caller),
-            AdmittedClient::Anonymous if access.callers.is_some() => self.set_anonymous(),
-            AdmittedClient::Anonymous | AdmittedClient::Operator => {}
-        }
-    }
-
-    pub(crate) fn set_caller(&mut self, caller: &Principal) {
-        caller.write_to(&mut self.context);
+    pub(crate) fn context_mut(&mut self) -> &mut Context {
         self.has_context = true;
+        &mut self.context
     }
 
     /// Marks a request without a credential, on a server with callers.
-    fn set_anonymous(&mut self) {
+    pub(crate) fn set_anonymous(&mut self) {
         self.context.key_owner = Some(ANONYMOUS.into());
         self.has_context = true;
         if self.context.key.as_ref().is_some_and(|key| key.len() < ANONYMOUS_KEY_BYTES_MIN) {

@@ -1,96 +1,100 @@
 //! Builds a message from the body, the path and the query string of a request.
 
+pub(crate) mod draft;
 pub(crate) mod json_with_params;
 mod whole_numbers;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use catga_core::{Decryption, FieldFaults, Message};
+use catga_core::{Decryption, FieldFaults};
 use catga_host::{NotUtf8, without_mark};
-use serde::Deserializer;
 use serde::de::IgnoredAny;
 use serde_ignored::Path;
 use serde_json::Error;
 use serde_path_to_error::Track;
 
+use self::draft::{Draft, Source, Watch};
 use self::json_with_params::JsonWithParams;
-use crate::request::invalid::Invalid;
+use crate::base::invalid::Invalid;
+use crate::request::fields::Fields;
 use crate::request::params::Params;
-use crate::request::params::param_value::{ParamValue, ParamsDeserializer};
+use crate::request::params::param_value::ParamValue;
 use crate::request::spelling::{is_alike, misspelt_in_json};
-use crate::routes::fields::Fields;
 
 /// The most unknown parameters whose spelling is checked, since each is compared with all others.
 const UNKNOWN_MAX: usize = 100;
 
-/// Reads a message from the parameters of its path; None if that fails. [`read`] then reports why.
+/// Reads a message from the parameters of its path; false if that fails. [`read`] then reports why.
 ///
 /// The path has only fields of the message: that was checked when the routes were built.
-pub(crate) fn from_path<'p, M: Message>(
+pub(crate) fn from_path<'p>(
+    draft: &mut dyn Draft,
     fields: &'p Fields,
     path: impl Iterator<Item = (&'p str, &'p str)>,
-) -> Option<M> {
-    let values = path.map(|(name, text)| (name, ParamValue::one(fields, name, text)));
-    Decryption::refuse_in(|| M::deserialize(ParamsDeserializer(values))).ok()
+) -> bool {
+    let mut values = path.map(|(name, text)| (name, ParamValue::one(fields, name, text)));
+    decode(draft, Source::Path(&mut values), None, None).is_ok()
 }
 
-/// Reads a message from a body and the parameters of the path or the query string.
+/// Reads a message from a body and the parameters of the path or the query string. True if it is valid.
 ///
 /// A valid message is parsed once. After a failure it is parsed again, to report all errors. `required` lists the
 /// required fields if the message is an object. A non-object body is then rejected: serde would read an array by field
 /// order, which the next release may change.
-pub(crate) fn read<M: Message>(
+pub(crate) fn read(
+    draft: &mut dyn Draft,
     body: &[u8],
     params: &Params<'_>,
     required: Option<&[String]>,
     invalid: &mut Vec<Invalid>,
-) -> Option<M> {
+) -> bool {
     // A parser may ignore the byte-order mark (RFC 8259, 8.1).
     let body = without_mark(body);
     if required.is_some() && !body.is_empty() && !begins_an_object(body) {
         invalid.push(not_an_object(body));
-        return None;
+        return false;
     }
     let found = RefCell::default();
-    match attempt::<M>(body, params, &found, None) {
-        Ok(message) => {
+    match attempt(draft, body, params, &found, None) {
+        Ok(()) => {
             // Libraries and advertisers add parameters to a URL: unknown ones are no error.
             if params.is_query {
                 let ignored = found.into_inner();
                 params.reject_not_utf8(&ignored, invalid);
                 invalid.extend(
-                    misspelt_param::<M>(params).or_else(|| misspelt_within(params, &ignored)),
+                    misspelt_param(draft, params).or_else(|| misspelt_within(params, &ignored)),
                 );
             } else {
                 invalid.append(&mut found.into_inner());
                 if invalid.is_empty() && !params.fields.spellings.is_empty() {
-                    invalid.extend(misspelt_field::<M>(body, params));
+                    invalid.extend(misspelt_field(draft, body, params));
                 }
             }
             if invalid.is_empty() {
-                return Some(message);
+                return true;
             }
             // The node would run these checks, but the invalid request never reaches it.
             let mut faults = FieldFaults::default();
-            message.check(&mut faults);
+            draft.check(&mut faults);
             let faults = faults.into_vec();
             invalid.extend(faults.into_iter().map(|fault| Invalid::field(fault.field, fault.what)));
         }
         Err(_) => match whole_numbers::as_integers(body) {
-            Some(body) => return read(&body, params, required, invalid),
-            None => diagnose::<M>(body, params, required.unwrap_or_default(), invalid),
+            Some(body) => return read(draft, &body, params, required, invalid),
+            None => diagnose(draft, body, params, required.unwrap_or_default(), invalid),
         },
     }
-    None
+    false
 }
 
 /// An ignored parameter that is a field in another spelling. Only an ignored one can be read twice.
-fn misspelt_param<M: Message>(params: &Params<'_>) -> Option<Invalid> {
+fn misspelt_param(draft: &mut dyn Draft, params: &Params<'_>) -> Option<Invalid> {
     params.unknown().take(UNKNOWN_MAX).find_map(|(name, value)| {
         let field = params.fields.meant_by(name).filter(|it| params.get(it) != params.get(name))?;
-        let twice = ParamsDeserializer(params.iter().chain([(name, value)]));
-        decode::<M, _>(twice, None, None).is_ok().then(|| Invalid::misspelt(name, field))
+        let mut twice = params.iter().chain([(name, value)]);
+        let read = decode(draft, Source::Params(&mut twice), None, None);
+        read.is_ok().then(|| Invalid::misspelt(name, field))
     })
 }
 
@@ -104,9 +108,12 @@ fn misspelt_within(params: &Params<'_>, ignored: &[Invalid]) -> Option<Invalid> 
 }
 
 /// The same in a body.
-fn misspelt_field<M: Message>(body: &[u8], params: &Params<'_>) -> Option<Invalid> {
-    let is_readable =
-        |json: &str| attempt::<M>(json.as_bytes(), params, &RefCell::default(), None).is_ok();
+fn misspelt_field(draft: &mut dyn Draft, body: &[u8], params: &Params<'_>) -> Option<Invalid> {
+    let draft = RefCell::new(draft);
+    let is_readable = |json: &str| {
+        attempt(&mut **draft.borrow_mut(), json.as_bytes(), params, &RefCell::default(), None)
+            .is_ok()
+    };
     misspelt_in_json(str::from_utf8(body).ok()?, &params.fields.spellings, &is_readable)
 }
 
@@ -144,12 +151,13 @@ fn not_json(body: &[u8], error: &Error) -> Invalid {
 }
 
 /// Reads once. Errors that do not prevent reading go to `found`.
-fn attempt<M: Message>(
+fn attempt(
+    draft: &mut dyn Draft,
     body: &[u8],
     params: &Params<'_>,
     found: &RefCell<Vec<Invalid>>,
     track: Option<&mut Track>,
-) -> Result<M, Error> {
+) -> Result<(), Error> {
     let unknown = (!params.ignores_unknown_fields).then_some(found);
     // serde reads no unit struct from an object.
     let is_ignored = params.ignores_all_fields() && begins_an_object(body);
@@ -157,42 +165,38 @@ fn attempt<M: Message>(
         serde_json::from_slice::<IgnoredAny>(body)?;
     }
     if body.is_empty() || is_ignored {
-        return decode(ParamsDeserializer(params.iter()), unknown, track);
+        return decode(draft, Source::Params(&mut params.iter()), unknown, track);
     }
     let mut json = serde_json::Deserializer::from_slice(body);
-    let message = if params.given.is_empty() {
-        decode(&mut json, unknown, track)
+    let source = if params.given.is_empty() {
+        Source::Body(&mut json)
     } else {
-        let merged = JsonWithParams { json: &mut json, params, contradictions: found };
-        decode(merged, unknown, track)
-    }?;
-    json.end()?;
-    Ok(message)
+        Source::BodyAndPath(JsonWithParams { json: &mut json, params, contradictions: found })
+    };
+    decode(draft, source, unknown, track)?;
+    json.end()
 }
 
 /// Adds the unknown fields to `found`, if that is given.
-fn decode<'de, M: Message, D: Deserializer<'de, Error = Error>>(
-    source: D,
+fn decode(
+    draft: &mut dyn Draft,
+    source: Source<'_, '_>,
     found: Option<&RefCell<Vec<Invalid>>>,
     track: Option<&mut Track>,
-) -> Result<M, Error> {
+) -> Result<(), Error> {
     let mut unknown = |path: Path<'_>| {
         if let Some(found) = found {
             found.borrow_mut().push(unknown_field(path_text(&path)));
         }
     };
-    Decryption::refuse_in(|| match track {
-        None => M::deserialize(serde_ignored::Deserializer::new(source, &mut unknown)),
-        Some(track) => {
-            let source = serde_path_to_error::Deserializer::new(source, track);
-            M::deserialize(serde_ignored::Deserializer::new(source, &mut unknown))
-        }
-    })
+    let watch = Watch { unknown: &mut unknown, track };
+    Decryption::refuse_in(|| draft.decode(source, watch))
 }
 
 /// Reports all errors of a message that cannot be read.
 #[cold]
-fn diagnose<M: Message>(
+fn diagnose(
+    draft: &mut dyn Draft,
     body: &[u8],
     params: &Params<'_>,
     required: &[String],
@@ -200,7 +204,7 @@ fn diagnose<M: Message>(
 ) {
     let found = RefCell::default();
     let mut track = Track::new();
-    let Err(error) = attempt::<M>(body, params, &found, Some(&mut track)) else { return };
+    let Err(error) = attempt(draft, body, params, &found, Some(&mut track)) else { return };
     if !params.is_query {
         invalid.append(&mut found.into_inner());
     }
@@ -215,7 +219,7 @@ fn diagnose<M: Message>(
     let missing: Vec<_> = required.iter().filter(|field| !is_given(field)).collect();
     let (path, reason) = (track.path().to_string(), error.to_string());
     if params.is_query && (!missing.is_empty() || missing_field(&reason).is_some()) {
-        report_unknown::<M>(params, invalid);
+        report_unknown(draft, params, invalid);
     }
     match (missing_field(&reason), path.as_str()) {
         (Some(field), ".") if missing.iter().any(|missing| *missing == field) => {}
@@ -229,14 +233,14 @@ fn diagnose<M: Message>(
 
 /// Reports the unknown parameters of a query that lacks a field: one of them may be misspelt.
 #[cold]
-fn report_unknown<M: Message>(params: &Params<'_>, invalid: &mut Vec<Invalid>) {
+fn report_unknown(draft: &mut dyn Draft, params: &Params<'_>, invalid: &mut Vec<Invalid>) {
     if params.has_flattened() {
         invalid.extend(params.unknown().map(|(name, _)| unknown_field(name.to_owned())));
         return;
     }
     // Only serde knows the aliases of a field.
     let found = RefCell::default();
-    drop(decode::<M, _>(ParamsDeserializer(params.unknown()), Some(&found), None));
+    drop(decode(draft, Source::Params(&mut params.unknown()), Some(&found), None));
     invalid.append(&mut found.into_inner());
 }
 
@@ -267,10 +271,11 @@ fn path_text(path: &Path<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use catga_core::{DecodeError, EncodeError, Format};
+    use catga_core::{DecodeError, EncodeError, Format, Message};
     use serde::de::DeserializeOwned;
     use serde::{Deserialize, Serialize};
 
+    use super::draft::DraftOf;
     use super::*;
 
     struct NoFormat;
@@ -319,7 +324,9 @@ mod tests {
         let (fields, mut invalid) = (Fields::default(), Vec::new());
         let params = Params::of_command(&fields, params.collect());
         let required = ["orderId".to_owned()];
-        let order = read(body.as_bytes(), &params, Some(&required), &mut invalid);
+        let mut draft = DraftOf::<Order>::command();
+        let is_valid = read(&mut draft, body.as_bytes(), &params, Some(&required), &mut invalid);
+        let order = draft.message.filter(|_| is_valid);
         order.ok_or_else(|| invalid.iter().map(Invalid::sentence).collect())
     }
 
@@ -363,8 +370,9 @@ mod tests {
         let mut invalid = Vec::new();
         let fields = Fields::default();
         let nothing = Params::of_command(&fields, Vec::new());
-        let read: Option<Order> = read(br#"["7",[],null]"#, &nothing, None, &mut invalid);
-        assert_eq!(read, Some(order("7")));
+        let mut draft = DraftOf::<Order>::command();
+        assert!(read(&mut draft, br#"["7",[],null]"#, &nothing, None, &mut invalid));
+        assert_eq!(draft.message, Some(order("7")));
     }
 
     #[test]

@@ -5,16 +5,16 @@ mod fuzz;
 pub(crate) mod param_value;
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use catga_host::without_mark;
 use serde_json::Value;
 
 use self::param_value::{Param, ParamValue};
-use crate::request::invalid::Invalid;
+use crate::base::invalid::Invalid;
+use crate::request::fields::Fields;
 use crate::request::message::json_with_params::is_same;
 use crate::request::query_string::not_utf8;
-use crate::routes::fields::Fields;
 
 /// The parameters of a request, from the path and the query string.
 pub(crate) struct Params<'a> {
@@ -110,7 +110,7 @@ impl<'a> Params<'a> {
     /// serde has skipped, since the schema lacks aliases.
     pub(crate) fn reject_not_utf8(&self, ignored: &[Invalid], invalid: &mut Vec<Invalid>) {
         let Some(query) = self.doubtful else { return };
-        let ignored: BTreeSet<_> = ignored.iter().filter_map(|it| it.field.as_deref()).collect();
+        let ignored: HashSet<_> = ignored.iter().filter_map(|it| it.field.as_deref()).collect();
         for name in not_utf8(query).collect::<BTreeSet<_>>() {
             let name = self.fields.list_name(&name).unwrap_or(&name);
             if self.fields.takes(name) || !(self.has_flattened() || ignored.contains(name)) {

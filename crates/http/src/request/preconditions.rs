@@ -10,7 +10,7 @@ use axum::http::header::{IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
 use axum::http::{HeaderMap, StatusCode};
 
 use crate::Problem;
-use crate::request::list;
+use crate::base::list;
 use crate::response::etag::EntityTag;
 
 /// A precondition is false, or cannot be evaluated. The text says which one.

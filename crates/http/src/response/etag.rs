@@ -7,7 +7,7 @@ use axum::http::header::IF_NONE_MATCH;
 use axum::http::{HeaderMap, HeaderValue};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::request::list;
+use crate::base::list;
 
 /// What identifies a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

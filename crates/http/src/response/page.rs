@@ -9,8 +9,6 @@ use utoipa::ToSchema;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::Schema;
 
-use crate::openapi::schema::Schemas;
-
 pub(crate) const LIMIT: usize = 50;
 
 pub(crate) const LIMIT_MAX: usize = 1000;
@@ -77,7 +75,7 @@ impl<T: ToSchema> ToSchema for Paged<T> {
         PAGED.into()
     }
 
-    fn schemas(schemas: &mut Schemas) {
+    fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
         schemas.push((T::name().into_owned(), T::schema()));
         T::schemas(schemas);
     }

@@ -9,12 +9,12 @@ use axum::body::Body;
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use catga_core::{Context, DomainError, Failure, Fault, FaultCode, Outcome};
+use catga_core::{Context, DomainError, Failure, Fault, FaultCode, Outcome, RejectionKind};
 use catga_telemetry::FaultTexts;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::request::invalid::Invalid;
+use crate::base::invalid::Invalid;
 use crate::response::side_effects;
 
 /// The supported content codings, as `Accept-Encoding` lists them.
@@ -78,6 +78,22 @@ pub(crate) struct ProblemBody {
     /// Each invalid part of the request, if that is the problem.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     errors: Vec<Invalid>,
+}
+
+/// What a response tells of a domain error.
+pub(crate) struct Rejected {
+    kind: RejectionKind,
+    code: &'static str,
+    pub(crate) text: String,
+    is_transient: bool,
+}
+
+impl Rejected {
+    #[cold]
+    pub(crate) fn of(error: &impl DomainError) -> Self {
+        let (kind, code) = (error.kind(), error.code());
+        Self { kind, code, text: error.to_string(), is_transient: error.is_transient() }
+    }
 }
 
 impl Problem {
@@ -148,11 +164,11 @@ impl Problem {
 
     /// A rejection by the service.
     #[cold]
-    pub(crate) fn rejection<E: DomainError>(error: &E, trace: u128) -> Self {
-        let status = fault_status::of_domain_error(error.kind());
-        let mut problem = Self::new(status, error.code(), &error.to_string(), trace);
-        problem.body.r#type = format!("urn:catga:refusal:{}", error.code());
-        problem.body.retryable = error.is_transient();
+    pub(crate) fn rejection(error: &Rejected, trace: u128) -> Self {
+        let status = fault_status::of_domain_error(error.kind);
+        let mut problem = Self::new(status, error.code, &error.text, trace);
+        problem.body.r#type = format!("urn:catga:refusal:{}", error.code);
+        problem.body.retryable = error.is_transient;
         problem
     }
 
@@ -246,7 +262,7 @@ impl From<Fault> for Problem {
 impl<E: DomainError> From<Failure<E>> for Problem {
     fn from(failure: Failure<E>) -> Self {
         match failure {
-            Failure::Domain(error) => Self::rejection(&error, current_trace()),
+            Failure::Domain(error) => Self::rejection(&Rejected::of(&error), current_trace()),
             Failure::Fault(fault) => fault.into(),
         }
     }

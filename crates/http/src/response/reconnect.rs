@@ -11,13 +11,13 @@ use axum::http::header::{
     CONTENT_LENGTH, CONTENT_TYPE, ORIGIN, RETRY_AFTER,
 };
 use axum::http::{HeaderValue, Method, StatusCode};
-use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 
 use crate::Problem;
+use crate::base::middleware::{Next, from_fn};
+use crate::base::trace::trace_of;
 use crate::response::problem::current_trace;
 use crate::response::sse;
-use crate::server::observer::trace_of;
 
 const PROBLEM_BYTES_MAX: usize = 64 << 10;
 

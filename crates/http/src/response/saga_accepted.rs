@@ -9,7 +9,7 @@ use catga_core::{Fault, FaultCode};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::request::forwarded_prefix::add_forwarded_prefix;
+use crate::base::forwarded_prefix::add_forwarded_prefix;
 use crate::response::location::set_location;
 use crate::response::problem::fault_status;
 use crate::response::reply::json;

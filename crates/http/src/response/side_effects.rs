@@ -4,11 +4,11 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
-use axum::middleware::Next;
 use axum::response::Response;
 use catga_core::SideEffects;
 
 use crate::Problem;
+use crate::base::middleware::Next;
 
 /// Replaces 503, which tells a proxy that it may send the request to another node.
 pub(super) fn unrepeated(status: StatusCode) -> StatusCode {

@@ -8,8 +8,8 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::Response;
 
 use crate::Problem;
-use crate::request::invalid::Invalid;
-use crate::request::{accept, list};
+use crate::base::invalid::Invalid;
+use crate::base::{accept, list};
 
 pub(crate) const MEDIA_TYPE: &str = "text/event-stream";
 

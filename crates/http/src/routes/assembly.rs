@@ -4,12 +4,12 @@ use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use axum::Router;
 use axum::http::Method;
-use axum::middleware::{from_fn, from_fn_with_state};
-use axum::{Extension, Router};
 use catga_host::BoxFuture;
 use catga_runtime::Node;
 
+use super::drain_gate::{DrainGate, close_connections};
 use super::merging::{merged, refuse_personal};
 use super::policy_faults::policy_faults;
 use super::tenant_field::fill_tenant_fields;
@@ -20,17 +20,17 @@ use crate::auth::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
 use crate::auth::layer_probe::LayerProbe;
 use crate::auth::layer_recheck::LayerRecheck;
 use crate::auth::principal::private_for_principals;
+use crate::base::middleware::{extension, from_fn, from_fn_with_state};
+use crate::connections::{connection_limiter, plain_router, upgrade};
+use crate::observer::{Observer, observe, observe_layers, own_routes};
 use crate::openapi::document;
 use crate::openapi::document::BuiltIn;
+use crate::openapi::operation::{Handler, Operation};
+use crate::openapi::route_path::{path_conflicts, path_faults};
 use crate::response::saga_accepted::answer_path;
-use crate::response::streams::StreamLimiter;
 use crate::response::{reconnect, side_effects};
-use crate::routes::operation::{Handler, Operation};
-use crate::routes::route_path::{path_conflicts, path_faults};
-use crate::server::connections::{connection_limiter, plain_router};
-use crate::server::drain::DrainGate;
-use crate::server::observer::{Observer, observe, observe_layers, own_routes};
-use crate::server::{drain, upgrade};
+use crate::routes::endpoint::Endpoint;
+use crate::routes::streams::StreamLimiter;
 use crate::{RoutesError, admin};
 
 /// The state shared by the routes of one server.
@@ -131,14 +131,8 @@ impl Routes {
         check(Some(node), &operations, &built_in, faults)?;
         built_in.extend(admin::unreserved_operations(&operations, &self.aggregates));
         built_in.retain(|operation| access.has_operators() || !operation.for_operators);
-        Ok(document::write(
-            &self.title,
-            &self.version,
-            &operations,
-            &self.events,
-            &built_in,
-            access,
-        ))
+        let events: Vec<_> = self.events.iter().map(|it| it.description()).collect();
+        Ok(document::write(&self.title, &self.version, &operations, &events, &built_in, access))
     }
 
     /// Returns why the routes do not fit into one router with those of `built_in` that are served.
@@ -189,12 +183,14 @@ impl Assembly {
             regular = reconnect::allow(regular);
             probe = (!access.knows_callers).then(|| LayerProbe::new(paths, layered));
         }
-        let (health, peers) = (health::router(node, version, settings, access, probe), peers(node));
+        let health =
+            health::router(node, version, &settings.drain, settings.tls.as_ref(), access, probe);
+        let peers = peers(node);
         let spare = connection_limiter::router(node.host(), health.clone().merge(peers.clone()));
         // Peer connections are long-lived, so they are not observed.
         let always = observed(health, outer).merge(peers);
         let regular = merged([regular, always.clone()])?;
-        let close = |router| drain::close_connections(router, settings.drain.clone());
+        let close = |router| close_connections(router, settings.drain.clone());
         let regular = close(fallback::reject_methods(regular, outer));
         Ok(Routers { regular, spare, plain: close(plain_router(always)) })
     }
@@ -204,20 +200,12 @@ impl Assembly {
         let Self { node, observer, access, settings, .. } = self;
         let operations: Vec<_> = routes.routes.iter().map(|route| &route.operation).collect();
         let catalog = access.has_operators().then(|| admin::Catalog::new(node, &operations));
-        let (mut messages, mut answers) = (Router::new(), Router::new());
-        for ErasedRoute { operation, mount } in routes.routes {
-            let (call, answer) = mount(&operation, self);
-            messages = messages.route(&operation.path, call);
-            if let Some((path, answer)) = operation.answer_path.zip(answer) {
-                answers = answers.route(&path, answer);
-            }
-        }
+        let (mut messages, answers) = self.endpoints(routes.routes);
+        let mut gated = routes.exports.map_or_else(Router::new, |mount| mount(self));
         for events in routes.events {
-            messages = messages.route(&events.path.clone(), events.mount(self));
+            gated = gated.route(&events.path.clone(), events.mount(self));
         }
-        if let Some(mount) = routes.exports {
-            messages = messages.merge(mount(self));
-        }
+        messages = messages.merge(self.drain_gate().guard(gated));
         let metrics =
             cluster_status::router(node, &settings.drain).merge(metrics_page::router(node));
         let page = |router, audience| match audience {
@@ -233,8 +221,14 @@ impl Assembly {
         let (others, unreserved) = match catalog {
             Some(catalog) => {
                 let (aggregates, version) = (routes.aggregates, routes.version);
-                let routers =
-                    admin::routers(observer, access, settings, aggregates, version, catalog);
+                let routers = admin::routers(
+                    observer,
+                    access,
+                    settings.of_admin(),
+                    aggregates,
+                    version,
+                    catalog,
+                );
                 (merged([others, routers.reserved])?, Some(routers.unreserved))
             }
             None => (others, None),
@@ -243,36 +237,58 @@ impl Assembly {
             messages = reconnect::allow(messages);
         }
         let others = reconnect::allow(observed(others, observer));
-        let matched = merged([self.until_draining(messages), others])?;
+        let matched = merged([messages, others])?;
         let unreserved = unreserved.map_or_else(Router::new, |routes| {
             let about = About::new(&self.title, &settings.dashboard, &matched);
-            routes.layer(Extension(about)).merge(admin::page::router(&settings.dashboard))
+            routes.layer(extension(about)).merge(admin::page::router(&settings.dashboard))
         });
-        let hidden =
-            reconnect::allow(observed(unreserved, observer)).merge(self.until_draining(answers));
+        let hidden = reconnect::allow(observed(unreserved, observer)).merge(answers);
         let own = routes.fallback.map(|(router, audience)| self.of_program(router, audience));
         Ok(fallback::add(matched, hidden, own.map(|own| observed(own, observer)), observer))
+    }
+
+    /// The routes of the messages, and those of the answers of sagas.
+    fn endpoints(&self, routes: Vec<ErasedRoute>) -> (Router, Router) {
+        let (mut messages, mut answers) = (Router::new(), Router::new());
+        for ErasedRoute { operation, exchanges } in routes {
+            let endpoint = Arc::new(Endpoint::new(&operation, exchanges, self));
+            if let Some(path) = &operation.answer_path {
+                let answer =
+                    self.drain_gate().before(Arc::clone(&endpoint), |endpoint, request| {
+                        Box::pin(async move { endpoint.get_answer(request.into_parts().0).await })
+                    });
+                answers = answers.route(path, answer.on(&Method::GET));
+            }
+            let gate = self.drain_gate();
+            let call = if operation.is_live {
+                gate.before(endpoint, |endpoint, request| Box::pin(endpoint.call_live(request)))
+            } else {
+                gate.before(endpoint, |endpoint, request| {
+                    Box::pin(async move { endpoint.call(request).await })
+                })
+            };
+            messages = messages.route(&operation.path, call.on(&operation.method));
+        }
+        (messages, answers)
     }
 
     /// Serves the axum routes of the program.
     fn of_program(&self, router: Router, audience: Audience) -> Router {
         let router = router.layer(from_fn(refuse_personal)).layer(from_fn(side_effects::watch));
-        let mut router = router.layer(Extension(self.settings.drain.clone()));
+        let mut router = router.layer(extension(self.settings.drain.clone()));
         if let Some(reader) = self.settings.principal.clone() {
             router = router.layer(from_fn_with_state(reader, private_for_principals));
         }
         let traced = from_fn_with_state(self.observer.clone(), own_routes::trace);
-        self.until_draining(self.guarded(router, audience).layer(traced))
+        self.drain_gate().guard(self.guarded(router, audience).layer(traced))
     }
 
     fn guarded(&self, router: Router, audience: Audience) -> Router {
         guarded(router, Guard::new(&self.access, audience))
     }
 
-    fn until_draining(&self, router: Router) -> Router {
-        let gate =
-            DrainGate { state: self.settings.drain.clone(), observer: self.observer.clone() };
-        gate.guard(router)
+    fn drain_gate(&self) -> DrainGate {
+        DrainGate { state: self.settings.drain.clone(), observer: self.observer.clone() }
     }
 }
 

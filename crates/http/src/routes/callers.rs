@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use axum::Router;
 use catga_config::{AnySetting, HttpSettings, SETTINGS, with_origins};
-use catga_host::Environment;
 use catga_runtime::{APPLICATION_PREFIX, Node};
 
 use super::{RouteSettings, Routes};
@@ -15,7 +14,7 @@ use crate::auth::exposures::Exposures;
 use crate::auth::passes::Passes;
 use crate::auth::rates::{RateLimiter, RateOptions};
 use crate::auth::shared_keys::GuestKeys;
-use crate::{Authentication, Rate, ServeError, setting_faults};
+use crate::{Authentication, Rate};
 
 const FAILURES_WITHOUT_CALLERS: &str = "`http.failed_authentications` has no effect without callers; set \
                                         `http.tokens` or `http.api_keys`, or remove the setting";
@@ -139,25 +138,9 @@ impl Routes {
         self
     }
 
-    /// Checks whether the `variables` of a configuration fit these routes, so that a program can fail before its node
-    /// starts. A server finds the same errors.
-    ///
-    /// ```
-    /// let config = catga::Config::loader().text("http.rate.burst = 5").load()?;
-    /// let checked = catga_http::Routes::new("Shop").check_settings(config.variables());
-    /// assert!(checked.is_err_and(|error| error.to_string().contains("catga.toml:1")));
-    /// # Ok::<(), catga::Error>(())
-    /// ```
-    ///
-    /// # Errors
-    /// When settings of origins, proxies, callers or rates are invalid, incomplete or ambiguous.
-    pub fn check_settings(mut self, variables: &Environment) -> Result<(), ServeError> {
-        let http = SETTINGS.http.read(variables);
-        let mut faults: Vec<_> = setting_faults(&http).iter().map(ToString::to_string).collect();
-        let mut further = self.access.apply(&http);
-        further.retain(|fault| !faults.contains(fault));
-        faults.append(&mut further);
-        if faults.is_empty() { Ok(()) } else { Err(ServeError::Settings(faults)) }
+    /// The errors in the settings of callers and rates.
+    pub(crate) fn access_faults(mut self, http: &HttpSettings) -> Vec<String> {
+        self.access.apply(http)
     }
 
     /// Applies the callers and the rates in the configuration of `node`, if it has one.

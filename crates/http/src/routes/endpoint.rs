@@ -1,11 +1,13 @@
 //! Serves one route: admits the caller, builds the message, calls the node, and writes the response.
+//!
+//! It is compiled once for all routes. An [`Exchange`] does what depends on the type of the message.
 
+mod exchange;
 mod guest;
 mod live;
 mod reading;
 mod saga;
 mod stream_check;
-mod versions;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,48 +18,47 @@ use axum::http::header::ETAG;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
-use catga_core::{
-    Answer, CatchPanic, Decryption, Failure, Fault, FaultCode, Outcome, Report, SideEffects,
-};
+use catga_core::{CatchPanic, Decryption, Failure, Fault, FaultCode, Outcome, Report, SideEffects};
 use catga_runtime::RouteKeys;
 
+use self::exchange::Exchange;
+pub(crate) use self::exchange::{Exchanges, Typed};
 pub(crate) use self::stream_check::{Doubt, ReplyCheck, StreamCheck};
-pub(crate) use self::versions::Versions;
 use crate::auth::access::{AccessError, AdmittedClient, CallerFields, Guard, may_be_forged};
 use crate::auth::exposures::Exposure;
 use crate::auth::principal::PrincipalReader;
+use crate::base::forwarded_prefix::add_forwarded_prefix;
+use crate::base::invalid::Invalid;
+use crate::observer::{Observer, RouteMetrics};
+use crate::openapi::operation::Operation;
+use crate::openapi::route_path::without_names;
 use crate::request::body;
 use crate::request::body::BodyError;
 use crate::request::call_headers::CallHeaders;
 use crate::request::coding;
 use crate::request::coding::CodingError;
-use crate::request::dispatch::Dispatch;
-use crate::request::forwarded_prefix::add_forwarded_prefix;
-use crate::request::invalid::Invalid;
+use crate::request::fields::Fields;
 use crate::request::preconditions::{self, PreconditionFailed};
 use crate::response::etag::EntityTag;
 use crate::response::location::set_location;
 use crate::response::page;
-use crate::response::problem::Problem;
-use crate::response::reply::{VISIBLE, json_bytes, keep_private, set_position, to_json};
+use crate::response::problem::{Problem, Rejected};
+use crate::response::reply::{VISIBLE, json_bytes, keep_private, set_position};
 use crate::response::saga_accepted::accepted;
-use crate::response::streams::StreamLimiter;
 use crate::routes::Assembly;
-use crate::routes::fields::Fields;
-use crate::routes::operation::Operation;
-use crate::routes::route_path::without_names;
-use crate::server::observer::{Observer, RouteMetrics};
-
-/// Derives the `Location` of what a command created from its reply.
-pub(crate) type Location<M> =
-    Box<dyn Fn(&<M as catga_core::Request>::Reply) -> String + Send + Sync>;
+use crate::routes::streams::StreamLimiter;
 
 /// Serves one message at one path: reads it from the request, calls its handler and writes the response.
-pub(crate) struct Endpoint<M: catga_core::Request> {
+pub(crate) struct Endpoint {
     observer: Arc<Observer>,
     metrics: RouteMetrics,
-    created: Option<Location<M>>,
-    versions: Versions<M>,
+    exchanges: Box<dyn Exchanges>,
+    /// The name of the message.
+    name: &'static str,
+    is_command: bool,
+    /// The field of a command that takes the version of `If-Match`. As a part of the command, the version is compared
+    /// atomically with the commit on any node, and a repeated key gets the recorded answer although it has changed.
+    version_field: Option<String>,
     fields: Arc<Fields>,
     /// The required fields, if the message is an object of fields.
     required: Option<Vec<String>>,
@@ -74,31 +75,31 @@ pub(crate) struct Endpoint<M: catga_core::Request> {
     /// Set if the query is live.
     streams: Option<Arc<StreamLimiter>>,
     /// Set if the handler is a saga.
-    pub(crate) saga: Option<AnswerRoute>,
+    saga: Option<AnswerRoute>,
 }
 
 /// The route at which the callers of a saga fetch its answer.
-pub(crate) struct AnswerRoute {
-    pub(crate) path: String,
-    pub(crate) metrics: RouteMetrics,
+struct AnswerRoute {
+    path: String,
+    metrics: RouteMetrics,
     /// Omits the route's rate limit, since fetching the answer starts no saga.
     guard: Guard,
 }
 
 /// Why a request gets a problem document in place of a reply.
-enum CallError<E> {
+enum CallError {
     Access(AccessError),
     Invalid(Vec<Invalid>),
     Body(BodyError),
     Coding(CodingError),
     Precondition(PreconditionFailed),
-    Domain(E),
+    Domain(Rejected),
     Fault(Fault),
     AfterSideEffects(Box<Self>),
 }
 
-impl<E> From<Failure<E>> for CallError<E> {
-    fn from(failure: Failure<E>) -> Self {
+impl From<Failure<Rejected>> for CallError {
+    fn from(failure: Failure<Rejected>) -> Self {
         match failure {
             Failure::Domain(error) => Self::Domain(error),
             Failure::Fault(fault) => Self::Fault(fault),
@@ -106,33 +107,35 @@ impl<E> From<Failure<E>> for CallError<E> {
     }
 }
 
-impl<E> From<AccessError> for CallError<E> {
+impl From<AccessError> for CallError {
     fn from(error: AccessError) -> Self {
         Self::Access(error)
     }
 }
 
-impl<E> From<PreconditionFailed> for CallError<E> {
+impl From<PreconditionFailed> for CallError {
     fn from(failed: PreconditionFailed) -> Self {
         Self::Precondition(failed)
     }
 }
 
-impl<M: catga_core::Request> Endpoint<M> {
+impl Endpoint {
     pub(crate) fn new(
         operation: &Operation,
-        (created, versions): (Option<Location<M>>, Versions<M>),
+        exchanges: Box<dyn Exchanges>,
         assembly: &Assembly,
     ) -> Self {
         let Assembly { node, title, observer, access, settings, .. } = assembly;
-        let Operation { method, path, policy, .. } = operation;
-        let usual = if created.is_some() { StatusCode::CREATED } else { StatusCode::OK };
-        let guard = || Guard::new(access, policy.audience()).needing(M::NAME, &policy.grants);
+        let Operation { method, path, policy, message, .. } = operation;
+        let usual = if operation.creates { StatusCode::CREATED } else { StatusCode::OK };
+        let guard = || Guard::new(access, policy.audience()).needing(message, &policy.grants);
         Self {
             observer: observer.clone(),
             metrics: observer.route(method, path, usual),
-            created,
-            versions,
+            exchanges,
+            name: message,
+            is_command: operation.is_command,
+            version_field: operation.version_field.clone(),
             fields: operation.fields.clone(),
             required: operation.required(),
             has_path_params: !operation.path_params().is_empty(),
@@ -144,7 +147,7 @@ impl<M: catga_core::Request> Endpoint<M> {
             is_paged: operation.is_paged,
             key_retention: operation.key_retention,
             keys: operation.is_command.then(|| {
-                RouteKeys::new(node, &format!("{title}\n{method} {}", without_names(path)), M::NAME)
+                RouteKeys::new(node, &format!("{title}\n{method} {}", without_names(path)), message)
             }),
             streams: operation.is_live.then(|| assembly.streams()),
             saga: operation.answer_path.clone().map(|path| AnswerRoute {
@@ -155,20 +158,20 @@ impl<M: catga_core::Request> Endpoint<M> {
         }
     }
 
-    pub(crate) async fn call<D: Dispatch<M>>(&self, request: Request) -> Response {
+    pub(crate) async fn call(&self, request: Request) -> Response {
         let started = self.observer.node.host().now();
         let (mut parts, body) = request.into_parts();
-        let mut headers = CallHeaders::read(&parts.headers, D::IS_COMMAND);
+        let mut headers = CallHeaders::read(&parts.headers, self.is_command);
         let span = self.observer.open_span(&mut headers, started);
         let mut report = None;
-        let answered = self.answer::<D>(&mut parts, body, &mut headers, &mut report);
+        let answered = self.answer(&mut parts, body, &mut headers, &mut report);
         let (answered, effects) = SideEffects::of(CatchPanic::new(answered)).await;
         let answered = answered.unwrap_or_else(|panic| {
             // The panic may come after the handler, from the program's code for the reply or the location.
             let fault = Fault::new(FaultCode::Panicked, panic);
-            Err(CallError::Fault(after_handler::<M, D>(fault)))
+            Err(CallError::Fault(self.after_handler(fault)))
         });
-        let answered = answered.map_err(|error| match D::IS_COMMAND && effects > 0 {
+        let answered = answered.map_err(|error| match self.is_command && effects > 0 {
             true => CallError::AfterSideEffects(Box::new(error)),
             false => error,
         });
@@ -182,7 +185,7 @@ impl<M: catga_core::Request> Endpoint<M> {
     /// Writes the problem if there is one, adds the headers of every response, and measures the request.
     fn finish(
         &self,
-        answered: Result<Response, CallError<M::Error>>,
+        answered: Result<Response, CallError>,
         headers: &CallHeaders,
         report: Option<Report>,
         metrics: &RouteMetrics,
@@ -212,15 +215,15 @@ impl<M: catga_core::Request> Endpoint<M> {
         response
     }
 
-    async fn answer<D: Dispatch<M>>(
+    async fn answer(
         &self,
         parts: &mut Parts,
         body: Body,
         headers: &mut CallHeaders,
         report: &mut Option<Report>,
-    ) -> Result<Response, CallError<M::Error>> {
+    ) -> Result<Response, CallError> {
         let admitted = self.admit(&self.guard, parts, headers).await?;
-        if D::IS_COMMAND && headers.is_conditional && self.versions.field().is_none() {
+        if self.is_command && headers.is_conditional && self.version_field.is_none() {
             preconditions::refuse_all(&parts.headers)?;
         }
         let keys = self.keys.as_ref().filter(|_| headers.has_key());
@@ -229,7 +232,7 @@ impl<M: catga_core::Request> Endpoint<M> {
             headers.generate_saga_key().map_err(CallError::Fault)?;
         }
         let node = &self.observer.node;
-        let mut body = if D::IS_COMMAND {
+        let mut body = if self.is_command {
             body::read(node, &parts.headers, headers.sends_json, body, self.body_wait)
                 .await
                 .map_err(CallError::Body)?
@@ -241,19 +244,20 @@ impl<M: catga_core::Request> Endpoint<M> {
             body = coding::decode(&parts.headers, body, limit).map_err(CallError::Coding)?;
         }
         let invalid = std::mem::take(&mut headers.invalid);
-        let message = self.message::<D>(parts, &body, &admitted, invalid).await?;
+        let mut exchange = self.exchanges.begin();
+        self.read(exchange.draft(), parts, &body, &admitted, invalid).await?;
         headers.set_key_retention(self.key_retention);
         if let Some(keys) = keys {
             keys.admit(headers.context()).await.map_err(CallError::Fault)?;
         }
         let is_named = headers.context().principal.is_some();
         let replied = if self.has_guests() && !is_named && headers.has_key() {
-            Box::pin(self.call_as_guest::<D>(message, headers)).await.map_err(CallError::Fault)?
+            Box::pin(self.call_as_guest(&mut *exchange, headers)).await.map_err(CallError::Fault)?
         } else {
-            D::call(node, message, headers).await
+            exchange.call(node, headers).await
         };
         if self.has_guests() && is_named && may_be_forged(parts, || false) {
-            self.guard.access.report(Exposure::CrossSite(M::NAME));
+            self.guard.access.report(Exposure::CrossSite(self.name));
         }
         *report = replied.report;
         let is_running = saga::fault_code(&replied.answer) == Some(FaultCode::SagaRunning);
@@ -269,10 +273,13 @@ impl<M: catga_core::Request> Endpoint<M> {
             let key = headers.context().key.clone().unwrap_or_else(generated);
             return accepted(&route.path, &key, parts).map_err(CallError::Fault);
         }
-        if headers.is_conditional {
-            self.versions.check_answer(&replied.answer)?;
+        match replied.answer {
+            Ok(()) => self.respond(&*exchange, parts).await,
+            Err(Failure::Domain(error)) if headers.is_conditional && exchange.is_changed() => {
+                Err(PreconditionFailed(error.text).into())
+            }
+            Err(failure) => Err(failure.into()),
         }
-        self.respond::<D>(replied.answer, parts).await
     }
 
     /// Authenticates and authorizes the request, and sets the caller of the call.
@@ -281,47 +288,42 @@ impl<M: catga_core::Request> Endpoint<M> {
         guard: &Guard,
         parts: &Parts,
         headers: &mut CallHeaders,
-    ) -> Result<AdmittedClient, CallError<M::Error>> {
+    ) -> Result<AdmittedClient, CallError> {
         let admitted = match guard.is_idle() {
             true => AdmittedClient::Anonymous,
             // Boxed, so that it does not enlarge the future of a server without callers.
             false => Box::pin(guard.admit(parts)).await?,
         };
-        headers.set_admitted(&admitted, &guard.access);
+        admitted.write_to(headers, &guard.access);
         if let Some(principal) = &self.principal {
             headers.set_principal(principal.read(&parts.headers));
         }
         Ok(admitted)
     }
 
-    async fn respond<D: Dispatch<M>>(
-        &self,
-        answer: Answer<M::Reply, M::Error>,
-        parts: &Parts,
-    ) -> Result<Response, CallError<M::Error>> {
-        let reply = answer?;
-        let failed = |fault| CallError::Fault(after_handler::<M, D>(fault));
-        let json = self.encode(&reply).await.map_err(failed)?;
-        let Some(location) = &self.created else {
-            if D::IS_COMMAND {
+    async fn respond(&self, exchange: &dyn Exchange, parts: &Parts) -> Result<Response, CallError> {
+        let failed = |fault| CallError::Fault(self.after_handler(fault));
+        let json = self.encode(exchange).await.map_err(failed)?;
+        let Some(location) = exchange.location() else {
+            if self.is_command {
                 return Ok(json_bytes(StatusCode::OK, json));
             }
-            let tag = self.versions.tag(&reply, &json);
+            let tag = EntityTag::of(&json).with_version(exchange.version());
             preconditions::check_read(&parts.headers, Some(tag))?;
             return Ok(self.query_response(json, tag, parts));
         };
         let mut response = json_bytes(StatusCode::CREATED, json);
-        let location = add_forwarded_prefix(location(&reply), &parts.headers);
+        let location = add_forwarded_prefix(location, &parts.headers);
         set_location(&mut response, location);
         Ok(response)
     }
 
-    async fn encode(&self, reply: &M::Reply) -> Result<Vec<u8>, Fault> {
+    async fn encode(&self, exchange: &dyn Exchange) -> Result<Vec<u8>, Fault> {
         let mut decryption = Decryption::default();
-        let mut json = decryption.serialize(|| to_json(reply))?;
+        let mut json = decryption.serialize(|| exchange.reply_json())?;
         // Only a reply with personal data is serialized again.
         while self.observer.node.load_people(&mut decryption).await? {
-            json = decryption.serialize(|| to_json(reply))?;
+            json = decryption.serialize(|| exchange.reply_json())?;
         }
         Ok(json)
     }
@@ -342,7 +344,7 @@ impl<M: catga_core::Request> Endpoint<M> {
 
     /// `is_repeatable` tells whether a retry is the same command.
     #[cold]
-    fn problem(&self, error: CallError<M::Error>, is_repeatable: bool, trace: u128) -> Problem {
+    fn problem(&self, error: CallError, is_repeatable: bool, trace: u128) -> Problem {
         match error {
             CallError::Access(error) => error.problem(trace),
             CallError::Invalid(errors) => Problem::invalid(errors, trace),
@@ -360,10 +362,10 @@ impl<M: catga_core::Request> Endpoint<M> {
             }
         }
     }
-}
 
-/// Marks the outcome of a command as unknown, since its handler may have run.
-#[cold]
-fn after_handler<M: catga_core::Request, D: Dispatch<M>>(fault: Fault) -> Fault {
-    if D::IS_COMMAND { fault.with_outcome(Outcome::Unknown) } else { fault }
+    /// Marks the outcome of a command as unknown, since its handler may have run.
+    #[cold]
+    fn after_handler(&self, fault: Fault) -> Fault {
+        if self.is_command { fault.with_outcome(Outcome::Unknown) } else { fault }
+    }
 }

@@ -16,23 +16,23 @@ use catga_host::BoxFuture;
 use catga_runtime::{EventPage, Events, HistoryCursor, LiveEvents, Node};
 use futures_util::stream::unfold;
 
-pub(crate) use self::event_json::{EventJson, EventWriters};
+pub(crate) use self::event_json::EventWriters;
 pub(crate) use self::key_shape::KeyShape;
 use crate::admin::{Parameters, parameters};
 use crate::auth::access::{AdmittedClient, Guard, Policy, RECHECK_INTERVAL};
 use crate::auth::exposures::Exposure;
 use crate::auth::principal::PrincipalReader;
+use crate::base::invalid::Invalid;
+use crate::observer::{Observer, RouteMetrics};
 use crate::request::call_headers::CallHeaders;
-use crate::request::invalid::Invalid;
+use crate::request::detached::detached;
 use crate::request::preconditions;
 use crate::response::page::link_next;
 use crate::response::reply::{json_bytes, keep_private, set_position};
 use crate::response::sse;
-use crate::response::streams;
-use crate::response::streams::StreamLimiter;
 use crate::routes::Assembly;
 use crate::routes::endpoint::StreamCheck;
-use crate::server::observer::{Observer, RouteMetrics};
+use crate::routes::streams::StreamLimiter;
 use crate::{Page, Problem};
 
 pub(crate) struct EventRoute {
@@ -115,7 +115,7 @@ impl EventRoute {
         trace: u128,
     ) -> Result<Response, Problem> {
         let admitted = self.guard.admit(&request).await.map_err(|error| error.problem(trace))?;
-        headers.set_admitted(&admitted, &self.guard.access);
+        admitted.write_to(&mut headers, &self.guard.access);
         if let Some(principal) = &self.principal {
             headers.set_principal(principal.read(&request.headers));
             if let (Some(path), None) = (&self.unguarded, headers.context().owner_of_key()) {
@@ -144,7 +144,7 @@ impl EventRoute {
             context.after = seen.filter(|seen| seen.incarnation == incarnation).max();
         }
         let is_stream = request.method == Method::GET && sse::is_preferred(&request.headers);
-        let request = if is_stream { streams::detached(request) } else { request };
+        let request = if is_stream { detached(request) } else { request };
         // `check` compares the tenants, so that a reader whom the query refuses causes no finding.
         let events = self.node().events().all_tenants().stream_named(stream.clone());
         let route = Arc::clone(self);

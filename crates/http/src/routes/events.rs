@@ -3,7 +3,7 @@
 mod verdict;
 
 use axum::http::request::Parts;
-use axum::routing::{MethodRouter, get};
+use axum::routing::MethodRouter;
 use catga_core::{Aggregate, KeyKind, Query};
 use utoipa::ToSchema;
 
@@ -12,10 +12,12 @@ use super::policy_faults::policy_faults;
 use super::{Assembly, Routes};
 use crate::Route;
 use crate::auth::access::{Access, Policy};
-use crate::routes::endpoint::{Doubt, Endpoint, ReplyCheck, StreamCheck, Versions};
+use crate::base::handler::get;
+use crate::openapi::document::EventsDescription;
+use crate::openapi::operation::Operation;
+use crate::openapi::route_path::{has_shape, path_faults, path_params};
+use crate::routes::endpoint::{Doubt, Endpoint, ReplyCheck, StreamCheck};
 use crate::routes::event_route::{EventRoute, EventWriters, KeyShape};
-use crate::routes::operation::Operation;
-use crate::routes::route_path::{has_shape, path_faults, path_params};
 
 type MakeCheck = Box<dyn FnOnce(&Operation, &Assembly) -> Box<dyn StreamCheck> + Send + Sync>;
 
@@ -103,15 +105,16 @@ impl Routes {
         admits: fn(&Q::Reply) -> bool,
         doubt: Option<Doubt<Q>>,
     ) -> Self {
+        let Route { options, typed } = query;
         let make: MakeCheck = Box::new(move |query, assembly| {
-            let endpoint = Endpoint::<Q>::new(query, (None, Versions::NONE), assembly);
+            let endpoint = Endpoint::new(query, Box::new(typed), assembly);
             // Only now is it known whether `tenant_field` fills a field.
             let doubt = doubt.filter(|_| query.policy.fields.names().next().is_some());
             Box::new(ReplyCheck { endpoint, admits, doubt })
         });
-        let check = Some((Operation::of(path, &query), make));
+        let check = Some((Operation::of::<Q>(path, &options), make));
         self.events.push(EventsOperation {
-            policy: query.policy,
+            policy: options.policy,
             check,
             ..EventsOperation::of::<A>(path)
         });
@@ -126,9 +129,17 @@ impl EventsOperation {
         Self { path, category: A::CATEGORY, policy, writers, key, check: None, unclear: None }
     }
 
-    /// The kind of the part of the key that a parameter of the path has.
-    pub(crate) fn kind_of(&self, param: &str) -> KeyKind {
-        self.key.as_ref().map_or(KeyKind::Text, |key| key.kind_of(param))
+    pub(super) fn description(&self) -> EventsDescription<'_> {
+        let Self { path, category, policy, key, .. } = self;
+        let kind_of =
+            move |param: &str| key.as_ref().map_or(KeyKind::Text, |key| key.kind_of(param));
+        EventsDescription {
+            path,
+            category,
+            policy,
+            query: self.query(),
+            kind_of: Box::new(kind_of),
+        }
     }
 
     /// The query that admits readers.

@@ -9,7 +9,6 @@ use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
-use axum::routing::post;
 use catga_calls::{CallRequest, CallResponse, check_message};
 use catga_core::{Fault, FaultCode};
 use catga_runtime::Node;
@@ -17,10 +16,12 @@ use catga_runtime::Node;
 use super::{Assembly, Routes};
 use crate::Problem;
 use crate::auth::access::{Access, AccessError, AdmittedClient, Guard};
+use crate::base::drain::DrainState;
+use crate::base::handler::handler;
+use crate::base::trace::{new_trace, trace_in};
 use crate::calls::{call_headers, http_headers};
+use crate::observer::RouteMetrics;
 use crate::request::{body, preconditions};
-use crate::server::drain::DrainState;
-use crate::server::observer::{RouteMetrics, new_trace, trace_in};
 
 pub(super) const PATH: &str = "/catga/call/{name}";
 
@@ -82,7 +83,8 @@ fn mount(assembly: &Assembly) -> Router {
         drain: assembly.settings.drain.clone(),
         body_wait: assembly.settings.body_wait,
     });
-    Router::new().route(PATH, post(async move |request: Request| route.respond(request).await))
+    let respond = handler(async move |request: Request| route.respond(request).await);
+    Router::new().route(PATH, respond.on(&Method::POST))
 }
 
 impl ExportRoute {

@@ -5,9 +5,11 @@ use axum::extract::{MatchedPath, Request};
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Redirect, Response};
 
+use crate::base::handler::handler;
+use crate::base::trace::trace_of;
+use crate::observer::Observer;
 use crate::response::problem::Problem;
 use crate::response::reply::set_position;
-use crate::server::observer::{Observer, trace_of};
 
 /// Serves requests that `router` does not match: first by `hidden`, then by the program's fallback. Without a
 /// fallback, `/` redirects to Swagger UI and other paths get 404. Unsupported methods get 405 with `Allow`.
@@ -26,22 +28,22 @@ pub(crate) fn add(
 
 fn reject_paths(router: Router, observer: &Arc<Observer>) -> Router {
     let unmatched = observer.clone();
-    router.fallback(move |request: Request| async move {
+    router.fallback(handler(move |request: Request| async move {
         if request.uri().path() == "/" && [Method::GET, Method::HEAD].contains(request.method()) {
             // Relative, since a proxy may serve the node below a prefix.
             return Redirect::temporary("swagger-ui/").into_response();
         }
         let detail = "no route matches this path";
         reject(&unmatched, &request, StatusCode::NOT_FOUND, "no-route", detail)
-    })
+    }))
 }
 
 pub(crate) fn reject_methods(router: Router, observer: &Arc<Observer>) -> Router {
     let observer = observer.clone();
-    router.method_not_allowed_fallback(move |request: Request| async move {
+    router.method_not_allowed_fallback(handler(move |request: Request| async move {
         let (status, detail) = (StatusCode::METHOD_NOT_ALLOWED, "this path has other methods");
         reject(&observer, &request, status, "method-not-allowed", detail)
-    })
+    }))
 }
 
 fn reject(

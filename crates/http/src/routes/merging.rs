@@ -4,11 +4,11 @@ use std::pin::pin;
 
 use axum::Router;
 use axum::extract::Request;
-use axum::middleware::Next;
 use axum::response::Response;
 use catga_core::Decryption;
 
 use crate::RoutesError;
+use crate::base::middleware::Next;
 
 /// Merges routers of which some come from the program.
 ///

@@ -9,10 +9,10 @@ use axum::Router;
 use axum::http::HeaderMap;
 use axum::http::header::{CONTENT_TYPE, VARY};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use catga_runtime::Node;
 
-use crate::request::accept;
+use crate::base::accept;
+use crate::base::handler::get;
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";

@@ -3,7 +3,7 @@
 use crate::Rate;
 use crate::auth::access::{Access, CallerFields, NEEDS_CALLERS};
 use crate::auth::callers::Tenants;
-use crate::routes::operation::Operation;
+use crate::openapi::operation::Operation;
 
 /// Adds an error for each option of `operation` that is contradictory or would not protect the route.
 pub(super) fn policy_faults(operation: &Operation, access: &Access, faults: &mut Vec<String>) {

@@ -1,104 +1,45 @@
-use std::convert::Infallible;
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::Request;
 use axum::http::Method;
-use axum::response::Response;
-use axum::routing::{MethodFilter, MethodRouter, on_service};
 use catga_core::{Command, Query};
-use catga_host::BoxFuture;
 
 use crate::Rate;
-use crate::auth::access::Policy;
-use crate::request::dispatch::{AskQuery, Dispatch, SendCommand};
-use crate::routes::endpoint::{Endpoint, Location, Versions};
+use crate::openapi::operation::RouteOptions;
+use crate::routes::endpoint::Typed;
 
 /// A message and how to serve it, for [`Routes::route`](crate::Routes::route).
 ///
 /// [`get`] creates a route for a query; [`post`], [`put`], [`patch`] and [`delete`] create a route for a command.
 #[must_use = "a route does nothing before it is given to `Routes::route`"]
 pub struct Route<M: catga_core::Request> {
-    pub(crate) method: Method,
-    pub(crate) is_command: bool,
-    pub(crate) mount: Mount<M>,
-    /// Serves the answers of a command, if its handler turns out to be a saga.
-    pub(crate) mount_answer: Option<Mount<M>>,
-    pub(crate) created: Option<Location<M>>,
-    pub(crate) versions: Versions<M>,
-    pub(crate) operation: Option<String>,
-    pub(crate) summary: Option<String>,
-    pub(crate) policy: Policy,
-    pub(crate) is_live: bool,
-    pub(crate) key_retention: Option<Duration>,
-    pub(crate) ignores_unknown_fields: bool,
+    pub(crate) options: RouteOptions,
+    pub(crate) typed: Typed<M>,
 }
-
-type Mount<M> = fn(Arc<Endpoint<M>>) -> MethodRouter;
 
 /// The query `M`. Its fields are in the path and the query string.
 pub fn get<M: Query>() -> Route<M> {
-    Route::new(Method::GET, false, |endpoint| serve::<M, AskQuery>(MethodFilter::GET, endpoint))
+    Route { options: RouteOptions::new(Method::GET), typed: Typed::query() }
 }
 
 /// The command `M`. Its fields are in the path and the body.
 pub fn post<M: Command>() -> Route<M> {
-    Route::command(Method::POST, |endpoint| serve::<M, SendCommand>(MethodFilter::POST, endpoint))
+    Route { options: RouteOptions::new(Method::POST), typed: Typed::command() }
 }
 
 /// As [`post`], with `PUT`.
 pub fn put<M: Command>() -> Route<M> {
-    Route::command(Method::PUT, |endpoint| serve::<M, SendCommand>(MethodFilter::PUT, endpoint))
+    Route { options: RouteOptions::new(Method::PUT), typed: Typed::command() }
 }
 
 /// As [`post`], with `PATCH`.
 pub fn patch<M: Command>() -> Route<M> {
-    Route::command(Method::PATCH, |endpoint| serve::<M, SendCommand>(MethodFilter::PATCH, endpoint))
+    Route { options: RouteOptions::new(Method::PATCH), typed: Typed::command() }
 }
 
 /// As [`post`], with `DELETE`.
 pub fn delete<M: Command>() -> Route<M> {
-    Route::command(Method::DELETE, |endpoint| {
-        serve::<M, SendCommand>(MethodFilter::DELETE, endpoint)
-    })
-}
-
-fn serve<M: catga_core::Request, D: Dispatch<M>>(
-    filter: MethodFilter,
-    endpoint: Arc<Endpoint<M>>,
-) -> MethodRouter {
-    let handler = move |request| -> Responding {
-        let endpoint = Arc::clone(&endpoint);
-        Box::pin(async move { Ok(endpoint.call::<D>(request).await) })
-    };
-    method_router(filter, Arc::new(handler))
-}
-
-fn serve_answer<M: Command>(endpoint: Arc<Endpoint<M>>) -> MethodRouter {
-    let handler = move |request: Request| -> Responding {
-        let endpoint = Arc::clone(&endpoint);
-        Box::pin(async move { Ok(endpoint.get_answer(request.into_parts().0).await) })
-    };
-    method_router(MethodFilter::GET, Arc::new(handler))
-}
-
-fn serve_live<M: Query>(endpoint: Arc<Endpoint<M>>) -> MethodRouter {
-    let handler = move |request| -> Responding {
-        let endpoint = Arc::clone(&endpoint);
-        Box::pin(async move { Ok(endpoint.call_live(request).await) })
-    };
-    method_router(MethodFilter::GET, Arc::new(handler))
-}
-
-type Responding = BoxFuture<'static, Result<Response, Infallible>>;
-
-/// Not generic: for each layer of axum around a handler, the compiler proves again that its future is `Send`.
-fn method_router(
-    filter: MethodFilter,
-    handler: Arc<dyn Fn(Request) -> Responding + Send + Sync>,
-) -> MethodRouter {
-    on_service(filter, tower::service_fn(move |request| handler(request)))
+    Route { options: RouteOptions::new(Method::DELETE), typed: Typed::command() }
 }
 
 impl<M: Query> Route<M> {
@@ -107,15 +48,14 @@ impl<M: Query> Route<M> {
     ///
     /// The query runs again after each recorded effect, at most ten times in a second.
     pub fn live(mut self) -> Self {
-        self.mount = serve_live;
-        self.is_live = true;
+        self.options.is_live = true;
         self
     }
 
     /// Puts the version of what the reply shows into its `ETag`, for the commands with [`if_match`](Self::if_match).
     /// Versions begin at 1, as those of a stream do.
     pub fn versioned(mut self, version: fn(&M::Reply) -> u64) -> Self {
-        self.versions.of_reply = Some(version);
+        self.typed.version = Some(version);
         self
     }
 }
@@ -132,7 +72,7 @@ impl<M: Command> Route<M> {
     /// # }
     /// ```
     pub fn remembered(mut self, time: Duration) -> Self {
-        self.key_retention = Some(time);
+        self.options.key_retention = Some(time);
         self
     }
 
@@ -152,7 +92,8 @@ impl<M: Command> Route<M> {
     /// # }
     /// ```
     pub fn if_match(mut self, field: impl Into<String>, is_changed: fn(&M::Error) -> bool) -> Self {
-        self.versions.of_command = Some((field.into(), is_changed));
+        self.options.version_field = Some(field.into());
+        self.typed.is_changed = Some(is_changed);
         self
     }
 
@@ -169,34 +110,12 @@ impl<M: Command> Route<M> {
     /// # }
     /// ```
     pub fn ignore_unknown_fields(mut self) -> Self {
-        self.ignores_unknown_fields = true;
+        self.options.ignores_unknown_fields = true;
         self
-    }
-
-    fn command(method: Method, mount: Mount<M>) -> Self {
-        Self { mount_answer: Some(serve_answer), ..Self::new(method, true, mount) }
     }
 }
 
 impl<M: catga_core::Request> Route<M> {
-    fn new(method: Method, is_command: bool, mount: Mount<M>) -> Self {
-        let (created, operation, summary) = (None, None, None);
-        Self {
-            method,
-            is_command,
-            mount,
-            mount_answer: None,
-            created,
-            versions: Versions::NONE,
-            operation,
-            summary,
-            policy: Policy::default(),
-            is_live: false,
-            key_retention: None,
-            ignores_unknown_fields: false,
-        }
-    }
-
     /// Marks a command that creates something: the response is 201, also for a repeated key, and has the
     /// `Location` that `location` derives from the reply. A path gets the prefix that a proxy has removed,
     /// if the proxy sends `X-Forwarded-Prefix`.
@@ -207,27 +126,28 @@ impl<M: catga_core::Request> Route<M> {
         mut self,
         location: impl Fn(&M::Reply) -> String + Send + Sync + 'static,
     ) -> Self {
-        self.created = Some(Box::new(location));
+        self.options.creates = true;
+        self.typed.location = Some(Box::new(location));
         self
     }
 
     /// Restricts the route to operators: it requires the [admin token](crate::Server::admin) or the
     /// [grant of operators](crate::Server::operators), and does not exist on a server without either.
     pub fn for_operators(mut self) -> Self {
-        self.policy.for_operators = true;
+        self.options.policy.for_operators = true;
         self
     }
 
     /// Serves requests without a credential too, on a server with [callers](crate::Routes::callers). A wrong
     /// credential is still rejected.
     pub fn open(mut self) -> Self {
-        self.policy.is_open = true;
+        self.options.policy.is_open = true;
         self
     }
 
     /// Admits only callers with this grant. Called again, they need all of the grants.
     pub fn needs(mut self, grant: impl Into<String>) -> Self {
-        self.policy.grants.push(grant.into());
+        self.options.policy.grants.push(grant.into());
         self
     }
 
@@ -236,40 +156,40 @@ impl<M: catga_core::Request> Route<M> {
     ///
     /// The handler must still compare the field with the owner of the data that it reads or changes.
     pub fn caller_is(mut self, field: impl Into<String>) -> Self {
-        self.policy.fields.caller = Some(field.into());
+        self.options.policy.fields.caller = Some(field.into());
         self
     }
 
     /// As [`caller_is`](Self::caller_is), with the tenant of the caller. A caller without one is denied.
     /// [`Routes::tenant_field`](crate::Routes::tenant_field) does this for all routes.
     pub fn tenant_is(mut self, field: impl Into<String>) -> Self {
-        self.policy.fields.tenant = Some(field.into());
+        self.options.policy.fields.tenant = Some(field.into());
         self
     }
 
     /// Exempts the route from [`Routes::tenant_field`](crate::Routes::tenant_field): the client chooses the tenant.
     /// Restrict such a route with [`needs`](Self::needs) or [`for_operators`](Self::for_operators).
     pub fn any_tenant(mut self) -> Self {
-        self.policy.is_for_any_tenant = true;
+        self.options.policy.is_for_any_tenant = true;
         self
     }
 
     /// Limits the requests to this route per caller, or per address for anonymous requests. The [rate of all
     /// routes](crate::Routes::rate) applies too.
     pub fn rate(mut self, rate: Rate) -> Self {
-        self.policy.rate = Some(rate);
+        self.options.policy.rate = Some(rate);
         self
     }
 
     /// The name of the operation in OpenAPI; the default is the name of the message's type.
     pub fn operation(mut self, name: impl Into<String>) -> Self {
-        self.operation = Some(name.into());
+        self.options.operation = Some(name.into());
         self
     }
 
     /// A short description of the operation; the default is the first line of the message's documentation.
     pub fn summary(mut self, summary: impl Into<String>) -> Self {
-        self.summary = Some(summary.into());
+        self.options.summary = Some(summary.into());
         self
     }
 }
@@ -277,7 +197,7 @@ impl<M: catga_core::Request> Route<M> {
 impl<M: catga_core::Request> fmt::Debug for Route<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Route")
-            .field("method", &self.method)
+            .field("method", &self.options.method)
             .field("message", &M::NAME)
             .finish_non_exhaustive()
     }

@@ -4,13 +4,13 @@ use std::time::Duration;
 use catga_monitor::Monitor;
 
 use crate::AdminToken;
-use crate::admin::BackupDirectory;
 use crate::admin::page::DashboardOptions;
+use crate::admin::{AdminSettings, BackupDirectory};
 use crate::auth::principal::PrincipalReader;
 use crate::auth::rates::Proxies;
-use crate::response::streams::StreamLimits;
-use crate::server::connections::{ClientLimits, Encryption};
-use crate::server::drain::DrainState;
+use crate::base::drain::DrainState;
+use crate::connections::{ClientLimits, Encryption};
+use crate::routes::streams::StreamLimits;
 
 /// The settings of the server that its routes need.
 #[derive(Clone, Debug)]
@@ -27,6 +27,13 @@ pub(crate) struct RouteSettings {
     /// Started with the operator routes.
     pub(crate) monitor: Arc<OnceLock<Monitor>>,
     pub(crate) principal: Option<PrincipalReader>,
+}
+
+impl RouteSettings {
+    pub(super) fn of_admin(&self) -> AdminSettings<'_> {
+        let (backups, drain) = (self.backups.clone(), self.drain.clone());
+        AdminSettings { backups, body_wait: self.body_wait, drain, monitor: &self.monitor }
+    }
 }
 
 impl Default for RouteSettings {

@@ -6,11 +6,11 @@ use axum::extract::Path;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE, VARY};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Redirect, Response};
-use axum::routing::get;
 use bytes::Bytes;
 use flate2::read::GzDecoder;
 
-use crate::request::accept::takes_gzip;
+use crate::base::accept::takes_gzip;
+use crate::base::handler::get;
 
 /// A file of Swagger UI.
 struct File {

@@ -2,7 +2,7 @@
 
 use super::Routes;
 use crate::auth::access::{Access, NEEDS_CALLERS};
-use crate::routes::operation::Operation;
+use crate::openapi::operation::Operation;
 
 /// Applies the declared fields to the routes, and adds the errors to `faults`.
 pub(super) fn fill_tenant_fields(routes: &mut Routes, access: &Access, faults: &mut Vec<String>) {

@@ -68,6 +68,27 @@ pub fn setting_faults(http: &HttpSettings) -> Vec<StartFault> {
 }
 
 impl Routes {
+    /// Checks whether the `variables` of a configuration fit these routes, so that a program can fail before its node
+    /// starts. A server finds the same errors.
+    ///
+    /// ```
+    /// let config = catga::Config::loader().text("http.rate.burst = 5").load()?;
+    /// let checked = catga_http::Routes::new("Shop").check_settings(config.variables());
+    /// assert!(checked.is_err_and(|error| error.to_string().contains("catga.toml:1")));
+    /// # Ok::<(), catga::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// When settings of origins, proxies, callers or rates are invalid, incomplete or ambiguous.
+    pub fn check_settings(self, variables: &Environment) -> Result<(), ServeError> {
+        let http = SETTINGS.http.read(variables);
+        let mut faults: Vec<_> = setting_faults(&http).iter().map(ToString::to_string).collect();
+        let mut further = self.access_faults(&http);
+        further.retain(|fault| !faults.contains(fault));
+        faults.append(&mut further);
+        if faults.is_empty() { Ok(()) } else { Err(ServeError::Settings(faults)) }
+    }
+
     /// The errors that a server finds without its node: in the paths and the names of these routes, and in the files
     /// for HTTPS that the `variables` of a configuration name.
     #[doc(hidden)]

@@ -13,7 +13,7 @@ use catga_host::Environment;
 use catga_runtime::{Backups, Node};
 
 use crate::auth::rates::{EXPECTED_PROXY, Network};
-use crate::server::error::ORIGIN_EXPECTED;
+use crate::error::ORIGIN_EXPECTED;
 use crate::server::origins::CorsOrigin;
 use crate::{AdminToken, ServeError};
 

@@ -7,11 +7,11 @@ use axum::http::header::{
     RETRY_AFTER, WWW_AUTHENTICATE,
 };
 use axum::http::{HeaderName, HeaderValue, Method, Uri};
-use axum::middleware::map_response;
 use axum::response::Response;
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
 use crate::ServeError;
+use crate::base::middleware::map_response;
 use crate::response::reply::{POSITION, VISIBLE};
 
 /// An origin that may call the node from a browser, as browsers write it (`https://shop.example`), or `*`
@@ -98,7 +98,7 @@ pub(crate) fn allow(origins: &[CorsOrigin], app: Router) -> Router {
     app.layer(cors).layer(map_response(allow_known_headers))
 }
 
-async fn allow_known_headers(mut response: Response) -> Response {
+fn allow_known_headers(mut response: Response) -> Response {
     let headers = response.headers_mut();
     if headers.contains_key(ACCESS_CONTROL_ALLOW_METHODS) {
         let allowed = HeaderValue::from_static(ALLOWED);

@@ -16,8 +16,8 @@ use crate::ServeError;
 use crate::admin::BackupDirectory;
 use crate::admin::page::DashboardOptions;
 use crate::auth::rates::Proxies;
+use crate::connections::Connections;
 use crate::routes::{RouteSettings, Routers};
-use crate::server::connections::Connections;
 use crate::server::{from_env, origins};
 
 impl Server {
@@ -124,7 +124,7 @@ impl Server {
             );
         }
         if settings.admin.is_some() && settings.dashboard.has_page {
-            let program = crate::admin::program();
+            let program = crate::base::program::program();
             // The command finds the admin token in the data directory.
             let dir = node.data_dir().and_then(|dir| std::path::absolute(dir).ok());
             let dir = dir.map(|dir| dir.to_string_lossy().replace('\'', r"'\''"));
@@ -247,7 +247,7 @@ async fn wait_unless_failed(node: &Node, limit: Duration, work: impl Future<Outp
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::connections::tests::*;
+    use crate::connections::tests::*;
 
     /// The listener fails for as long as the server accepts.
     #[tokio::test]

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::Request;
-use axum::middleware::map_response;
 use axum::response::Response;
 use catga_config::{SETTINGS, Settings};
 use catga_core::{Fault, FaultCode};
@@ -14,13 +13,16 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::admin::health;
+use crate::base::drain::closing::close_after;
+use crate::base::handler::handler;
+use crate::base::middleware::map_response;
+use crate::base::trace::{new_trace, trace_of};
+use crate::connections::upgrade;
+use crate::connections::{ClientLimits, Connections};
 use crate::response::problem::Problem;
 use crate::response::reconnect;
 use crate::routes::metrics_page;
-use crate::server::connections::{ClientLimits, Connections};
-use crate::server::drain::closing::close_after;
-use crate::server::observer::{new_trace, trace_of};
-use crate::server::{from_env, origins, upgrade};
+use crate::server::{from_env, origins};
 
 tokio::task_local! {
     /// The configuration of the node whose backend is being opened.
@@ -123,11 +125,11 @@ fn router(host: &Arc<dyn Host>, peers: upgrade::AcceptPeer) -> Router {
     let router = health::starting()
         .merge(metrics_page::starting())
         .merge(upgrade::router(host, peers))
-        .fallback(async move |request: Request| starting(&*unmatched, &request))
-        .method_not_allowed_fallback(async move |request: Request| {
+        .fallback(handler(async move |request: Request| starting(&*unmatched, &request)))
+        .method_not_allowed_fallback(handler(async move |request: Request| {
             starting(&*other_method, &request)
-        });
-    router.layer(map_response(async |response| close_after(response)))
+        }));
+    router.layer(map_response(close_after))
 }
 
 fn starting(host: &dyn Host, request: &Request) -> Response {

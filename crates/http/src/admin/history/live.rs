@@ -14,9 +14,9 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::{AdminState, Rejection, parameters, views};
 use crate::Caller;
-use crate::request::invalid::Invalid;
+use crate::base::drain::DrainState;
+use crate::base::invalid::Invalid;
 use crate::response::sse;
-use crate::server::drain::DrainState;
 
 /// The maximum number of live readers of a node.
 pub(super) const READERS_MAX: usize = 64;

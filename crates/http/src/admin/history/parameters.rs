@@ -3,7 +3,7 @@ use catga_core::{Position, Timestamp};
 use catga_runtime::{At, HistoryCursor};
 
 use super::{NextPage, Rejection};
-use crate::request::invalid::Invalid;
+use crate::base::invalid::Invalid;
 use crate::request::query_string::not_utf8;
 use crate::request::spelling::is_alike;
 

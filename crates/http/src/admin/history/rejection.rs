@@ -2,7 +2,7 @@ use axum::http::StatusCode;
 use catga_core::{Fault, FaultCode};
 use catga_runtime::StateError;
 
-use crate::request::invalid::Invalid;
+use crate::base::invalid::Invalid;
 use crate::response::problem::Problem;
 
 /// Why a history request failed.

@@ -7,7 +7,6 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
 use catga_core::{Offset, Position};
 use catga_host::timeout;
 use catga_monitor::{CauseTree, FoundIds, RecentStreams, WrongPosition, find_id, recent_streams};
@@ -15,15 +14,16 @@ use catga_runtime::Trails;
 
 use super::parameters::{self, Parameters};
 use super::{AdminState, EVENTS, Rejection, param};
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType};
-use crate::openapi::schema::named;
 use crate::response::problem::Problem;
+use crate::schema::json::named;
 
 /// How long a node waits for a position that it has not applied. A link may come from a node that is ahead.
 const LAG_WAIT: Duration = Duration::from_millis(500);
 
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 3] {
-    [(STREAMS, get(streams)), (CAUSES, get(causes)), (FIND, get(find))]
+pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 3] {
+    [(STREAMS, handler(streams)), (CAUSES, handler(causes)), (FIND, handler(find))]
 }
 
 const STREAMS: BuiltIn = BuiltIn {

@@ -36,6 +36,10 @@ fn is_hashed<I>() -> bool {
     })
 }
 
+fn sort(items: &mut [Value]) {
+    items.sort_by_cached_key(|it| (it.as_number().and_then(Number::as_i128), it.to_string()));
+}
+
 fn number(number: Option<Number>, value: impl ToString) -> Value {
     number.map_or_else(|| value.to_string().into(), Value::Number)
 }
@@ -137,9 +141,7 @@ impl Serializer for Writer {
         let items = items.into_iter().map(|item| to_json(&item));
         let mut items = items.collect::<Result<Vec<_>, _>>()?;
         if is_hashed::<I>() {
-            items.sort_by_cached_key(|it| {
-                (it.as_number().and_then(Number::as_i128), it.to_string())
-            });
+            sort(&mut items);
         }
         Ok(items.into())
     }

@@ -6,7 +6,6 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
 use catga_core::StreamName;
 use catga_runtime::{At, StateError};
 use serde::Serialize;
@@ -17,19 +16,20 @@ use super::names::existing_stream;
 use super::parameters::{Parameters, Point};
 use super::views::{PastState, StateChanges, StateVersion};
 use super::{AdminState, CATEGORY, EVENTS, KEY, Rejection, param};
+use crate::base::handler::{Handler, handler};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::openapi::schema::named;
+use crate::schema::json::named;
 
 /// The category and the key, if they are in the path.
 type InPath = Option<Path<(String, String)>>;
 
-pub(super) fn routes() -> [(BuiltIn, MethodRouter<AdminState>); 5] {
+pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 5] {
     [
-        (STATE, get(past_state)),
-        (DIFFERENCE, get(difference)),
-        (OWN_STATE, get(|state, request| past_state(state, None, request))),
-        (OWN_DIFFERENCE, get(|state, request| difference(state, None, request))),
-        (AGGREGATES, get(aggregates)),
+        (STATE, handler(past_state)),
+        (DIFFERENCE, handler(difference)),
+        (OWN_STATE, handler(|state, request| past_state(state, None, request))),
+        (OWN_DIFFERENCE, handler(|state, request| difference(state, None, request))),
+        (AGGREGATES, handler(aggregates)),
     ]
 }
 

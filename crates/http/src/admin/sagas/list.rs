@@ -16,7 +16,7 @@ use crate::admin::AdminState;
 use crate::admin::history::rejection::Rejection;
 use crate::admin::request::{AdminRequest, FROM, LIMIT, page};
 use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::openapi::schema::named_object;
+use crate::schema::json::named_object;
 
 const STATE: QueryParam = QueryParam {
     name: "state",

@@ -10,9 +10,9 @@ use catga_core::{Context, Fault};
 use tokio::sync::Notify;
 
 use super::{AccessError, Guard};
+use crate::base::trace::RequestTrace;
 use crate::request::call_headers::CallHeaders;
 use crate::response::problem::current_trace;
-use crate::server::observer::own_routes::RequestTrace;
 use crate::{Principal, Problem};
 
 /// How often [`Caller::ended`] asks the authenticator.
@@ -112,7 +112,7 @@ impl From<Caller> for Context {
 
 pub(super) fn headers_of_caller(caller: &Principal, request: &Parts) -> CallHeaders {
     let mut headers = CallHeaders::read(&request.headers, false);
-    headers.set_caller(caller);
+    caller.write_to(headers.context_mut());
     if let Some(RequestTrace(trace)) = request.extensions.get() {
         headers.set_trace(*trace);
     }

@@ -1,9 +1,9 @@
 use std::sync::Arc;
 
-use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::{Access, AccessError, AdmittedClient};
+use crate::request::message::draft::Draft;
 use crate::request::message::json_with_params::is_same;
 
 /// The fields of a message that the server fills from the credential.
@@ -54,13 +54,13 @@ impl CallerFields {
     /// Decoding may change a value: the ids `007` and `7` are the same number. Also, if the schema and serde name a
     /// field differently, the decoded value comes from the client.
     pub(crate) fn verify(
-        message: &impl Serialize,
+        message: &dyn Draft,
         filled: &[FilledField<'_>],
     ) -> Result<(), AccessError> {
         if filled.is_empty() {
             return Ok(());
         }
-        let json = serde_json::to_vec(message).unwrap_or_default();
+        let json = message.to_json();
         let fields: Map<String, Value> = serde_json::from_slice(&json).unwrap_or_default();
         let is_kept = |(name, text): &&FilledField<'_>| {
             fields.get(*name).is_some_and(|value| is_same(value, text))

@@ -10,6 +10,7 @@ use super::{Access, AccessError, cross_site};
 use crate::auth::callers::{Throttle, bearer};
 use crate::auth::layer_recheck::Admission;
 use crate::auth::rates::Limit;
+use crate::request::call_headers::CallHeaders;
 use crate::response::problem::FAULT_TEXTS;
 use crate::{Principal, Problem, Rate};
 
@@ -47,6 +48,17 @@ pub(crate) enum AdmittedClient {
     /// The client sent the admin token.
     Operator,
     Caller(Principal),
+}
+
+impl AdmittedClient {
+    /// Makes the client the sender of a call.
+    pub(crate) fn write_to(&self, call: &mut CallHeaders, access: &Access) {
+        match self {
+            Self::Caller(caller) => caller.write_to(call.context_mut()),
+            Self::Anonymous if access.callers.is_some() => call.set_anonymous(),
+            Self::Anonymous | Self::Operator => {}
+        }
+    }
 }
 
 /// Authenticates and authorizes the requests of one route.

@@ -6,9 +6,8 @@ use std::task::{Context, Poll};
 
 use axum::Router;
 use axum::body::{Body, Bytes, HttpBody};
-use axum::extract::{MatchedPath, Request, State};
+use axum::extract::{MatchedPath, Request};
 use axum::http::request::Parts;
-use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use catga_core::CurrentCall;
 use hyper::body::Frame;
@@ -16,9 +15,9 @@ use hyper::body::Frame;
 use super::caller::{AuthenticatedCaller, CallerWanted, headers_of_caller};
 use super::{AccessError, AdmittedClient, Guard};
 use crate::auth::exposures::Exposure;
+use crate::base::middleware::{Next, from_fn_with_state};
+use crate::base::trace::{RequestTrace, new_trace, trace_in};
 use crate::response::reply::keep_private;
-use crate::server::observer::own_routes::RequestTrace;
-use crate::server::observer::{new_trace, trace_in};
 
 /// Puts all routes and fallbacks of `router` behind `guard`.
 pub(crate) fn guarded(router: Router, guard: Guard) -> Router {
@@ -29,11 +28,7 @@ pub(crate) fn guarded(router: Router, guard: Guard) -> Router {
 }
 
 /// The middleware that puts a route behind `guard`.
-pub(crate) async fn admit(
-    State(guard): State<Arc<Guard>>,
-    request: Request,
-    next: Next,
-) -> Response {
+pub(crate) async fn admit(guard: Arc<Guard>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     let sender = match guard.identify(&parts).await {
         // The login page must load with an expired session cookie. An outage is still an error: a caller must not be

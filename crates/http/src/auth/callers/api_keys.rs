@@ -20,7 +20,7 @@ use super::{
     Verifier, bearer,
 };
 use crate::auth::access::AccessError;
-use crate::server::watched_files::WatchedFiles;
+use crate::base::watched_files::WatchedFiles;
 
 pub(crate) const HEADER: &str = "X-API-Key";
 

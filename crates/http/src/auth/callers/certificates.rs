@@ -10,7 +10,7 @@ use utoipa::openapi::security::SecurityScheme;
 use super::selection::Selection;
 use super::{Authentication, Found, Principal, Tenants, Throttle, Verifier};
 use crate::auth::access::AccessError;
-use crate::server::https::ClientCertificate;
+use crate::connections::https::ClientCertificate;
 
 /// Authenticates callers by client certificates from the CAs set by [`Https::clients`](crate::Https::clients).
 ///

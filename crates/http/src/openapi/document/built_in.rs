@@ -9,7 +9,7 @@ use super::security::Security;
 use super::{CLUSTER_TAG, Document};
 use crate::Role;
 use crate::auth::access::Audience;
-use crate::openapi::schema::Schemas;
+use crate::schema::json::Schemas;
 
 /// The OpenAPI description of a route that is not a message.
 pub(crate) struct BuiltIn {

@@ -10,14 +10,25 @@ use super::parameters::{
     self, cursor, in_query, last_event_id, session_token, text, trace_context,
 };
 use super::responses::{add_link, add_stream, response};
-use crate::openapi::schema::to_json;
+use crate::auth::access::Policy;
+use crate::openapi::operation::Operation;
+use crate::response::event_json::EventJson;
 use crate::response::page::{LIMIT, LIMIT_MAX};
-use crate::routes::EventsOperation;
-use crate::routes::event_route::EventJson;
+use crate::schema::json::to_json;
 
-pub(super) fn add(document: &mut Document<'_>, events: &EventsOperation) {
-    let EventsOperation { path, category, policy, .. } = events;
-    let mut parameters = parameters::of_path(path, |name| match events.kind_of(name) {
+pub(crate) struct EventsDescription<'a> {
+    pub(crate) path: &'a str,
+    pub(crate) category: &'a str,
+    pub(crate) policy: &'a Policy,
+    /// The query that admits readers.
+    pub(crate) query: Option<&'a Operation>,
+    /// The kind of the part of the key that a parameter of the path has.
+    pub(crate) kind_of: Box<dyn Fn(&str) -> KeyKind + 'a>,
+}
+
+pub(super) fn add(document: &mut Document<'_>, events: &EventsDescription<'_>) {
+    let EventsDescription { path, category, policy, query, .. } = *events;
+    let mut parameters = parameters::of_path(path, |name| match (events.kind_of)(name) {
         KeyKind::Integer => json!({ "type": "integer", "format": "int64" }),
         KeyKind::Uuid => json!({ "type": "string", "format": "uuid" }),
         KeyKind::Text | KeyKind::Unknown => text(),
@@ -38,7 +49,6 @@ pub(super) fn add(document: &mut Document<'_>, events: &EventsOperation) {
     let mut success = response("The events, oldest first", Some(page));
     add_link(&mut success);
     add_stream(&mut success);
-    let query = events.query();
     let own: &[u16] = if query.is_some() { &[403] } else { &[] };
     let mut responses = document.problems(policy, own, query.and_then(|query| query.rejections));
     responses["200"] = success;

@@ -8,11 +8,11 @@ use super::parameters::{self, in_header, in_query, prefer, session_token, text, 
 use super::responses::{add_header, add_link, add_stream, response};
 use crate::auth::access::Audience;
 use crate::openapi::components::Added;
-use crate::openapi::schema::{alternatives, list, named};
-use crate::openapi::type_schema::{DEPTH_MAX, TypeSchema};
+use crate::openapi::operation::{Handler, Operation};
 use crate::request::call_headers::ANONYMOUS_KEY_BYTES_MIN;
 use crate::response::saga_accepted::SagaAccepted;
-use crate::routes::operation::{Handler, Operation};
+use crate::schema::json::{alternatives, list, named};
+use crate::schema::type_schema::{DEPTH_MAX, TypeSchema};
 
 /// Adds `operation`, and the route of its answers at `answer_path`.
 pub(super) fn add(

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::routes::route_path::path_params;
+use crate::openapi::route_path::path_params;
 
 /// A position has three hexadecimal numbers of 64, 32 and 64 bits, without leading zeros.
 const POSITION: &str =

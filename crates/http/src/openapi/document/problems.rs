@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::Document;
 use super::responses::{add_header, response};
 use crate::auth::access::{Audience, Policy};
-use crate::routes::operation::Rejections;
+use crate::openapi::operation::Rejections;
 
 /// The codes of the framework that are no [`FaultCode`], with their statuses.
 const ONLY_OVER_HTTP: &[(&str, u16)] = &[
@@ -38,7 +38,8 @@ impl Document<'_> {
         let has_callers = self.access.callers.is_some();
         let is_guarded = has_callers || policy.audience() == Audience::Operators;
         let is_limited = has_callers || policy.rate.is_some() || self.access.rates.all.is_some();
-        let mut statuses: BTreeSet<_> = ALWAYS.iter().chain(own).copied().collect();
+        let mut statuses = BTreeSet::<u16>::new();
+        statuses.extend(ALWAYS.iter().chain(own));
         statuses.extend([401, 403].into_iter().filter(|_| is_guarded));
         statuses.extend(is_limited.then_some(429));
         statuses.extend(rejections.unwrap_or_default().iter().map(|(_, kind)| kind.status()));

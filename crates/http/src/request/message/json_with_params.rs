@@ -7,7 +7,7 @@ use serde::de::{DeserializeSeed, MapAccess, Visitor};
 use serde::{Deserializer, forward_to_deserialize_any};
 use serde_json::{Error, Value};
 
-use crate::request::invalid::Invalid;
+use crate::base::invalid::Invalid;
 use crate::request::params::Params;
 use crate::request::params::param_value::ParamValue;
 
@@ -20,7 +20,7 @@ pub(crate) struct JsonWithParams<'p, D> {
     pub(crate) contradictions: &'p RefCell<Vec<Invalid>>,
 }
 
-impl<'de, D: Deserializer<'de, Error = Error>> Deserializer<'de> for JsonWithParams<'_, D> {
+impl<'de, D: Deserializer<'de, Error = Error>> Deserializer<'de> for JsonWithParams<'de, D> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -49,7 +49,7 @@ struct MergingVisitor<'p, V> {
     contradictions: &'p RefCell<Vec<Invalid>>,
 }
 
-impl<'de, V: Visitor<'de>> Visitor<'de> for MergingVisitor<'_, V> {
+impl<'de, V: Visitor<'de>> Visitor<'de> for MergingVisitor<'de, V> {
     type Value = V::Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -71,26 +71,18 @@ struct MergedMap<'p, A> {
     contradictions: &'p RefCell<Vec<Invalid>>,
 }
 
-impl<'de, A: MapAccess<'de>> MapAccess<'de> for MergedMap<'_, A> {
-    type Error = A::Error;
-
-    fn next_key_seed<K: DeserializeSeed<'de>>(
-        &mut self,
-        seed: K,
-    ) -> Result<Option<K::Value>, A::Error> {
+impl<'de, A: MapAccess<'de>> MergedMap<'de, A> {
+    /// The name of the next parameter, or of the next field of the body that is none.
+    fn next_name(&mut self) -> Result<Option<Cow<'de, str>>, A::Error> {
         if let Some((name, value)) = self.params.at(self.next) {
             self.next += 1;
             self.value = Some(value);
-            return seed.deserialize(StrDeserializer::new(name)).map(Some);
+            return Ok(Some(Cow::Borrowed(name)));
         }
         self.value = None;
         while let Some(key) = self.json.next_key_seed(KeySeed)? {
             let Some(text) = self.params.get(&key) else {
-                return match &key {
-                    Cow::Borrowed(key) => seed.deserialize(BorrowedStrDeserializer::new(key)),
-                    Cow::Owned(key) => seed.deserialize(StrDeserializer::new(key)),
-                }
-                .map(Some);
+                return Ok(Some(key));
             };
             let value: Value = self.json.next_value()?;
             if self.params.is_filled(&key) {
@@ -103,6 +95,23 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for MergedMap<'_, A> {
             }
         }
         Ok(None)
+    }
+}
+
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for MergedMap<'de, A> {
+    type Error = A::Error;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(
+        &mut self,
+        seed: K,
+    ) -> Result<Option<K::Value>, A::Error> {
+        match self.next_name()? {
+            Some(Cow::Borrowed(name)) => {
+                seed.deserialize(BorrowedStrDeserializer::new(name)).map(Some)
+            }
+            Some(Cow::Owned(name)) => seed.deserialize(StrDeserializer::new(&name)).map(Some),
+            None => Ok(None),
+        }
     }
 
     fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, A::Error> {

@@ -7,8 +7,8 @@ use utoipa::ToSchema;
 
 use super::Params;
 use super::param_value::ParamsDeserializer;
-use crate::openapi::type_schema::{TypeSchema, Usage};
-use crate::routes::fields::Fields;
+use crate::request::fields::Fields;
+use crate::schema::type_schema::{TypeSchema, Usage};
 
 #[derive(Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 struct Search {

@@ -5,7 +5,7 @@ use serde::de::{self, IntoDeserializer, Unexpected, Visitor};
 use serde::{Deserializer, forward_to_deserialize_any};
 use serde_json::Error;
 
-use crate::routes::fields::{Fields, Shape, UNKNOWN};
+use crate::request::fields::{Fields, Shape, UNKNOWN};
 
 /// The name and the text of a field in the path or the query string.
 pub(crate) type Param<'a> = (Cow<'a, str>, Cow<'a, str>);
@@ -74,6 +74,16 @@ impl<'p> ParamValue<'p> {
         self.shape().is_json().then_some(text)
     }
 
+    fn items(self) -> impl Iterator<Item = Self> {
+        let shape = ShapeSource::Item(self.shape().items.as_deref().unwrap_or(UNKNOWN));
+        let (one, all): (_, &[Param<'p>]) = match self.texts {
+            Texts::One(text) => (Some(text), &[]),
+            Texts::All(texts) => (None, texts),
+        };
+        let texts = one.into_iter().chain(all.iter().map(|(_, text)| &**text));
+        texts.map(move |text| Self { texts: Texts::One(text), shape })
+    }
+
     /// True for `null` in a field that is given as JSON.
     fn is_null(self) -> bool {
         let is_null = match self.texts {
@@ -84,9 +94,9 @@ impl<'p> ParamValue<'p> {
     }
 }
 
-impl<'de, 'p, I> Deserializer<'de> for ParamsDeserializer<I>
+impl<'de, I> Deserializer<'de> for ParamsDeserializer<I>
 where
-    I: Iterator<Item = (&'p str, ParamValue<'p>)>,
+    I: Iterator<Item = (&'de str, ParamValue<'de>)>,
 {
     type Error = Error;
 
@@ -116,7 +126,7 @@ where
     }
 }
 
-impl<'de> IntoDeserializer<'de, Error> for ParamValue<'_> {
+impl<'de> IntoDeserializer<'de, Error> for ParamValue<'de> {
     type Deserializer = Self;
 
     fn into_deserializer(self) -> Self {
@@ -136,16 +146,16 @@ macro_rules! parsed {
     };
 }
 
-/// Deserializes a value that is given as JSON.
+/// Deserializes a value that is given as JSON. It reads bytes as a body does, so that both share their code.
 macro_rules! from_json {
     ($text:expr, $method:ident($($argument:expr),*)) => {{
-        let mut json = serde_json::Deserializer::from_reader($text.as_bytes());
+        let mut json = serde_json::Deserializer::from_slice($text.as_bytes());
         let value = json.$method($($argument),*)?;
         json.end().map(|()| value)
     }};
 }
 
-impl<'de> Deserializer<'de> for ParamValue<'_> {
+impl<'de> Deserializer<'de> for ParamValue<'de> {
     type Error = Error;
 
     /// For types that accept any value, such as flattened structs: the schema decides what the text
@@ -249,18 +259,8 @@ impl<'de> Deserializer<'de> for ParamValue<'_> {
         if let Some(text) = self.json().filter(|text| text.trim_start().starts_with('[')) {
             return from_json!(text, deserialize_seq(visitor));
         }
-        let shape = ShapeSource::Item(self.shape().items.as_deref().unwrap_or(UNKNOWN));
-        let item = |text| ParamValue { texts: Texts::One(text), shape };
-        match self.texts {
-            Texts::One(text) => {
-                SeqDeserializer::new([item(text)].into_iter()).deserialize_seq(visitor)
-            }
-            Texts::All(texts) => {
-                let items = texts.iter().map(|(_, text)| item(text));
-                // Fails if a tuple has more items than fields.
-                SeqDeserializer::new(items).deserialize_seq(visitor)
-            }
-        }
+        // Fails if a tuple has more items than fields.
+        SeqDeserializer::new(self.items()).deserialize_seq(visitor)
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {

@@ -8,19 +8,18 @@ use axum::http::header::{IF_NONE_MATCH, VARY};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method};
 use axum::response::Response;
-use catga_core::{CatchPanic, Context, Fault, FaultCode, Position, Query, ReadLevel};
+use catga_core::{CatchPanic, Context, Fault, FaultCode, Position, ReadLevel};
 use catga_host::timeout;
-use catga_runtime::CallOptions;
 use futures_util::stream::unfold;
 use tokio::sync::watch;
 
 use super::{CallError, Endpoint};
 use crate::auth::access::AdmittedClient;
 use crate::request::call_headers::CallHeaders;
-use crate::request::dispatch::AskQuery;
+use crate::request::detached::detached;
 use crate::request::preconditions;
 use crate::response::etag::EntityTag;
-use crate::response::{sse, streams};
+use crate::response::sse;
 
 /// After each run, a query pauses for this multiple of its run time, so that slow queries cannot starve other
 /// requests.
@@ -29,12 +28,12 @@ const PAUSE_FACTOR: u32 = 9;
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// A query of one request that can be asked repeatedly.
-struct LiveQuery<M: Query> {
-    endpoint: Arc<Endpoint<M>>,
+struct LiveQuery {
+    endpoint: Arc<Endpoint>,
     request: Parts,
     admitted: AdmittedClient,
     context: Context,
-    level: ReadLevel,
+    level: Option<ReadLevel>,
     changes: watch::Receiver<u64>,
     /// How long the last run has taken.
     took: Duration,
@@ -47,21 +46,21 @@ struct Reply {
     position: Position,
 }
 
-impl<M: Query> Endpoint<M> {
+impl Endpoint {
     pub(crate) async fn call_live(self: Arc<Self>, request: Request) -> Response {
         let is_stream = request.method() == Method::GET && sse::is_preferred(request.headers());
         let mut headers = CallHeaders::read(request.headers(), false);
         let waits = headers.context().deadline.is_some();
         let mut response = if is_stream || waits && request.headers().contains_key(IF_NONE_MATCH) {
             let started = self.observer.node.host().now();
-            let request = streams::detached(request.into_parts().0);
+            let request = detached(request.into_parts().0);
             let watched = Box::pin(self.watch(request, &mut headers, is_stream));
             let watched = CatchPanic::new(watched).await.unwrap_or_else(|panic| {
                 Err(CallError::Fault(Fault::new(FaultCode::Panicked, panic)))
             });
             self.finish(watched, &headers, None, &self.metrics, started)
         } else {
-            self.call::<AskQuery>(request).await
+            self.call(request).await
         };
         response.headers_mut().append(VARY, HeaderValue::from_static("accept"));
         response
@@ -72,7 +71,7 @@ impl<M: Query> Endpoint<M> {
         request: Parts,
         headers: &mut CallHeaders,
         is_stream: bool,
-    ) -> Result<Response, CallError<M::Error>> {
+    ) -> Result<Response, CallError> {
         let (node, streams) =
             (&self.observer.node, self.streams.as_ref().expect("the route is live"));
         let admitted = self.admit(&self.guard, &request, headers).await?;
@@ -96,7 +95,7 @@ impl<M: Query> Endpoint<M> {
         }
         let wait = context.deadline.take().unwrap_or_default();
         let (endpoint, changes) = (Arc::clone(self), streams.changes.subscribe());
-        let (level, took) = (headers.level.unwrap_or(M::LEVEL), Duration::ZERO);
+        let (level, took) = (headers.level, Duration::ZERO);
         let mut query = LiveQuery { endpoint, request, admitted, context, level, changes, took };
         let mut reply = query.ask().await?;
         preconditions::check_read(&query.request.headers, (!is_stream).then_some(reply.tag))?;
@@ -115,9 +114,9 @@ impl<M: Query> Endpoint<M> {
     }
 }
 
-type StreamState<M> = Option<(LiveQuery<M>, EntityTag)>;
+type StreamState = Option<(LiveQuery, EntityTag)>;
 
-async fn next_event<M: Query>(state: StreamState<M>) -> Option<(String, StreamState<M>)> {
+async fn next_event(state: StreamState) -> Option<(String, StreamState)> {
     let (mut query, tag) = state?;
     Some(match query.changed_from(tag).await {
         Ok(reply) => (reply.event(), Some((query, reply.tag))),
@@ -129,27 +128,27 @@ async fn next_event<M: Query>(state: StreamState<M>) -> Option<(String, StreamSt
     })
 }
 
-impl<M: Query> LiveQuery<M> {
-    async fn ask(&mut self) -> Result<Reply, CallError<M::Error>> {
+impl LiveQuery {
+    async fn ask(&mut self) -> Result<Reply, CallError> {
         let (endpoint, node) = (&self.endpoint, &self.endpoint.observer.node);
         let started = node.host().now();
         // A message is not `Clone`, so it is read again.
-        let query = endpoint
-            .message::<AskQuery>(&mut self.request, &[], &self.admitted, Vec::new())
-            .await?;
+        let mut exchange = endpoint.exchanges.begin();
+        endpoint.read(exchange.draft(), &mut self.request, &[], &self.admitted, Vec::new()).await?;
         if let Some(principal) = &endpoint.principal {
             // Its credential may have ended since the stream began.
             self.context.principal = principal.read(&self.request.headers);
         }
-        let reply = node.ask(query).context(self.context.clone()).level(self.level).await?;
+        let mut headers = CallHeaders::of(self.context.clone(), self.level);
+        exchange.call(node, &mut headers).await.answer?;
         let position = node.position();
-        let json = endpoint.encode(&reply).await.map_err(CallError::Fault)?;
+        let json = endpoint.encode(&*exchange).await.map_err(CallError::Fault)?;
         (self.context.after, self.took) = (None, node.host().now().saturating_sub(started));
-        Ok(Reply { tag: endpoint.versions.tag(&reply, &json), json, position })
+        Ok(Reply { tag: EntityTag::of(&json).with_version(exchange.version()), json, position })
     }
 
     /// The next reply that differs from the one with `tag`.
-    async fn changed_from(&mut self, tag: EntityTag) -> Result<Reply, CallError<M::Error>> {
+    async fn changed_from(&mut self, tag: EntityTag) -> Result<Reply, CallError> {
         loop {
             let pause = self.took.saturating_mul(PAUSE_FACTOR).min(PAUSE_MAX);
             self.endpoint.observer.node.host().sleep(pause).await;

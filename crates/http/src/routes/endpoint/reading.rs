@@ -5,22 +5,23 @@ use axum::http::request::Parts;
 
 use super::{CallError, Endpoint};
 use crate::auth::access::{AccessError, AdmittedClient, CallerFields, FilledField};
-use crate::request::dispatch::Dispatch;
-use crate::request::invalid::Invalid;
+use crate::base::invalid::Invalid;
 use crate::request::message;
+use crate::request::message::draft::Draft;
 use crate::request::params::Params;
 use crate::request::params::param_value::Param;
-use crate::request::preconditions::PreconditionFailed;
+use crate::request::preconditions::{PreconditionFailed, expected_version};
 
-impl<M: catga_core::Request> Endpoint<M> {
+impl Endpoint {
     /// Reads the message. `invalid` holds the header errors, so that all errors are reported together.
-    pub(super) async fn message<D: Dispatch<M>>(
+    pub(super) async fn read(
         &self,
+        draft: &mut dyn Draft,
         parts: &mut Parts,
         body: &[u8],
         admitted: &AdmittedClient,
         mut invalid: Vec<Invalid>,
-    ) -> Result<M, CallError<M::Error>> {
+    ) -> Result<(), CallError> {
         let path = if self.has_path_params {
             RawPathParams::from_request_parts(parts, &()).await.ok()
         } else {
@@ -29,13 +30,18 @@ impl<M: catga_core::Request> Endpoint<M> {
         let (fields, filled) =
             (&self.fields, self.caller_fields.values(admitted, &self.guard.access)?);
         let query = parts.uri.query();
-        let version = self.versions.expected(&parts.headers)?;
+        let version: Option<FilledField<'_>> = match self.version_field.as_deref() {
+            Some(field) => {
+                expected_version(&parts.headers)?.map(|it| (field, it.to_string().into()))
+            }
+            None => None,
+        };
         let has_only_path =
             body.is_empty() && invalid.is_empty() && filled.is_empty() && version.is_none();
         if let (Some(path), None, true) = (&path, query, has_only_path)
-            && let Some(message) = message::from_path(fields, path.iter())
+            && message::from_path(draft, fields, path.iter())
         {
-            return Ok(message);
+            return Ok(());
         }
         let mut given = Vec::new();
         match &path {
@@ -44,7 +50,7 @@ impl<M: catga_core::Request> Endpoint<M> {
             None => {}
         }
         let missing = outside_path(&filled, &given)?;
-        let mut params = if D::IS_COMMAND {
+        let mut params = if self.is_command {
             Params::of_command(fields, given)
         } else {
             Params::of_query(fields, given, query.unwrap_or_default(), &mut invalid)
@@ -56,16 +62,17 @@ impl<M: catga_core::Request> Endpoint<M> {
         if let Some((name, version)) = &version {
             params.expect_version(name, version);
         }
-        if let Some(query) = query.filter(|_| D::IS_COMMAND) {
+        if let Some(query) = query.filter(|_| self.is_command) {
             params.reject_fields_in(query, body, &mut invalid);
         }
-        let message = message::read(body, &params, self.required.as_deref(), &mut invalid);
-        let message = message.ok_or(CallError::Invalid(invalid))?;
-        CallerFields::verify(&message, &filled)?;
-        CallerFields::verify(&message, version.as_slice()).map_err(|_| {
+        if !message::read(draft, body, &params, self.required.as_deref(), &mut invalid) {
+            return Err(CallError::Invalid(invalid));
+        }
+        CallerFields::verify(draft, &filled)?;
+        CallerFields::verify(draft, version.as_slice()).map_err(|_| {
             PreconditionFailed("the command does not keep the version in its field".to_owned())
         })?;
-        Ok(message)
+        Ok(())
     }
 }
 

@@ -5,16 +5,15 @@ use axum::http::HeaderValue;
 use axum::http::header::CACHE_CONTROL;
 use axum::http::request::Parts;
 use axum::response::Response;
-use catga_core::{Answer, CatchPanic, Command, Failure, Fault, FaultCode, Outcome, Report};
+use catga_core::{Answer, CatchPanic, Failure, Fault, FaultCode, Outcome, Report};
 
 use super::{AnswerRoute, CallError, Endpoint};
+use crate::base::invalid::Invalid;
 use crate::request::call_headers::CallHeaders;
-use crate::request::dispatch::{Dispatch, SendCommand};
-use crate::request::invalid::Invalid;
 use crate::request::query_string::not_utf8;
 use crate::response::saga_accepted::accepted;
 
-impl<M: Command> Endpoint<M> {
+impl Endpoint {
     pub(crate) async fn get_answer(&self, parts: Parts) -> Response {
         let route = self.saga.as_ref().expect("only a saga has this route");
         let started = self.observer.node.host().now();
@@ -36,26 +35,26 @@ impl<M: Command> Endpoint<M> {
         parts: &Parts,
         headers: &mut CallHeaders,
         report: &mut Option<Report>,
-    ) -> Result<Response, CallError<M::Error>> {
+    ) -> Result<Response, CallError> {
         self.admit(guard, parts, headers).await?;
         let (node, key) =
             (&self.observer.node, read_key(parts, headers).map_err(CallError::Invalid)?);
-        let saga = node.sagas().get(M::NAME, &key, headers.context().owner_of_key());
+        let saga = node.sagas().get(self.name, &key, headers.context().owner_of_key());
         // The key of a saga never expires. So if the saga exists now, the call below cannot start a new one.
         let status = saga.status().await.map_err(CallError::Fault)?;
-        let mut answer = None;
+        let (mut exchange, mut answer) = (self.exchanges.begin(), None);
         if status.answer.is_some() || headers.context().deadline.is_some() {
-            let command = status
-                .input_of::<M>()
+            exchange
+                .read_input(&status)
                 .map_err(|fault| CallError::Fault(fault.with_outcome(Outcome::Unknown)))?;
             headers.set_key(&key);
-            let replied = SendCommand::call(node, command, headers).await;
+            let replied = exchange.call(node, headers).await;
             *report = replied.report;
             // Only a call that has passed the layers has a report.
             answer = match report.and(fault_code(&replied.answer)) {
                 Some(FaultCode::SagaRunning) => None,
                 // The recorded command belongs to a later run, or this release encodes it with other fields.
-                Some(FaultCode::PayloadMismatch) => status.answer_of::<M>(),
+                Some(FaultCode::PayloadMismatch) => exchange.read_answer(&status),
                 _ => Some(replied.answer),
             };
         }
@@ -66,11 +65,12 @@ impl<M: Command> Endpoint<M> {
             && !Box::pin(self.shared_key(&key).admits_to_saga()).await.map_err(CallError::Fault)?
         {
             *report = None;
-            let why = format!("this caller has no saga `{}` with this key", M::NAME);
+            let why = format!("this caller has no saga `{}` with this key", self.name);
             return Err(CallError::Fault(Fault::new(FaultCode::NotFound, why)));
         }
         match answer {
-            Some(answer) => self.respond::<SendCommand>(answer, parts).await,
+            Some(Ok(())) => self.respond(&*exchange, parts).await,
+            Some(Err(failure)) => Err(failure.into()),
             None => accepted(path, &key, parts).map_err(CallError::Fault),
         }
     }

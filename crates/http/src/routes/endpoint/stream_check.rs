@@ -13,7 +13,8 @@ use serde_json::value::RawValue;
 use super::{CallError, Endpoint};
 use crate::Problem;
 use crate::auth::access::{AccessError, AdmittedClient};
-use crate::request::dispatch::AskQuery;
+use crate::request::message::draft::{Draft, DraftOf};
+use crate::response::problem::Rejected;
 
 /// Ids that no caller has, for a field that is a text or a UUID, and for a number.
 const STRANGERS: [&str; 2] = ["ffffffff-ffff-4fff-bfff-ffffffffffff", "2147483647"];
@@ -33,7 +34,7 @@ pub(crate) trait StreamCheck: Send + Sync {
 
 /// A query, and the rule that tells from its reply whether the reader is admitted.
 pub(crate) struct ReplyCheck<M: Query> {
-    pub(crate) endpoint: Endpoint<M>,
+    pub(crate) endpoint: Endpoint,
     pub(crate) admits: fn(&M::Reply) -> bool,
     /// Set if `admits` is not the program's own rule, and may miss how the query says no.
     pub(crate) doubt: Option<Doubt<M>>,
@@ -55,7 +56,7 @@ impl<M: Query> ReplyCheck<M> {
         request: &mut Parts,
         admitted: &AdmittedClient,
         mut context: Context,
-    ) -> Result<bool, CallError<M::Error>> {
+    ) -> Result<bool, CallError> {
         let (Some(doubt), AdmittedClient::Caller(reader)) = (&self.doubt, admitted) else {
             return Ok(true);
         };
@@ -68,11 +69,11 @@ impl<M: Query> ReplyCheck<M> {
             }
             stranger.write_to(&mut context);
             let stranger = AdmittedClient::Caller(stranger);
-            let Ok(query) = endpoint.message::<AskQuery>(request, &[], &stranger, Vec::new()).await
-            else {
+            let mut draft = DraftOf::<M>::query();
+            if endpoint.read(&mut draft, request, &[], &stranger, Vec::new()).await.is_err() {
                 continue;
-            };
-            return match endpoint.observer.node.ask(query).context(context).await {
+            }
+            return match endpoint.observer.node.ask(draft.take()).context(context).await {
                 Ok(other) if (self.admits)(&other) => Ok((doubt.is_public)(&reply, &other)),
                 Err(Failure::Fault(fault)) if fault.is_retryable() => Err(CallError::Fault(fault)),
                 // A fault proves nothing: the query may refuse unknown users, and tell the others no by its reply.
@@ -81,7 +82,7 @@ impl<M: Query> ReplyCheck<M> {
                         && (doubt.is_content)(&reply))
                 }
                 Err(Failure::Domain(error)) if error.is_transient() => {
-                    Err(CallError::Domain(error))
+                    Err(CallError::Domain(Rejected::of(&error)))
                 }
                 _ => Ok(true),
             };
@@ -104,10 +105,15 @@ impl<M: Query> StreamCheck for ReplyCheck<M> {
         let endpoint = &self.endpoint;
         Box::pin(async move {
             let checked = async {
-                let query =
-                    endpoint.message::<AskQuery>(&mut request, &[], admitted, Vec::new()).await?;
-                let parameters = decoded_parameters(&query, &mut request).await;
-                let reply = endpoint.observer.node.ask(query).context(context.clone()).await?;
+                let mut draft = DraftOf::<M>::query();
+                endpoint.read(&mut draft, &mut request, &[], admitted, Vec::new()).await?;
+                let parameters = decoded_parameters(&draft.to_json(), &mut request).await;
+                let answer =
+                    endpoint.observer.node.ask(draft.take()).context(context.clone()).await;
+                let reply = answer.map_err(|failure| match failure {
+                    Failure::Domain(error) => CallError::Domain(Rejected::of(&error)),
+                    Failure::Fault(fault) => CallError::Fault(fault),
+                })?;
                 if !(self.admits)(&reply) {
                     let why = format!("`{}` has nothing for this caller at this path", M::NAME);
                     return Err(AccessError::Denied(why).into());
@@ -119,17 +125,16 @@ impl<M: Query> StreamCheck for ReplyCheck<M> {
                     );
                     return Err(AccessError::Denied(why).into());
                 }
-                Ok::<_, CallError<M::Error>>(parameters)
+                Ok::<_, CallError>(parameters)
             };
             checked.await.map_err(|error| endpoint.problem(error, false, trace))
         })
     }
 }
 
-async fn decoded_parameters<M: Query>(query: &M, request: &mut Parts) -> Vec<String> {
+async fn decoded_parameters(query: &[u8], request: &mut Parts) -> Vec<String> {
     // As texts, since a `Value` holds no number of more than 64 bits.
-    let json = serde_json::to_string(query).unwrap_or_default();
-    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(&json).unwrap_or_default();
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(query).unwrap_or_default();
     let decoded = |(name, text): (&str, &str)| {
         let field = fields.get(name).map_or("", |it| it.get());
         match field.starts_with(|it: char| it == '-' || it.is_ascii_digit()) {

@@ -3,21 +3,8 @@ use catga_core::{
 };
 use catga_runtime::{HistoryCursor, Node, payload_json};
 use serde::Serialize;
-use utoipa::ToSchema;
 
-/// An event of a stream. Omits the metadata of the call that recorded it, which may belong to another caller.
-#[derive(Serialize, ToSchema)]
-#[schema(description = "An event of a stream")]
-pub(crate) struct EventJson {
-    /// Its place in the history, for `after` and `Last-Event-ID`.
-    id: String,
-    /// Its version in the stream, from 1.
-    version: u64,
-    #[schema(example = "order.placed")]
-    name: String,
-    /// When it was recorded.
-    at: String,
-}
+use crate::response::event_json::EventJson;
 
 #[derive(Serialize)]
 struct WithData<T> {

@@ -2,7 +2,7 @@
 
 use catga_core::{Aggregate, EventVisitor, KeyKind, StreamEvent, StreamKey, StreamPlace};
 
-use crate::request::invalid::Invalid;
+use crate::base::invalid::Invalid;
 
 /// The name and the kind of each field of a key.
 type Fields = Vec<(&'static str, KeyKind)>;

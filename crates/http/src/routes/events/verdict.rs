@@ -6,8 +6,8 @@ use catga_core::{NoError, Query};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use crate::openapi::schema::Schemas;
 use crate::routes::endpoint::Doubt;
+use crate::schema::json::Schemas;
 
 /// The beginnings of the words by which fields and variants say who may read.
 const ACCESS_WORDS: [&str; 19] = [

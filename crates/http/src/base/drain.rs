@@ -1,0 +1,52 @@
+//! Owns the state of a server that shuts down.
+
+pub(crate) mod closing;
+pub(crate) mod draining;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+use tokio::sync::Notify;
+
+/// The progress of draining. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DrainState(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    phase: AtomicU8,
+    begun: Notify,
+}
+
+const DRAINING: u8 = 1;
+const REJECTING: u8 = 2;
+
+impl DrainState {
+    /// Marks the server as not ready. It still serves, and closes each connection after its response.
+    pub(crate) fn begin(&self) {
+        self.0.phase.store(DRAINING, Ordering::Release);
+        self.0.begun.notify_waiters();
+    }
+
+    /// Starts rejecting requests. The server still accepts connections, since closing the listener would lose the
+    /// backlog and its requests.
+    pub(crate) fn reject(&self) {
+        self.0.phase.store(REJECTING, Ordering::Release);
+    }
+
+    pub(crate) fn is_draining(&self) -> bool {
+        self.0.phase.load(Ordering::Acquire) >= DRAINING
+    }
+
+    pub(crate) fn is_rejecting(&self) -> bool {
+        self.0.phase.load(Ordering::Relaxed) >= REJECTING
+    }
+
+    /// Ready once the server drains.
+    pub(crate) async fn begun(&self) {
+        let begun = self.0.begun.notified();
+        if !self.is_draining() {
+            begun.await;
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! Observes requests: each becomes metrics, a span and a line of the access log.
+
+mod conventions;
+pub(crate) mod own_routes;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{MatchedPath, Request};
+use axum::http::{Method, StatusCode};
+use axum::response::Response;
+use catga_core::{MessageId, SideEffects};
+use catga_runtime::Node;
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::Unit;
+
+use self::conventions::ServerDurations;
+use crate::auth::layer_recheck::LayerRecheck;
+use crate::base::middleware::Next;
+use crate::base::trace::{RequestTrace, new_trace, trace_of};
+use crate::response::problem::FAULT_TEXTS;
+use crate::response::reply::{POSITION, is_private, keep_private, set_position};
+use crate::response::side_effects;
+
+/// The target of the log line of each request, so that a filter can exclude it.
+const ACCESS: &str = "catga_http::access";
+
+/// Measures and logs requests.
+pub(crate) struct Observer {
+    pub(crate) node: Node,
+    requests: Family<RequestLabels, Counter>,
+    durations: Family<RouteLabels, Histogram>,
+    /// None without telemetry.
+    server_durations: Option<ServerDurations>,
+    /// True for routes inside the program's layers, which may still change the response.
+    is_deferring: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct RequestLabels {
+    method: String,
+    route: String,
+    status: u16,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct RouteLabels {
+    method: String,
+    route: String,
+}
+
+/// The metrics of one route, looked up once.
+#[derive(Clone)]
+pub(crate) struct RouteMetrics {
+    observer: Arc<Observer>,
+    labels: RouteLabels,
+    /// The usual status of the route, and its counter.
+    usual: (StatusCode, Counter),
+    duration: Histogram,
+}
+
+impl Observer {
+    pub(crate) fn new(node: Node) -> Arc<Self> {
+        let requests = Family::<RequestLabels, Counter>::default();
+        let durations = Family::<RouteLabels, Histogram>::new_with_constructor(|| {
+            // From 50 µs, for a reply from memory, to 13 s, above the default deadline.
+            Histogram::new(exponential_buckets(50e-6, 2.0, 19))
+        });
+        node.register_metrics(|registry| {
+            registry.register("http_requests", "HTTP requests answered", requests.clone());
+            registry.register_with_unit(
+                "http_request_duration",
+                "Time from the head of an HTTP request to its answer",
+                Unit::Seconds,
+                durations.clone(),
+            );
+        });
+        let server_durations = ServerDurations::register(&node);
+        Arc::new(Self { node, requests, durations, server_durations, is_deferring: false })
+    }
+
+    /// The observer for routes within layers. It leaves the recording to [`observe_layers`].
+    pub(crate) fn deferring(&self) -> Arc<Self> {
+        let (requests, durations) = (self.requests.clone(), self.durations.clone());
+        let (node, server_durations) = (self.node.clone(), self.server_durations.clone());
+        Arc::new(Self { node, requests, durations, server_durations, is_deferring: true })
+    }
+
+    /// The metrics of the route at `path`, whose usual status is `usual`.
+    pub(crate) fn route(
+        self: &Arc<Self>,
+        method: &Method,
+        path: &str,
+        usual: StatusCode,
+    ) -> RouteMetrics {
+        let labels =
+            RouteLabels { method: method_label(method).to_owned(), route: path.to_owned() };
+        let counter = self.counter(&labels, usual);
+        let duration = self.durations.get_or_create(&labels).clone();
+        RouteMetrics { observer: self.clone(), labels, usual: (usual, counter), duration }
+    }
+
+    /// A trace id for a request without one.
+    pub(crate) fn new_trace(&self) -> u128 {
+        new_trace(&**self.node.host())
+    }
+
+    fn counter(&self, labels: &RouteLabels, status: StatusCode) -> Counter {
+        let RouteLabels { method, route } = labels.clone();
+        let labels = RequestLabels { method, route, status: status.as_u16() };
+        self.requests.get_or_create(&labels).clone()
+    }
+}
+
+/// The data that a route inside layers passes out for recording.
+#[derive(Clone)]
+struct DeferredRecord {
+    metrics: RouteMetrics,
+    trace: Option<u128>,
+    message: Option<MessageId>,
+    /// True if the response was private before the layers, which may replace its `Cache-Control`.
+    was_private: bool,
+}
+
+impl RouteMetrics {
+    /// Records the response to a request that arrived at `started`.
+    pub(crate) fn record(
+        &self,
+        response: &mut Response,
+        started: Duration,
+        trace: Option<u128>,
+        message: Option<MessageId>,
+    ) {
+        if self.observer.is_deferring {
+            let was_private = is_private(response);
+            response.extensions_mut().insert(DeferredRecord {
+                metrics: self.clone(),
+                trace,
+                message,
+                was_private,
+            });
+        } else {
+            self.record_status(response.status(), started, trace, message);
+        }
+    }
+
+    fn record_status(
+        &self,
+        status: StatusCode,
+        started: Duration,
+        trace: Option<u128>,
+        message: Option<MessageId>,
+    ) {
+        let took = self.observer.node.host().now().saturating_sub(started);
+        self.duration.observe(took.as_secs_f64());
+        if let Some(durations) = &self.observer.server_durations {
+            durations.observe(&self.labels, status, took);
+        }
+        if status == self.usual.0 {
+            self.usual.1.inc();
+        } else {
+            self.observer.counter(&self.labels, status).inc();
+        }
+        tracing::info!(
+            target: ACCESS,
+            method = self.labels.method,
+            route = self.labels.route,
+            status = status.as_u16(),
+            duration_ms = took.as_secs_f64() * 1e3,
+            trace_id = trace.map(|trace| tracing::field::display(format!("{trace:032x}"))),
+            message_id = message.map(tracing::field::display),
+            "answered"
+        );
+    }
+}
+
+/// Observes the routes that are not messages.
+pub(crate) async fn observe(observer: Arc<Observer>, request: Request, next: Next) -> Response {
+    let started = observer.node.host().now();
+    let path = request.extensions().get::<MatchedPath>();
+    let path = path.map_or("none", MatchedPath::as_str);
+    let metrics = observer.route(request.method(), path, StatusCode::OK);
+    let trace = trace_of(&request);
+    let mut response = FAULT_TEXTS.scope(observer.node.fault_texts(), next.run(request)).await;
+    if !response.headers().contains_key(&POSITION) {
+        set_position(&mut response, observer.node.position());
+    }
+    let trace = trace.or(response.extensions().get::<RequestTrace>().map(|it| it.0.trace_id));
+    metrics.record(&mut response, started, trace, None);
+    response
+}
+
+/// Records the responses of the program's layers, and keeps those to a caller, and those that a layer may have
+/// authorized, out of shared caches. A lasting response stays subject to the layers.
+pub(crate) async fn observe_layers(
+    (observer, recheck): (Arc<Observer>, Arc<LayerRecheck>),
+    request: Request,
+    next: Next,
+) -> Response {
+    let started = observer.node.host().now();
+    let (method, trace) = (request.method().clone(), trace_of(&request));
+    let path = request.extensions().get::<MatchedPath>().cloned();
+    let has_credential = ["cookie", "authorization", "x-api-key"]
+        .into_iter()
+        .any(|it| request.headers().contains_key(it));
+    let (request, admission) = recheck.remember(request);
+    let response = FAULT_TEXTS.scope(observer.node.fault_texts(), next.run(request));
+    let (mut response, effects) = SideEffects::of(response).await;
+    if effects > 0 && !method.is_safe() {
+        side_effects::correct(&mut response);
+    }
+    let status = response.status();
+    let DeferredRecord { metrics, trace, message, was_private } =
+        response.extensions_mut().remove().unwrap_or_else(|| {
+            let path = path.as_ref().map_or("none", MatchedPath::as_str);
+            let metrics = observer.route(&method, path, status);
+            DeferredRecord { metrics, trace, message: None, was_private: false }
+        });
+    if was_private || (has_credential && path.is_some()) {
+        keep_private(&mut response);
+    }
+    metrics.record_status(status, started, trace, message);
+    match admission {
+        Some(admission) => Box::pin(admission.guard(response)).await,
+        None => response,
+    }
+}
+
+/// Groups unknown methods, so that clients cannot create unlimited label values.
+fn method_label(method: &Method) -> &'static str {
+    match *method {
+        Method::GET => "GET",
+        Method::HEAD => "HEAD",
+        Method::POST => "POST",
+        Method::PUT => "PUT",
+        Method::PATCH => "PATCH",
+        Method::DELETE => "DELETE",
+        Method::OPTIONS => "OPTIONS",
+        _ => "other",
+    }
+}

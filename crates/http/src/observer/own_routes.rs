@@ -1,0 +1,32 @@
+//! Continues the trace of a request in the axum routes of the program.
+
+use std::sync::Arc;
+
+use axum::extract::{MatchedPath, Request};
+use axum::response::Response;
+use catga_core::{Context, CurrentCall};
+
+use super::Observer;
+use crate::base::middleware::Next;
+use crate::base::trace::RequestTrace;
+use crate::request::call_headers::CallHeaders;
+
+/// Gives the request a span, which the spans and the messages of its handler inherit.
+pub(crate) async fn trace(observer: Arc<Observer>, mut request: Request, next: Next) -> Response {
+    let started = observer.node.host().now();
+    let mut headers = CallHeaders::read(request.headers(), false);
+    let span = observer.open_span(&mut headers, started);
+    let Some(trace) = headers.context().trace else { return next.run(request).await };
+    let mut context = Context::current();
+    (context.trace, context.trace_state) = (Some(trace), headers.context().trace_state.clone());
+    let (method, path) =
+        (request.method().clone(), request.extensions().get::<MatchedPath>().cloned());
+    request.extensions_mut().insert(RequestTrace(trace));
+    let mut response = CurrentCall::of(&context).scope(next.run(request)).await;
+    response.extensions_mut().insert(RequestTrace(trace));
+    if let Some(span) = span {
+        let (path, status) = (path.as_ref().map_or("none", MatchedPath::as_str), response.status());
+        observer.route(&method, path, status).end_span(*span, status, started);
+    }
+    response
+}

@@ -1,0 +1,200 @@
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::Method;
+use catga_core::{DomainError, RejectionKind};
+use catga_runtime::{Inventory, Node, check_key_retention};
+use utoipa::ToSchema;
+
+use crate::auth::access::Policy;
+use crate::openapi::route_path::{has_shape, path_faults, path_params};
+use crate::request::fields::Fields;
+use crate::response::page::PAGED;
+use crate::response::reply;
+use crate::schema::type_schema::{TypeSchema, Usage};
+
+/// The code and the kind of each rejection of a message, if its error type lists them.
+pub(crate) type Rejections = Option<&'static [(&'static str, RejectionKind)]>;
+
+/// What the handler of a command does with an idempotency key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Handler {
+    /// It takes a `Tx` or is a saga, and runs once for each key.
+    Recorded,
+    /// It runs for each request.
+    Plain,
+    /// Only other nodes or another application know.
+    Elsewhere,
+}
+
+impl Handler {
+    pub(crate) fn of(message: &str, node: &Node) -> Self {
+        match Inventory::of(node).requests.get(message).map(|declared| declared.handler) {
+            Some("transaction" | "saga") => Self::Recorded,
+            Some("plain") => Self::Plain,
+            _ => Self::Elsewhere,
+        }
+    }
+}
+
+/// What the program has said about a route.
+#[derive(Default)]
+pub(crate) struct RouteOptions {
+    pub(crate) method: Method,
+    pub(crate) operation: Option<String>,
+    pub(crate) summary: Option<String>,
+    pub(crate) creates: bool,
+    pub(crate) is_live: bool,
+    pub(crate) policy: Policy,
+    pub(crate) key_retention: Option<Duration>,
+    pub(crate) ignores_unknown_fields: bool,
+    pub(crate) version_field: Option<String>,
+}
+
+impl RouteOptions {
+    pub(crate) fn new(method: Method) -> Self {
+        Self { method, ..Self::default() }
+    }
+}
+
+/// The OpenAPI description of a message's route, and what is validated at startup.
+pub(crate) struct Operation {
+    pub(crate) method: Method,
+    pub(crate) path: String,
+    pub(crate) name: String,
+    pub(crate) summary: Option<String>,
+    pub(crate) is_command: bool,
+    pub(crate) creates: bool,
+    pub(crate) is_live: bool,
+    /// True if the reply is a `Paged`.
+    pub(crate) is_paged: bool,
+    pub(crate) policy: Policy,
+    pub(crate) key_retention: Option<Duration>,
+    pub(crate) ignores_unknown_fields: bool,
+    /// The field of a command that takes the version of `If-Match`.
+    pub(crate) version_field: Option<String>,
+    /// Where callers get the answer, if the node handles the message by a saga.
+    pub(crate) answer_path: Option<String>,
+    /// The name of the message.
+    pub(crate) message: &'static str,
+    /// Whether a service of a node handles the message.
+    pub(crate) is_handled_by: fn(&Node) -> bool,
+    /// The schema of the message.
+    pub(crate) schema: TypeSchema,
+    pub(crate) fields: Arc<Fields>,
+    /// The Rust names of the fields that `fields` may lack.
+    pub(crate) annotated_fields: &'static [&'static str],
+    /// None for `()`, whose response has no body.
+    pub(crate) reply: Option<TypeSchema>,
+    pub(crate) rejections: Rejections,
+    /// Known once the routes have their node.
+    pub(crate) handler: Handler,
+}
+
+impl Operation {
+    pub(crate) fn of<M>(path: &str, route: &RouteOptions) -> Self
+    where
+        M: catga_core::Request + ToSchema,
+        M::Reply: ToSchema,
+    {
+        let is_command = route.method != Method::GET;
+        let schema = TypeSchema::of::<M>(match is_command {
+            true if route.ignores_unknown_fields => Usage::OpenBody,
+            true => Usage::Body,
+            false => Usage::Other,
+        });
+        let description = schema.root["description"].as_str();
+        let summary = description.and_then(|text| text.lines().next()).map(ToOwned::to_owned);
+        let is_paged = <M::Reply as ToSchema>::name() == PAGED;
+        let has_reply = !reply::is_empty::<M::Reply>();
+        let reply = has_reply.then(|| TypeSchema::of::<M::Reply>(Usage::Other));
+        Self {
+            is_live: route.is_live,
+            is_paged,
+            method: route.method.clone(),
+            path: path.to_owned(),
+            name: route.operation.clone().unwrap_or_else(|| M::name().into_owned()),
+            summary: route.summary.clone().or(summary),
+            is_command,
+            creates: route.creates,
+            policy: route.policy.clone(),
+            key_retention: route.key_retention,
+            ignores_unknown_fields: route.ignores_unknown_fields,
+            version_field: route.version_field.clone(),
+            answer_path: None,
+            message: M::NAME,
+            is_handled_by: Node::handles::<M>,
+            fields: Arc::new(Fields::of(&schema)),
+            annotated_fields: M::ANNOTATED_FIELDS,
+            schema,
+            reply,
+            rejections: <M::Error as DomainError>::REJECTIONS,
+            handler: Handler::Elsewhere,
+        }
+    }
+
+    /// The names in the braces of the path.
+    pub(crate) fn path_params(&self) -> Vec<&str> {
+        path_params(&self.path).collect()
+    }
+
+    /// The required fields, if the message is an object of fields.
+    pub(crate) fn required(&self) -> Option<Vec<String>> {
+        let is_required = |name: &&String| self.is_command || !self.fields.shape(name).is_list();
+        let required = self.fields.required.iter().filter(is_required).cloned().collect();
+        // A message without known fields may be a map.
+        (self.fields.is_object && !self.fields.by_name.is_empty()).then_some(required)
+    }
+
+    /// True if this operation shadows a built-in operation with this name or path in OpenAPI.
+    pub(crate) fn hides(&self, name: &str, path: &str) -> bool {
+        self.name == name || has_shape(&self.path, path)
+    }
+
+    fn version_fault(&self) -> Option<String> {
+        let (name, message) = (self.version_field.as_deref()?, self.message);
+        if self.answer_path.is_some() {
+            Some("a saga has no single commit at which `if_match` could hold; remove it".to_owned())
+        } else if !self.fields.by_name.get(name).is_some_and(|field| field.shape.integer) {
+            Some(format!("`if_match` needs an integer, and `{message}` has no such field `{name}`"))
+        } else {
+            let mut others = path_params(&self.path).chain(self.policy.fields.names());
+            let why =
+                || format!("the path or the caller sets `{name}`, which `if_match` names too");
+            others.any(|other| other == name).then(why)
+        }
+    }
+
+    /// Adds the errors of this route to `faults`.
+    pub(crate) fn faults(&self, faults: &mut Vec<String>) {
+        let Self { method, path, message, .. } = self;
+        let of_path = path_faults(path);
+        let is_path_valid = of_path.is_empty();
+        faults.extend(of_path);
+        let why = self.key_retention.and_then(|time| match self.answer_path {
+            Some(_) => Some("the key of a saga never expires; remove `remembered`".to_owned()),
+            None => check_key_retention(time).err(),
+        });
+        faults.extend(why.map(|why| format!("{method} {path}: {why}")));
+        faults.extend(self.version_fault().map(|why| format!("{method} {path}: {why}")));
+        let root = self.schema.resolved(&self.schema.root);
+        if self.ignores_unknown_fields && root["additionalProperties"] == false {
+            faults.push(format!(
+                "{method} {path}: `.ignore_unknown_fields()` contradicts `#[serde(deny_unknown_fields)]` of \
+                 `{message}`; remove one"
+            ));
+        }
+        if !is_path_valid || self.fields.by_name.is_empty() {
+            return;
+        }
+        for name in self.path_params() {
+            if !self.fields.takes(name) {
+                let fields: Vec<_> = self.fields.by_name.keys().map(String::as_str).collect();
+                faults.push(format!(
+                    "{method} {path}: `{message}` has no field `{name}`; its fields are {}",
+                    fields.join(", ")
+                ));
+            }
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Holds the message and the answer of one request, so that the endpoint needs to know neither type.
+
+use catga_core::{Answer, Command, Failure, Fault, Query, Replied, Request};
+use catga_host::BoxFuture;
+use catga_runtime::{CallOptions, Node, SagaStatus};
+use futures_util::FutureExt;
+
+use crate::request::call_headers::CallHeaders;
+use crate::request::message::draft::{Draft, DraftOf};
+use crate::response::problem::Rejected;
+use crate::response::reply::to_json;
+
+/// Begins the exchanges of one route.
+pub(crate) trait Exchanges: Send + Sync {
+    fn begin(&self) -> Box<dyn Exchange + '_>;
+}
+
+/// One message and its answer.
+pub(crate) trait Exchange: Send + Sync {
+    fn draft(&mut self) -> &mut dyn Draft;
+
+    /// Calls the handler of the message that was read, and keeps the answer.
+    fn call<'a>(&'a mut self, node: &'a Node, headers: &'a mut CallHeaders) -> Calling<'a>;
+
+    /// Takes the command that has started `saga` as the message.
+    fn read_input(&mut self, saga: &SagaStatus) -> Result<(), Fault>;
+
+    /// Takes the answer of `saga`, if it has one.
+    fn read_answer(&mut self, saga: &SagaStatus) -> Option<Answer<(), Rejected>>;
+
+    fn reply_json(&self) -> Result<Vec<u8>, Fault>;
+
+    /// The location of what the command has created.
+    fn location(&self) -> Option<String>;
+
+    /// The version of what the reply shows.
+    fn version(&self) -> Option<u64>;
+
+    /// True if the handler has found another version than the expected one.
+    fn is_changed(&self) -> bool;
+}
+
+type Calling<'a> = BoxFuture<'a, Replied<(), Rejected>>;
+
+type Location<R> = Box<dyn Fn(&R) -> String + Send + Sync>;
+
+type ReadAnswer<R, E> = fn(&SagaStatus) -> Option<Answer<R, E>>;
+
+/// The functions of a route that know the type of its message.
+pub(crate) struct Typed<M: Request> {
+    draft: fn() -> DraftOf<M>,
+    call: for<'a> fn(&'a mut ExchangeOf<'_, M>, &'a Node, &'a mut CallHeaders) -> Calling<'a>,
+    saga_input: fn(&SagaStatus) -> Result<M, Fault>,
+    saga_answer: ReadAnswer<M::Reply, M::Error>,
+    pub(crate) location: Option<Location<M::Reply>>,
+    pub(crate) version: Option<fn(&M::Reply) -> u64>,
+    pub(crate) is_changed: Option<fn(&M::Error) -> bool>,
+}
+
+struct ExchangeOf<'t, M: Request> {
+    typed: &'t Typed<M>,
+    draft: DraftOf<M>,
+    reply: Option<M::Reply>,
+    error: Option<M::Error>,
+}
+
+impl<M: Command> Typed<M> {
+    pub(crate) fn command() -> Self {
+        Self {
+            draft: DraftOf::command,
+            call: send::<M>,
+            saga_input: SagaStatus::input_of::<M>,
+            saga_answer: SagaStatus::answer_of::<M>,
+            location: None,
+            version: None,
+            is_changed: None,
+        }
+    }
+}
+
+impl<M: Query> Typed<M> {
+    pub(crate) fn query() -> Self {
+        Self {
+            draft: DraftOf::query,
+            call: ask::<M>,
+            saga_input: |_| unreachable!("a query starts no saga"),
+            saga_answer: |_| None,
+            location: None,
+            version: None,
+            is_changed: None,
+        }
+    }
+}
+
+impl<M: Request> Exchanges for Typed<M> {
+    fn begin(&self) -> Box<dyn Exchange + '_> {
+        Box::new(ExchangeOf { typed: self, draft: (self.draft)(), reply: None, error: None })
+    }
+}
+
+impl<M: Request> ExchangeOf<'_, M> {
+    fn keep(&mut self, answer: Answer<M::Reply, M::Error>) -> Answer<(), Rejected> {
+        match answer {
+            Ok(reply) => {
+                self.reply = Some(reply);
+                Ok(())
+            }
+            Err(Failure::Domain(error)) => {
+                let rejected = Rejected::of(&error);
+                self.error = Some(error);
+                Err(Failure::Domain(rejected))
+            }
+            Err(Failure::Fault(fault)) => Err(Failure::Fault(fault)),
+        }
+    }
+
+    fn reply(&self) -> &M::Reply {
+        self.reply.as_ref().expect("the call has succeeded")
+    }
+}
+
+impl<M: Request> Exchange for ExchangeOf<'_, M> {
+    fn draft(&mut self) -> &mut dyn Draft {
+        &mut self.draft
+    }
+
+    fn call<'a>(&'a mut self, node: &'a Node, headers: &'a mut CallHeaders) -> Calling<'a> {
+        let call = self.typed.call;
+        call(self, node, headers)
+    }
+
+    fn read_input(&mut self, saga: &SagaStatus) -> Result<(), Fault> {
+        self.draft.message = Some((self.typed.saga_input)(saga)?);
+        Ok(())
+    }
+
+    fn read_answer(&mut self, saga: &SagaStatus) -> Option<Answer<(), Rejected>> {
+        let answer = (self.typed.saga_answer)(saga)?;
+        Some(self.keep(answer))
+    }
+
+    fn reply_json(&self) -> Result<Vec<u8>, Fault> {
+        to_json(self.reply())
+    }
+
+    fn location(&self) -> Option<String> {
+        self.typed.location.as_ref().map(|location| location(self.reply()))
+    }
+
+    fn version(&self) -> Option<u64> {
+        self.typed.version.map(|version| version(self.reply()))
+    }
+
+    fn is_changed(&self) -> bool {
+        matches!((self.typed.is_changed, &self.error), (Some(is_changed), Some(error)) if is_changed(error))
+    }
+}
+
+fn send<'a, M: Command>(
+    exchange: &'a mut ExchangeOf<'_, M>,
+    node: &'a Node,
+    headers: &'a mut CallHeaders,
+) -> Calling<'a> {
+    let mut call = node.send(exchange.draft.take());
+    if let Some(context) = headers.take_context() {
+        *call.context_mut() = context;
+    }
+    Box::pin(
+        call.reported().map(move |Replied { answer, report }| Replied {
+            answer: exchange.keep(answer),
+            report,
+        }),
+    )
+}
+
+fn ask<'a, M: Query>(
+    exchange: &'a mut ExchangeOf<'_, M>,
+    node: &'a Node,
+    headers: &'a mut CallHeaders,
+) -> Calling<'a> {
+    let mut call = node.ask(exchange.draft.take()).level(headers.level.unwrap_or(M::LEVEL));
+    match headers.take_context() {
+        Some(context) if headers.is_complete => call = call.context(context),
+        Some(context) => *call.context_mut() = context,
+        None => {}
+    }
+    Box::pin(call.map(move |answer| Replied { answer: exchange.keep(answer), report: None }))
+}

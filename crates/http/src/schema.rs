@@ -1,0 +1,4 @@
+//! Describes types. Their `ToSchema` and `Deserialize` go in, and JSON schemas come out.
+
+pub(crate) mod json;
+pub(crate) mod type_schema;

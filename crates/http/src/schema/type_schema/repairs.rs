@@ -1,0 +1,132 @@
+//! Corrects one schema where `ToSchema` and serde disagree. None of these functions descends into its parts.
+
+use serde_json::{Value, json};
+
+use super::Usage;
+use super::probe::Form;
+use crate::schema::json::{alternatives, has_type, list, list_mut, properties, remove, types};
+
+const ANNOTATIONS: [&str; 5] = ["description", "title", "default", "readOnly", "writeOnly"];
+
+/// Adds what the server refuses: integers beyond their type, tuples of another length, and unknown fields of a body.
+pub(super) fn add_bounds(schema: &mut Value, form: Form, usage: Usage) {
+    let bounds = match form {
+        Form::Integer { bits, is_signed } if has_type(schema, "integer") => {
+            if bits == 128 {
+                remove(schema, "format");
+            }
+            // The format bounds the others. Generators for Java fail on a maximum beyond 63 bits.
+            match (bits, is_signed) {
+                (..=16, true) => {
+                    json!({ "minimum": -(1 << (bits - 1)), "maximum": (1 << (bits - 1)) - 1 })
+                }
+                (32, true) if schema["format"] != "int32" => json!({ "maximum": i32::MAX }),
+                (..=32, false) => json!({ "minimum": 0, "maximum": (1_u64 << bits) - 1 }),
+                (_, false) => json!({ "minimum": 0 }),
+                (_, true) => return,
+            }
+        }
+        Form::Char if has_type(schema, "string") => json!({ "minLength": 1, "maxLength": 1 }),
+        Form::Tuple(count) if has_type(schema, "array") => {
+            json!({ "minItems": count, "maxItems": count })
+        }
+        // The only field is the variant.
+        Form::Enum(_) if properties(schema).count() == 1 => {
+            json!({ "additionalProperties": false })
+        }
+        Form::Struct(_) if usage == Usage::Body && has_type(schema, "object") => {
+            // `value_type = Object` lists no fields.
+            if properties(schema).next().is_none() && form != Form::Struct(&[]) {
+                return;
+            }
+            json!({ "additionalProperties": false })
+        }
+        _ => return,
+    };
+    for (keyword, bound) in bounds.as_object().into_iter().flatten() {
+        if schema[keyword].is_null() {
+            schema[keyword] = bound.clone();
+        }
+    }
+}
+
+/// Applies `#[serde(rename_all_fields)]`.
+pub(super) fn rename_fields(schema: &mut Value, form: Form) {
+    let Form::Struct(names) = form else { return };
+    let renamed = |name: &str| serde_name(name, names).unwrap_or(name).to_owned();
+    if let Some(fields) = schema.get_mut("properties").and_then(Value::as_object_mut) {
+        *fields =
+            std::mem::take(fields).into_iter().map(|(name, it)| (renamed(&name), it)).collect();
+    }
+    for name in list_mut(schema, "required") {
+        *name = json!(name.as_str().map(renamed));
+    }
+}
+
+/// The one of `names` that is `name`, perhaps in another case.
+pub(super) fn serde_name<'n>(name: &str, names: &[&'n str]) -> Option<&'n str> {
+    let plain = |name: &str| name.replace(['_', '-'], "").to_lowercase();
+    let same = names.iter().find(|it| **it == name);
+    same.or_else(|| names.iter().find(|it| plain(it) == plain(name))).copied()
+}
+
+pub(super) fn allow_null(schema: &mut Value) {
+    let is_any = schema.as_object().is_none_or(|all| all.keys().all(|it| is_annotation(it)));
+    if is_any || alternatives(schema).iter().chain([&*schema]).any(|it| has_type(it, "null")) {
+        return;
+    }
+    match schema["type"].as_str() {
+        Some(name) if schema["enum"].is_null() => schema["type"] = json!([name, "null"]),
+        _ => *schema = json!({ "oneOf": [schema.take(), { "type": "null" }] }),
+    }
+}
+
+/// Copies the description and the like to `schema`.
+pub(super) fn annotate(schema: &mut Value, from: Value) {
+    let Value::Object(from) = from else { return };
+    for (keyword, value) in from.into_iter().filter(|(_, value)| !value.is_null()) {
+        schema[keyword] = value;
+    }
+}
+
+/// Corrects what is wrong whatever the type is.
+pub(super) fn correct(schema: &mut Value) {
+    if let (count @ 1.., true) = (list(schema, "prefixItems").len(), schema["items"] == false) {
+        schema["minItems"] = json!(count);
+    }
+    lift_annotations(schema);
+    correct_flattened(schema);
+}
+
+/// The description of a field with `inline` comes as a second schema, which demands an object.
+fn lift_annotations(schema: &mut Value) {
+    let [_, Value::Object(second)] = list(schema, "allOf") else { return };
+    if second.len() > 1 && second.keys().all(|it| it == "type" || is_annotation(it)) {
+        let mut annotations = schema["allOf"][1].take();
+        remove(&mut annotations, "type");
+        *schema = schema["allOf"][0].take();
+        annotate(schema, annotations);
+    }
+}
+
+fn correct_flattened(schema: &mut Value) {
+    let mut others = None;
+    for part in list_mut(schema, "allOf") {
+        // A flattened `None` has no fields, and is not `null`.
+        if let Some(at) = list(part, "oneOf").iter().position(|it| types(it).eq(["null"])) {
+            part["oneOf"][at] = json!({ "type": "object" });
+            part["anyOf"] = remove(part, "oneOf").unwrap_or_default();
+        }
+        // A flattened map has only the fields that no other part has.
+        if part["additionalProperties"].is_object() {
+            others = remove(part, "additionalProperties");
+        }
+    }
+    if let Some(others) = others {
+        schema["unevaluatedProperties"] = others;
+    }
+}
+
+fn is_annotation(keyword: &str) -> bool {
+    ANNOTATIONS.contains(&keyword)
+}
