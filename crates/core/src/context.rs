@@ -4,6 +4,7 @@
 mod call_site;
 mod current_call;
 mod grants;
+mod handler_scope;
 mod job;
 mod trace_state;
 mod view_set;
@@ -14,6 +15,7 @@ use std::time::Duration;
 pub use self::call_site::{CallSite, CallSiteScope};
 pub use self::current_call::{CurrentCall, CurrentCallScope};
 pub use self::grants::Grants;
+pub use self::handler_scope::HandlerScope;
 pub use self::job::JobHandle;
 pub use self::view_set::{ViewSet, ViewsReadBy};
 use crate::{MessageId, Position, ReadLevel, Report};

@@ -8,7 +8,6 @@ mod panics;
 mod registry;
 mod side_effects;
 mod slot;
-mod unkeyed_calls;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -21,12 +20,11 @@ use self::lazy::Lazy;
 use self::map_panic::MapPanic;
 pub use self::panics::{CatchPanic, panic_message};
 pub use self::registry::{Registry, TypeMap};
+use self::side_effects::TrackSideEffects;
+pub(crate) use self::side_effects::is_command;
 #[doc(hidden)]
 pub use self::side_effects::{SideEffects, count_call, count_side_effects};
-use self::side_effects::{TrackSideEffects, is_command};
 pub use self::slot::{IN_PLACE_BYTES, Slot};
-#[doc(hidden)]
-pub use self::unkeyed_calls::UnkeyedCalls;
 use crate::{
     Answer, Call, Context, CurrentCall, Delivery, Envelope, Failure, Fault, FaultCode, FieldFaults,
     Grants, Handle, JobHandle, Layer, Message, Outcome, Plain, Report, Request, Scope, Service,
@@ -149,11 +147,12 @@ pub fn check<M: Message>(message: &M) -> Result<(), Fault> {
 /// The answer of a handler of `M` that panicked.
 #[cold]
 pub fn handler_panicked<M: Message, R, E>(panic: &str) -> Answer<R, E> {
-    Err(Failure::Fault(panicked::<M>(panic)))
+    Err(Failure::Fault(panicked(M::NAME, panic)))
 }
 
-fn panicked<M: Message>(panic: &str) -> Fault {
-    let message = format!("the handler of `{}` panicked: {panic}", M::NAME);
+#[cold]
+pub(crate) fn panicked(name: &str, panic: &str) -> Fault {
+    let message = format!("the handler of `{name}` panicked: {panic}");
     Fault::new(FaultCode::Panicked, message)
 }
 
@@ -161,7 +160,7 @@ fn panicked<M: Message>(panic: &str) -> Fault {
 /// outcome is unknown.
 #[cold]
 fn plain_panicked<M: Request>(panic: &str) -> Answer<M::Reply, M::Error> {
-    let fault = panicked::<M>(panic);
+    let fault = panicked(M::NAME, panic);
     Err(Failure::Fault(if is_command::<M>() {
         fault.with_outcome(Outcome::Unknown)
     } else {

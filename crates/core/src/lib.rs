@@ -14,6 +14,8 @@ mod id;
 mod message;
 mod position;
 mod retry;
+#[doc(hidden)]
+pub mod sorted;
 mod stream;
 
 mod aggregate;
@@ -36,13 +38,13 @@ pub use context::{
     CallSite, CallSiteScope, Context, CurrentCall, CurrentCallScope, Envelope, Grants, TraceContext,
 };
 #[doc(hidden)]
-pub use context::{JobHandle, ViewSet, ViewsReadBy};
+pub use context::{HandlerScope, JobHandle, ViewSet, ViewsReadBy};
 pub use dispatch::{
     CatchPanic, Dispatch, IN_PLACE_BYTES, NO_CONTEXT, PlainDispatch, Registry, Replied, Slot,
     TypeMap, check, deliver_recorded, handler_panicked, panic_message,
 };
 #[doc(hidden)]
-pub use dispatch::{SideEffects, UnkeyedCalls, count_call, count_side_effects, within_layers};
+pub use dispatch::{SideEffects, count_call, count_side_effects, within_layers};
 pub use effect::{AttemptId, Condition, NewEvent};
 pub use event::{
     Boundary, EventFile, EventIdentity, EventMeta, EventSample, EventShape, EventVisitor,

@@ -143,7 +143,7 @@ impl Node {
     pub async fn publish<E: Event>(&self, event: E) -> Result<(), Fault> {
         self.0.context.lifecycle.check_call()?;
         catga_core::count_side_effects(1);
-        catga_core::UnkeyedCalls::note_publication();
+        catga_core::HandlerScope::note_publication();
         if E::EPHEMERAL {
             return self.0.registry.publish(&event).await.map_err(|errors| {
                 let reasons: Vec<_> = errors.iter().map(ToString::to_string).collect();
@@ -361,13 +361,9 @@ impl NodeInner {
         &self,
         message: M,
         mut envelope: Option<Box<Envelope>>,
-        mut level: ReadLevel,
+        level: ReadLevel,
     ) -> Answer<M::Reply, M::Error> {
-        if self.applications.imported.contains(&TypeId::of::<M>()) {
-            level = applications::pass_level(envelope.get_or_insert_default(), level);
-        }
-        let context = envelope.as_ref().map(|envelope| &envelope.context);
-        self.wait_for_level(TypeId::of::<M>(), context, level).await?;
+        self.wait_for_level(TypeId::of::<M>(), &mut envelope, level).await?;
         CallFuture::new(self, message, envelope).await
     }
 
@@ -375,9 +371,13 @@ impl NodeInner {
     async fn wait_for_level(
         &self,
         message: TypeId,
-        context: Option<&catga_core::Context>,
-        level: ReadLevel,
+        envelope: &mut Option<Box<Envelope>>,
+        mut level: ReadLevel,
     ) -> Result<(), Fault> {
+        if self.applications.imported.contains(&message) {
+            level = applications::pass_level(envelope.get_or_insert_default(), level);
+        }
+        let context = envelope.as_ref().map(|envelope| &envelope.context);
         let limit = context
             .and_then(|context| context.deadline)
             .unwrap_or(self.context.limits.deadline)

@@ -1,13 +1,10 @@
 //! Tracks which kind of code this thread is polling, for the guard around calls to external systems.
 
-use std::cell::Cell;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-thread_local! {
-    static CURRENT: Cell<State> = const { Cell::new(State::at(CallSite::Other)) };
-}
+use super::handler_scope::NOTES;
 
 /// The kind of code that calls another system. It decides which component retries a failed call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,23 +18,34 @@ pub enum CallSite {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct State {
+pub(super) struct State {
     site: CallSite,
     has_called: bool,
-    /// Zero if the attempt is not postponed. Small, since the future of each command contains it.
+    /// Zero if the attempt is not postponed.
     postponed_ms: u32,
 }
 
 impl State {
-    const fn at(site: CallSite) -> Self {
+    pub(super) const fn at(site: CallSite) -> Self {
         Self { site, has_called: false, postponed_ms: 0 }
+    }
+
+    #[inline]
+    fn current() -> Self {
+        NOTES.with(|notes| notes.site.get())
+    }
+
+    /// Makes this state current, and returns the former one.
+    #[inline]
+    fn enter(self) -> Self {
+        NOTES.with(|notes| notes.site.replace(self))
     }
 }
 
 impl CallSite {
     /// The site of the future that this thread is polling.
     pub fn current() -> Self {
-        CURRENT.get().site
+        State::current().site
     }
 
     /// Polls `future` at this site. Its output comes with the time for which it was [postponed](Self::postpone).
@@ -59,14 +67,14 @@ impl CallSite {
 
     /// True if postponing the current attempt would repeat a call.
     pub fn has_called() -> bool {
-        CURRENT.get().has_called
+        State::current().has_called
     }
 
     fn change_attempt(change: impl FnOnce(&mut State)) {
-        let mut state = CURRENT.get();
+        let mut state = State::current();
         if state.site == Self::Attempt {
             change(&mut state);
-            CURRENT.set(state);
+            state.enter();
         }
     }
 }
@@ -89,7 +97,7 @@ impl<F: Future> Future for CallSiteScope<F> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         let output = {
-            let _entered = SiteGuard { outer: CURRENT.replace(*this.state), inner: this.state };
+            let _entered = SiteGuard { outer: this.state.enter(), inner: this.state };
             ready!(this.future.poll(cx))
         };
         let ms = this.state.postponed_ms;
@@ -106,6 +114,6 @@ struct SiteGuard<'a> {
 impl Drop for SiteGuard<'_> {
     #[inline]
     fn drop(&mut self) {
-        *self.inner = CURRENT.replace(self.outer);
+        *self.inner = self.outer.enter();
     }
 }

@@ -1,13 +1,9 @@
 //! Tracks the views and tables that a transaction reads, also through the queries that it asks.
 
-use std::cell::Cell;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-thread_local! {
-    /// The views that the future which this thread polls has read.
-    static READ: Cell<u64> = const { Cell::new(0) };
-}
+use super::handler_scope::NOTES;
 
 /// A set of the views and tables of a node, as bits. The runtime assigns all bits but [`STOPPED`](Self::STOPPED).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,7 +16,7 @@ impl ViewSet {
     /// Notes that the current future reads these views.
     #[inline]
     pub(crate) fn note_read(self) {
-        READ.set(READ.get() | self.0);
+        NOTES.with(|notes| notes.views.set(notes.views.get() | self.0));
     }
 
     /// Polls `future`. Its output comes with the views that it has read.
@@ -46,11 +42,11 @@ impl<F: Future> Future for ViewsReadBy<F> {
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        let outer = READ.replace(*this.read);
+        let outer = NOTES.with(|notes| notes.views.replace(*this.read));
         let polled = this.future.poll(cx);
-        *this.read = READ.get();
+        *this.read = NOTES.with(|notes| notes.views.get());
         // An outer transaction may decide from the answer of this one.
-        READ.set(outer | *this.read);
+        ViewSet(outer).note_read();
         polled.map(|output| (output, ViewSet(*this.read)))
     }
 }

@@ -68,7 +68,8 @@ impl<'a, T: 'static> Slot<'a, T> {
         if self.vtable.is_some() {
             self.as_mut().clear();
         }
-        if size_of::<F>() <= IN_PLACE_BYTES && align_of::<F>() <= align_of::<Storage>() {
+        // Constant, so that only one branch is compiled.
+        if const { size_of::<F>() <= IN_PLACE_BYTES && align_of::<F>() <= align_of::<Storage>() } {
             self.put(cx, make())
         } else {
             // Allocated first, so that the future is not copied from the stack.

@@ -24,14 +24,10 @@ pub(crate) fn value_hash<T: Serialize + ?Sized>(value: &T) -> Option<u64> {
 /// Names the innermost field of `value` that is missing in `other` or has another value there.
 #[cold]
 pub(crate) fn changed_field<T: Serialize + ?Sized>(value: &T, other: &T) -> Option<String> {
-    let fields_of = |value: &T| {
-        let inspection = Inspection { fields: Some(RefCell::default()), ..Inspection::default() };
-        hash(value, Some(&inspection)).ok()?;
-        inspection.fields.map(RefCell::into_inner)
-    };
-    let others = fields_of(other)?;
-    let changed = fields_of(value)?.into_iter().find(|field| !others.contains(field));
-    changed.map(|(name, _)| name)
+    let (own, others) = (Inspection::of_fields(), Inspection::of_fields());
+    hash(other, Some(&others)).ok()?;
+    hash(value, Some(&own)).ok()?;
+    own.field_missing_in(others)
 }
 
 /// True if equal values may be encoded differently: `value` contains a sequence or a map of several
@@ -73,6 +69,15 @@ struct Inspection {
 }
 
 impl Inspection {
+    fn of_fields() -> Self {
+        Self { fields: Some(RefCell::default()), ..Self::default() }
+    }
+
+    fn field_missing_in(self, other: Self) -> Option<String> {
+        let (own, others) = (self.fields?.into_inner(), other.fields?.into_inner());
+        own.into_iter().find(|field| !others.contains(field)).map(|(name, _)| name)
+    }
+
     /// Notes an element of a struct or a tuple, once it is hashed.
     fn add_element<T: ?Sized>(&self) {
         let name = type_name::<T>();

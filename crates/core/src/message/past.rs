@@ -59,11 +59,7 @@ const NEXT_VERSIONS_MAX: usize = 1024;
 /// The upcaster of the first past schema between `version` and `current`. A version without a past schema of its own
 /// was read as that one, while that was current.
 #[doc(hidden)]
-pub fn next_past<T>(
-    version: u32,
-    current: u32,
-    past: impl Fn(u32) -> Option<ReadPast<T>>,
-) -> Option<ReadPast<T>> {
+pub fn next_past<T>(version: u32, current: u32, past: impl Fn(u32) -> Option<T>) -> Option<T> {
     (version..current).take(NEXT_VERSIONS_MAX).find_map(past)
 }
 

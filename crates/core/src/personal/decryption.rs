@@ -37,6 +37,13 @@ enum Origin {
 /// Restores the origin, also after a panic.
 struct FormerOrigin(Origin);
 
+impl FormerOrigin {
+    #[inline]
+    fn replace_if(applies: bool, origin: Origin) -> Option<Self> {
+        applies.then(|| Self(ORIGIN.replace(origin)))
+    }
+}
+
 impl Drop for FormerOrigin {
     #[inline]
     fn drop(&mut self) {
@@ -109,8 +116,7 @@ impl Decryption {
     #[doc(hidden)]
     #[inline]
     pub fn count_in<R>(poll: impl FnOnce() -> R) -> R {
-        let _former =
-            (ORIGIN.get() == Origin::Mixed).then(|| FormerOrigin(ORIGIN.replace(Origin::Unknown)));
+        let _former = FormerOrigin::replace_if(ORIGIN.get() == Origin::Mixed, Origin::Unknown);
         poll()
     }
 
@@ -119,7 +125,7 @@ impl Decryption {
     #[inline]
     pub fn allow_stored_in<R>(read: impl FnOnce() -> R) -> R {
         let is_open = matches!(ORIGIN.get(), Origin::Unknown | Origin::Mixed);
-        let _former = is_open.then(|| FormerOrigin(ORIGIN.replace(Origin::Stored)));
+        let _former = FormerOrigin::replace_if(is_open, Origin::Stored);
         read()
     }
 

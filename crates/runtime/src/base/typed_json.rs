@@ -8,8 +8,9 @@ pub(crate) fn decode<T: DeserializeOwned>(json: &[u8]) -> serde_json::Result<T> 
     let mut unknown = None;
     let mut read = |json: &[u8]| {
         let mut reader = serde_json::Deserializer::from_slice(json);
-        let note =
-            |path: serde_ignored::Path<'_>| _ = unknown.get_or_insert_with(|| path.to_string());
+        // A trait object, so that all messages share the code that reads the types of their fields.
+        let note: &mut dyn FnMut(serde_ignored::Path<'_>) =
+            &mut |path| _ = unknown.get_or_insert_with(|| path.to_string());
         let value: T =
             Decryption::allow_stored_in(|| serde_ignored::deserialize(&mut reader, note))?;
         reader.end().map(|()| value)

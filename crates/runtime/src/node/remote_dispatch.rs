@@ -107,13 +107,13 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
         let report = report.insert(Report::new(call.id));
         call.stopwatch = stopwatch;
         call.enter(Stage::Forward);
-        let build = versions.build::<M>(&commands.node);
-        let command = (M::NAME, versions.sent::<M>(&payload, build), &payload, context);
+        let build = versions.build(&commands.node);
+        let command = (M::NAME, versions.sent(&payload, build), &payload, context);
         let answer = Box::pin(commands.forwarder.pass_on(&mut call, command)).await;
         call.enter(Stage::Show);
         let answer = answer.inspect_err(|fault| commands.ids.check_expired(call.id, fault))?;
         commands.forwarder.report_answer(&answer, views, report).await;
-        if !versions.is_own_build::<M>(&commands.node, answer.build) {
+        if !versions.is_own_build(&commands.node, answer.build) {
             peer_fields::check_answer::<M>(&commands.node, &answer.outcome);
         }
         versions

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use catga_core::{Answer, DomainError, Failure, Fault, FaultCode, MessageId, NodeName};
+use catga_core::{Answer, Failure, Fault, FaultCode, MessageId, NodeName};
 use catga_telemetry::OpenSpan;
 
 use super::stages::{PeerStages, Stages};
@@ -28,10 +28,10 @@ pub(crate) enum CommandResult<'a> {
 }
 
 impl<'a> CommandResult<'a> {
-    pub(crate) fn of<R, E: DomainError>(answer: &'a Answer<R, E>) -> Self {
+    pub(crate) fn of<R, E>(answer: &'a Answer<R, E>, code: fn(&E) -> &'static str) -> Self {
         match answer {
             Ok(_) => Self::Done,
-            Err(Failure::Domain(error)) => Self::Rejected(Some(error.code())),
+            Err(Failure::Domain(error)) => Self::Rejected(Some(code(error))),
             // The saga has begun, which is no failure.
             Err(Failure::Fault(fault)) if fault.code() == FaultCode::SagaRunning => Self::Done,
             Err(Failure::Fault(fault)) => Self::Failed(fault),

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Answer, Context, CurrentCall, DomainError, MessageId, NodeName};
+use catga_core::{Context, CurrentCall, MessageId, NodeName};
 use catga_journal::{Committed, Journal};
 use catga_telemetry::OpenSpan;
 use parking_lot::Mutex;
@@ -114,13 +114,8 @@ impl Stopwatch {
         (stages.iter().collect(), state.peer.as_ref().map(|(node, _)| node.clone()))
     }
 
-    pub(crate) fn finish<R, E: DomainError>(&self, answer: &Answer<R, E>, id: Option<MessageId>) {
-        self.report(CommandResult::of(answer), id);
-    }
-
-    /// Ends a command that an earlier attempt has recorded.
-    pub(crate) fn finish_recorded(&self, id: MessageId) {
-        self.report(CommandResult::Done, Some(id));
+    pub(crate) fn finish(&self, result: CommandResult<'_>, id: Option<MessageId>) {
+        self.report(result, id);
     }
 
     /// Ends the command of a peer, and returns the stages for its response.

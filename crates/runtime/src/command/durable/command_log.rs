@@ -22,6 +22,14 @@ pub(crate) struct ObservedCall {
     watch: ErrorWatch,
 }
 
+/// An answer without its types.
+struct Ended<'a> {
+    command: &'static str,
+    result: CommandResult<'a>,
+    /// Also that of a saga which goes on, and which counts as done.
+    fault: Option<&'a Fault>,
+}
+
 impl ObservedCall {
     #[inline]
     pub(crate) fn begin(
@@ -43,12 +51,26 @@ impl ObservedCall {
         report: Option<Report>,
         envelope: Option<&Envelope>,
     ) {
+        let fault = if let Err(Failure::Fault(fault)) = answer { Some(fault) } else { None };
+        let ended =
+            Ended { command: M::NAME, result: CommandResult::of(answer, DomainError::code), fault };
+        self.record(metrics, node, &ended, report, envelope);
+    }
+
+    fn record(
+        &self,
+        metrics: &HandlerMetrics,
+        node: &NodeContext,
+        ended: &Ended<'_>,
+        report: Option<Report>,
+        envelope: Option<&Envelope>,
+    ) {
         let took = node.host.now().saturating_sub(self.started);
-        let (result, is_slow) = (CommandResult::of(answer), took >= metrics.slow_threshold);
+        let (result, is_slow) = (ended.result, took >= metrics.slow_threshold);
         metrics.record(result, took);
         if is_slow || matches!(result, CommandResult::Failed(_)) {
             let command = AnsweredCommand {
-                message: M::NAME,
+                message: ended.command,
                 result,
                 took,
                 is_slow,
@@ -60,9 +82,9 @@ impl ObservedCall {
             };
             SlowCommands::note(node, &command);
         }
-        log::<M>(metrics, answer, report.as_ref(), took);
+        log(metrics, ended, report.as_ref(), took);
         if let Some(stopwatch) = &self.stopwatch {
-            stopwatch.finish(answer, report.map(|report| report.message_id));
+            stopwatch.finish(result, report.map(|report| report.message_id));
         }
         if let Some((report, cell)) = report.zip(envelope.and_then(|it| it.report.as_ref())) {
             // Never set before: a call is dispatched once.
@@ -77,35 +99,31 @@ pub(crate) fn layer_panicked<M: Request>(
     panic: &str,
     is_admitted: bool,
 ) -> Answer<M::Reply, M::Error> {
-    let fault =
-        Fault::new(FaultCode::Panicked, format!("a layer of `{}` panicked: {panic}", M::NAME));
-    let outcome = if is_admitted { Outcome::Unknown } else { Outcome::NotExecuted };
-    Err(fault.with_outcome(outcome).into())
+    Err(Failure::Fault(panic_of_layer(M::NAME, panic, is_admitted)))
 }
 
-fn log<M: Request>(
-    metrics: &HandlerMetrics,
-    answer: &Answer<M::Reply, M::Error>,
-    report: Option<&Report>,
-    took: Duration,
-) {
+fn panic_of_layer(command: &str, panic: &str, is_admitted: bool) -> Fault {
+    let fault =
+        Fault::new(FaultCode::Panicked, format!("a layer of `{command}` panicked: {panic}"));
+    fault.with_outcome(if is_admitted { Outcome::Unknown } else { Outcome::NotExecuted })
+}
+
+fn log(metrics: &HandlerMetrics, ended: &Ended<'_>, report: Option<&Report>, took: Duration) {
     let id = report.map(|report| tracing::field::display(report.message_id));
-    let duration_ms = took.as_secs_f64() * 1e3;
-    match answer {
-        Ok(_) => tracing::debug!(command = M::NAME, id, duration_ms, "done"),
-        Err(Failure::Domain(error)) => {
-            tracing::debug!(command = M::NAME, id, duration_ms, code = error.code(), "rejected");
+    let (command, duration_ms) = (ended.command, took.as_secs_f64() * 1e3);
+    match (ended.result, ended.fault) {
+        (CommandResult::Rejected(code), _) => {
+            tracing::debug!(command, id, duration_ms, code, "rejected");
         }
-        Err(Failure::Fault(fault)) if fault.code() == FaultCode::SagaRunning => {
-            tracing::debug!(command = M::NAME, id, duration_ms, "running");
-        }
+        (_, None) => tracing::debug!(command, id, duration_ms, "done"),
+        (CommandResult::Done, Some(_)) => tracing::debug!(command, id, duration_ms, "running"),
         // A warning per command would add to the overload, which is logged separately.
-        Err(Failure::Fault(fault)) if is_of_backlog(fault) => {
-            tracing::debug!(command = M::NAME, id, duration_ms, %fault, "failed");
+        (_, Some(fault)) if is_of_backlog(fault) => {
+            tracing::debug!(command, id, duration_ms, %fault, "failed");
         }
-        Err(Failure::Fault(fault)) => {
+        (_, Some(fault)) => {
             let fault = metrics.texts.logged(fault);
-            tracing::warn!(command = M::NAME, id, duration_ms, %fault, "failed");
+            tracing::warn!(command, id, duration_ms, %fault, "failed");
         }
     }
 }

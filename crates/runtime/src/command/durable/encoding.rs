@@ -1,17 +1,13 @@
 use bytes::Bytes;
-use catga_core::{
-    Answer, DomainError, Failure, Fault, Format, ReadBackError, RejectionKind, Request, encoded,
-    read_back, read_back_encoded,
-};
-use catga_engine::RecordedAnswer;
+use catga_core::{Fault, Format, ReadBackError, Request, encoded, read_back_encoded};
 
-use super::unhandled;
+use super::typed_call::TypedCall;
 use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::incidents;
 use crate::command::admission::{PayloadHashes, PayloadShape};
 use crate::command::faults::unencodable;
-use crate::command::payload_order::{has_empty_some, list_order, tuple_order};
+use crate::command::payload_order::{list_order, tuple_order};
 
 /// Encodes the command and hashes it.
 ///
@@ -33,58 +29,29 @@ pub(crate) fn payload<M: Request>(
     Ok((read.bytes, hashes))
 }
 
-/// True if `payload` has lost a `Some(None)` of `message`, so that it would run as another command after a conflict.
-pub(super) fn is_lossy<M: Request>(message: &M, payload: &Bytes) -> bool {
-    has_empty_some(message) && read_back_encoded::<M::Format, _>(message, payload).is_err()
-}
-
 /// Reports a retry whose payload stands for another value too. A node with peers has rejected it.
 #[cold]
-pub(super) fn check_retry<M: Request>(node: &NodeContext, message: Option<&M>, payload: &Bytes) {
-    if let Some(message) = message.filter(|_| node.peers.is_none())
-        && let Err(error @ ReadBackError::Changed { .. }) =
-            read_back_encoded::<M::Format, _>(message, payload)
+pub(super) fn check_retry(node: &NodeContext, name: &str, typed: &dyn TypedCall, payload: &Bytes) {
+    if node.peers.is_none()
+        && let Err(error @ ReadBackError::Changed { .. }) = typed.read_back(payload)
     {
         let message =
-            format!("`{}` may have got the answer of another command, since it {error}", M::NAME);
-        incidents::warn(node, Finding::new("retry-in-doubt", message).with("command", M::NAME));
+            format!("`{name}` may have got the answer of another command, since it {error}");
+        incidents::warn(node, Finding::new("retry-in-doubt", message).with("command", name));
     }
 }
 
 #[cold]
 pub(super) fn shape_of<M: Request>(payload: &[u8]) -> PayloadShape {
-    let message = M::Format::decode_stored::<M>(payload).ok();
-    PayloadShape {
-        has_unordered_data: message.as_ref().is_none_or(catga_core::has_unordered_data),
-        orders: message.as_ref().map_or([0; 2], |it| [list_order(it), tuple_order(it)]),
+    match &M::Format::decode_stored::<M>(payload) {
+        Ok(message) => PayloadShape {
+            has_unordered_data: catga_core::has_unordered_data(message),
+            orders: [list_order(message), tuple_order(message)],
+        },
+        Err(_) => PayloadShape { has_unordered_data: true, orders: [0; 2] },
     }
 }
 
-/// The answer as it is recorded; none for a fault or a transient rejection.
-///
-/// A `Forbidden` rejection depends on the grants of the caller, which may change. So it is recorded only for a send or
-/// a step (`is_joined`). These have no grants, and would retry an unrecorded answer.
-///
-/// # Errors
-/// When the recorded answer could not be decoded for a retry.
-pub(super) fn recorded<M: Request>(
-    answer: &Answer<M::Reply, M::Error>,
-    is_joined: bool,
-) -> Result<Option<RecordedAnswer>, Fault> {
-    let recorded = match answer {
-        Ok(reply) => read_back::<M::Format, _>(reply).map(|read| RecordedAnswer::Reply(read.bytes)),
-        Err(Failure::Domain(error)) if error.kind() == RejectionKind::Forbidden && !is_joined => {
-            return Ok(None);
-        }
-        Err(Failure::Domain(error)) if !error.is_transient() => {
-            read_back::<M::Format, _>(error).map(|read| RecordedAnswer::Rejection(read.bytes))
-        }
-        Err(_) => return Ok(None),
-    };
-    recorded.map(Some).map_err(|error| unreadable_answer::<M>(&error))
-}
-
-#[cold]
-pub(super) fn unreadable_answer<M: Request>(error: &ReadBackError) -> Fault {
-    error.fault(format_args!("the answer of `{}`", M::NAME))
+pub(super) fn unhandled<M>(message: &Option<M>) -> &M {
+    message.as_ref().expect("a call has its message until the handler takes it")
 }

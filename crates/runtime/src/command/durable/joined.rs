@@ -1,22 +1,17 @@
 use bytes::Bytes;
-use catga_core::{Context, CurrentCall, Durable, Failure, Handle, Layer, Offset, Request, Service};
+use catga_core::{Context, CurrentCall, Failure, Offset};
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
 
-use super::{Execution, UntypedDispatch};
+use super::UntypedDispatch;
+use super::run::{Execution, Run};
 use crate::base::telemetry::{AnsweredCommand, CommandOrigin, CommandResult, SlowCommands};
 use crate::command::admission::PayloadHashes;
 use crate::command::catalog::{JoinedError, JoinedHandler};
 use crate::command::commit::JoinedJob;
 use crate::command::faults::of_job;
 
-impl<M, S, E, H> JoinedHandler for UntypedDispatch<M, S, E, H>
-where
-    M: Request,
-    S: Service + Handle<M, Scope = Durable>,
-    E: Layer,
-    H: Layer,
-{
+impl JoinedHandler for UntypedDispatch {
     fn try_joined<'a>(
         &'a self,
         payload: &'a Bytes,
@@ -25,46 +20,44 @@ where
         key: Option<(IdempotencyKey, PayloadHashes)>,
     ) -> BoxFuture<'a, Result<Offset, JoinedError>> {
         Box::pin(async move {
-            let (dispatch, commands) = (&self.dispatch, &self.dispatch.commands);
+            let (path, commands) = (&*self.path, &*self.path.commands);
             let mut traced = None;
-            let stopwatch = dispatch.metrics.stopwatch(CommandOrigin::Local, || {
+            let stopwatch = path.metrics.stopwatch(CommandOrigin::Local, || {
                 &mut **traced.insert(Box::new(context.clone()))
             });
             let context = traced.as_deref().unwrap_or(context);
             let started = commands.node.host.now();
             let admitted =
-                commands.admission.admit(M::NAME, payload, PayloadHashes::default(), context);
-            let mut call = admitted.await?;
+                commands.admission.admit(path.name, payload, PayloadHashes::default(), context);
+            let (call, mut typed) = (admitted.await?, (self.new_call)());
+            let mut run = Run { path, typed: &mut *typed, payload, context, call };
             if let Some((key, hashes)) = key {
-                (call.key, call.hashes) = (Some(key), hashes);
+                (run.call.key, run.call.hashes) = (Some(key), hashes);
             }
-            call.joined = Some(joined);
-            call.stopwatch = stopwatch.as_deref();
-            let (mut message, watch) = (None, commands.node.error_texts.watch());
-            let execution =
-                dispatch.run_locally::<M>(&mut message, payload, context, &mut call, false);
-            let (answer, offset) = match CurrentCall::of(context).scope(execution).await {
-                Execution::Completed(answer, offset) => (answer, offset),
-                Execution::Recorded(offset, _) => {
-                    stopwatch.iter().for_each(|stopwatch| stopwatch.finish_recorded(call.id));
+            (run.call.joined, run.call.stopwatch) = (Some(joined), stopwatch.as_deref());
+            let (id, watch) = (run.call.id, commands.node.error_texts.watch());
+            let (answer, offset) = match CurrentCall::of(context).scope(run.locally(false)).await {
+                Ok(Execution::Completed(answer, offset)) => (answer, offset),
+                Ok(Execution::Recorded(offset, _)) => {
+                    stopwatch.iter().for_each(|it| it.finish(CommandResult::Done, Some(id)));
                     return Ok(offset);
                 }
-                Execution::Failed(fault) => {
-                    commands.ids.check_expired(call.id, &fault);
+                Err(fault) => {
+                    commands.ids.check_expired(id, &fault);
                     (Err(Failure::Fault(of_job(fault))), None)
                 }
             };
             let took = commands.node.host.now().saturating_sub(started);
-            let result = CommandResult::of(&answer);
-            dispatch.metrics.record(result, took);
-            let is_slow = took >= dispatch.metrics.slow_threshold;
+            let result = CommandResult::of(&answer, |it| it.code);
+            path.metrics.record(result, took);
+            let is_slow = took >= path.metrics.slow_threshold;
             if is_slow || matches!(result, CommandResult::Failed(_)) {
                 let command = AnsweredCommand {
-                    message: M::NAME,
+                    message: path.name,
                     result,
                     took,
                     is_slow,
-                    id: Some(call.id),
+                    id: Some(id),
                     position: offset.map(|offset| commands.node.position(offset)),
                     context,
                     watch,
@@ -73,13 +66,15 @@ where
                 SlowCommands::note(&commands.node, &command);
             }
             if let Some(stopwatch) = &stopwatch {
-                stopwatch.finish(&answer, Some(call.id));
+                stopwatch.finish(result, Some(id));
             }
             let texts = &commands.node.error_texts;
             offset.ok_or_else(|| match answer {
-                Err(Failure::Domain(rejection)) => Failure::Domain(texts.clean(watch, rejection)),
+                Err(Failure::Domain(_)) => {
+                    Failure::Domain(texts.clean(watch, run.typed.rejection_text()))
+                }
                 Err(Failure::Fault(fault)) => Failure::Fault(texts.clean_fault(watch, fault)),
-                Ok(_) => Failure::Domain(String::new()),
+                Ok(()) => Failure::Domain(String::new()),
             })
         })
     }

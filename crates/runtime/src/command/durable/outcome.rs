@@ -1,6 +1,7 @@
-use catga_core::{DecodeError, Fault, FaultCode, Offset, Outcome, ReadBackError, Request};
+use catga_core::{DecodeError, Fault, FaultCode, Offset, Outcome, ReadBackError};
 use catga_journal::RecordedOutcome;
 
+use crate::base::context::NodeContext;
 use crate::command::admission::AdmittedCommand;
 
 /// A recorded command never gets the outcome `NotExecuted`.
@@ -25,26 +26,39 @@ pub(super) fn unreadable_outcome(
 
 /// The payload of a command cannot be decoded. A forwarded command may come from another release.
 #[cold]
-pub(super) fn undecodable<M: Request>(call: &AdmittedCommand<'_>, error: &DecodeError) -> Fault {
+pub(super) fn undecodable(name: &str, call: &AdmittedCommand<'_>, error: DecodeError) -> Fault {
     if call.forwarded.is_none() {
         // With peers, the command would have been rejected before it ran.
-        let error = ReadBackError::Unreadable(error.clone());
-        return error.fault(format_args!("command `{}` has to run again, and", M::NAME));
+        let error = ReadBackError::Unreadable(error);
+        return error.fault(format_args!("command `{name}` has to run again, and"));
     }
-    let message = format!("the leader cannot decode `{}`: {error}", M::NAME);
+    let message = format!("the leader cannot decode `{name}`: {error}");
     Fault::new(FaultCode::InvalidMessage, message)
 }
 
 #[cold]
-pub(super) fn emitted_without_load<M: Request>(at: Offset) -> Fault {
+pub(super) fn emitted_without_load(name: &str, at: Offset) -> Fault {
     Fault::new(
         FaultCode::StreamExists,
         format!(
-            "the handler of `{}` begins a stream that exists since offset {at}; load it and decide, \
-             or record an event that continues it",
-            M::NAME
+            "the handler of `{name}` begins a stream that exists since offset {at}; load it and decide, \
+             or record an event that continues it"
         ),
     )
+}
+
+#[cold]
+pub(super) fn unreadable_answer(name: &str, error: &ReadBackError) -> Fault {
+    error.fault(format_args!("the answer of `{name}`"))
+}
+
+#[cold]
+pub(super) fn contention(name: &str, node: &NodeContext) -> Fault {
+    let message = format!(
+        "`{name}` conflicted with other commands {} times in a row and was not executed; try again",
+        node.limits.reruns + 1
+    );
+    Fault::new(FaultCode::Contention, message)
 }
 
 /// The fault of a command that has conflicted, and whose payload is not decoded as the same command.

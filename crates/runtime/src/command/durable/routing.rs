@@ -1,26 +1,17 @@
 //! Runs a command in a cluster: at the leader, or on a balanced node with the leader ordering its effect.
 
-use bytes::Bytes;
-use catga_core::{
-    Answer, Context, Durable, Failure, Fault, FaultCode, Handle, Layer, NodeName, Report, Request,
-    Service,
-};
-use catga_host::BoxFuture;
+use catga_core::{Fault, FaultCode, NodeName};
 
-use super::encoding::shape_of;
-use super::{DurableDispatch, Execution};
+use super::run::{Execution, Run};
 use crate::base::telemetry::Stage;
-use crate::command::Commands;
-use crate::command::admission::AdmittedCommand;
 use crate::command::forward::{
-    CommandParts, EncodedAnswer, NextStep, OnConflict, Orderer, Placement, Resolution, Target,
-    is_retried_at_leader,
+    CommandParts, EncodedAnswer, LeaderCall, NextStep, OnConflict, Orderer, Placement, Resolution,
+    Target, is_retried_at_leader,
 };
-use crate::command::releases::peer_fields;
 
-/// The result of a command, by the node that ran it.
-pub(super) enum Routed<R, E> {
-    Here(Execution<R, E>),
+/// The answer of a command, by the node that ran it.
+pub(super) enum Routed {
+    Here(Execution),
     /// Another node has run the handler.
     Elsewhere(EncodedAnswer),
 }
@@ -34,291 +25,180 @@ pub(super) struct Route {
     pub(super) is_queued_here: bool,
 }
 
-impl<S, E, H> DurableDispatch<S, E, H> {
-    /// [Routes](Self::route) the command of a caller of this node, and returns its answer.
-    pub(super) async fn run_routed<M>(
-        &self,
-        message: &mut Option<M>,
-        payload: &Bytes,
-        context: &Context,
-        (mut call, route): (AdmittedCommand<'_>, Route),
-        report: &mut Report,
-    ) -> Answer<M::Reply, M::Error>
-    where
-        M: Request,
-        S: Service + Handle<M, Scope = Durable>,
-        E: Layer,
-        H: Layer,
-    {
-        let mut routed = self.route(message, payload, context, &mut call, route).await;
-        // A leader of an earlier build cannot compare a digest that has the order of tuples and lists.
-        if matches!(&routed, Routed::Here(Execution::Failed(it)) if it.code() == FaultCode::PayloadMismatch)
-            && let Ok(of) =
-                Box::pin(self.commands.admission.same_command(&call, &|| shape_of::<M>(payload)))
-                    .await
-        {
-            routed = Routed::Here(
-                Box::pin(Execution::recorded(&self.commands, of))
-                    .await
-                    .for_caller::<M>(&self.commands, context),
-            );
-        }
-        match routed {
-            Routed::Here(Execution::Completed(answer, None)) => answer,
-            Routed::Here(Execution::Completed(answer, Some(offset))) => {
-                self.wait_visible(offset, report).await;
-                answer
-            }
-            Routed::Here(Execution::Recorded(offset, outcome)) => {
-                self.recorded_answer::<M>(payload, offset, &outcome, report).await
-            }
-            Routed::Here(Execution::Failed(fault)) => Err(Failure::Fault(fault)),
-            Routed::Elsewhere(answer) => {
-                self.commands.forwarder.report_answer(&answer, &self.views, report).await;
-                if !self.versions.is_own_build::<M>(&self.commands.node, answer.build) {
-                    peer_fields::check_answer::<M>(&self.commands.node, &answer.outcome);
-                }
-                let answer = self.versions.decode::<M>(payload, &answer.outcome, answer.offset);
-                answer.map_err(|failure| call.mark_if_in_doubt(failure))
-            }
-        }
-    }
+/// Chooses the node for each attempt at a command. A [`Resolution`] ends the attempts.
+pub(super) struct Router<'r, 'a> {
+    run: &'r mut Run<'a>,
+    command: CommandParts<'a>,
+    route: Route,
+    leader_call: LeaderCall<'a>,
+    /// The node that is asked to run the handler.
+    pass_to: Option<(NodeName, Placement)>,
+}
 
+impl<'r, 'a> Router<'r, 'a> {
     /// Runs the command, again after each failover, until it is answered or the deadline passes.
-    pub(super) async fn route<M>(
-        &self,
-        message: &mut Option<M>,
-        payload: &Bytes,
-        context: &Context,
-        call: &mut AdmittedCommand<'_>,
-        route: Route,
-    ) -> Routed<M::Reply, M::Error>
-    where
-        M: Request,
-        S: Service + Handle<M, Scope = Durable>,
-        E: Layer,
-        H: Layer,
-    {
-        let mut handler = TypedHandler { dispatch: self, message, payload, context, answer: None };
-        let build = self.versions.build::<M>(&self.commands.node);
-        let command = (M::NAME, self.versions.sent::<M>(payload, build), payload, context);
-        match Router(&self.commands).route(command, call, route, &mut handler).await {
-            Routed::Here(Execution::Completed(_, offset)) => {
-                let answer = handler.answer.expect("a completed handler has left its answer");
-                let answer = match offset {
-                    Some(_) => answer,
-                    None => answer.map_err(|failure| call.mark_if_in_doubt(failure)),
-                };
-                Routed::Here(Execution::Completed(answer, offset))
+    pub(super) async fn route(run: &'r mut Run<'a>, route: Route) -> Result<Routed, Fault> {
+        let node = &*run.path.commands.node;
+        let mut router = Self::new(run, route);
+        let resolution = loop {
+            match router.try_next().await {
+                Ok(Some(routed)) => return Ok(router.answered(routed)),
+                Ok(None) => {}
+                Err(resolution) => break resolution,
             }
-            Routed::Here(Execution::Recorded(at, outcome)) => Routed::Here(
-                Execution::Recorded(at, outcome).for_caller::<M>(&self.commands, context),
-            ),
-            Routed::Here(Execution::Failed(fault)) => Routed::Here(Execution::Failed(fault)),
-            Routed::Elsewhere(answer) => Routed::Elsewhere(answer),
-        }
-    }
-}
-
-/// A type-erased handler, so that the [`Router`] is compiled once instead of for each command.
-trait LocalHandler: Send {
-    /// Runs the handler on this node, and keeps the answer.
-    fn run<'a>(
-        &'a mut self,
-        call: &'a mut AdmittedCommand<'_>,
-        may_be_retry: bool,
-    ) -> BoxFuture<'a, Execution<(), ()>>;
-}
-
-struct TypedHandler<'a, M: Request, S, E, H> {
-    dispatch: &'a DurableDispatch<S, E, H>,
-    message: &'a mut Option<M>,
-    payload: &'a Bytes,
-    context: &'a Context,
-    answer: Option<Answer<M::Reply, M::Error>>,
-}
-
-impl<M, S, E, H> LocalHandler for TypedHandler<'_, M, S, E, H>
-where
-    M: Request,
-    S: Service + Handle<M, Scope = Durable>,
-    E: Layer,
-    H: Layer,
-{
-    fn run<'a>(
-        &'a mut self,
-        call: &'a mut AdmittedCommand<'_>,
-        may_be_retry: bool,
-    ) -> BoxFuture<'a, Execution<(), ()>> {
-        Box::pin(async move {
-            let (dispatch, payload, context) = (self.dispatch, self.payload, self.context);
-            match dispatch
-                .run_locally(&mut *self.message, payload, context, call, may_be_retry)
-                .await
-            {
-                Execution::Completed(answer, offset) => {
-                    self.answer = Some(answer);
-                    Execution::Completed(Ok(()), offset)
-                }
-                Execution::Recorded(offset, outcome) => Execution::Recorded(offset, outcome),
-                Execution::Failed(fault) => Execution::Failed(fault),
-            }
-        })
-    }
-}
-
-/// Chooses the node for each attempt at a command.
-#[derive(Clone, Copy)]
-struct Router<'a>(&'a Commands);
-
-impl<'a> Router<'a> {
-    fn route(
-        self,
-        command: CommandParts<'a>,
-        call: &'a mut AdmittedCommand<'_>,
-        route: Route,
-        handler: &'a mut dyn LocalHandler,
-    ) -> BoxFuture<'a, Routed<(), ()>> {
-        // Boxed, so that this crate compiles it, instead of every program.
-        Box::pin(async move { self.run_attempts(command, call, route, handler).await })
+        };
+        let recorded = match resolution {
+            Ok(offset) => node.outcome(offset).await.map(|outcome| (offset, outcome)),
+            Err(fault) => Err(fault),
+        };
+        router.finish(recorded.is_ok());
+        let (offset, outcome) = recorded?;
+        router.run.for_caller(offset, outcome).map(Routed::Here)
     }
 
-    async fn run_attempts(
-        &self,
-        command: CommandParts<'_>,
-        call: &mut AdmittedCommand<'_>,
-        mut route: Route,
-        handler: &mut dyn LocalHandler,
-    ) -> Routed<(), ()> {
-        let (name, ..) = command;
-        let commands = self.0;
-        let mut leader_call = commands.forwarder.leader_call(call);
+    fn new(run: &'r mut Run<'a>, mut route: Route) -> Self {
+        let path = run.path;
+        let sent = path.versions.sent(run.payload, path.versions.build(&path.commands.node));
+        let command = (path.name, sent, run.payload, run.context);
+        let mut leader_call = path.commands.forwarder.leader_call(&run.call);
         if let Some(fault) = route.failed.take() {
             leader_call.failed_locally(&fault);
             route.may_be_retry = true;
         }
-        // The node that is asked to run the handler.
-        let mut pass_to: Option<(NodeName, Placement)> = None;
-        let routed = loop {
-            call.enter(Stage::Forward);
-            let remote_leader = match leader_call.next_target().await {
-                Ok(Target::Local) => None,
-                Ok(Target::Remote(leader)) => Some(leader),
-                Err(resolution) => break self.resolved(resolution).await,
-            };
-            call.orderer = None;
-            if let Some(leader) = remote_leader {
-                if let Some((to, placement)) = self.receiver(pass_to.take(), &leader, &mut route) {
-                    match commands
-                        .forwarder
-                        .forward(&mut leader_call, call, command, &to, placement)
-                        .await
-                    {
-                        Ok(Some(answer)) => break Routed::Elsewhere(answer),
-                        Ok(None) if to == leader || leader_call.is_running() => {
-                            pass_to = Some((to, placement));
-                        }
-                        Ok(None) => route.is_queued_here = true,
-                        Err(resolution) => break self.resolved(resolution).await,
-                    }
-                    route.may_be_retry = true;
-                    continue;
-                }
-                match leader_call.head(&commands.balancer, &leader, name).await {
-                    Ok(NextStep::RunHere(head)) => {
-                        let on_conflict = match (head.has_handler, route.is_queued_here) {
-                            (true, _) => OnConflict::ToLeader,
-                            (false, false) => OnConflict::ToPeer,
-                            (false, true) => OnConflict::Stay,
-                        };
-                        call.orderer =
-                            Some(Box::new(Orderer { leader, head, on_conflict, queue_at: None }));
-                    }
-                    Ok(NextStep::ForwardToLeader) => pass_to = Some((leader, Placement::Leader)),
-                    Ok(NextStep::AskAgain) => {}
-                    Err(resolution) => break self.resolved(resolution).await,
-                }
-                if call.orderer.is_none() {
-                    continue;
-                }
+        Self { run, command, route, leader_call, pass_to: None }
+    }
+
+    /// Runs the command on one node; none if it must be tried again.
+    async fn try_next(&mut self) -> Result<Option<Routed>, Resolution> {
+        self.run.call.enter(Stage::Forward);
+        let target = self.leader_call.next_target().await?;
+        self.run.call.orderer = None;
+        if let Target::Remote(leader) = target {
+            if let Some((to, placement)) = self.receiver(&leader) {
+                return self.forward(to, placement, &leader).await;
             }
-            let fault = match handler.run(call, route.may_be_retry).await {
-                Execution::Failed(fault) => fault,
-                execution => break Routed::Here(execution),
-            };
-            route.may_be_retry = true;
-            match call.orderer.take() {
-                None if is_retried_at_leader(&fault) => leader_call.failed_locally(&fault),
-                Some(_) if is_retried_at_leader(&fault) => leader_call.failed_remotely(&fault),
-                Some(orderer) if orderer.queue_at.is_some() => {
-                    let placement = match orderer.on_conflict {
-                        OnConflict::ToLeader => Placement::Leader,
-                        _ => Placement::Queue,
-                    };
-                    pass_to = orderer.queue_at.map(|to| (to, placement));
-                }
-                Some(orderer)
-                    if fault.code() == FaultCode::UpgradePending
-                        && let Some(older) = commands.gate.older_handler(name, &orderer) =>
-                {
-                    // Until that node has announced itself, the handler runs here again.
-                    if older.1 != Placement::Leader && !commands.balancer.takes_commands(&older.0) {
-                        leader_call.postpone(fault.message().to_owned());
-                    }
-                    pass_to = Some(older);
-                }
-                // This node lags, and the leader does not.
-                Some(orderer)
-                    if orderer.head.has_handler
-                        && fault.code() == FaultCode::PositionNotReached =>
-                {
-                    pass_to = Some((orderer.leader, Placement::Leader));
-                }
-                _ => {
-                    leader_call.note_doubt(&fault);
-                    let resolution = leader_call.conclude(fault).await;
-                    break self.resolved(resolution).await;
-                }
+            self.ask_for_head(leader).await?;
+            if self.run.call.orderer.is_none() {
+                return Ok(None);
             }
-            call.set_in_doubt(leader_call.is_in_doubt());
-        };
-        call.enter(Stage::Show);
-        let recorded_at = match &routed {
-            Routed::Here(Execution::Completed(_, offset)) => *offset,
-            Routed::Here(Execution::Recorded(offset, _)) => Some(*offset),
-            Routed::Here(Execution::Failed(_)) => None,
-            Routed::Elsewhere(answer) => answer.offset,
-        };
-        // An answer that is not recorded says nothing about earlier attempts.
-        call.set_in_doubt(recorded_at.is_none() && leader_call.is_in_doubt());
-        routed
+        }
+        match Box::pin(self.run.locally(self.route.may_be_retry)).await {
+            Ok(execution) => Ok(Some(Routed::Here(execution))),
+            Err(fault) => self.failed_here(fault).await.map(|()| None),
+        }
     }
 
     /// The node to which the command is sent, if it does not run here.
-    fn receiver(
-        &self,
-        pass_to: Option<(NodeName, Placement)>,
-        leader: &NodeName,
-        route: &mut Route,
-    ) -> Option<(NodeName, Placement)> {
-        let is_current = self.0.releases.outdated().is_none();
-        let Some(balance) = self.0.balancer.balance.as_ref().filter(|_| is_current) else {
+    fn receiver(&mut self, leader: &NodeName) -> Option<(NodeName, Placement)> {
+        let (commands, pass_to) = (&*self.run.path.commands, self.pass_to.take());
+        let is_current = commands.releases.outdated().is_none();
+        let Some(balance) = commands.balancer.balance.as_ref().filter(|_| is_current) else {
             return Some((leader.clone(), Placement::Leader));
         };
         match pass_to? {
             (to, Placement::Leader) => (to == *leader).then_some((to, Placement::Leader)),
             (to, placement) if balance.directory.knows(&to) => Some((to, placement)),
             _ => {
-                route.is_queued_here = true;
+                self.route.is_queued_here = true;
                 None
             }
         }
     }
 
-    async fn resolved(&self, resolution: Resolution) -> Routed<(), ()> {
-        Routed::Here(match resolution {
-            Err(fault) => Execution::Failed(fault),
-            Ok(offset) => Execution::recorded(self.0, offset).await,
-        })
+    async fn forward(
+        &mut self,
+        to: NodeName,
+        placement: Placement,
+        leader: &NodeName,
+    ) -> Result<Option<Routed>, Resolution> {
+        let (forwarder, call) = (&self.run.path.commands.forwarder, &mut self.run.call);
+        match forwarder.forward(&mut self.leader_call, call, self.command, &to, placement).await? {
+            Some(answer) => return Ok(Some(Routed::Elsewhere(answer))),
+            None if to == *leader || self.leader_call.is_running() => {
+                self.pass_to = Some((to, placement));
+            }
+            None => self.route.is_queued_here = true,
+        }
+        self.route.may_be_retry = true;
+        Ok(None)
+    }
+
+    /// Makes `leader` the orderer of the command, if the handler is to run here.
+    async fn ask_for_head(&mut self, leader: NodeName) -> Result<(), Resolution> {
+        let path = self.run.path;
+        match self.leader_call.head(&path.commands.balancer, &leader, path.name).await? {
+            NextStep::RunHere(head) => {
+                let on_conflict = match (head.has_handler, self.route.is_queued_here) {
+                    (true, _) => OnConflict::ToLeader,
+                    (false, false) => OnConflict::ToPeer,
+                    (false, true) => OnConflict::Stay,
+                };
+                self.run.call.orderer =
+                    Some(Box::new(Orderer { leader, head, on_conflict, queue_at: None }));
+            }
+            NextStep::ForwardToLeader => self.pass_to = Some((leader, Placement::Leader)),
+            NextStep::AskAgain => {}
+        }
+        Ok(())
+    }
+
+    /// Decides where the command is tried after it has ended in `fault` on this node.
+    async fn failed_here(&mut self, fault: Fault) -> Result<(), Resolution> {
+        let (name, commands) = (self.run.path.name, &*self.run.path.commands);
+        let (call, leader_call) = (&mut self.run.call, &mut self.leader_call);
+        self.route.may_be_retry = true;
+        match call.orderer.take() {
+            None if is_retried_at_leader(&fault) => leader_call.failed_locally(&fault),
+            Some(_) if is_retried_at_leader(&fault) => leader_call.failed_remotely(&fault),
+            Some(orderer) if orderer.queue_at.is_some() => {
+                let placement = match orderer.on_conflict {
+                    OnConflict::ToLeader => Placement::Leader,
+                    _ => Placement::Queue,
+                };
+                self.pass_to = orderer.queue_at.map(|to| (to, placement));
+            }
+            Some(orderer)
+                if fault.code() == FaultCode::UpgradePending
+                    && let Some(older) = commands.gate.older_handler(name, &orderer) =>
+            {
+                // Until that node has announced itself, the handler runs here again.
+                if older.1 != Placement::Leader && !commands.balancer.takes_commands(&older.0) {
+                    leader_call.postpone(fault.message().to_owned());
+                }
+                self.pass_to = Some(older);
+            }
+            // This node lags, and the leader does not.
+            Some(orderer)
+                if orderer.head.has_handler && fault.code() == FaultCode::PositionNotReached =>
+            {
+                self.pass_to = Some((orderer.leader, Placement::Leader));
+            }
+            _ => {
+                leader_call.note_doubt(&fault);
+                return Err(leader_call.conclude(fault).await);
+            }
+        }
+        call.set_in_doubt(leader_call.is_in_doubt());
+        Ok(())
+    }
+
+    fn answered(&mut self, routed: Routed) -> Routed {
+        self.finish(match &routed {
+            Routed::Here(Execution::Completed(_, offset)) => offset.is_some(),
+            Routed::Here(Execution::Recorded(..)) => true,
+            Routed::Elsewhere(answer) => answer.offset.is_some(),
+        });
+        match routed {
+            Routed::Here(Execution::Completed(Err(failure), None)) => Routed::Here(
+                Execution::Completed(Err(self.run.call.mark_if_in_doubt(failure)), None),
+            ),
+            routed => routed,
+        }
+    }
+
+    fn finish(&mut self, is_recorded: bool) {
+        self.run.call.enter(Stage::Show);
+        // An answer that is not recorded says nothing about earlier attempts.
+        self.run.call.set_in_doubt(!is_recorded && self.leader_call.is_in_doubt());
     }
 }

@@ -1,56 +1,45 @@
-use std::marker::PhantomData;
+//! Runs encoded commands: here those that peers forward, and in `joined` those of sends and sagas.
 
-use bytes::Bytes;
-use catga_core::{
-    Answer, CurrentCall, DomainError, Durable, Failure, Fault, FaultCode, Handle, Layer, MessageId,
-    Offset, Request, Service, read_back,
-};
+use std::sync::Arc;
+
+use catga_core::{CurrentCall, Durable, Failure, Fault, FaultCode, Handle, Layer, Offset, Request};
 use catga_engine::RecordedAnswer;
 use catga_host::BoxFuture;
-use catga_journal::{AnswerVersion, RecordedOutcome};
+use catga_journal::RecordedOutcome;
 
-use super::encoding::unreadable_answer;
-use super::routing::{Route, Routed};
-use super::{DurableDispatch, Execution};
+use super::CommandPath;
+use super::outcome::unreadable_answer;
+use super::routing::{Route, Routed, Router};
+use super::run::{Execution, Run};
+use super::typed_call::{CallOf, Handled, LayeredService, TypedCall};
 use crate::base::context::check_incarnation;
 use crate::base::telemetry::{CommandOrigin, CommandResult, Stopwatch};
-use crate::command::admission::{AdmittedCommand, PayloadHashes};
+use crate::command::catalog::JoinedHandlers;
 use crate::command::forward::{
-    EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, RemoteHandler,
+    EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, RemoteHandler, RemoteHandlers,
     journal_fault_response,
 };
-use crate::command::releases::peer_fields;
 use crate::command::sends::CurrentJob;
 
-/// Runs the handler of `M` for encoded commands from peers, sends and sagas.
-pub(crate) struct UntypedDispatch<M, S, E, H> {
-    pub(super) dispatch: DurableDispatch<S, E, H>,
-    message: PhantomData<fn(M)>,
+/// Runs a handler that takes a `Tx` for peers, sends and sagas.
+#[derive(Clone)]
+pub(crate) struct UntypedDispatch {
+    pub(super) path: Arc<CommandPath>,
+    pub(super) new_call: Arc<NewCall>,
 }
 
-impl<M, S, E, H> UntypedDispatch<M, S, E, H> {
-    pub(crate) fn new(dispatch: DurableDispatch<S, E, H>) -> Self {
-        Self { dispatch, message: PhantomData }
-    }
-}
+/// Makes a call that has yet to decode its message.
+type NewCall = dyn Fn() -> Box<dyn TypedCall> + Send + Sync;
 
-impl<M, S, E, H> RemoteHandler for UntypedDispatch<M, S, E, H>
-where
-    M: Request,
-    S: Service + Handle<M, Scope = Durable>,
-    E: Layer,
-    H: Layer,
-{
+impl RemoteHandler for UntypedDispatch {
     fn run(&self, mut command: Box<ForwardedCommand>) -> BoxFuture<'_, ForwardResponse> {
         if let Some(cause) = command.cause.take() {
-            let journal = &*self.dispatch.commands.node.journal;
+            let journal = &*self.path.commands.node.journal;
             command.context.job = CurrentJob::of_cause(journal, *cause).handle();
         }
-        let stopwatch =
-            self.dispatch.metrics.stopwatch(CommandOrigin::Peer, || &mut command.context);
+        let stopwatch = self.path.metrics.stopwatch(CommandOrigin::Peer, || &mut command.context);
         Box::pin(CurrentCall::of(&command.context).scope(async move {
-            let mut response =
-                self.dispatch.run_for_peer::<M>(&command, stopwatch.as_deref()).await;
+            let mut response = self.run_for_peer(&command, stopwatch.as_deref()).await;
             if let Some(stopwatch) = stopwatch {
                 let result = match &response {
                     ForwardResponse::Completed(it) if it.outcome.refused => {
@@ -71,26 +60,37 @@ where
     }
 }
 
-impl<S, E, H> DurableDispatch<S, E, H> {
-    async fn run_for_peer<M>(
+impl UntypedDispatch {
+    pub(crate) fn new<M: Request, S: Handle<M, Scope = Durable>, H: Layer>(
+        path: Arc<CommandPath>,
+        service: Arc<LayeredService<S, H>>,
+    ) -> Self {
+        let new_call = move || -> Box<dyn TypedCall> {
+            Box::new(CallOf::<M, S, H>::new(Arc::clone(&service), None))
+        };
+        Self { path, new_call: Arc::new(new_call) }
+    }
+
+    pub(crate) fn register(self, remote: &mut RemoteHandlers, joined: &mut JoinedHandlers) {
+        if self.path.commands.node.peers.is_some() {
+            remote.insert(self.path.name, Box::new(self.clone()));
+        }
+        joined.insert(self.path.name, Box::new(self));
+    }
+
+    async fn run_for_peer(
         &self,
         command: &ForwardedCommand,
         stopwatch: Option<&Stopwatch>,
-    ) -> ForwardResponse
-    where
-        M: Request,
-        S: Service + Handle<M, Scope = Durable>,
-        E: Layer,
-        H: Layer,
-    {
-        let commands = &self.commands;
+    ) -> ForwardResponse {
+        let CommandPath { commands, versions, .. } = &*self.path;
         let context = &command.context;
         if let Some(seen) = context.after
             && let Err(fault) = check_incarnation(&*commands.node.journal, seen)
         {
             return ForwardResponse::failed(fault);
         }
-        let payload = &match self.versions.received::<M>(command.version, &command.payload) {
+        let payload = &match versions.received(command.version, &command.payload) {
             Ok(payload) => payload,
             // The sender has the handler too, and runs the command itself.
             Err(fault) if command.placement == Placement::Queue => {
@@ -99,47 +99,46 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             Err(fault) => return ForwardResponse::failed(fault),
         };
         let remaining = context.deadline.unwrap_or(commands.node.limits.deadline);
-        let hashes = command.hashes;
-        let hashes = hashes.unwrap_or_else(|| PayloadHashes::of::<M::Format>(&command.payload));
-        let mut call = match commands.admission.admit_forwarded(command, hashes, remaining).await {
+        let hashes = command.hashes.unwrap_or_else(|| (versions.hashes)(&command.payload));
+        let call = match commands.admission.admit_forwarded(command, hashes, remaining).await {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
-        call.stopwatch = stopwatch;
-        if !self.versions.is_own_build::<M>(&commands.node, command.build) {
-            peer_fields::check_command::<M>(&commands.node, payload);
+        let mut typed = (self.new_call)();
+        let mut run = Run { path: &self.path, typed: &mut *typed, payload, context, call };
+        run.call.stopwatch = stopwatch;
+        if !versions.is_own_build(&commands.node, command.build) {
+            (versions.check_peer_command)(&commands.node, payload);
         }
-        self.versions.infer_caller::<M>(&mut call, &command.payload);
-        let mut message = None;
+        versions.infer_caller(&mut run.call, &command.payload);
         // The peer may have sent it before, to this leader or an earlier one.
         let may_be_retry = true;
         let is_routed =
             command.placement != Placement::Leader && commands.balancer.balance.is_some();
-        let execution = if is_routed {
+        let routed = if is_routed {
             let is_queued_here = command.placement == Placement::Queue;
             let route = Route { may_be_retry, failed: None, is_queued_here };
-            match self.route::<M>(&mut message, payload, context, &mut call, route).await {
-                Routed::Here(execution) => execution,
-                Routed::Elsewhere(answer) => return ForwardResponse::Completed(answer),
-            }
+            Box::pin(Router::route(&mut run, route)).await
         } else {
-            self.run_locally::<M>(&mut message, payload, context, &mut call, may_be_retry).await
+            run.locally(may_be_retry).await.map(Routed::Here)
         };
-        match execution {
-            Execution::Completed(answer, offset) => {
-                let version = self.versions.of_answer::<M>(&call);
-                let build = self.versions.build::<M>(&commands.node);
-                response::<M>(&mut call, answer, offset, version, build)
-                    .unwrap_or_else(ForwardResponse::failed)
+        match routed {
+            Ok(Routed::Elsewhere(answer)) => ForwardResponse::Completed(answer),
+            Ok(Routed::Here(Execution::Completed(answer, offset))) => {
+                encoded(&mut run, answer, offset)
+                    .map_or_else(ForwardResponse::failed, ForwardResponse::Completed)
             }
-            Execution::Recorded(offset, outcome) => ForwardResponse::Completed(EncodedAnswer {
-                outcome,
-                offset: Some(offset),
-                stages: None,
-                build: 0,
-            }),
+            Ok(Routed::Here(Execution::Recorded(offset, outcome))) => {
+                let (outcome, offset) = (*outcome, Some(offset));
+                ForwardResponse::Completed(EncodedAnswer {
+                    outcome,
+                    offset,
+                    stages: None,
+                    build: 0,
+                })
+            }
             // Another node with the handler may not lag, or may reach the log.
-            Execution::Failed(fault)
+            Err(fault)
                 if is_routed
                     && matches!(
                         fault.code(),
@@ -148,37 +147,31 @@ impl<S, E, H> DurableDispatch<S, E, H> {
             {
                 ForwardResponse::retry(fault)
             }
-            Execution::Failed(fault) => journal_fault_response(&*commands.node.journal, fault),
+            Err(fault) => journal_fault_response(&*commands.node.journal, fault),
         }
     }
 }
 
 /// The answer of a handler for the peer that forwarded the command: the recorded bytes, if any.
-fn response<M: Request>(
-    call: &mut AdmittedCommand<'_>,
-    answer: Answer<M::Reply, M::Error>,
+fn encoded(
+    run: &mut Run<'_>,
+    answer: Handled,
     offset: Option<Offset>,
-    version: Option<AnswerVersion>,
-    build: u64,
-) -> Result<ForwardResponse, Fault> {
-    let proposed = call.forwarded.as_mut().map(|it| std::mem::take(&mut it.proposed));
-    let code = answer.as_ref().err().and_then(Failure::rejection).map(|it| it.code().into());
-    let answered = |refused: bool, payload: Bytes, message_id: MessageId| {
-        let outcome = RecordedOutcome { message_id, refused, payload, code, version, tenant: None };
-        ForwardResponse::Completed(EncodedAnswer { outcome, offset, stages: None, build })
+) -> Result<EncodedAnswer, Fault> {
+    let CommandPath { name, commands, versions, .. } = run.path;
+    let proposed = run.call.forwarded.as_mut().map(|it| std::mem::take(&mut it.proposed));
+    let code = answer.as_ref().err().and_then(Failure::rejection).map(|it| it.code.into());
+    let (refused, payload) = match (offset.and(proposed), answer) {
+        (Some(RecordedAnswer::Reply(payload)), _) => (false, payload),
+        (Some(RecordedAnswer::Rejection(payload)), _) => (true, payload),
+        (_, Err(Failure::Fault(fault))) => return Err(fault),
+        // A transient or `Forbidden` rejection is not recorded.
+        (_, Err(Failure::Domain(_))) => {
+            (true, run.typed.encode_answer().map_err(|error| unreadable_answer(name, &error))?)
+        }
+        (_, Ok(())) => return Err(Fault::internal("a reply was not recorded")),
     };
-    match (offset, proposed) {
-        (Some(_), Some(RecordedAnswer::Reply(payload))) => Ok(answered(false, payload, call.id)),
-        (Some(_), Some(RecordedAnswer::Rejection(payload))) => Ok(answered(true, payload, call.id)),
-        _ => match answer {
-            Err(Failure::Fault(fault)) => Err(fault),
-            // A transient or `Forbidden` rejection is not recorded.
-            Err(Failure::Domain(error)) => {
-                let read = read_back::<M::Format, _>(&error);
-                let read = read.map_err(|error| unreadable_answer::<M>(&error))?;
-                Ok(answered(true, read.bytes, call.id))
-            }
-            Ok(_) => Err(Fault::internal("a reply was not recorded")),
-        },
-    }
+    let (message_id, version) = (run.call.id, versions.of_answer(&run.call));
+    let outcome = RecordedOutcome { message_id, refused, payload, code, version, tenant: None };
+    Ok(EncodedAnswer { outcome, offset, stages: None, build: versions.build(&commands.node) })
 }

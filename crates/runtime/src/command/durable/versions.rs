@@ -5,11 +5,12 @@
 
 mod added_fields;
 
-use std::panic::catch_unwind;
-use std::sync::{LazyLock, OnceLock};
+use std::sync::OnceLock;
 
 use bytes::Bytes;
-use catga_core::{Answer, Failure, Fault, FaultCode, Format, Offset, Outcome, ReadPast, Request};
+use catga_core::{
+    Answer, DecodeError, Failure, Fault, FaultCode, Format, Offset, Outcome, Request,
+};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{AnswerVersion, RecordedOutcome};
 
@@ -17,15 +18,27 @@ use self::added_fields::has_added_field;
 use super::outcome::unreadable_outcome;
 use crate::base::context::NodeContext;
 use crate::command::Commands;
-use crate::command::admission::AdmittedCommand;
+use crate::command::admission::{AdmittedCommand, PayloadHashes};
 use crate::command::forward::SentVersion;
-use crate::command::releases::peer_fields::build_of;
-use crate::command::schemas::{unversioned, upcast};
+use crate::command::releases::{peer_fields, renamed_fields};
+use crate::command::schemas::{CommandSchemas, PayloadSchemas};
 
-/// The past schemas of one command, and its [build](build_of). All methods take that command as `M`.
-pub(crate) struct CommandVersions(LazyLock<PastVersions>, OnceLock<u64>);
+/// The past schemas of one command, and the functions that compare its payloads with those of other builds.
+pub(crate) struct CommandVersions {
+    pub(super) name: &'static str,
+    schemas: CommandSchemas,
+    past: OnceLock<PastVersions>,
+    build: OnceLock<u64>,
+    build_of: fn(&NodeContext) -> u64,
+    has_added_field: fn(&PayloadSchemas, u32, &[u8]) -> bool,
+    rejection_without_data: fn(&Bytes) -> Result<Bytes, String>,
+    pub(super) hashes: fn(&[u8]) -> PayloadHashes,
+    pub(super) check_peer_command: fn(&NodeContext, &[u8]),
+    pub(super) check_peer_answer: fn(&NodeContext, &RecordedOutcome),
+    pub(super) check_stored_answer: fn(&NodeContext, &RecordedOutcome),
+}
 
-/// The versions that have a past schema, ascending. Finding them takes long if a version is a date.
+/// The versions that have a past schema, ascending.
 struct PastVersions {
     commands: Vec<u32>,
     replies: Vec<u32>,
@@ -33,93 +46,93 @@ struct PastVersions {
 
 impl CommandVersions {
     pub(crate) fn of<M: Request>() -> Self {
-        Self(
-            LazyLock::new(|| PastVersions {
-                commands: (1..M::VERSION).filter(|it| M::past_command(*it).is_some()).collect(),
-                replies: (1..M::VERSION).filter(|it| M::past_reply(*it).is_some()).collect(),
-            }),
-            OnceLock::new(),
-        )
+        Self {
+            name: M::NAME,
+            schemas: CommandSchemas::of::<M>(),
+            past: OnceLock::new(),
+            build: OnceLock::new(),
+            build_of: peer_fields::build_of::<M>,
+            has_added_field: has_added_field::<M::Format>,
+            rejection_without_data: rejection_without_data::<M::Format>,
+            hashes: PayloadHashes::of::<M::Format>,
+            check_peer_command: peer_fields::check_command::<M>,
+            check_peer_answer: peer_fields::check_answer::<M>,
+            check_stored_answer: renamed_fields::check_answer::<M>,
+        }
     }
 
-    pub(crate) fn build<M: Request>(&self, node: &NodeContext) -> u64 {
-        *self.1.get_or_init(|| build_of::<M>(node))
+    pub(crate) fn build(&self, node: &NodeContext) -> u64 {
+        *self.build.get_or_init(|| (self.build_of)(node))
     }
 
     /// True if a peer with `build` certainly has the types of this node.
-    pub(crate) fn is_own_build<M: Request>(&self, node: &NodeContext, build: u64) -> bool {
-        build != 0 && build == self.build::<M>(node)
+    pub(crate) fn is_own_build(&self, node: &NodeContext, build: u64) -> bool {
+        build != 0 && build == self.build(node)
     }
 
     /// The version with which `payload` is sent to a peer.
-    pub(crate) fn sent<M: Request>(&self, payload: &Bytes, build: u64) -> SentVersion {
-        let is_ambiguous = self.has_past::<M>() && self.unversioned_command::<M>(payload).is_err();
-        SentVersion { version: M::VERSION, is_ambiguous, build }
+    pub(crate) fn sent(&self, payload: &Bytes, build: u64) -> SentVersion {
+        let is_ambiguous = self.has_past() && self.unversioned_command(payload).is_err();
+        SentVersion { version: self.schemas.version, is_ambiguous, build }
     }
 
     /// The `payload` that a peer has sent with `version`, in the current schema.
     ///
     /// # Errors
     /// When it cannot be upcast, or the peer could not read the reply.
-    pub(super) fn received<M: Request>(
-        &self,
-        version: u32,
-        payload: &Bytes,
-    ) -> Result<Bytes, Fault> {
-        let is_current = version == M::VERSION || Failpoint::PastVersionAsCurrent.is_active();
-        if is_current || (version == 0 && self.is_only_current::<M>(payload)) {
+    pub(super) fn received(&self, version: u32, payload: &Bytes) -> Result<Bytes, Fault> {
+        let is_current =
+            version == self.schemas.version || Failpoint::PastVersionAsCurrent.is_active();
+        if is_current || (version == 0 && self.is_only_current(payload)) {
             return Ok(payload.clone());
         }
         if version == 0 {
-            let read = self.unversioned_command::<M>(payload);
-            return read.map_err(|why| refused::<M>(&format!("the caller's command {why}")));
+            let read = self.unversioned_command(payload);
+            return read.map_err(|why| self.refused(&format!("the caller's command {why}")));
         }
         let caller = format!("the caller has version {version}");
         if version < self.reply_since() {
-            return Err(refused::<M>(&format!("{caller}, whose reply has another schema")));
+            return Err(self.refused(&format!("{caller}, whose reply has another schema")));
         }
-        let Some(read) = M::past_command(version) else {
-            return Err(refused::<M>(&format!("{caller}, which is no past schema here")));
-        };
-        upcast::<M::Format, M>(read, payload).map_err(|why| {
-            Fault::invalid(format!("cannot upcast `{}` from version {version}: {why}", M::NAME))
+        if !(self.schemas.command.has_past)(version) {
+            return Err(self.refused(&format!("{caller}, which is no past schema here")));
+        }
+        self.schemas.command.upcast(Some(version), payload).map_err(|why| {
+            Fault::invalid(format!("cannot upcast `{}` from version {version}: {why}", self.name))
         })
     }
 
     /// Gives `call` the current version if its caller has sent none, and the `command` proves it.
-    pub(super) fn infer_caller<M: Request>(&self, call: &mut AdmittedCommand<'_>, command: &[u8]) {
+    pub(super) fn infer_caller(&self, call: &mut AdmittedCommand<'_>, command: &[u8]) {
         if let Some(forwarded) = &mut call.forwarded
             && forwarded.version == 0
-            && self.has_past::<M>()
-            && self.is_only_current::<M>(command)
+            && self.has_past()
+            && self.is_only_current(command)
         {
-            forwarded.version = M::VERSION;
+            forwarded.version = self.schemas.version;
         }
     }
 
     /// Fails if a caller that has sent no version might read `reply` as another value.
-    pub(super) fn check_reply_to<M: Request>(
+    pub(super) fn check_reply_to(
         &self,
         call: &AdmittedCommand<'_>,
         reply: &Bytes,
     ) -> Result<(), Fault> {
-        if !self.has_past::<M>() || caller_version::<M>(call) != 0 {
+        if !self.has_past() || self.caller_version(call) != 0 {
             return Ok(());
         }
-        let read = self.unversioned_reply::<M>(reply);
-        read.map(drop).map_err(|why| refused::<M>(&format!("the caller's reply {why}")))
+        let read = self.schemas.reply.unversioned(&self.past().replies, reply);
+        read.map(drop).map_err(|why| self.refused(&format!("the caller's reply {why}")))
     }
 
     /// The versions of this node's answer to `call`; none if the command has no past schemas.
     #[inline]
-    pub(super) fn of_answer<M: Request>(
-        &self,
-        call: &AdmittedCommand<'_>,
-    ) -> Option<AnswerVersion> {
-        self.has_past::<M>().then(|| AnswerVersion {
-            handler: M::VERSION,
+    pub(super) fn of_answer(&self, call: &AdmittedCommand<'_>) -> Option<AnswerVersion> {
+        self.has_past().then(|| AnswerVersion {
+            handler: self.schemas.version,
             reply_since: self.reply_since(),
-            caller: caller_version::<M>(call),
+            caller: self.caller_version(call),
         })
     }
 
@@ -130,18 +143,10 @@ impl CommandVersions {
         outcome: &RecordedOutcome,
         recorded_at: Option<Offset>,
     ) -> Answer<M::Reply, M::Error> {
-        let unreadable = |why: String| unreadable_outcome(M::NAME, outcome, recorded_at, &why);
-        let undecodable = |error: catga_core::DecodeError| unreadable(error.to_string());
-        let is_current = match outcome.version {
-            Some(version) => version.handler == M::VERSION,
-            None => self.is_only_current::<M>(command),
+        let payload = self.current_answer(command, outcome, recorded_at)?;
+        let undecodable = |error: DecodeError| {
+            unreadable_outcome(self.name, outcome, recorded_at, &error.to_string())
         };
-        let payload = match (is_current, outcome.refused) {
-            (true, _) => Ok(outcome.payload.clone()),
-            (false, true) => rejection_without_data::<M::Format>(&outcome.payload),
-            (false, false) => self.current_reply::<M>(outcome),
-        };
-        let payload = payload.map_err(unreadable)?;
         match outcome.refused {
             true => Err(Failure::Domain(
                 outcome.rejection().decode::<M::Format, _>().map_err(undecodable)?,
@@ -150,9 +155,28 @@ impl CommandVersions {
         }
     }
 
+    /// The payload of `outcome` in the current schema.
+    fn current_answer(
+        &self,
+        command: &[u8],
+        outcome: &RecordedOutcome,
+        recorded_at: Option<Offset>,
+    ) -> Result<Bytes, Fault> {
+        let is_current = match outcome.version {
+            Some(version) => version.handler == self.schemas.version,
+            None => self.is_only_current(command),
+        };
+        let payload = match (is_current, outcome.refused) {
+            (true, _) => Ok(outcome.payload.clone()),
+            (false, true) => (self.rejection_without_data)(&outcome.payload),
+            (false, false) => self.current_reply(outcome),
+        };
+        payload.map_err(|why| unreadable_outcome(self.name, outcome, recorded_at, &why))
+    }
+
     /// Replaces a `payload-mismatch` if the recorded command may have had another version. That fault advises a new
     /// key, which would execute the command twice if this call is a retry.
-    pub(super) async fn check_mismatch<M: Request>(
+    pub(super) async fn check_mismatch(
         &self,
         commands: &Commands,
         call: &AdmittedCommand<'_>,
@@ -166,11 +190,11 @@ impl CommandVersions {
         else {
             return fault;
         };
-        let caller = caller_version::<M>(call);
+        let caller = self.caller_version(call);
         let is_comparable = match commands.node.outcome(offset).await.map(|outcome| outcome.version)
         {
             Ok(Some(recorded)) => recorded.caller == caller,
-            Ok(None) => !self.has_past::<M>() || caller == 1,
+            Ok(None) => !self.has_past() || caller == 1,
             Err(unread) => return unread,
         };
         if is_comparable {
@@ -179,68 +203,78 @@ impl CommandVersions {
         let message = format!(
             "cannot compare this `{}` with the command that is recorded under its key at offset {offset}, \
              which may have had another version; check the state before you send a new command",
-            M::NAME
+            self.name
         );
         Fault::new(FaultCode::Unreadable, message).with_outcome(Outcome::Unknown)
     }
 
-    fn current_reply<M: Request>(&self, outcome: &RecordedOutcome) -> Result<Bytes, String> {
-        let reply = &outcome.payload;
+    fn current_reply(&self, outcome: &RecordedOutcome) -> Result<Bytes, String> {
+        let (schemas, reply) = (self.schemas.reply, &outcome.payload);
         let Some(AnswerVersion { handler, reply_since, .. }) = outcome.version else {
-            let mut past = readers(&self.0.replies, M::past_reply);
-            past.retain(|read| !has_added_field::<M::Format, _>(*read, reply));
-            return unversioned::<M::Format, _>(past, reply).map_err(|why| format!("it {why}"));
+            let mut past = self.past().replies.clone();
+            past.retain(|version| !(self.has_added_field)(schemas, *version, reply));
+            return schemas.unversioned(&past, reply).map_err(|why| format!("it {why}"));
         };
-        match M::past_reply(handler) {
-            Some(read) => upcast::<M::Format, _>(read, reply),
-            None if reply_since > M::VERSION || handler < self.reply_since() => Err(format!(
-                "it has the schema of version {handler}, and this release has version {}",
-                M::VERSION
-            )),
-            None => Ok(reply.clone()),
+        if (schemas.has_past)(handler) {
+            return schemas.upcast(Some(handler), reply);
         }
+        let own = self.schemas.version;
+        if reply_since > own || handler < self.reply_since() {
+            return Err(format!(
+                "it has the schema of version {handler}, and this release has version {own}"
+            ));
+        }
+        Ok(reply.clone())
     }
 
-    fn unversioned_command<M: Request>(&self, payload: &Bytes) -> Result<Bytes, String> {
-        unversioned::<M::Format, M>(readers(&self.0.commands, M::past_command), payload)
-    }
-
-    fn unversioned_reply<M: Request>(&self, reply: &Bytes) -> Result<Bytes, String> {
-        unversioned::<M::Format, _>(readers(&self.0.replies, M::past_reply), reply)
+    fn unversioned_command(&self, payload: &Bytes) -> Result<Bytes, String> {
+        self.schemas.command.unversioned(&self.past().commands, payload)
     }
 
     /// True if no past version can have written `command`. One that has only a past reply has the current schema of the
     /// command.
-    fn is_only_current<M: Request>(&self, command: &[u8]) -> bool {
-        if !self.has_past::<M>() {
+    fn is_only_current(&self, command: &[u8]) -> bool {
+        if !self.has_past() {
             return true;
         }
-        // A panic comes from the conversion, so that schema did decode the payload.
-        let fails = |read: ReadPast<M>| {
-            catch_unwind(|| read(command).is_err()).unwrap_or(false)
-                || has_added_field::<M::Format, M>(read, command)
-        };
-        let mut versions = self.0.commands.iter().chain(&self.0.replies);
-        versions.all(|version| M::past_command(*version).is_some_and(fails))
+        let (schemas, past) = (self.schemas.command, self.past());
+        past.commands.iter().chain(&past.replies).all(|&version| {
+            (schemas.has_past)(version)
+                && (!schemas.decodes(version, command)
+                    || (self.has_added_field)(schemas, version, command))
+        })
     }
 
     /// Free for a command that has never changed.
     #[inline]
-    fn has_past<M: Request>(&self) -> bool {
-        M::VERSION > 1 && !(self.0.commands.is_empty() && self.0.replies.is_empty())
+    fn has_past(&self) -> bool {
+        self.schemas.version > 1
+            && !(self.past().commands.is_empty() && self.past().replies.is_empty())
     }
 
     fn reply_since(&self) -> u32 {
-        self.0.replies.last().map_or(0, |past| past + 1)
+        self.past().replies.last().map_or(0, |past| past + 1)
     }
-}
 
-fn readers<T>(versions: &[u32], past: fn(u32) -> Option<ReadPast<T>>) -> Vec<ReadPast<T>> {
-    versions.iter().copied().filter_map(past).collect()
-}
+    fn past(&self) -> &PastVersions {
+        self.past.get_or_init(|| PastVersions {
+            commands: self.schemas.command.past_versions(),
+            replies: self.schemas.reply.past_versions(),
+        })
+    }
 
-fn caller_version<M: Request>(call: &AdmittedCommand<'_>) -> u32 {
-    call.forwarded.as_ref().map_or(M::VERSION, |forwarded| forwarded.version)
+    fn caller_version(&self, call: &AdmittedCommand<'_>) -> u32 {
+        call.forwarded.as_ref().map_or(self.schemas.version, |forwarded| forwarded.version)
+    }
+
+    #[cold]
+    fn refused(&self, why: &str) -> Fault {
+        let message = format!(
+            "a node with version {} of `{}` has not run it: {why}; finish the upgrade of all nodes",
+            self.schemas.version, self.name
+        );
+        Fault::new(FaultCode::UpgradePending, message)
+    }
 }
 
 /// Rejections have no past schemas. Only a variant without fields certainly means the same in another version.
@@ -251,19 +285,9 @@ fn rejection_without_data<F: Format>(payload: &Bytes) -> Result<Bytes, String> {
     }
 }
 
-#[cold]
-fn refused<M: Request>(why: &str) -> Fault {
-    let message = format!(
-        "a node with version {} of `{}` has not run it: {why}; finish the upgrade of all nodes",
-        M::VERSION,
-        M::NAME
-    );
-    Fault::new(FaultCode::UpgradePending, message)
-}
-
 #[cfg(test)]
 mod tests {
-    use catga_core::{CommandKind, DecodeError, EncodeError, Message, NoError};
+    use catga_core::{CommandKind, EncodeError, Message, NoError, ReadPast};
     use serde::de::DeserializeOwned;
     use serde::{Deserialize, Serialize};
 
@@ -305,7 +329,7 @@ mod tests {
     }
 
     fn received<M: Request>(version: u32, payload: &'static str) -> Result<Bytes, FaultCode> {
-        let read = CommandVersions::of::<M>().received::<M>(version, &payload.into());
+        let read = CommandVersions::of::<M>().received(version, &payload.into());
         read.map_err(|fault| fault.code())
     }
 
@@ -316,7 +340,7 @@ mod tests {
         assert_eq!(received::<Pay<3>>(0, "500"), Ok("500".into()));
         assert_eq!(received::<Pay<3>>(0, "5"), Err(FaultCode::UpgradePending));
         let sent = |payload: &'static str| {
-            CommandVersions::of::<Pay<3>>().sent::<Pay<3>>(&payload.into(), 0).is_ambiguous
+            CommandVersions::of::<Pay<3>>().sent(&payload.into(), 0).is_ambiguous
         };
         assert_eq!((sent("500"), sent("5")), (false, true));
     }

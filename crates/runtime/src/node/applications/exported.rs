@@ -20,7 +20,7 @@ use crate::base::typed_json;
 use crate::command::catalog::Handler;
 use crate::command::durable::CommandVersions;
 use crate::command::releases::peer_fields;
-use crate::command::schemas::{CommandSchemas, upcast};
+use crate::command::schemas::CommandSchemas;
 use crate::command::sends::{Cause, CurrentJob};
 use crate::jobs::calls::answer::{CallAnswer, Rejected, Said};
 use crate::jobs::calls::description::MessageDescription;
@@ -221,8 +221,9 @@ fn payload<M: Request>(
             None => from_json::<M>(json)?,
         };
     }
-    if let Some(read) = past {
-        return upcast::<M::Format, M>(read, &body).map_err(|it| malformed::<M>(&it));
+    if past.is_some() {
+        let upcast = CommandSchemas::of::<M>().command.upcast(Some(headers.version), &body);
+        return upcast.map_err(|it| malformed::<M>(&it));
     }
     M::Format::decode_stored::<M>(&body).map_err(|it| malformed::<M>(&it))?;
     if !headers.is_json {

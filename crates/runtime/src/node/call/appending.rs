@@ -2,7 +2,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use catga_core::{
-    Context, EventIdentity, Fault, Outcome, Position, Source, StreamEvent, UnkeyedCalls,
+    Context, EventIdentity, Fault, HandlerScope, Outcome, Position, Source, StreamEvent,
     count_side_effects, new_event,
 };
 use catga_host::{BoxFuture, timeout};
@@ -108,7 +108,7 @@ fn run(
             crate::base::context::check_incarnation(&*node.context.journal, seen)?;
         }
         if context.key.is_none() && context.message_id.is_none() {
-            UnkeyedCalls::note_publication();
+            HandlerScope::note_publication();
         }
         count_side_effects(1);
         let (offset, version) =

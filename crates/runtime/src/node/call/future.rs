@@ -3,8 +3,8 @@ use std::sync::Arc;
 use std::task::{self, Poll};
 
 use catga_core::{
-    Answer, Context, CurrentCall, Decryption, Envelope, Failure, ReadLevel, Request, Slot,
-    UnkeyedCalls,
+    Answer, Context, CurrentCall, Decryption, Envelope, Failure, HandlerScope, ReadLevel, Request,
+    Slot,
 };
 
 use super::limited::{self, is_limited, is_plain};
@@ -114,7 +114,7 @@ impl<M: Request> Future for CallFuture<'_, M> {
         let this = self.project();
         let is_first_poll = this.message.is_some();
         if is_first_poll {
-            UnkeyedCalls::note_call::<M>(this.envelope.as_ref().map(|it| &it.context));
+            HandlerScope::note_call::<M>(this.envelope.as_ref().map(|it| &it.context));
         }
         let mut polled = match this.message.take() {
             Some(message) if this.envelope.is_none() && !CurrentCall::is_set() => {

@@ -31,17 +31,26 @@ pub(super) async fn run<M: Request>(
     level: ReadLevel,
 ) -> Answer<M::Reply, M::Error> {
     let is_command = TypeId::of::<M::Kind>() == TypeId::of::<CommandKind>();
-    let deadline = envelope
-        .as_ref()
-        .filter(|it| it.has_own_deadline || !is_command)
-        .and_then(|it| it.context.deadline);
-    let is_local = || !node.applications.imported.contains(&TypeId::of::<M>());
-    let Some(deadline) = deadline.filter(|_| is_local()) else {
+    let Some(deadline) = deadline_of(node, TypeId::of::<M>(), is_command, envelope.as_deref())
+    else {
         return node.read(message, envelope, level).await;
     };
     let limit = deadline.saturating_add(GRACE);
-    let answer = timeout(&*node.context.host, limit, node.read(message, envelope, level)).await;
-    answer.map_err(|_| too_late(M::NAME, is_command, deadline))?
+    match timeout(&*node.context.host, limit, node.read(message, envelope, level)).await {
+        Ok(answer) => answer,
+        Err(_) => Err(too_late(M::NAME, is_command, deadline).into()),
+    }
+}
+
+/// The time after which the handler of `message` is dropped, if it runs on this node.
+fn deadline_of(
+    node: &NodeInner,
+    message: TypeId,
+    is_command: bool,
+    envelope: Option<&Envelope>,
+) -> Option<Duration> {
+    let deadline = envelope.filter(|it| it.has_own_deadline || !is_command)?.context.deadline;
+    deadline.filter(|_| !node.applications.imported.contains(&message))
 }
 
 #[cold]

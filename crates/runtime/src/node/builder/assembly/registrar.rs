@@ -9,7 +9,9 @@ use catga_core::{
 use super::Assembly;
 use super::timed_dispatch::TimedDispatch;
 use crate::StartFault;
-use crate::command::durable::{CommandVersions, DurableDispatch, UntypedDispatch};
+use crate::command::durable::{
+    CommandPath, CommandVersions, DurableDispatch, LayeredService, UntypedDispatch,
+};
 use crate::command::views::Views;
 use crate::jobs::saga::SagaDispatch;
 use crate::node::outlines::SagaOutline;
@@ -51,31 +53,18 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         if !self.claim::<M>("transaction") {
             return;
         }
-        let (service, edge) = (self.service.clone(), self.edge.clone());
-        let (handlers, views) = (self.handlers.clone(), self.views.clone());
+        let service = Arc::new(LayeredService {
+            service: self.service.clone(),
+            layers: self.handlers.clone(),
+        });
+        let (edge, views) = (self.edge.clone(), self.views.clone());
         self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
         self.assembly.catalog.add_durable::<M>();
-        self.assembly.durable.push(Box::new(
-            move |registry, remote_handlers, joined_handlers, commands, metrics| {
-                let dispatch = || DurableDispatch {
-                    service: service.clone(),
-                    edge: edge.clone(),
-                    handlers: handlers.clone(),
-                    commands: commands.clone(),
-                    views: views.clone(),
-                    versions: CommandVersions::of::<M>(),
-                    handled: Default::default(),
-                    metrics: metrics.handler(M::NAME),
-                };
-                if commands.node.peers.is_some() {
-                    remote_handlers
-                        .insert(M::NAME, Box::new(UntypedDispatch::<M, _, _, _>::new(dispatch())));
-                }
-                joined_handlers
-                    .insert(M::NAME, Box::new(UntypedDispatch::<M, _, _, _>::new(dispatch())));
-                registry.insert::<M>(dispatch());
-            },
-        ));
+        self.assembly.durable.push(Box::new(move |registry, remote, joined, commands, metrics| {
+            let path = CommandPath::new(CommandVersions::of::<M>(), views, commands, metrics);
+            UntypedDispatch::new::<M, S, H>(path.clone(), service.clone()).register(remote, joined);
+            registry.insert::<M>(DurableDispatch { path, service, edge });
+        }));
     }
 
     fn plain<M>(&mut self)
