@@ -4,9 +4,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Boundary, CallSite, Context, Fault, FaultCode, Offset, Position, RecordedEvent,
-    StreamName, Timestamp, panic_message,
+    Aggregate, Boundary, CallSite, Context, Fault, FaultCode, FoldError, Offset, Position,
+    RecordedEvent, StreamName, Timestamp, panic_message,
 };
+use catga_host::BoxFuture;
 
 use crate::Finding;
 use crate::base::context::check_incarnation;
@@ -24,12 +25,20 @@ tokio::task_local! {
 /// The states that an aggregate has had. [`Node::state`](crate::Node::state) returns it.
 #[must_use = "nothing is read before `at`"]
 pub struct StateHistory<A> {
+    history: StreamHistory,
+    aggregate: PhantomData<fn() -> A>,
+}
+
+/// A [`StateHistory`] without the type of its aggregate, so that it is compiled once.
+struct StreamHistory {
     node: Arc<dyn Running>,
     stream: StreamName,
     /// The tenant of the call that has asked.
     tenant: Option<Arc<str>>,
-    aggregate: PhantomData<fn() -> A>,
 }
+
+/// Folds the next event into a state that the caller keeps.
+type Fold<'a> = dyn FnMut(&RecordedEvent) -> Result<(), FoldError> + Send + 'a;
 
 /// A point in the history of an aggregate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,12 +121,14 @@ pub enum StateError {
 
 impl<A: Aggregate> StateHistory<A> {
     pub(crate) fn new(node: Arc<dyn Running>, stream: StreamName) -> Self {
-        Self { node, stream, tenant: Context::current().tenant, aggregate: PhantomData }
+        let history = StreamHistory { node, stream, tenant: Context::current().tenant };
+        Self { history, aggregate: PhantomData }
     }
 
     /// Reads the stream also if it belongs to [another tenant](crate::Builder::separate_tenants).
-    pub fn all_tenants(self) -> Self {
-        Self { tenant: None, ..self }
+    pub fn all_tenants(mut self) -> Self {
+        self.history.tenant = None;
+        self
     }
 
     /// Folds the events up to a point.
@@ -126,6 +137,30 @@ impl<A: Aggregate> StateHistory<A> {
     /// When the aggregate does not exist at this point; when its events are forgotten; when an event cannot be read or
     /// folded; and when the position belongs to another incarnation, or this node has not applied it yet.
     pub async fn at(&self, at: At) -> Result<PastState<A>, StateError> {
+        let mut state: Option<A> = None;
+        let mut fold = |event: &RecordedEvent| -> Result<(), FoldError> {
+            state = Some(event.fold_into(state.take())?);
+            Ok(())
+        };
+        let folded = self.history.at(at, &mut fold).await?;
+        Ok(folded.map(|()| state.expect("an event was folded")))
+    }
+}
+
+impl StreamHistory {
+    fn at<'a>(
+        &'a self,
+        at: At,
+        fold: &'a mut Fold<'a>,
+    ) -> BoxFuture<'a, Result<PastState<()>, StateError>> {
+        Box::pin(async move {
+            let last = self.admit(at).await?;
+            self.fold_upto(at, last, fold).await
+        })
+    }
+
+    /// Checks that the caller may read the stream at this point, and returns its last version.
+    async fn admit(&self, at: At) -> Result<u64, StateError> {
         let (stream, journal) = (&self.stream, &*self.node.commands().node.journal);
         if at == At::Latest && has_tx() {
             self.report_unguarded();
@@ -152,7 +187,17 @@ impl<A: Aggregate> StateHistory<A> {
         {
             return Err(StateError::NoVersion { stream: stream.clone(), version, last });
         }
-        let mut folded: Option<PastState<A>> = None;
+        Ok(last)
+    }
+
+    async fn fold_upto<'a>(
+        &self,
+        at: At,
+        last: u64,
+        fold: &'a mut Fold<'a>,
+    ) -> Result<PastState<()>, StateError> {
+        let (stream, journal) = (&self.stream, &*self.node.commands().node.journal);
+        let mut folded: Option<PastState<()>> = None;
         let mut after = Offset::ZERO;
         'pages: while folded.as_ref().is_none_or(|folded| folded.version < last) {
             let page = journal.stream_page(stream, after, PAGE).await?;
@@ -180,9 +225,9 @@ impl<A: Aggregate> StateHistory<A> {
                     }
                     break 'pages;
                 }
-                let state = fold(folded.map(|folded| folded.state), event)?;
+                fold_one(fold, event)?;
                 let (version, position, at) = (meta.version, meta.position, meta.at);
-                folded = Some(PastState { state, version, position, at });
+                folded = Some(PastState { state: (), version, position, at });
             }
             if page.upto <= after {
                 let message = format!("the history of stream `{stream}` has a gap after {after}");
@@ -213,8 +258,8 @@ fn has_tx() -> bool {
 }
 
 /// Folds one event. Catches a panic of the aggregate's method.
-fn fold<A: Aggregate>(state: Option<A>, event: &RecordedEvent) -> Result<A, Fault> {
-    match catch_unwind(AssertUnwindSafe(|| event.fold_into(state))) {
+fn fold_one(fold: &mut Fold<'_>, event: &RecordedEvent) -> Result<(), Fault> {
+    match catch_unwind(AssertUnwindSafe(|| fold(event))) {
         Ok(folded) => folded.map_err(|error| Fault::new(FaultCode::Unreadable, error.to_string())),
         Err(panic) => {
             let message = format!(
@@ -231,6 +276,6 @@ fn fold<A: Aggregate>(state: Option<A>, event: &RecordedEvent) -> Result<A, Faul
 
 impl<A> fmt::Debug for StateHistory<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StateHistory").field("stream", &self.stream).finish_non_exhaustive()
+        f.debug_struct("StateHistory").field("stream", &self.history.stream).finish_non_exhaustive()
     }
 }
