@@ -9,3 +9,4 @@ pub(crate) mod new_journal;
 pub(crate) mod people;
 pub(crate) mod retention;
 pub(crate) mod single_node_upgrade;
+pub(crate) mod unknown_events;

@@ -16,7 +16,6 @@ pub(crate) mod renamed_fields;
 mod schema;
 mod survey;
 mod twin_events;
-mod unknown_events;
 mod variant_probe;
 
 #[cfg(test)]

@@ -202,6 +202,11 @@ impl ViewStore {
         self.0.within("snapshots", ".snapshot")
     }
 
+    /// The directory that has how far searches of the history have come, within that of the checkpoints.
+    pub(crate) fn bookmark_files(&self) -> NamedFiles {
+        self.0.within("bookmarks", ".bookmark")
+    }
+
     pub(crate) fn path(&self, projection: &str) -> PathBuf {
         self.0.path(projection)
     }

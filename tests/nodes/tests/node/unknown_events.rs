@@ -4,6 +4,7 @@ use std::path::Path;
 
 use catga::prelude::*;
 use catga::{Builder, DataDir, Past};
+use catga_tests::wait_until;
 use futures_util::future::join_all;
 
 macro_rules! release {
@@ -101,8 +102,8 @@ async fn visit(node: &Node, count: u32) {
 }
 
 #[tokio::test]
-async fn a_former_name_is_reported_anywhere_in_a_short_history_and_at_the_end_of_a_long_one() {
-    for (before, after) in [(0, 0), (700, 700), (6000, 0)] {
+async fn a_former_name_is_reported_at_once_in_a_short_history() {
+    for (before, after) in [(0, 0), (700, 700)] {
         let dir = tempfile::tempdir().expect("a directory");
         let node = start(old::node(), dir.path()).await;
         visit(&node, before).await;
@@ -115,6 +116,21 @@ async fn a_former_name_is_reported_anywhere_in_a_short_history_and_at_the_end_of
         assert!(reported(old::node(), dir.path()).await.is_empty());
         assert!(reported(converted::node(), dir.path()).await.is_empty());
     }
+}
+
+#[tokio::test]
+async fn one_event_with_a_former_name_is_found_within_a_long_history() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start(old::node(), dir.path()).await;
+    visit(&node, 5900).await;
+    node.publish(old::Activated { member: 1 }).await.expect("recorded");
+    visit(&node, 500).await;
+    node.shutdown().await;
+
+    let node = start(renamed::node(), dir.path()).await;
+    let is_reported = || node.health().findings.iter().any(|it| it.code == "event-unknown");
+    wait_until("it is reported", is_reported).await;
+    node.shutdown().await;
 }
 
 #[tokio::test]

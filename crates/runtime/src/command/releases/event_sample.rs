@@ -20,7 +20,7 @@ use crate::command::streams::boundaries::ended_key;
 pub(super) const PAGE: usize = 256;
 
 /// The most stretches after the oldest events.
-pub(super) const STRETCHES_MAX: u64 = 16;
+const STRETCHES_MAX: u64 = 16;
 
 /// The most reads in each of them.
 const READS_MAX: usize = 32;

@@ -4,7 +4,8 @@ use std::any::{TypeId, type_name};
 use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::{
-    Aggregate, Event, EventShape, EventVisitor, RecordedEvent, Stream, StreamEvent, StreamPlace,
+    Aggregate, Event, EventShape, EventVisitor, RecordedEvent, Stream, StreamEvent, StreamName,
+    StreamPlace, payload_hash,
 };
 use parking_lot::Mutex;
 
@@ -12,11 +13,13 @@ use super::alike_variants::AmbiguousTypes;
 use super::moved_events::MovedEvents;
 use super::renamed_fields::RenamedFields;
 use super::twin_events::TwinEvents;
-use super::unknown_events::UnknownEvents;
 use crate::Finding;
 
 /// The most findings about events. Further ones show once these are corrected.
 const DOUBTS_MAX: usize = 16;
+
+/// `Stream::may_fold` of an aggregate.
+type MayFold = fn(&str) -> bool;
 
 /// The event types of a node, and their aggregates.
 #[derive(Debug, Default)]
@@ -28,7 +31,8 @@ pub(crate) struct Namesakes {
     aggregates: Mutex<Aggregates>,
     pub(super) renamed_fields: RenamedFields,
     pub(super) moved: MovedEvents,
-    pub(super) unknown: UnknownEvents,
+    /// The aggregates of the declared events, by their escaped category.
+    folds: BTreeMap<String, Vec<MayFold>>,
     pub(crate) ambiguous: AmbiguousTypes,
     pub(crate) twins: TwinEvents,
     /// By the name, the version and the category of the event.
@@ -43,7 +47,7 @@ struct Aggregates {
     views: BTreeMap<TypeId, Vec<&'static str>>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 struct EventType {
     id: TypeId,
     rust_name: &'static str,
@@ -56,13 +60,18 @@ impl Namesakes {
     pub(crate) fn add<E: Event>(&mut self) {
         let (id, rust_name, categories) = (TypeId::of::<E>(), type_name::<E>(), E::CATEGORIES);
         let (has_name, is) = (RecordedEvent::has_name_of::<E>, RecordedEvent::is::<E>);
-        self.add_shape(EventShape::of::<E>(), E::EPHEMERAL);
-        for name in E::NAMES.iter().filter(|_| !E::EPHEMERAL) {
+        let event = EventType { id, rust_name, categories, has_name, is };
+        self.add_type(event, EventShape::of::<E>(), E::EPHEMERAL);
+    }
+
+    fn add_type(&mut self, event: EventType, shape: EventShape, is_ephemeral: bool) {
+        self.add_shape(shape, is_ephemeral);
+        for name in shape.names.iter().filter(|_| !is_ephemeral) {
             let types = self.events.entry(name).or_default();
-            if types.iter().all(|known| known.id != id) {
-                types.push(EventType { id, rust_name, categories, has_name, is });
-                if !E::TAG_NAMES.is_empty() {
-                    self.tagged.entry(name).or_default().push(EventShape::of::<E>());
+            if types.iter().all(|known| known.id != event.id) {
+                types.push(event);
+                if !shape.tags.is_empty() {
+                    self.tagged.entry(name).or_default().push(shape);
                 }
             }
         }
@@ -79,13 +88,21 @@ impl Namesakes {
         self.add::<E>();
         if E::CATEGORIES.is_empty() {
             // An `Event` that is implemented by hand gets the events of its name in all streams.
-            for it in self.events.values_mut().flatten().filter(|it| it.id == TypeId::of::<E>()) {
-                it.categories = const { &[E::Stream::CATEGORY] };
-            }
+            self.set_categories(TypeId::of::<E>(), const { &[E::Stream::CATEGORY] });
         }
-        self.unknown.add::<E::Stream>();
-        let streams = &mut self.aggregates.get_mut().streams;
-        streams.entry(E::Stream::CATEGORY).or_default().insert(type_name::<E::Stream>());
+        self.add_stream(E::Stream::CATEGORY, type_name::<E::Stream>(), E::Stream::may_fold);
+    }
+
+    fn set_categories(&mut self, event: TypeId, categories: &'static [&'static str]) {
+        for it in self.events.values_mut().flatten().filter(|it| it.id == event) {
+            it.categories = categories;
+        }
+    }
+
+    fn add_stream(&mut self, category: &'static str, rust_name: &'static str, may_fold: MayFold) {
+        let escaped = StreamName::new(category, "").category().to_owned();
+        self.folds.entry(escaped).or_default().push(may_fold);
+        self.aggregates.get_mut().streams.entry(category).or_default().insert(rust_name);
     }
 
     pub(crate) fn add_aggregate<A: Aggregate>(&mut self) {
@@ -112,9 +129,23 @@ impl Namesakes {
         self.renamed_fields.shapes(|_| true).iter().map(|shape| shape.name).collect()
     }
 
-    /// True if a reader has a type with this current or former name.
-    pub(super) fn reads_name(&self, name: &str) -> bool {
-        self.events.contains_key(name)
+    /// True if a declared event names its aggregate.
+    pub(crate) fn has_aggregates(&self) -> bool {
+        !self.folds.is_empty()
+    }
+
+    /// True if `event` is in a stream of such an aggregate, and neither that nor a reader knows its name.
+    pub(crate) fn is_unknown(&self, event: &RecordedEvent) -> bool {
+        let aggregates = self.folds.get(event.meta.stream.category());
+        aggregates.is_some_and(|all| !all.iter().any(|may_fold| may_fold(&event.name)))
+            && !self.events.contains_key(&*event.name)
+    }
+
+    /// A hash of the declared event types and categories.
+    pub(crate) fn declared_hash(&self) -> u64 {
+        let mut names: Vec<&str> = self.events.values().flatten().map(|it| it.rust_name).collect();
+        names.extend(self.folds.keys().map(String::as_str));
+        payload_hash(names.join(" ").as_bytes())
     }
 
     /// Notes each event with a field that may have been renamed.
@@ -176,7 +207,6 @@ impl Namesakes {
         shared
             .chain(self.doubts.lock().values().cloned())
             .chain(missed)
-            .chain(self.unknown.findings())
             .chain(self.twins.findings())
             .chain(self.ambiguous.findings())
             .collect()

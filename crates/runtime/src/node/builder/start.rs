@@ -33,7 +33,8 @@ use crate::upkeep::hand_over::{check_not_handed_over, note_former_program};
 use crate::upkeep::new_journal::activate_version;
 use crate::upkeep::people::{check_root_keys, erase_again};
 use crate::upkeep::retention::{Readers, Retention, withdraw_report};
-use crate::{Backend, Limits, Node, Parts, Rehearsal, StartError, StartFault};
+use crate::upkeep::unknown_events;
+use crate::{Backend, Limits, Node, Parts, Rehearsal, StartError, StartFault, ViewStore};
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// Opens the journal and starts the node. Returns once all projections and tables have caught up.
@@ -290,7 +291,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             }
         }
         Box::pin(withdraw_report(&commands)).await;
-        let mut hashing = None;
+        let (mut hashing, bookmarks) = (None, views.as_ref().map(ViewStore::bookmark_files));
         if let Some(views) = views.filter(|_| is_current) {
             let projectors = &assembly.wiring.projectors;
             if let Err(fault) = resume(projectors, &host, &views, &journal).await {
@@ -324,8 +325,9 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         // Views must catch up, so that no read returns older state than before the restart.
         node.0.projections.reach(node.position().offset).await;
         node.0.tables.reach(node.position().offset, &node.0.context.host).await;
-        if let Some(types) = node.0.commands.releases.namesakes.get().filter(|_| is_current) {
-            Box::pin(types.search_unknown(&node.0.context)).await;
+        if is_current {
+            let task = unknown_events::search(node.0.commands.clone(), bookmarks).await;
+            node.0.tasks.lock().extend(task);
         }
         balancing::join_peers(&node).await?;
         node.0.subscriptions.wait_for_cursors(&node.0.commands).await;
