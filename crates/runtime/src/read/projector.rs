@@ -225,9 +225,6 @@ impl Projector {
         let folded = work.time(|| catch_unwind(AssertUnwindSafe(|| self.cell.fold(events, upto))));
         match folded {
             Ok(Ok(())) => {
-                if self.checkpointer.get().is_some() {
-                    events.iter().for_each(|event| self.provenance.folded(event));
-                }
                 self.folded.advance(upto);
                 return true;
             }
@@ -278,9 +275,9 @@ pub(crate) async fn resume(
     let (mut tasks, failure) = (Vec::new(), Arc::new(OnceLock::new()));
     for projector in projectors {
         let (projector, store, journal) = (projector.clone(), store.clone(), journal.clone());
-        let (build, failure) = (host.build_id(), failure.clone());
+        let (machine, failure) = (host.clone(), failure.clone());
         let task = async move {
-            if let Err(fault) = projector.resume(store, journal, build).await {
+            if let Err(fault) = projector.resume(store, journal, machine.executable_hash()).await {
                 failure.get_or_init(|| fault);
             }
         };

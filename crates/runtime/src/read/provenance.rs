@@ -3,15 +3,14 @@
 //! In go the [`Proof`] that was stored with a view, and the events that the view folds. Out come its [`Origin`], its next
 //! proof, and the findings `view-incomplete` and `view-unproven`. The view's projector decides whether it is rebuilt.
 
+mod doubt;
 mod findings;
 mod forgotten;
 #[cfg(test)]
 mod fuzz;
 mod proof;
-mod samples;
 mod statement_ranges;
 mod statements;
-mod trials;
 
 use std::panic::catch_unwind;
 use std::sync::atomic::AtomicBool;
@@ -24,9 +23,9 @@ use catga_core::{
 use catga_journal::{Filter, Journal};
 use parking_lot::Mutex;
 
+pub(crate) use self::doubt::Doubt;
 pub(crate) use self::forgotten::ForgottenEvents;
 pub(crate) use self::proof::Proof;
-use self::samples::{Reader, Samples};
 pub(crate) use self::statement_ranges::StatementRanges;
 pub(crate) use self::statements::StatementDigest;
 use crate::base::race::yield_now;
@@ -35,9 +34,6 @@ use crate::read::read_upto::read_upto;
 
 /// The most events of one read from the journal.
 const PAGE: usize = 1024;
-
-/// How many of its first events a projection folds again, to compare the result.
-const FIRST_EVENTS: usize = 32;
 
 /// The digest of an encoded state. The order within its lists and maps does not count.
 pub(crate) type StateDigest = fn(&[u8]) -> u64;
@@ -54,16 +50,15 @@ pub(crate) struct Provenance {
     fold_hashes: &'static [u64],
     default_digest: Option<u64>,
     state_digest: Option<StateDigest>,
-    samples: Samples,
-    /// The ids of the doubts that the program accepts. Nodes with different samples may need one each.
+    /// The ids of the doubts that the program accepts. Each node may have another one.
     accept: &'static str,
     forgotten: ForgottenEvents,
     /// False if the view is complete without forgotten events.
     needs_forgotten: bool,
     /// What the view lacks. It is stored in the proof, so it lasts until the view is rebuilt.
     pub(crate) lacks: Arc<OnceLock<String>>,
-    /// Why a rebuild might give another state than the stored one. It is stored too, and lasts until the view is
-    /// rebuilt or the program accepts it.
+    /// The [key](Doubt::key) of its doubt. It is stored too, and lasts until the view is rebuilt or the program
+    /// accepts it.
     doubt: Mutex<Option<String>>,
     /// What the view lacks and declares not to need. It is stored as `lacks`, for a release that withdraws that.
     waived: OnceLock<String>,
@@ -80,31 +75,33 @@ pub(crate) enum Origin {
     OtherJournal,
     /// From folds that took other events, of which the journal has one with this name.
     OtherEvents(String),
-    /// From other code, which may make the same state. The text says what has changed.
-    OtherCode(String),
+    /// From other code, which may make the same state.
+    OtherCode(Doubt),
 }
 
-/// Collects what the types of a view's events tell.
+/// Collects the categories of a view's events.
 #[derive(Default)]
-struct EventTypes {
-    categories: Vec<&'static str>,
-    readers: Vec<Reader>,
+struct Categories(Vec<&'static str>);
+
+impl Categories {
+    fn add(&mut self, category: &'static str) {
+        if !self.0.contains(&category) {
+            self.0.push(category);
+        }
+    }
 }
 
-impl EventVisitor for EventTypes {
+impl EventVisitor for Categories {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
-        self.readers.push(samples::read::<E>);
-        if !self.categories.contains(&E::Stream::CATEGORY) {
-            self.categories.push(E::Stream::CATEGORY);
-        }
+        self.add(E::Stream::CATEGORY);
     }
 }
 
 /// The provenance of `$view`. `Projection` and `TableProjection` have the same items, and no common trait.
 macro_rules! provenance {
-    ($kind:literal, $view:ident, $trial:expr, $state_digest:expr, $default_digest:expr) => {{
-        let mut types = EventTypes::default();
-        $view::visit_events(&mut types);
+    ($kind:literal, $view:ident, $state_digest:expr, $default_digest:expr) => {{
+        let mut categories = Categories::default();
+        $view::visit_events(&mut categories);
         Provenance {
             kind: $kind,
             name: $view::NAME,
@@ -114,9 +111,8 @@ macro_rules! provenance {
             fold_hashes: $view::FOLD_HASHES,
             default_digest: $default_digest,
             state_digest: $state_digest,
-            samples: Samples::new(types.readers, $trial),
             accept: $view::ACCEPT,
-            forgotten: ForgottenEvents::of(&types.categories),
+            forgotten: ForgottenEvents::of(&categories.0),
             needs_forgotten: $view::NEEDS_FORGOTTEN,
             lacks: Arc::default(),
             doubt: Mutex::default(),
@@ -132,25 +128,17 @@ impl Provenance {
         provenance!(
             "projection",
             P,
-            (trials::of_projection::<P>, false),
             P::STATE_DIGEST,
             P::STATE_DIGEST.and_then(|digest| Some(digest(&saved()?)))
         )
     }
 
     pub(crate) fn of_table<T: TableProjection>() -> Self {
-        provenance!("table", T, (trials::of_table::<T>, true), None, None)
-    }
-
-    /// Notes that the view has folded `event`.
-    pub(crate) fn folded(&self, event: &RecordedEvent) {
-        self.samples.offer(event);
+        provenance!("table", T, None, None)
     }
 
     /// The proof of the view when it is folded up to `offset`.
     pub(crate) async fn proof(&self, journal: &dyn Journal, offset: Offset) -> Proof {
-        let first = self.first_events(journal, offset).await;
-        let (samples, outcomes) = self.samples.all(first.as_deref());
         Proof {
             incarnation: journal.incarnation(),
             offset: offset.0,
@@ -162,16 +150,13 @@ impl Provenance {
             doubt: self.doubt.lock().clone(),
             fold_hashes: self.fold_hashes.to_vec(),
             default_digest: self.default_digest,
-            samples,
-            outcomes,
             ..Proof::default()
         }
     }
 
     /// True if `proof` describes these folds.
     pub(crate) fn has_folds_of(&self, proof: &Proof) -> bool {
-        let has_outcomes = proof.samples.is_empty() || !proof.outcomes.is_empty();
-        proof.folds_hash == self.folds_hash && proof.events == self.events && has_outcomes
+        proof.folds_hash == self.folds_hash && proof.events == self.events
     }
 
     /// Finds the origin of a view that is stored up to `offset`. The journal must have applied everything that was
@@ -186,8 +171,6 @@ impl Provenance {
             return Origin::OtherJournal;
         }
         let Some(proof) = proof else { return Origin::Same };
-        let first = self.first_events(journal, Offset(proof.offset)).await;
-        let other_result = self.samples.retake(journal, proof, first.as_deref()).await;
         let removed =
             proof.events.iter().map(String::as_str).filter(|name| !self.events.contains(name));
         let differing: Vec<_> = self.added_since(proof).chain(removed.clone()).collect();
@@ -205,16 +188,13 @@ impl Provenance {
             }
             Err(_) => true,
         };
-        let what = if has_other_folds {
-            "its folds have changed".to_owned()
+        if has_other_folds {
+            Origin::OtherCode(Doubt::OtherFolds)
         } else if proof.default_digest.zip(self.default_digest).is_some_and(|(was, is)| was != is) {
-            "its `Default` has changed".to_owned()
-        } else if let Some(what) = other_result {
-            what
+            Origin::OtherCode(Doubt::OtherDefault)
         } else {
-            return Origin::Same;
-        };
-        Origin::OtherCode(format!("{what}, and its version has not"))
+            Origin::Same
+        }
     }
 
     /// The offset up to which a view that is stored up to `stored` loses nothing if events are forgotten. The search
@@ -267,27 +247,6 @@ impl Provenance {
         wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
     ) -> Result<bool, Fault> {
         self.forgotten.any(journal, range, wants).await
-    }
-
-    /// The events with which a rebuild up to `upto` would begin, if all of them can be read. None for a table.
-    async fn first_events(
-        &self,
-        journal: &dyn Journal,
-        upto: Offset,
-    ) -> Option<Vec<RecordedEvent>> {
-        if self.samples.are_tried {
-            return None;
-        }
-        let page = journal.page(Offset::ZERO, &Filter::Names(self.events), FIRST_EVENTS).await;
-        let mut events = page.map(|page| page.events).unwrap_or_default();
-        events.truncate(FIRST_EVENTS);
-        events.retain(|event| event.meta.position.offset <= upto);
-        let last = events.last().map_or(Offset::ZERO, |event| event.meta.position.offset);
-        let wants = |event: &RecordedEvent| self.events.contains(&&*event.name);
-        if self.needs_forgotten(journal, (Offset::ZERO, last), &wants).await != Ok(false) {
-            events.clear();
-        }
-        Some(events)
     }
 
     /// The events that these folds take, and those of `proof` did not.

@@ -96,9 +96,8 @@ fn checkpoint_of_a_large_state_uses_a_separate_copy() {
         write(&node).await;
         checkpointed(&host, &node, 1).await;
         let first = node.projections()[0].checkpointed;
-        // The proof folds a few events again.
         let folded = FOLDED.load(Ordering::Relaxed);
-        assert!((20_000..20_200).contains(&folded), "once beside, from the start: {folded}");
+        assert_eq!(folded, 20_000, "once beside, from the start");
         write(&node).await;
         checkpointed(&host, &node, first.map_or(0, |offset| offset.0) + 20).await;
         let folded = FOLDED.load(Ordering::Relaxed);

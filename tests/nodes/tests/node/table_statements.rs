@@ -27,7 +27,6 @@ impl Article {
     fn sold(&mut self, _event: &Sold) {}
 }
 
-/// Among the articles from 1 to 20, it is no sample.
 const BOOK: u32 = 11;
 const NOT_A_NUMBER: u32 = 100;
 const VARYING: u32 = 101;
@@ -143,7 +142,7 @@ async fn release(
 }
 
 #[test]
-fn a_change_that_affects_no_sample_is_a_finding() {
+fn a_change_that_affects_one_event_is_a_finding() {
     run(1, async |host| {
         let dir = tempfile::tempdir().expect("a directory");
         let machine = (&host, dir.path());

@@ -16,7 +16,7 @@ use super::forced_pace::ForcedPace;
 use super::restoring::{Stored, restore, unsaved_field};
 use super::{ErasedProjection, PAGE};
 use crate::Finding;
-use crate::read::provenance::Provenance;
+use crate::read::provenance::{Doubt, Provenance};
 use crate::read::view_store::{CheckpointKey, ViewStore};
 
 /// A state of this size takes some milliseconds to encode. Folding, and all commands that wait for the
@@ -28,9 +28,6 @@ const LARGE_RETRY_PAUSE: Duration = Duration::from_mins(10);
 
 /// The number of failures in a row that are a finding.
 const LASTING_FAILURES: u32 = 3;
-
-const LOSSY: &str =
-    "serde skips or converts a value that `Debug` shows, so its checkpoint differs from its state";
 
 /// Writes the checkpoints of one projection.
 pub(super) struct Checkpointer {
@@ -292,9 +289,9 @@ impl Checkpointer {
             let mut proof = self.provenance.proof(&*self.journal, offset).await;
             proof.build = if is_inherited { Some(0) } else { self.build };
             // The live view is right, so only a start from this checkpoint has the doubt. A field that the stored
-            // bytes reveal keeps its own text, which the program may have accepted.
+            // bytes reveal keeps its own doubt, which the program may have accepted.
             if is_lossy && proof.doubt.is_none() && unsaved_field(&*self.cell, &state).is_none() {
-                proof.doubt = Some(LOSSY.to_owned());
+                proof.doubt = Some(Doubt::LossyCheckpoint.key());
             }
             match self.checkpointed() {
                 None => self.store.write_first(&self.key, &proof, &state).await,

@@ -9,7 +9,7 @@ use catga_journal::Journal;
 use super::ErasedProjection;
 use crate::base::named_files::ReadError;
 use crate::base::stamp::has_history;
-use crate::read::provenance::{Origin, Proof, Provenance};
+use crate::read::provenance::{Doubt, Origin, Proof, Provenance};
 use crate::read::view_store::{CheckpointKey, ViewStore};
 
 /// What the files of a projection have given.
@@ -74,9 +74,12 @@ pub(super) async fn restore(
     };
     let (proof, mut doubt) = match stored.proof {
         // A release that writes stamps writes proofs too.
-        Ok(None) if stamp.is_some() => (None, Some("its checkpoint has no proof".to_owned())),
+        Ok(None) if stamp.is_some() => (None, Some(Doubt::NoProof)),
         Ok(proof) => (proof, None),
-        Err(error) => (None, Some(format!("the proof of its checkpoint cannot be read: {error}"))),
+        Err(error) => {
+            tracing::warn!(projection, %error, "cannot read the proof of a checkpoint");
+            (None, Some(Doubt::UnreadableProof))
+        }
     };
     let origin = match has_history(journal, offset, stamp).await {
         true => provenance.origin(journal, offset, proof.as_ref()).await,
@@ -88,29 +91,27 @@ pub(super) async fn restore(
             tracing::warn!(projection, %offset, "folding all events: the journal has lost effects that the checkpoint has");
             return None;
         }
-        Origin::OtherCode(why) => doubt = Some(why.clone()),
-        Origin::OtherEvents(_) => {
-            doubt = Some("its folds have changed, and its version has not".to_owned());
-        }
+        Origin::OtherCode(why) => doubt = Some(*why),
+        Origin::OtherEvents(_) => doubt = Some(Doubt::OtherFolds),
     }
-    if let Some(why) = doubt.as_ref().or(proof.as_ref().and_then(|it| it.doubt.as_ref())) {
+    if let Some(why) = doubt.map(Doubt::key).or_else(|| proof.as_ref()?.doubt.clone()) {
         let filter = cell.filter();
         let wants = |event: &RecordedEvent| filter.wants(&event.name);
         if provenance.needs_forgotten(journal, (Offset::ZERO, offset), &wants).await == Ok(false) {
-            tracing::warn!(projection, "folding all events: {why}");
+            tracing::warn!(projection, "folding all events: {}", Doubt::message(&why));
             return None;
         }
     }
     decode_into(cell, offset, &state)?;
     proof.iter().for_each(|proof| provenance.adopt(proof));
-    const KEPT: &str = "its checkpoint is used, since a rebuild would lack forgotten events";
     match (origin, doubt) {
         (Origin::OtherEvents(name), _) => {
             provenance.set_lacks(format!(
-                "what its changed folds make of earlier events `{name}`; {KEPT}"
+                "what its changed folds make of earlier events `{name}`; its checkpoint is used, since a rebuild \
+                 would lack forgotten events"
             ));
         }
-        (_, Some(why)) => provenance.set_doubt(format!("{why}; {KEPT}")),
+        (_, Some(why)) => provenance.set_doubt(why.key_if_kept()),
         (_, None) => {}
     }
     let is_inherited =
@@ -126,18 +127,13 @@ pub(super) async fn restore(
 }
 
 /// Says so if `state` lacks a field of the projection.
-pub(super) fn unsaved_field(cell: &dyn ErasedProjection, state: &[u8]) -> Option<String> {
+pub(super) fn unsaved_field(cell: &dyn ErasedProjection, state: &[u8]) -> Option<Doubt> {
     let name = catch_unwind(AssertUnwindSafe(|| cell.unsaved_struct(state))).ok()??;
-    if name == catga_core::CONVERTED_ONE_WAY {
-        let why = "a field has `serialize_with` and no `deserialize_with`, so its checkpoint may have changed it";
-        return Some(why.to_owned());
-    }
-    if name.contains("::") {
-        return Some(format!(
-            "`{name}` has `untagged` variants that its checkpoint cannot tell apart"
-        ));
-    }
-    Some(format!("`{name}` has a new field or one that serde skips, which its checkpoint lacks"))
+    Some(match name {
+        catga_core::CONVERTED_ONE_WAY => Doubt::ConvertedOneWay,
+        name if name.contains("::") => Doubt::AlikeVariants(name),
+        name => Doubt::UnsavedField(name),
+    })
 }
 
 fn decode_into(cell: &dyn ErasedProjection, offset: Offset, state: &[u8]) -> Option<()> {

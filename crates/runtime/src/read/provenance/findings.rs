@@ -2,19 +2,16 @@
 
 use std::sync::atomic::Ordering;
 
-use catga_core::{Fault, Offset, RecordedEvent, payload_hash};
+use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
-use super::{Proof, Provenance, StateDigest};
+use super::{Doubt, Proof, Provenance, StateDigest};
 use crate::Finding;
 use crate::command::releases::Namesakes;
 
 /// Begins the only lack that `needs_forgotten = false` excuses. Stored proofs have this text.
 const FORGOTTEN: &str = "events that were forgotten before it folded them";
-
-const DIFFERS: &str = "the events that are left fold to another state, so its code has changed or \
-                       `needs_forgotten = false` is a mistake";
 
 impl Provenance {
     /// Takes over what the stored view is known to lack, and its doubt.
@@ -22,8 +19,8 @@ impl Provenance {
         if let Some(lacks) = &proof.lacks {
             self.set_lacks(lacks.clone());
         }
-        if let Some(why) = &proof.doubt {
-            self.set_doubt(why.clone());
+        if let Some(key) = &proof.doubt {
+            self.set_doubt(key.clone());
         }
     }
 
@@ -47,7 +44,7 @@ impl Provenance {
     /// Notes if one of `events` is in doubt. The node's own finding about it ends at a restart.
     pub(crate) fn check_names(&self, namesakes: Option<&Namesakes>, events: &[RecordedEvent]) {
         if namesakes.is_some_and(|it| it.doubts_any(events)) && self.doubt.lock().is_none() {
-            self.set_doubt("it has met an event that was `event-in-doubt`".to_owned());
+            self.set_doubt(Doubt::DoubtedEvent.key());
         }
     }
 
@@ -63,40 +60,47 @@ impl Provenance {
         let _ = self.lacks.set(what);
     }
 
-    /// Replaces the doubt, unless the program accepts this one.
-    pub(crate) fn set_doubt(&self, why: String) {
+    /// Replaces the doubt by the one with this [key](Doubt::key), unless the program accepts it.
+    pub(crate) fn set_doubt(&self, key: String) {
         let mut doubt = self.doubt.lock();
-        if doubt.as_ref() != Some(&why) && !self.accept.contains(&self.id_of(&why)) {
-            tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {why}");
-            *doubt = Some(why);
+        if doubt.as_ref() != Some(&key) && !self.accepts(&key) {
+            self.log_doubt(&key);
+            *doubt = Some(key);
         }
     }
 
     /// The digest by which the view must equal a rebuild without forgotten events; none if the two may differ.
     pub(crate) fn digest_to_compare(&self) -> Option<StateDigest> {
-        let may_differ = self.needs_forgotten || self.accept.contains(&self.id_of(DIFFERS));
+        let may_differ = self.needs_forgotten || self.accepts(&Doubt::OtherState.key());
         self.state_digest.filter(|_| !may_differ)
     }
 
     /// Notes that such a rebuild has another state.
     pub(crate) fn set_differs(&self) {
-        tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {DIFFERS}");
+        self.log_doubt(&Doubt::OtherState.key());
         self.differs.store(true, Ordering::Relaxed);
     }
 
-    /// The id depends on the code, so that accepting one change accepts no later one.
-    fn id_of(&self, doubt: &str) -> String {
-        let code = self.folds_hash ^ self.default_digest.unwrap_or(0);
-        format!("{:08x}", (payload_hash(doubt.as_bytes()) ^ code) >> 32)
+    fn log_doubt(&self, key: &str) {
+        let why = Doubt::message(key);
+        tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {why}");
+    }
+
+    fn accepts(&self, key: &str) -> bool {
+        self.accept.contains(&self.id_of(key))
+    }
+
+    fn id_of(&self, key: &str) -> String {
+        Doubt::id(key, self.folds_hash ^ self.default_digest.unwrap_or(0))
     }
 
     pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> {
         let Self { kind, name, .. } = *self;
         let lacks = self.lacks.get().map(|what| ("view-incomplete", format!("lacks {what}")));
         let lacks = lacks.filter(|_| !Failpoint::IncompleteViewUnreported.is_active());
-        let differs = self.differs.load(Ordering::Relaxed).then_some(DIFFERS);
-        let doubt = self.doubt.lock().as_deref().or(differs).map(|why| {
-            let id = self.id_of(why);
+        let differs = self.differs.load(Ordering::Relaxed).then(|| Doubt::OtherState.key());
+        let doubt = self.doubt.lock().clone().or(differs).map(|key| {
+            let (why, id) = (Doubt::message(&key), self.id_of(&key));
             let text = format!(
                 "may be wrong: {why}; rebuild it, or write `accept = \"{id}\"` in its attribute if it is right"
             );

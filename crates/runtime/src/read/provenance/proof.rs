@@ -2,12 +2,12 @@ use catga_core::Offset;
 use catga_journal::Journal;
 use prost::Message;
 
-use super::samples::Sample;
 use super::statements::StatementDigest;
-use super::trials::Outcomes;
 use crate::base::stamp::has_history;
 
 /// What is stored beside a view to show where it came from.
+///
+/// The tags 12 and 14 are reserved, since stored proofs have them.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Proof {
     #[prost(fixed64, tag = "1")]
@@ -29,7 +29,7 @@ pub(crate) struct Proof {
     /// The offset at which the dead letters of a table last changed.
     #[prost(uint64, tag = "8")]
     pub(crate) dead_letters_at: u64,
-    /// Why a rebuild might give another state.
+    /// The [key](super::Doubt::key) of its doubt.
     #[prost(string, optional, tag = "9")]
     pub(crate) doubt: Option<String>,
     #[prost(fixed64, repeated, tag = "10")]
@@ -37,14 +37,9 @@ pub(crate) struct Proof {
     /// The digest of the `Default` of a projection.
     #[prost(fixed64, optional, tag = "11")]
     pub(super) default_digest: Option<u64>,
-    #[prost(message, repeated, tag = "12")]
-    pub(super) samples: Vec<Sample>,
     /// The newest effect whose statements the rows of a table have.
     #[prost(uint64, optional, tag = "13")]
     pub(crate) last_stored: Option<u64>,
-    /// What the folds made of the samples.
-    #[prost(btree_map = "fixed64, fixed64", tag = "14")]
-    pub(super) outcomes: Outcomes,
     /// The executable that has folded all events of the view; zero if several have.
     #[prost(fixed64, optional, tag = "15")]
     pub(crate) build: Option<u64>,

@@ -18,7 +18,7 @@ use super::transaction::Transaction;
 use crate::base::race::yield_now;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
-use crate::read::provenance::{Proof, StatementDigest, StatementRanges};
+use crate::read::provenance::{Doubt, Proof, StatementDigest, StatementRanges};
 
 /// How often each fold must give the same statements before a difference counts. A value may depend on the order of a
 /// `HashMap`.
@@ -71,7 +71,8 @@ impl Audit {
         commands: &Arc<Commands>,
     ) -> Option<AbortOnDrop> {
         let host = &commands.node.host;
-        if self.build? == host.build_id()? || table.dead_letters().complete_upto().is_some() {
+        if self.build? == host.executable_hash()? || table.dead_letters().complete_upto().is_some()
+        {
             return None;
         }
         let (sender, receiver) = oneshot::channel();
@@ -118,11 +119,8 @@ impl Check {
     async fn run(self, verdict: oneshot::Sender<bool>) {
         match self.difference().await {
             Ok(difference) => {
-                if let Some(hash) = difference {
-                    self.table.provenance.set_doubt(format!(
-                        "its folds make other statements of earlier events (difference {hash:016x}), and its \
-                         version has not changed"
-                    ));
+                if let Some(difference) = difference {
+                    self.table.provenance.set_doubt(Doubt::OtherStatements { difference }.key());
                 }
                 let _ = verdict.send(difference.is_some());
                 // So that the proof is written soon.

@@ -41,7 +41,6 @@ impl Folder {
         }
         match self.work.begin(item) {
             Ok(_attempt) => self.work.time(|| fold(&self.definition, event)).inspect(|rows| {
-                self.provenance.folded(event);
                 self.varying.check(rows.statements().iter().map(|it| it.sql));
             }),
             Err(crashed) => {

@@ -37,12 +37,14 @@ pub(crate) async fn open(
         (place.now_ms, place.statement_timeout) = (host.wall_ms(), limits.attempt_timeout);
         let (opened, result) = oneshot::channel::<OpenResult>();
         let folder = Folder::new(table, supervisor.work(WorkKind::Table, definition.name));
-        let (backend, work, sleeper) = (backend.clone(), folder.work.clone(), host.clone());
+        let (backend, work, machine) = (backend.clone(), folder.work.clone(), host.clone());
         let open = async move {
+            // The first call reads the executable, and no command should wait for that.
+            machine.executable_hash();
             // The start of the node may be cancelled meanwhile.
             while !opened.is_closed() {
                 match open_one(&*backend, place.clone(), definition.statements).await {
-                    Err(TableError::Unavailable(why)) => sleeper.sleep(work.failed(&why)).await,
+                    Err(TableError::Unavailable(why)) => machine.sleep(work.failed(&why)).await,
                     result => {
                         work.recovered();
                         return drop(opened.send(result));

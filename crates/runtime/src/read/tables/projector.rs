@@ -13,13 +13,13 @@ use super::folder::Folder;
 use super::notes::{Notes, REBUILD};
 use super::requests::{Request, with_requests};
 use super::stop::Setback;
-use super::transaction::{Transaction, out_of_order};
+use super::transaction::Transaction;
 use super::{TableState, fence, outside};
 use crate::StartFault;
 use crate::base::misses::MissCheck;
 use crate::base::race::yield_now;
 use crate::command::Commands;
-use crate::read::provenance::{Origin, Proof};
+use crate::read::provenance::{Doubt, Origin, Proof};
 
 /// The maximum number of events in one read from the journal.
 pub(super) const PAGE: usize = 1024;
@@ -103,7 +103,7 @@ impl TableProjector {
                 notes.proof.iter_mut().for_each(|proof| proof.statements = None);
                 // Taken out of the proof, so that it does not replace the new doubt when that is adopted.
                 let former = notes.proof.as_mut().and_then(|proof| proof.doubt.take());
-                former.into_iter().chain([why]).for_each(|why| provenance.set_doubt(why));
+                former.into_iter().chain([why.key()]).for_each(|key| provenance.set_doubt(key));
             }
             Origin::OtherEvents(name) => {
                 let reason = format!(
@@ -243,11 +243,12 @@ impl TableProjector {
                 self.is_standby = false;
                 let synced = commands.node.journal.sync_applied().await;
                 synced.map_err(|fault| Setback::Outage(fault.to_string()))?;
-                let audited = self.audit.with(&transaction, commands.node.host.build_id());
+                let audited = self.audit.with(&transaction, commands.node.host.executable_hash());
                 let mut proof = self.table.provenance.proof(&*commands.node.journal, upto).await;
                 (proof.statements, proof.statement_ranges, proof.build) = audited;
                 proof.last_stored = Some(transaction.last_stored.0);
-                proof.doubt = transaction.overtaken.map(out_of_order).or(proof.doubt);
+                proof.doubt =
+                    transaction.overtaken.map(|at| Doubt::OutOfOrder(at).key()).or(proof.doubt);
                 let notes = Notes::encode(&mut proof, &known, &transaction.change);
                 match fence::commit(&*self.store, stored, &transaction, &notes).await {
                     Ok(()) => {

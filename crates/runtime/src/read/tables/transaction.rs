@@ -339,9 +339,3 @@ impl<'a> Transaction<'a> {
 fn offset(event: &RecordedEvent) -> Offset {
     event.meta.position.offset
 }
-
-pub(super) fn out_of_order(effect: Offset) -> String {
-    format!(
-        "it has stored the effect at offset {effect} after newer ones, since a dead letter held it back"
-    )
-}

@@ -37,7 +37,9 @@ async fn check(path: &Path) {
 
 #[tokio::test]
 async fn data_of_earlier_releases_is_readable() {
-    check(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables")).await;
+    for dir in ["../golden/tables", "../golden/tables/outcomes"] {
+        check(&Path::new(env!("CARGO_MANIFEST_DIR")).join(dir)).await;
+    }
 }
 
 #[tokio::test]
@@ -95,44 +97,4 @@ async fn unlisted_effects_and_the_findings_of_schedules_are_readable() {
     node.discard_dead_letter("sales", letter.position, letter.index).await.expect("requested");
     assert!(node.dead_letters("sales").await.expect("listed").is_empty());
     assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("tea", 1, 4)]));
-}
-
-/// `SalesV2` with the same source, and another `rows!`.
-mod doubled {
-    use super::{Rows, Sold, table};
-
-    macro_rules! rows {
-        ($sql:literal, $sku:expr, $cents:expr) => {
-            catga::rows!($sql, $sku, 2 * $cents)
-        };
-    }
-
-    pub(super) struct Sales;
-
-    #[table(
-        name = "sales",
-        version = 2,
-        schema = "
-    create table sales (sku text primary key, pieces integer, cents integer check (cents >= 0))
-"
-    )]
-    impl Sales {
-        fn sold(event: &Sold) -> Rows {
-            rows!("insert or replace into sales values ($1, 1, $2)", event.sku, event.cents)
-        }
-    }
-}
-
-#[tokio::test]
-async fn stored_outcomes_of_folds_tell_other_behaviour_from_the_same() {
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables/outcomes");
-    check(&golden).await;
-    let dir = tempfile::tempdir().expect("a directory");
-    copy_dir(&golden.join("data"), dir.path());
-    let builder = Catga::builder().name("golden").data_dir(dir.path()).service(|n| {
-        let _ = n.table::<doubled::Sales>();
-        dead_letters::Reports
-    });
-    let findings = builder.start().await.expect("starts").health().degraded.concat();
-    assert!(findings.contains("what its folds make of earlier events"), "{findings}");
 }

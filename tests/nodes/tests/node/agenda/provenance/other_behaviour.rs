@@ -52,8 +52,11 @@ releases! {
 #[test]
 fn another_type_of_a_field_or_another_called_function_rebuilds_a_projection() {
     run(1, async |host| {
+        host.set_build_id(1);
         release::<Set>(&host, &[Create, Fill(3)], |_| 0).await;
+        host.set_build_id(2);
         assert_eq!(release::<List>(&host, &[], |it| it.0.iter().sum()).await, (3, vec![]));
+        host.set_build_id(3);
         assert_eq!(release::<Doubled>(&host, &[], |it| it.0.iter().sum()).await, (6, vec![]));
     });
 }

@@ -137,29 +137,10 @@ upcasts!(mistaken 1 corrected 100);
 fn another_upcast_rebuilds_a_projection() {
     run(1, async |host| {
         release::<Once>(&host, &[Create, Fill(5)], |it| it.0).await;
+        host.set_build_id(1);
         assert_eq!(release::<mistaken::Cents>(&host, &[], |it| it.0).await, (5, vec![]));
+        host.set_build_id(2);
         assert_eq!(release::<corrected::Cents>(&host, &[], |it| it.0).await, (500, vec![]));
-    });
-}
-
-#[test]
-fn each_change_of_an_upcast_has_its_own_id() {
-    async fn doubt<P: Projection>(host: &Arc<catga_testkit::VirtualHost>) -> Option<String> {
-        let builder = Catga::builder().host(host.clone()).data_dir("/data").service(|n| {
-            let _ = n.projection::<P>();
-            Ledger::default()
-        });
-        let node = builder.start().await.expect("it starts");
-        let doubt = node.health().degraded.into_iter().find(|it| it.contains("accept"));
-        node.shutdown().await;
-        host.power_cut().await;
-        doubt
-    }
-    run(1, async |host| {
-        release::<Once>(&host, &[Create, Fill(2), BeginAgain, Fill(3)], |it| it.0).await;
-        assert_eq!(doubt::<mistaken::Cents>(&host).await, None);
-        let first = doubt::<corrected::Cents>(&host).await.expect("a doubt");
-        assert_ne!(doubt::<mistaken::Cents>(&host).await.expect("a doubt"), first);
     });
 }
 

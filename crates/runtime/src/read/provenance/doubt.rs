@@ -1,0 +1,111 @@
+//! The reasons why a rebuild might give a view another state, and the ids by which programs accept them.
+//!
+//! A key reads like a sentence, but is a stored format: proofs have it, nodes that share a table exchange it, and the
+//! ids in the sources of programs are its hashes. To reword a message, add a row to [`WORDING`].
+
+use catga_core::{Offset, payload_hash};
+
+/// Parts of keys, and what messages say in their place.
+const WORDING: &[(&str, &str)] =
+    &[("has met an event that was", "has read or skipped an event with the finding")];
+
+/// Why a view may be wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Doubt {
+    OtherFolds,
+    OtherDefault,
+    /// The events that are not forgotten fold to another state.
+    OtherState,
+    /// With the difference of the digests, so that the next change is another doubt.
+    OtherStatements {
+        difference: u64,
+    },
+    NoProof,
+    UnreadableProof,
+    ConvertedOneWay,
+    /// With the name of the enum.
+    AlikeVariants(&'static str),
+    /// With the name of the struct.
+    UnsavedField(&'static str),
+    LossyCheckpoint,
+    DoubtedEvent,
+    /// A table has stored this effect after newer ones.
+    OutOfOrder(Offset),
+}
+
+impl Doubt {
+    /// Its stored form, which must never change.
+    pub(crate) fn key(self) -> String {
+        match self {
+            Self::OtherFolds => "its folds have changed, and its version has not".into(),
+            Self::OtherDefault => "its `Default` has changed, and its version has not".into(),
+            Self::OtherState => String::from(
+                "the events that are left fold to another state, so its code has changed or \
+                 `needs_forgotten = false` is a mistake",
+            ),
+            Self::OtherStatements { difference } => format!(
+                "its folds make other statements of earlier events (difference {difference:016x}), and its \
+                 version has not changed"
+            ),
+            Self::NoProof => "its checkpoint has no proof".into(),
+            Self::UnreadableProof => "the proof of its checkpoint cannot be read".into(),
+            Self::ConvertedOneWay => String::from(
+                "a field has `serialize_with` and no `deserialize_with`, so its checkpoint may have changed it",
+            ),
+            Self::AlikeVariants(name) => {
+                format!("`{name}` has `untagged` variants that its checkpoint cannot tell apart")
+            }
+            Self::UnsavedField(name) => format!(
+                "`{name}` has a new field or one that serde skips, which its checkpoint lacks"
+            ),
+            Self::LossyCheckpoint => String::from(
+                "serde skips or converts a value that `Debug` shows, so its checkpoint differs from its state",
+            ),
+            Self::DoubtedEvent => "it has met an event that was `event-in-doubt`".into(),
+            Self::OutOfOrder(Offset(effect)) => format!(
+                "it has stored the effect at offset {effect} after newer ones, since a dead letter held it back"
+            ),
+        }
+    }
+
+    /// The key for a projection that keeps its checkpoint despite this doubt.
+    pub(crate) fn key_if_kept(self) -> String {
+        self.key() + "; its checkpoint is used, since a rebuild would lack forgotten events"
+    }
+
+    /// What logs and findings say about `key`, which another release may have stored.
+    pub(crate) fn message(key: &str) -> String {
+        WORDING.iter().fold(key.to_owned(), |text, &(stored, shown)| text.replace(stored, shown))
+    }
+
+    /// The id for `accept`. It depends on the view's code, so that accepting one change accepts no later one.
+    pub(super) fn id(key: &str, code_hash: u64) -> String {
+        format!("{:08x}", (payload_hash(key.as_bytes()) ^ code_hash) >> 32)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ids_that_programs_accept_never_change() {
+        for (key, id) in [
+            (Doubt::OtherFolds.key(), "9fd5a619"),
+            (Doubt::OtherFolds.key_if_kept(), "60c36e7e"),
+            (Doubt::OtherDefault.key(), "2508ebe6"),
+            (Doubt::OtherState.key(), "32607560"),
+            (Doubt::OtherStatements { difference: 7 }.key(), "84f19534"),
+            (Doubt::NoProof.key(), "d0893ed9"),
+            (Doubt::UnreadableProof.key(), "54f6fc46"),
+            (Doubt::ConvertedOneWay.key(), "8546d586"),
+            (Doubt::AlikeVariants("a::Price").key(), "879bb5b6"),
+            (Doubt::UnsavedField("Row").key(), "870040f9"),
+            (Doubt::LossyCheckpoint.key(), "eb740901"),
+            (Doubt::DoubtedEvent.key(), "eab70e9f"),
+            (Doubt::OutOfOrder(Offset(7)).key(), "ce4715c5"),
+        ] {
+            assert_eq!(Doubt::id(&key, 0), id, "{key}");
+        }
+    }
+}
