@@ -7,8 +7,7 @@
 //!
 //! A proof covers the role of its sender and both hellos with their nonces. So replayed and reflected proofs are
 //! invalid. The acceptor proves last, so that a client without the secret gets nothing to test guesses with. Its proof
-//! includes the id of its data directory: some [members](crate::member_proofs) that cannot prove anything are
-//! recognized by that id and their name.
+//! includes the id of its data directory, which an unauthenticated client thus does not learn.
 //!
 //! Mutual [TLS](crate::tls), if configured, encrypts the stream between the upgrade and the handshake. A
 //! hello is then accepted only if the certificate names the same node.
@@ -160,9 +159,8 @@ where
     let mut peer_hello = Hello::read(&theirs).map_err(Abort::Reject)?;
     let (protocol, proof) = peer_hello.negotiate(options).map_err(Abort::Reject)?;
     verify_certificate(context, framed, &peer_hello.name)?;
-    let secret = options.secret_for(proof).map(|secret| secret.for_protocol(protocol));
-    let secret = secret.as_ref();
-    let store_in_proof = secret.is_some() && protocol.has_store_in_proof();
+    let secret = options.secret_for(proof);
+    let store_in_proof = secret.is_some();
     let peer_of = |hello: &Hello| {
         let peer = hello.peer(options)?;
         proof.authorize(&peer, &context.proofs).map(|()| peer)
@@ -201,9 +199,6 @@ where
             peer
         }
     };
-    if options.local_secret.is_some() && secret.is_some() {
-        context.proofs.record(&peer);
-    }
     Ok(PeerIdentity { peer, address: peer_hello.address.as_str().into(), protocol })
 }
 

@@ -35,7 +35,7 @@ pub(crate) struct Hello {
     /// True if the sender has a configured secret.
     #[prost(bool, tag = "9")]
     pub(crate) secret: bool,
-    /// True if the sender can prove the local secret. Builds without that feature ignore this field.
+    /// True if the sender can prove the local secret.
     #[prost(bool, tag = "10")]
     pub(crate) local_secret: bool,
 }
@@ -92,6 +92,12 @@ impl Hello {
             let theirs = self.major;
             return Err(format!("protocol {theirs} is not supported: this node uses {ours}"));
         };
+        if common.minor < Protocol::OLDEST.minor {
+            return Err(format!(
+                "protocol {common} is too old for a rolling upgrade: stop all nodes, and start them with the \
+                 newer build"
+            ));
+        }
         let texts = [&self.cluster, &self.name, &self.address];
         if texts.iter().any(|text| text.chars().any(char::is_control)) {
             return Err("the hello contains control characters".to_owned());
@@ -102,28 +108,21 @@ impl Hello {
         if self.nonce.len() != NONCE_BYTES {
             return Err(format!("the nonce has {} bytes", self.nonce.len()));
         }
-        Ok((common, self.required_proof(theirs, options)?))
+        Ok((common, self.required_proof(options)?))
     }
 
-    fn required_proof(
-        &self,
-        protocol: Protocol,
-        options: &TransportOptions,
-    ) -> Result<RequiredProof, String> {
+    fn required_proof(&self, options: &TransportOptions) -> Result<RequiredProof, String> {
         let name = &self.name;
         let (has_secret, peer_has_secret) = (options.secret.is_some(), self.secret);
-        // A peer whose protocol predates local secrets learns the store id before any proof, so it must be a member.
-        let proves_local = self.local_secret && protocol.has_local_secret();
         match (has_secret, peer_has_secret) {
             (true, true) => Ok(RequiredProof::Secret),
             (false, false) if options.local_secret.is_none() => Ok(RequiredProof::None),
-            _ if proves_local && options.local_secret.is_some() => {
+            _ if self.local_secret && options.local_secret.is_some() => {
                 match has_secret == peer_has_secret {
                     true => Ok(RequiredProof::LocalSecret),
                     false => Ok(RequiredProof::LocalInsteadOfSecret { peer_has_secret }),
                 }
             }
-            (false, false) if !protocol.has_local_secret() => Ok(RequiredProof::Unsupported),
             // `crates/catga/src/backend/links/courier.rs` matches on the wording of this error.
             (false, false) => Err(format!(
                 "node {name} proves no secret, but one is required: set CLUSTER_SECRET to the same value on both"

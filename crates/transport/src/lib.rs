@@ -10,7 +10,7 @@
 //! |---|---|
 //! | dialling | `addresses` resolves a name, and `connector` keeps an `outbound_link` connected |
 //! | the start of a connection | an HTTP `upgrade`, then `tls`, then the `handshake` |
-//! | authentication | `required_proof` chooses the `secret` or the `local_secret`; `member_proofs` has the exception for old builds |
+//! | authentication | `required_proof` chooses the `secret` or the `local_secret`; `member_proofs` recognizes members |
 //! | sending | a `send_queue` has three `lane`s, from which the writer fills a `batch` of `frame`s |
 //! | receiving | the `reassembler` joins fragments, and `serving` runs the handlers |
 //! | the end of a connection | `keepalive` detects a silent peer, and `renewal` replaces a connection with old keys |

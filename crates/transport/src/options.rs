@@ -65,7 +65,7 @@ impl TransportOptions {
             RequiredProof::LocalSecret | RequiredProof::LocalInsteadOfSecret { .. } => {
                 self.local_secret.as_ref()
             }
-            RequiredProof::None | RequiredProof::Unsupported => None,
+            RequiredProof::None => None,
         }
     }
 

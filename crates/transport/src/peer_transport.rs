@@ -78,7 +78,7 @@ impl PeerTransport {
         }
     }
 
-    /// The records of which members have proved the local secret.
+    /// Recognizes the members, which may prove the local secret in place of a configured one.
     pub fn proofs(&self) -> &MemberProofs {
         &self.0.shared.context.proofs
     }

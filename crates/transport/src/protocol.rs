@@ -10,23 +10,12 @@ pub struct Protocol {
 }
 
 impl Protocol {
-    /// The version of this build. Minor version 1 added the local secret, moved the store id of the
-    /// acceptor from its hello to its proof, and ignores whitespace and quotes around a secret.
-    pub const CURRENT: Self = Self { major: 1, minor: 1 };
+    /// The version of this build. Each change of the messages between nodes raises the minor version, so that a
+    /// later build can refuse the peers that lack it.
+    pub const CURRENT: Self = Self { major: 1, minor: 2 };
 
-    pub(crate) fn has_local_secret(self) -> bool {
-        self.minor >= 1
-    }
-
-    /// True if the acceptor sends its store id with its proof.
-    pub(crate) fn has_store_in_proof(self) -> bool {
-        self.minor >= 1
-    }
-
-    /// True if whitespace and quotes around a secret are ignored.
-    pub(crate) fn trims_secrets(self) -> bool {
-        self.minor >= 1
-    }
+    /// The oldest version that a peer may have. Version 1.0 cannot prove the local secret.
+    pub(crate) const OLDEST: Self = Self { major: 1, minor: 1 };
 
     /// The version negotiated between `self` and `other`; none if the major versions differ.
     pub(crate) fn common(self, other: Self) -> Option<Self> {

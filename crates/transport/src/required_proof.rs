@@ -12,8 +12,6 @@ pub(crate) enum RequiredProof {
     LocalSecret,
     /// The local secret, because only one of the two nodes has a configured one.
     LocalInsteadOfSecret { peer_has_secret: bool },
-    /// Nothing: the peer's build cannot prove the local secret.
-    Unsupported,
 }
 
 impl RequiredProof {
@@ -30,15 +28,6 @@ impl RequiredProof {
             Self::LocalInsteadOfSecret { peer_has_secret } => {
                 Err(secret_missing(name.as_str(), peer_has_secret))
             }
-            Self::Unsupported if !proofs.is_member(peer) => Err(format!(
-                "the build of node {name} cannot prove the cluster's secret, and only members may still run \
-                 it: start the node with this build"
-            )),
-            Self::Unsupported if proofs.has_proved(peer) => Err(format!(
-                "node {name} has proved the cluster's secret before, and its build cannot: start it with this \
-                 build"
-            )),
-            Self::Unsupported => Ok(()),
         }
     }
 }

@@ -1,11 +1,8 @@
 use std::fmt;
-use std::ops::Range;
 
 use hmac::{Hmac, Mac};
 use secrecy::{ExposeSecret, SecretString};
 use sha2::Sha256;
-
-use crate::Protocol;
 
 /// Shorter secrets can be guessed offline from a recorded handshake.
 const BYTES_MIN: usize = 16;
@@ -18,11 +15,7 @@ pub(crate) const PROOF_BYTES: usize = 32;
 /// It authenticates nodes when they connect. It neither encrypts nor protects what they send afterwards:
 /// TLS does.
 #[derive(Clone, Debug)]
-pub struct Secret {
-    configured: SecretString,
-    /// The part without surrounding whitespace and quotes, which may differ between the files of two nodes.
-    trimmed: Range<usize>,
-}
+pub struct Secret(SecretString);
 
 /// The secret is short enough to be guessed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,31 +30,24 @@ impl fmt::Display for SecretTooShort {
 impl std::error::Error for SecretTooShort {}
 
 impl Secret {
-    /// Takes a secret from the configuration.
+    /// Takes a secret from the configuration. Whitespace and quotes around it are ignored, since they may differ
+    /// between the files of two nodes.
     ///
     /// # Errors
     /// When the secret has less than 16 bytes.
     pub fn new(secret: impl Into<String>) -> Result<Self, SecretTooShort> {
-        let configured = secret.into();
+        let configured = SecretString::from(secret.into());
+        let configured = configured.expose_secret();
         if configured.len() < BYTES_MIN {
             return Err(SecretTooShort);
         }
-        let trimmed = Some(trimmed(&configured)).filter(|trimmed| trimmed.len() >= BYTES_MIN);
-        let trimmed = trimmed.unwrap_or(0..configured.len());
-        Ok(Self { configured: configured.into(), trimmed })
-    }
-
-    /// The secret as `protocol` uses it. Version 1.0 does not trim it.
-    pub(crate) fn for_protocol(&self, protocol: Protocol) -> Self {
-        match protocol.trims_secrets() {
-            true => self.clone(),
-            false => Self { trimmed: 0..self.configured.expose_secret().len(), ..self.clone() },
-        }
+        let trimmed = Some(trimmed(configured)).filter(|trimmed| trimmed.len() >= BYTES_MIN);
+        Ok(Self(trimmed.unwrap_or(configured).to_owned().into()))
     }
 
     #[cfg(test)]
     pub(crate) fn is(&self, other: &Self) -> bool {
-        self.configured.expose_secret() == other.configured.expose_secret()
+        self.0.expose_secret() == other.0.expose_secret()
     }
 
     /// Proves for one handshake that the end with `role` knows the secret.
@@ -75,7 +61,7 @@ impl Secret {
     }
 
     fn mac(&self, role: ConnectionSide, transcript: &[u8]) -> Hmac<Sha256> {
-        let key = &self.configured.expose_secret().as_bytes()[self.trimmed.clone()];
+        let key = self.0.expose_secret().as_bytes();
         let mut mac =
             <Hmac<Sha256> as Mac>::new_from_slice(key).expect("an HMAC key may have any length");
         mac.update(role.label());
@@ -84,14 +70,12 @@ impl Secret {
     }
 }
 
-/// The range of `configured` without surrounding whitespace and quotes.
-fn trimmed(configured: &str) -> Range<usize> {
+/// Returns `configured` without surrounding whitespace and quotes.
+fn trimmed(configured: &str) -> &str {
     let is_blank = |c: char| c.is_whitespace() || c == '\u{feff}';
     let trimmed = configured.trim_matches(is_blank);
     let in_quotes = |quote| trimmed.strip_prefix(quote)?.strip_suffix(quote);
-    let trimmed = in_quotes('"').or_else(|| in_quotes('\'')).unwrap_or(trimmed);
-    let start = configured.find(trimmed).unwrap_or_default();
-    start..start + trimmed.len()
+    in_quotes('"').or_else(|| in_quotes('\'')).unwrap_or(trimmed)
 }
 
 /// One of the two ends of a connection.
@@ -136,25 +120,19 @@ mod tests {
     }
 
     #[test]
-    fn whitespace_and_quotes_are_trimmed_except_for_protocol_1_0() {
-        let old = Protocol { major: 1, minor: 0 };
-        let proof = |text: &str, protocol| {
-            let secret = Secret::new(text).expect("long enough").for_protocol(protocol);
+    fn whitespace_and_quotes_are_trimmed() {
+        let proof = |text: &str| {
+            let secret = Secret::new(text).expect("long enough");
             secret.prove(ConnectionSide::Dialler, b"both hellos")
         };
         let clean = "correct horse battery";
-        let known = proof(clean, Protocol::CURRENT);
-        assert_eq!(proof(clean, old), known);
+        let known = proof(clean);
         for padded in
             ["correct horse battery\r\n", "\"correct horse battery\"", " 'correct horse battery' "]
         {
-            assert_eq!(proof(padded, Protocol::CURRENT), known, "{padded:?}");
-            assert_ne!(proof(padded, old), known, "{padded:?}");
+            assert_eq!(proof(padded), known, "{padded:?}");
         }
-        assert_ne!(
-            proof("\"fifteen letters\"", Protocol::CURRENT),
-            proof("'fifteen letters'", Protocol::CURRENT)
-        );
+        assert_ne!(proof("\"fifteen letters\""), proof("'fifteen letters'"));
     }
 
     #[test]

@@ -47,7 +47,6 @@ struct PeersState {
     calls: u64,
     /// The engine version that all members report, if it is not the first.
     engine_version: Option<u32>,
-    replaced_end: Option<(&'static [u8], &'static [u8])>,
 }
 
 /// Calls from one node to the others.
@@ -76,11 +75,6 @@ impl SimulatedPeers {
     /// Makes all members report that they support this engine version.
     pub fn set_engine_version(&self, version: u32) {
         self.state.lock().engine_version = Some(version);
-    }
-
-    /// Makes answers that end in `end` end in `new`, as those of another build do.
-    pub fn replace_end_of_answers(&self, end: &'static [u8], new: &'static [u8]) {
-        self.state.lock().replaced_end = Some((end, new));
     }
 
     /// Returns the number of calls.
@@ -162,12 +156,7 @@ impl PeerCalls for PeerLink {
                     host.sleep(within).await;
                     unknown("no answer")
                 }
-                _ => {
-                    let replace =
-                        |(end, new): (&[u8], _)| Some([answer.strip_suffix(end)?, new].concat());
-                    let replaced = peers.state.lock().replaced_end.and_then(replace);
-                    Ok(replaced.map_or(answer, Bytes::from))
-                }
+                _ => Ok(answer),
             }
         })
     }

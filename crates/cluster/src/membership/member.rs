@@ -100,8 +100,6 @@ impl Member {
         let transport = PeerTransport::new(Arc::clone(&host), link_options);
         let first = bootstrap.clone();
         transport.proofs().set_membership(Arc::new(move |peer| first.contains(peer)));
-        let proved = dir.proved_members().map_err(Fault::from).inspect_err(|_| dir.release())?;
-        transport.proofs().restore(proved, options.keeps_way_back);
         let router = Arc::new(PeerRequestRouter::new(bootstrap.clone()));
         transport.serve(Arc::clone(&router) as Arc<dyn Serve>);
         Ok(Self { host, options, dir, me, bootstrap, transport, router })
@@ -257,9 +255,6 @@ impl Member {
             join_client,
             changer,
             disk_space: log.disk_space(),
-            host: Arc::clone(&self.host),
-            dir: self.dir.clone(),
-            proofs: self.transport.proofs().clone(),
             rejected,
         };
         // The monitor stops with the log.

@@ -3,12 +3,9 @@
 //! A removed node receives no entries, so it does not learn of its removal. Each node therefore
 //! asks the leader regularly.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::Fault;
-use catga_host::Host;
-use catga_transport::MemberProofs;
 use openraft::async_runtime::{Select2, WatchReceiver};
 use openraft::{AsyncRuntime, ServerState};
 use tokio::sync::watch;
@@ -17,8 +14,7 @@ use crate::membership::change::MembershipChanger;
 use crate::membership::join::JoinClient;
 use crate::raft::server_changes::server_changes;
 use crate::storage::disk_space::DiskSpace;
-use crate::storage::open::run_on_thread;
-use crate::{DataDir, Raft, Rt};
+use crate::{Raft, Rt};
 
 /// How often a node asks the leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,9 +29,6 @@ pub(crate) struct MembershipMonitor {
     pub(crate) join_client: JoinClient,
     pub(crate) changer: MembershipChanger,
     pub(crate) disk_space: DiskSpace,
-    pub(crate) host: Arc<dyn Host>,
-    pub(crate) dir: DataDir,
-    pub(crate) proofs: MemberProofs,
     /// Receives the reason when the cluster rejects the node.
     pub(crate) rejected: watch::Sender<Option<Fault>>,
 }
@@ -69,11 +62,6 @@ impl MembershipMonitor {
                 }
                 _ => full = 0,
             }
-            let store = |id| {
-                let dir = self.dir.clone();
-                run_on_thread(&self.host, async move { Ok(dir.note_proved(id).await?) })
-            };
-            self.proofs.save(store).await;
             if let Err(error) = self.join_client.ask().await {
                 tracing::error!(%error, "the cluster rejected this node");
                 self.rejected.send_replace(Some(error.into()));

@@ -13,16 +13,14 @@ mod restoring;
 #[cfg(test)]
 mod fuzz;
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use catga_core::NodeName;
-use catga_host::{Files, Host, Open};
+use catga_host::{Files, Host};
 use catga_journal::{Backups, LockedFiles};
 
 use self::contents::{data_in, has_log};
-use crate::NodeId;
 use catga_journal::segment::{FileKind, read_whole};
 
 pub use self::error::DataDirError;
@@ -38,9 +36,6 @@ const RESTORING: &str = "restoring";
 /// The file with the initial membership of the cluster.
 const INITIAL_MEMBERSHIP: &str = "charter";
 
-/// The directory with a file for each member that has proved the local secret.
-const PROVED: &str = "proved";
-
 /// The directory of one node, used by this process alone.
 ///
 /// ```text
@@ -54,7 +49,6 @@ const PROVED: &str = "proved";
 /// journal/     checkpoints, history and indexes, also partly received ones
 /// views/       the state of projections
 /// subscribers/ the cursors of subscribers that run on every node
-/// proved/      an empty file for each member that has proved the local secret, named by its id
 /// ```
 ///
 /// Other files in it are ignored.
@@ -155,32 +149,6 @@ impl DataDir {
         Ok(identity.write(&*self.files, &self.dir.join(IDENTITY)).await?)
     }
 
-    pub(crate) fn proved_members(&self) -> Result<BTreeSet<NodeId>, DataDirError> {
-        match self.files.list(&self.dir.join(PROVED)) {
-            Ok(names) => {
-                Ok(names.iter().filter_map(|name| NodeId::from_str_radix(name, 16).ok()).collect())
-            }
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(BTreeSet::new()),
-            Err(source) => Err(self.unusable(source)),
-        }
-    }
-
-    /// Records that member `id` has proved the local secret; durable when this returns.
-    pub(crate) async fn note_proved(&self, id: NodeId) -> Result<(), DataDirError> {
-        let dir = self.dir.join(PROVED);
-        self.files.create_dir(&dir).await.map_err(|source| self.unusable(source))?;
-        match self.files.open(&dir.join(format!("{id:016x}")), Open::Create) {
-            Ok(_) => {}
-            Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
-            Err(source) => return Err(self.unusable(source)),
-        }
-        self.files.sync_dir(&dir).await.map_err(|source| self.unusable(source))
-    }
-
-    fn unusable(&self, source: std::io::Error) -> DataDirError {
-        DataDirError::Unusable { dir: self.dir.clone(), source }
-    }
-
     /// The identity of the node.
     pub fn identity(&self) -> &Identity {
         &self.identity
@@ -247,23 +215,5 @@ fn data_without_identity(
             Ok(found.map(|found| format!("{}/{found}", name.as_str())))
         }
         found => Ok(found),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use catga_testkit::VirtualHost;
-
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn proved_members_are_read_back() {
-        let host: Arc<dyn Host> = VirtualHost::new(1);
-        let dir = DataDir::open(&host, Path::new("/data"), &NodeName::new("n1")).await;
-        let dir = dir.expect("a new directory");
-        for id in [2, u64::MAX, 2] {
-            dir.note_proved(id).await.expect("a writable directory");
-        }
-        assert_eq!(dir.proved_members().expect("a readable directory"), [2, u64::MAX].into());
     }
 }

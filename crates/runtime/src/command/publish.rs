@@ -24,26 +24,22 @@ impl Commands {
         let place = E::place_in_stream().ok_or_else(|| Fault::not_folded(&stream, E::NAME))?;
         if place == StreamPlace::First {
             let absent = vec![Condition::StreamAbsent { stream: stream.clone() }];
-            match self.append_on(event.clone(), Vec::new(), absent).await {
+            return match self.append_on(event, Vec::new(), absent).await {
                 Err(fault) if fault.code() == FaultCode::Contention => {
-                    return Err(Fault::stream_exists(&stream, E::NAME));
+                    Err(Fault::stream_exists(&stream, E::NAME))
                 }
-                // A leader of an earlier build rejects the condition. A read has to do then.
-                Err(fault) if fault.code() == FaultCode::InvalidMessage => {}
-                appended => return appended,
-            }
+                appended => appended,
+            };
         }
-        if place != StreamPlace::Any {
+        if place == StreamPlace::Later {
             let until = self.node.host.now() + self.node.limits.deadline;
             let read =
                 self.node.deadlines.by(until, Box::pin(has_begun(&*self.node.journal, &stream)));
-            match (place, read.await.map_err(|_| too_late())??) {
-                (StreamPlace::First, true) => return Err(Fault::stream_exists(&stream, E::NAME)),
-                (StreamPlace::Later, false) => return Err(Fault::stream_absent(&stream)),
-                _ => {}
+            if !read.await.map_err(|_| too_late())?? {
+                return Err(Fault::stream_absent(&stream));
             }
         }
-        // A leader without the agenda rejects all conditions. No stream can end before that leader is upgraded.
+        // No stream can end before the engine has the agenda.
         let conditions = Vec::from_iter(self.node.has(Feature::Agenda).then(|| not_ended(&stream)));
         match self.append_on(event, Vec::new(), conditions).await {
             Err(fault) if fault.code() == FaultCode::Contention => {

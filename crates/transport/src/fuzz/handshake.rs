@@ -135,9 +135,8 @@ impl Client {
         };
         let length = (dialler.len() as u64).to_le_bytes();
         let mut transcript = [&length, dialler, acceptor].concat();
-        let hello = Hello::read(&self.hello);
         let mut store = Vec::new();
-        if role == ConnectionSide::Acceptor && hello.is_ok_and(|hello| hello.minor > 0) {
+        if role == ConnectionSide::Acceptor {
             store.extend(test_peer(2).store.0.to_le_bytes());
             transcript.extend(&store);
         }
@@ -167,12 +166,8 @@ impl Client {
             RequiredProof::None => false,
             RequiredProof::Secret | RequiredProof::LocalSecret => self.has_proved.get(),
             RequiredProof::LocalInsteadOfSecret { .. } => self.has_proved.get() && is_member,
-            RequiredProof::Unsupported => is_member,
         };
-        if role == ConnectionSide::Dialler
-            && proof != RequiredProof::Unsupported
-            && protocol.minor > 0
-        {
+        if role == ConnectionSide::Dialler {
             hello.store = test_peer(2).store.0.to_le_bytes().to_vec().into();
         }
         let peer = hello.peer(options).ok().filter(|_| is_accepted)?;

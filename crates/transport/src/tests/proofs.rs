@@ -11,7 +11,7 @@ use crate::frame::FrameType;
 use crate::handshake::{HandshakeError, MAGIC, handshake};
 use crate::hello::Hello;
 use crate::secret::ConnectionSide;
-use crate::{Peer, Protocol, StoreId, TransportOptions};
+use crate::{Protocol, TransportOptions};
 
 const GIVEN: &str = "the secret of the shop";
 const OF_ANN: &str = "the local secret of ann";
@@ -69,17 +69,13 @@ async fn only_nodes_of_the_same_user_connect_with_a_local_secret() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_without_a_proof_must_be_a_member_with_an_old_build() {
+async fn a_peer_without_a_proof_is_rejected() {
     let given = TransportOptions { secret: secret(GIVEN), ..options(4) };
     for (client, expected) in [
         (given, "node n4 has a secret, and this node has none"),
         (options(4), "node n4 proves no secret"),
-        (old_build(4), "the build of node n4 cannot prove the cluster's secret"),
-        // The name and id of a member are not secret.
-        (
-            TransportOptions { me: Peer { store: StoreId(7), ..test_peer(2) }, ..old_build(2) },
-            "the build of node n2 cannot prove the cluster's secret",
-        ),
+        (options(2), "node n2 proves no secret"),
+        (old_build(2), "protocol 1.0 is too old"),
     ] {
         let (client, one) = (context(client), member(of_user(1, OF_ANN)));
         let why = dial(&client, &one).await.expect_err("a rejection");
@@ -90,16 +86,10 @@ async fn a_peer_without_a_proof_must_be_a_member_with_an_old_build() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn members_can_be_upgraded_one_after_the_other() {
-    let (one, old) = (member(of_user(1, OF_ANN)), member(old_build(2)));
+async fn a_member_with_the_oldest_protocol_connects() {
+    let one = member(of_user(1, OF_ANN));
+    let old = member(TransportOptions { protocol: Protocol::OLDEST, ..of_user(2, OF_ANN) });
     assert_eq!((dial(&one, &old).await, dial(&old, &one).await), (Ok(()), Ok(())));
-    let new = member(of_user(2, OF_ANN));
-    assert_eq!((dial(&one, &new).await, dial(&new, &one).await), (Ok(()), Ok(())));
-    // A downgrade is rejected, because any client could pretend to be that member.
-    for result in [dial(&old, &one).await, dial(&one, &old).await] {
-        let why = result.expect_err("the member has proved the secret before");
-        assert!(why.contains("node n2 has proved the cluster's secret before"), "{why}");
-    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -141,13 +131,4 @@ async fn the_store_id_is_sent_only_after_the_peer_has_proved_the_secret() {
     };
     let (accepted, ()) = tokio::join!(accept, ask);
     assert!(matches!(accepted, Err(HandshakeError::Rejected(_))), "{accepted:?}");
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_store_id_is_not_revealed_to_clients_with_an_old_protocol() {
-    let client = TransportOptions { local_secret: secret(OF_BOB), ..old_build(4) };
-    let result = dial(&context(client), &member(of_user(1, OF_ANN))).await;
-    let why = result.expect_err("not a member");
-    // Rejected before the hello that contains the store id, and not for a wrong proof.
-    assert!(why.contains("the build of node n4 cannot prove the cluster's secret"), "{why}");
 }

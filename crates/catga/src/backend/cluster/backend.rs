@@ -169,8 +169,6 @@ impl Cluster {
         if is_local {
             options.local_secret = Some(LocalSecret::of_user());
         }
-        // A limited engine version permits a downgrade, and older builds cannot prove the local secret.
-        options.keeps_way_back = self.engine_version_max.is_some();
         #[cfg(feature = "tls")]
         options.tls.clone_from(&self.tls);
         options.upgrade = peer_listener::USES_HTTP_UPGRADE;

@@ -20,7 +20,8 @@ pub struct MemberOptions {
     /// The secret of members that all run on this machine, if no other secret is set. See
     /// [`TransportOptions::local_secret`].
     pub local_secret: Option<LocalSecret>,
-    /// Whether members may be rolled back to a build that cannot prove the local secret.
+    /// Has no effect.
+    #[deprecated(note = "every peer must prove the secret")]
     pub keeps_way_back: bool,
     /// The certificates of this node and its peers.
     #[cfg(feature = "tls")]
@@ -38,6 +39,7 @@ pub struct MemberOptions {
 
 impl MemberOptions {
     /// The default options of the node at `address` in `cluster`.
+    #[allow(deprecated, reason = "each field needs a value")]
     pub fn new(
         data: DataOptions,
         cluster: impl Into<String>,

@@ -7,7 +7,7 @@ use catga_core::NodeName;
 use prost::Message;
 
 use super::ForwardResponse;
-use super::wire::{Body, Command, Id, ReleaseResponse, SubscriberNames, encode};
+use super::wire::{Body, ReleaseResponse, SubscriberNames, encode};
 use crate::PeerCalls;
 use crate::command::releases::Release;
 
@@ -19,7 +19,7 @@ pub(crate) enum ReleaseAnswer {
         release: Release,
         reason_to_yield: Option<String>,
     },
-    /// The member does not know the request.
+    /// The member does not know the request: its build is too old for a rolling upgrade.
     FormerBuild,
     Stopping,
     Silent,
@@ -34,46 +34,19 @@ pub(crate) async fn release_of(peers: &dyn PeerCalls, member: &NodeName) -> Rele
     {
         return ReleaseAnswer::Announced { release, reason_to_yield };
     }
-    let is_stopping = |response| {
-        matches!(ForwardResponse::decode(response), Ok(ForwardResponse::Failed { retry: true, .. }))
-    };
-    if is_stopping(response) {
-        return ReleaseAnswer::Stopping;
-    }
-    // An older build reports draining only for request kinds that it knows, so send a probe.
-    match peers.call(member, probe(), WAIT).await.map(is_stopping) {
-        Ok(true) => ReleaseAnswer::Stopping,
-        Ok(false) => ReleaseAnswer::FormerBuild,
-        Err(_) => ReleaseAnswer::Silent,
+    match ForwardResponse::decode(response) {
+        Ok(ForwardResponse::Failed { retry: true, .. }) => ReleaseAnswer::Stopping,
+        _ => ReleaseAnswer::FormerBuild,
     }
 }
 
-/// The subscribers of `member` with `each = "cluster"`; none if it does not answer, or runs an older build.
+/// The subscribers of `member` with `each = "cluster"`; none if it does not answer.
 pub(crate) async fn subscribers_of(
     peers: &dyn PeerCalls,
     member: &NodeName,
 ) -> Option<Vec<String>> {
-    Some(ask_release(peers, member).await?.subscribers?.names)
-}
-
-/// Whether `member` reads a queue of dead letters with its changes, and with ranges. None if it does not answer.
-pub(crate) async fn queue_forms_of(
-    peers: &dyn PeerCalls,
-    member: &NodeName,
-) -> Option<(bool, bool)> {
-    let answer = ask_release(peers, member).await?.subscribers.unwrap_or_default();
-    Some((answer.reads_queue_changes, answer.reads_parked_ranges))
-}
-
-async fn ask_release(peers: &dyn PeerCalls, member: &NodeName) -> Option<ReleaseResponse> {
     let response = peers.call(member, encode(Body::Release(()), WAIT), WAIT).await.ok()?;
-    ReleaseResponse::decode(response).ok()
-}
-
-/// A command without a name. Every build decodes it, and none has a handler for it.
-fn probe() -> Bytes {
-    let id = Some(Id { session: 0, sequence: 0 });
-    encode(Body::Command(Command { id, ..Command::default() }), WAIT)
+    Some(ReleaseResponse::decode(response).ok()?.subscribers?.names)
 }
 
 pub(crate) fn release_response(

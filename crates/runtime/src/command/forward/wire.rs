@@ -388,10 +388,10 @@ pub(super) struct ReleaseResponse {
 pub(super) struct SubscriberNames {
     #[prost(string, repeated, tag = "1")]
     pub(super) names: Vec<String>,
-    /// False from a build that reads a queue of dead letters only as one record.
+    /// Always true. Without it, a peer with protocol 1.1 stores each queue of dead letters as one record.
     #[prost(bool, tag = "2")]
     pub(super) reads_queue_changes: bool,
-    /// False from a build whose queues list each parked event.
+    /// Always true. Without it, such a peer pauses a subscriber at `limits.parked` events.
     #[prost(bool, tag = "3")]
     pub(super) reads_parked_ranges: bool,
 }

@@ -12,8 +12,7 @@ pub(super) struct SurveyedPeer {
     pub(super) name: NodeName,
     /// True for a voter.
     pub(super) can_lead: bool,
-    /// None for a build that announces no schemas.
-    pub(super) release: Option<Release>,
+    pub(super) release: Release,
 }
 
 #[derive(Debug, Default)]
@@ -22,8 +21,6 @@ pub(super) struct Assessment {
     pub(super) held: Vec<HeldSchema>,
     /// The nodes that may lead and run commands in place of this node; empty if it can keep the leadership.
     pub(super) stand_ins: Vec<SurveyedPeer>,
-    /// True if the leader's build announces no schemas. Such a leader accepts no registrations.
-    pub(super) has_former_leader: bool,
     /// Why the leadership transfer failed, once it has timed out for every stand-in.
     pub(super) failed_transfer: Option<String>,
     /// When the members were asked.
@@ -35,26 +32,14 @@ pub(super) struct HeldSchema {
     pub(super) schema: Schema,
     /// A member that cannot read it.
     pub(super) by: NodeName,
-    /// False if only members that announce no schemas hold it back. They may be able to read it.
-    pub(super) is_certain: bool,
 }
 
 impl Assessment {
     /// The assessment for the node with the release `own`.
-    pub(super) fn of(
-        own: &Release,
-        registered: &[Schema],
-        mut peers: Vec<SurveyedPeer>,
-        leader: &NodeName,
-    ) -> Self {
-        let has_former_leader = peers.iter().any(|it| it.name == *leader && it.release.is_none());
+    pub(super) fn of(own: &Release, registered: &[Schema], mut peers: Vec<SurveyedPeer>) -> Self {
         let is_outdated =
             |release: &Release| registered.iter().any(|it| release.misses(it).is_some());
-        // A former build may be unable to read the registered schemas, so it counts only if it already leads.
-        let former_builds_count = registered.is_empty() || has_former_leader;
-        peers.retain(|peer| {
-            peer.release.as_ref().map_or(former_builds_count, |it| !is_outdated(it))
-        });
+        peers.retain(|peer| !is_outdated(&peer.release));
         let held_of = |release: &Release| -> Vec<HeldSchema> {
             let unregistered =
                 release.schemas.iter().filter(|it| it.is_changed() && !it.is_among(registered));
@@ -65,11 +50,8 @@ impl Assessment {
             !held_of(release).is_empty() || release.schemas.iter().any(is_missed_here)
         };
         let mut held = held_of(own);
-        let stands_in = |peer: &SurveyedPeer| match &peer.release {
-            _ if is_outdated(own) => true,
-            _ if held.is_empty() => false,
-            Some(release) => release.stands_in_for(own) && !is_ahead(release),
-            None => true,
+        let stands_in = |SurveyedPeer { release, .. }: &SurveyedPeer| {
+            is_outdated(own) || !held.is_empty() && release.stands_in_for(own) && !is_ahead(release)
         };
         let chosen: Vec<_> = peers.iter().map(|peer| peer.can_lead && stands_in(peer)).collect();
         let stand_ins: Vec<_> =
@@ -77,7 +59,7 @@ impl Assessment {
         if stand_ins.is_empty() {
             held.clear();
         }
-        Self { held, stand_ins, has_former_leader, failed_transfer: None, asked_at: Duration::ZERO }
+        Self { held, stand_ins, failed_transfer: None, asked_at: Duration::ZERO }
     }
 
     pub(super) fn held(&self, schema: &Schema) -> Option<&HeldSchema> {
@@ -87,11 +69,7 @@ impl Assessment {
 
 impl HeldSchema {
     fn of(schema: &Schema, peers: &[SurveyedPeer]) -> Option<Self> {
-        let misses = |peer: &&SurveyedPeer| {
-            peer.release.as_ref().is_some_and(|it| it.misses(schema).is_some())
-        };
-        let by =
-            peers.iter().find(misses).or_else(|| peers.iter().find(|it| it.release.is_none()))?;
-        Some(Self { schema: schema.clone(), by: by.name.clone(), is_certain: by.release.is_some() })
+        let by = peers.iter().find(|peer| peer.release.misses(schema).is_some())?;
+        Some(Self { schema: schema.clone(), by: by.name.clone() })
     }
 }

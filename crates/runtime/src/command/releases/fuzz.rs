@@ -12,8 +12,8 @@ fn two_releases_never_pass_the_leadership_back_and_forth() {
         assert_eq!(Release::decode(&*one.encode_to_vec()).as_ref(), Ok(&one));
         let gives_way = |own: &Release, to: &Release| {
             let name = NodeName::new("peer");
-            let peer = SurveyedPeer { name, can_lead: true, release: Some(to.clone()) };
-            !Assessment::of(own, &[], vec![peer], &NodeName::new("own")).stand_ins.is_empty()
+            let peer = SurveyedPeer { name, can_lead: true, release: to.clone() };
+            !Assessment::of(own, &[], vec![peer]).stand_ins.is_empty()
         };
         assert!(!(gives_way(&one, &other) && gives_way(&other, &one)));
         assert!(!gives_way(&one, &one));

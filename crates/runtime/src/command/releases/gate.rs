@@ -24,9 +24,7 @@ pub(crate) struct Unregistered<'a>(&'a Schema);
 /// The source of the events. It decides what happens while their schema is held back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Writer {
-    /// A command that the leader can run.
-    Command,
-    /// A call that no other node is known to be able to run.
+    /// A command or a published event, whose caller is waiting.
     Caller,
     /// A send, a saga or a subscriber, which can wait.
     Job,
@@ -44,15 +42,12 @@ impl Releases {
             self.assessment(term).filter(|_| self.has_unregistered() && self.outdated().is_none());
         let Some(assessment) = assessment else { return Vec::new() };
         let held = assessment.held.iter().filter(|held| !self.is_registered(&held.schema));
-        held.filter_map(|held| match &assessment.failed_transfer {
-            Some(failure) => Some(format!(
+        held.map(|held| match &assessment.failed_transfer {
+            Some(failure) => format!(
                 "{held}, and {failure}: commands that record this event fail; let that node catch up, check its \
                  disk, or stop it to begin the new schema"
-            )),
-            None if held.is_certain => Some(format!(
-                "{held}: this node records no such event until the upgrade is finished"
-            )),
-            None => None,
+            ),
+            None => format!("{held}: this node records no such event until the upgrade is finished"),
         })
         .collect()
     }
@@ -95,11 +90,7 @@ impl ReleaseGate {
         }
         if is_reply && self.releases.has_unregistered() {
             let schemas = tx.filter_map_events(|event| self.releases.unregistered(event));
-            let writer = match &call.orderer {
-                _ if call.joined.is_some() => Writer::Job,
-                Some(orderer) if !orderer.head.has_handler => Writer::Caller,
-                _ => Writer::Command,
-            };
+            let writer = if call.joined.is_some() { Writer::Job } else { Writer::Caller };
             if !schemas.is_empty() {
                 Box::pin(self.pass(&schemas, writer, call.orderer.is_none(), call.until)).await?;
             }
@@ -162,13 +153,13 @@ impl ReleaseGate {
         let leadership_changes = self.node.journal.leadership_changes();
         let (term, leadership) = (self.node.journal.term(), leadership_changes.get());
         let since = self.node.host.now();
-        let may_register = loop {
+        loop {
             let seen = releases.changes.get();
             if schemas.iter().all(|it| releases.is_registered(it.0)) {
                 return Ok(());
             }
             if self.node.peers.is_none() {
-                break true;
+                break;
             }
             if as_leader && !self.node.leads() {
                 return Err(not_leader("this node no longer leads"));
@@ -178,24 +169,18 @@ impl ReleaseGate {
             }
             let assessment = releases.assessment(term);
             let held = assessment.as_ref().and_then(|assessment| {
-                let unregistered = schemas.iter().filter(|it| !releases.is_registered(it.0));
-                unregistered
-                    .filter_map(|it| assessment.held(it.0))
-                    .max_by_key(|held| held.is_certain)
+                let mut unregistered = schemas.iter().filter(|it| !releases.is_registered(it.0));
+                unregistered.find_map(|it| assessment.held(it.0))
             });
             match (&assessment, held) {
                 (None, _) => {}
-                (Some(assessment), None) if assessment.has_former_leader => break false,
-                (Some(assessment), None) if assessment.asked_at >= since => break true,
+                (Some(assessment), None) if assessment.asked_at >= since => break,
                 // An older node may have started since the assessment, and a registration is irreversible.
                 (Some(_), None) => releases.wants_assessment.notify_one(),
                 // The leadership is being transferred.
                 (Some(assessment), Some(_))
                     if as_leader && assessment.failed_transfer.is_none() => {}
                 // Only jobs wait. Waiting commands would use up `limits.in_flight`.
-                (_, Some(_)) if as_leader && writer == Writer::Job => {}
-                // A build that announces no schemas may already be able to read these events.
-                (_, Some(held)) if !held.is_certain && writer != Writer::Command => break false,
                 (_, Some(_)) if writer == Writer::Job => {}
                 (_, Some(held)) => return Err(held_back(held)),
             }
@@ -207,9 +192,6 @@ impl ReleaseGate {
                 (Err(_), Some(held)) => return Err(held_back(held)),
                 (Err(_), None) => return Err(undecided()),
             }
-        };
-        if !may_register {
-            return Ok(());
         }
         for schema in schemas {
             // The events are not recorded, even if the outcome of the registration is unknown.
@@ -236,9 +218,10 @@ impl ReleaseGate {
         if orderer.head.has_handler {
             return Some((orderer.leader.clone(), Placement::Leader));
         }
-        let handlers = assessment.stand_ins.iter().filter(|peer| {
-            peer.release.as_ref().is_some_and(|it| it.commands.iter().any(|it| it == command))
-        });
+        let handlers = assessment
+            .stand_ins
+            .iter()
+            .filter(|peer| peer.release.commands.iter().any(|it| it == command));
         let peer = handlers.min_by_key(|peer| !self.balancer.takes_commands(&peer.name))?;
         Some((peer.name.clone(), Placement::Any))
     }
@@ -246,11 +229,7 @@ impl ReleaseGate {
 
 impl fmt::Display for HeldSchema {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { schema, by, is_certain } = self;
-        match is_certain {
-            true => write!(f, "{by} runs an older release, which cannot read {schema}"),
-            false => write!(f, "{by} runs an older build, which may be unable to read {schema}"),
-        }
+        write!(f, "{} runs an older release, which cannot read {}", self.by, self.schema)
     }
 }
 

@@ -121,7 +121,7 @@ impl Survey<'_> {
         }
     }
 
-    /// None if the answer of a silent member may change the assessment.
+    /// None if the answer of a silent member may change the assessment, or if a member is too old to answer.
     async fn ask(&mut self, leader: &NodeName) -> Option<Assessment> {
         let (releases, NodeContext { host, name: node, .. }) =
             (&self.gate.releases, &*self.gate.node);
@@ -131,8 +131,9 @@ impl Survey<'_> {
         let (mut peers, mut silent_since) = (Vec::new(), BTreeMap::new());
         for (member, answer) in members.into_iter().zip(answers) {
             let release = match answer {
-                ReleaseAnswer::Announced { release, .. } => Some(release),
-                ReleaseAnswer::FormerBuild => None,
+                ReleaseAnswer::Announced { release, .. } => release,
+                // It would skip the events of a new schema, and would not stop at their registration.
+                ReleaseAnswer::FormerBuild => return None,
                 ReleaseAnswer::Silent if member.state != MemberState::Unreachable => {
                     let since = self.silent_since.get(&member.name).copied();
                     silent_since.insert(member.name, since.unwrap_or(host.now()));
@@ -146,8 +147,7 @@ impl Survey<'_> {
         // A partitioned node gets no answers, and must not conclude that the older nodes have stopped.
         let is_complete = (leader == node || peers.iter().any(|peer| peer.name == *leader))
             && self.silent_since.values().all(|since| host.now() >= *since + SILENCE_MAX);
-        let assessment =
-            Assessment::of(&releases.own, &releases.state.lock().registered, peers, leader);
+        let assessment = Assessment::of(&releases.own, &releases.state.lock().registered, peers);
         (is_complete || !assessment.stand_ins.is_empty())
             .then_some(Assessment { asked_at, ..assessment })
     }

@@ -23,7 +23,7 @@ pub(super) async fn record(owner: &Owner, now: Offset) -> Result<(), Fault> {
     {
         return Ok(());
     }
-    let mut writes = SubscriberProgress::beginning(now).take_writes(&keys, false);
+    let mut writes = SubscriberProgress::beginning(now).take_writes(&keys);
     writes.require(keys.cursor.clone(), None);
     let hashes = PayloadHashes::default();
     let mut call = commands.admission.admit("a cursor", &[], hashes, &NO_CONTEXT).await?;

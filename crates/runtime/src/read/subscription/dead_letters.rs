@@ -163,8 +163,6 @@ impl SubscriberAdmin<'_> {
             }
             match self.commands.append_on(event.clone(), Vec::new(), vec![unchanged]).await {
                 Err(fault) if fault.code() == FaultCode::Contention && checks < CHECKS_MAX => {}
-                // A leader of an earlier build rejects the condition.
-                Err(fault) if fault.code() == FaultCode::InvalidMessage => break,
                 appended => return appended,
             }
         }

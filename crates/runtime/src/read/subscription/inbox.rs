@@ -80,7 +80,7 @@ pub(super) async fn retry_failed_message(
     let owner @ Owner { commands, work, .. } = recorder.owner;
     let (inbox, meta) = (&target.inbox, &event.meta);
     let handlers = owner.unless_stopped(target.handlers.wait()).await?;
-    let mut writes = recorder.writes(&mut next).await;
+    let mut writes = recorder.writes(&mut next);
     writes.records.extend(FailedMessage::erasure(event));
     let origin = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
     let watch = commands.node.error_texts.watch();

@@ -80,7 +80,7 @@ impl<'o> OwnershipEpoch<'o> {
 
     /// Records the progress, and then the deliveries that still run in tasks. One of these may never end.
     async fn drain(&mut self) -> Result<(), StopReason> {
-        self.recorder.release().await?;
+        self.recorder.flush().await?;
         while let Some(position) = self.retries.next_ended().await {
             match self.retry(position).await {
                 Ok(()) | Err(StopReason::Draining) => self.retries.forget(position),
@@ -115,9 +115,6 @@ impl<'o> OwnershipEpoch<'o> {
             }
             self.serve_queue().await?;
             self.deliver_released().await?;
-            if self.recorder.waits_for_members() {
-                self.recorder.survey().await;
-            }
             if let Some(why) = self.recorder.full_reason() {
                 was_full = true;
                 self.wait_for_room(why, seen).await?;
@@ -257,16 +254,15 @@ impl<'o> OwnershipEpoch<'o> {
         self.wait_for_effects(seen).await
     }
 
-    /// Waits for an effect after `seen`, or until a record, a retry, a survey or a handover is due.
+    /// Waits for an effect after `seen`, or until a record, a retry or a handover is due.
     async fn wait_for_effects(&mut self, seen: Offset) -> Result<(), StopReason> {
         let owner @ Owner { commands, work, .. } = self.owner;
         if self.next_released().is_some() {
             yield_now().await;
             return Ok(());
         }
-        let survey_at = self.recorder.waits_for_members().then_some(self.recorder.survey_at);
         let retry_at = self.retries.next(&self.recorder).map(|(at, _)| at);
-        let due = self.recorder.record_at.into_iter().chain(retry_at).chain(survey_at).min();
+        let due = self.recorder.record_at.into_iter().chain(retry_at).min();
         // A full queue ignores a resume, which must not end a later pause.
         let other = unless(owner.subscription.resumed.notified(), self.retries.finished());
         let other = unless(self.handovers.changed(), other);

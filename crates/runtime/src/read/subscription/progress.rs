@@ -156,16 +156,10 @@ impl SubscriberProgress {
         }
     }
 
-    /// True if an earlier build cannot read the recorded queue.
-    pub(super) fn is_stored_with_changes(&self) -> bool {
-        self.allowance.is_some()
-    }
-
-    /// Returns the writes that record this state, which then counts as recorded. Unless it `stores_changes` or has
-    /// ranges, every build can read them.
-    pub(super) fn take_writes(&mut self, keys: &RecordKeys, stores_changes: bool) -> Writes {
+    /// Returns the writes that record this state, which then counts as recorded.
+    pub(super) fn take_writes(&mut self, keys: &RecordKeys) -> Writes {
         let (mut writes, changes) = (Writes::default(), mem::take(&mut self.unrecorded));
-        let with_changes = (stores_changes && self.queue.is_long()) || self.queue.has_ranges();
+        let with_changes = self.queue.is_long() || self.queue.has_ranges();
         let mut rewrites =
             mem::take(&mut self.must_rewrite) || (self.allowance.is_some() && !with_changes);
         if !rewrites && !changes.is_empty() {
@@ -256,7 +250,7 @@ mod tests {
     use super::*;
 
     /// Records `count` dead letters with a parked event each, one change at a time. Returns the bytes of that.
-    fn fill(progress: &mut SubscriberProgress, count: u64, stores_changes: bool) -> usize {
+    fn fill(progress: &mut SubscriberProgress, count: u64) -> usize {
         let mut bytes = 0;
         for number in 0..count {
             let stream = StreamName::new("order", &number);
@@ -276,7 +270,7 @@ mod tests {
                 [failed, QueueChange::Parked { stream, range: ParkedRange::single(at(1)) }]
             {
                 progress.change(change);
-                for write in progress.take_writes(&RecordKeys::of("ship"), stores_changes).records {
+                for write in progress.take_writes(&RecordKeys::of("ship")).records {
                     bytes += write.key.as_str().len() + write.value.map_or(0, |it| it.len());
                 }
             }
@@ -286,20 +280,8 @@ mod tests {
 
     #[test]
     fn ten_times_the_dead_letters_record_about_ten_times_the_bytes() {
-        let [few, many] =
-            [25, 250].map(|count| fill(&mut SubscriberProgress::default(), count, true));
+        let [few, many] = [25, 250].map(|count| fill(&mut SubscriberProgress::default(), count));
         assert!(many < 12 * few, "{few} and {many}");
-    }
-
-    #[test]
-    fn a_queue_for_an_earlier_build_is_one_record_of_the_first_version() {
-        let (mut progress, keys) = (SubscriberProgress::default(), RecordKeys::of("ship"));
-        fill(&mut progress, 50, true);
-        let changes = progress.stored_changes as usize;
-        let writes = progress.take_writes(&keys, false).records;
-        assert!(changes > 0 && writes[..changes].iter().all(|write| write.value.is_none()));
-        let value = writes[changes].value.as_ref().expect("the queue");
-        assert_eq!(keys.decode_queue(value).ok(), Some((progress.queue().clone(), false)));
     }
 
     #[test]
@@ -307,13 +289,13 @@ mod tests {
         let [few, many] = [400, 4000].map(|count| {
             let mut progress = SubscriberProgress::default();
             let at = |index| EventPosition { offset: Offset(1), index };
-            fill(&mut progress, 1, true);
+            fill(&mut progress, 1);
             for position in (2..count).map(at) {
                 let stream = StreamName::new("order", &0_u64);
                 progress.park(stream, position, usize::MAX);
             }
             progress = progress.without(at(0));
-            progress.take_writes(&RecordKeys::of("ship"), true);
+            progress.take_writes(&RecordKeys::of("ship"));
             catga_fuzz::allocated(|| progress.without(at(1))).1.total
         });
         assert_eq!(few, many);

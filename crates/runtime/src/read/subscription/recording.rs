@@ -5,7 +5,6 @@ use std::time::Duration;
 use catga_core::{Context, FaultCode, Offset, OnFailure, RecordedEvent, Timestamp};
 use catga_engine::Verdict;
 use catga_journal::failpoints::Failpoint;
-use futures_util::future::join_all;
 
 use super::SIGNALLED;
 use super::cursor::EventPosition;
@@ -19,7 +18,6 @@ use super::records::RecordKeys;
 use crate::SubscriberState;
 use crate::command::commit::{InternalEffect, Writes};
 use crate::command::faults::invalid_effect;
-use crate::command::forward::queue_forms_of;
 use crate::command::sends::Cause;
 
 /// The maximum number of processed events before the cursor is recorded. A failover redelivers up to this many.
@@ -30,9 +28,6 @@ const LINGER: Duration = Duration::from_secs(1);
 
 /// The maximum number of effects without a matching event before the cursor is recorded. A new owner rereads them.
 const SKIPPED_MAX: u64 = 65_536;
-
-/// How long it counts which forms of a queue the members read.
-const SURVEY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The progress of a subscriber in its owner, and how much of it is recorded.
 ///
@@ -53,12 +48,6 @@ pub(super) struct Recorder<'o> {
     unrecorded: usize,
     /// When to record the cursor at the latest.
     pub(super) record_at: Option<Duration>,
-    /// True if any next owner reads a queue that is stored with its changes.
-    stores_changes: bool,
-    /// True if no member is known to read no ranges of parked events.
-    stores_ranges: bool,
-    /// When to ask the members about these again.
-    pub(super) survey_at: Duration,
 }
 
 impl<'o> Recorder<'o> {
@@ -97,9 +86,6 @@ impl<'o> Recorder<'o> {
             fence,
             unrecorded: 0,
             record_at: None,
-            stores_changes: false,
-            stores_ranges: false,
-            survey_at: Duration::ZERO,
         };
         let stored = EventNames::read(journal, subscription.name).await?;
         if fence.is_some() {
@@ -125,16 +111,6 @@ impl<'o> Recorder<'o> {
             status.state = SubscriberState::Running;
         });
         self.update_status();
-    }
-
-    /// Records the progress before the node stops, if possible in the form that every build reads.
-    pub(super) async fn release(&mut self) -> Result<(), StopReason> {
-        (self.stores_changes, self.survey_at) = (false, Duration::MAX);
-        if self.progress.is_stored_with_changes() {
-            self.record().await
-        } else {
-            self.flush().await
-        }
     }
 
     /// Adopts `next` as the progress once an event is processed. It is recorded later.
@@ -215,41 +191,9 @@ impl<'o> Recorder<'o> {
     /// Why the queue is full; none if it has room for one more event.
     pub(super) fn full_reason(&self) -> Option<String> {
         let queue = self.progress.queue();
-        if queue.is_full(self.owner.commands.node.limits.dead_letters) {
-            return Some(format!(
-                "it has {} dead letters; retry or discard some",
-                queue.entries.len()
-            ));
-        }
-        self.waits_for_members().then(|| format!(
-                "{} events wait behind its dead letters, and a member runs a build that cannot hold more; \
-                 retry or discard some, or finish the upgrade", queue.parked()))
-    }
-
-    /// True if the next parked event needs a range, which a member may not read.
-    pub(super) fn waits_for_members(&self) -> bool {
-        let (queue, limits) = (self.progress.queue(), &self.owner.commands.node.limits);
-        !self.stores_ranges && queue.parked() >= limits.parked && !queue.has_ranges()
-    }
-
-    /// Asks the other members which forms of a queue they read, if that matters and is due.
-    pub(super) async fn survey(&mut self) {
-        let node = &self.owner.commands.node;
-        if !(self.progress.queue().is_long() || self.waits_for_members())
-            || node.host.now() < self.survey_at
-        {
-            return;
-        }
-        self.survey_at = node.host.now().saturating_add(SURVEY_INTERVAL);
-        let mut forms = Vec::new();
-        if let Some(peers) = &node.peers {
-            let members = peers.members();
-            let others = members.iter().filter(|member| member.name != node.name);
-            forms = join_all(others.map(|member| queue_forms_of(&**peers, &member.name))).await;
-        }
-        self.stores_changes = forms.iter().all(|it| it.is_some_and(|(changes, _)| changes));
-        // A member that is down must not pause the subscriber. If it has an earlier build, it would pause either way.
-        self.stores_ranges = forms.iter().all(|it| it.is_none_or(|(_, ranges)| ranges));
+        let is_full = queue.is_full(self.owner.commands.node.limits.dead_letters);
+        is_full
+            .then(|| format!("it has {} dead letters; retry or discard some", queue.entries.len()))
     }
 
     pub(super) async fn record_if_due(&mut self) -> Result<(), StopReason> {
@@ -298,7 +242,7 @@ impl<'o> Recorder<'o> {
         {
             Box::pin(commands.releases.confirm_release()).await?;
         }
-        let mut writes = self.writes(&mut next).await;
+        let mut writes = self.writes(&mut next);
         writes.append(own);
         let Writes { events, records, conditions } = writes;
         let effect =
@@ -318,9 +262,8 @@ impl<'o> Recorder<'o> {
     }
 
     /// The writes that record `next`. Their only condition is that the cursor is unchanged.
-    pub(super) async fn writes(&mut self, next: &mut SubscriberProgress) -> Writes {
-        self.survey().await;
-        let mut writes = next.take_writes(&self.keys, self.stores_changes);
+    pub(super) fn writes(&self, next: &mut SubscriberProgress) -> Writes {
+        let mut writes = next.take_writes(&self.keys);
         writes.require(self.keys.cursor.clone(), self.fence);
         writes
     }

@@ -154,8 +154,6 @@ impl TableRequests<'_> {
             expected.check(Some(&letter), request)?;
             match commands.append_on(event.clone(), Vec::new(), vec![unchanged]).await {
                 Err(fault) if fault.code() == FaultCode::Contention && checks < CHECKS_MAX => {}
-                // A leader of an earlier build rejects the condition.
-                Err(fault) if fault.code() == FaultCode::InvalidMessage => break,
                 appended => return appended,
             }
         }

@@ -191,22 +191,16 @@ fn a_leader_without_handlers_leaves_the_commands_to_the_older_worker() {
 }
 
 #[test]
-fn a_build_that_announces_nothing_leads_until_it_is_replaced() {
-    for log in [Log::Raft, Log::BalancedRaft] {
-        run(7, async |host| {
-            let fleet = Fleet::new(&host, log, WHOLE);
-            join3(fleet.start_former_build(0), fleet.start(1, 1), fleet.start(2, 1)).await;
-            // A newer node leads meanwhile, and records nothing.
-            fleet.take(0).await.shutdown().await;
-            fleet.start_former_build(0).await;
-            let steps = async {
-                assert_leadership_rests(&fleet, 0).await;
-                assert!(fleet.node(0).cluster().status().is_leader);
-                assert_writes(&fleet, 0, 0).await;
-                fleet.replace(0, 1).await;
-                fleet.wait_until_written(0, 1).await;
-            };
-            Box::pin(fleet.under_load(steps)).await;
-        });
-    }
+fn no_schema_begins_beside_a_build_that_announces_nothing() {
+    run(7, async |host| {
+        let fleet = Fleet::new(&host, Log::Raft, WHOLE);
+        join3(fleet.start_former_build(0), fleet.start(1, 1), fleet.start(2, 1)).await;
+        fleet.node(1).cluster().lead(name(1)).await.expect("it leads");
+        // Longer than a silent member counts.
+        fleet.pass(6).await;
+        assert!(fleet.node(1).send(Pay(0)).await.is_err());
+        fleet.replace(0, 1).await;
+        assert_eq!(fleet.node(1).send(Pay(0)).await, Ok(100));
+        assert_writes(&fleet, 1, 1).await;
+    });
 }

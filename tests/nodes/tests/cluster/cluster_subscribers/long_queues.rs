@@ -1,15 +1,11 @@
 //! Many events behind one dead letter.
 
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use catga::Limits;
 use catga::prelude::*;
-use catga::{Backend, Limits, NodeName, Parts};
-use catga_core::StreamName;
 use catga_host::Host;
-use catga_journal::Journal;
 use catga_tests::shop::{DeliveryProbe, OrderItem, parcels};
-use catga_tests::{NAMES, SharedBackend, TestCluster};
 
 use crate::cluster_subscribers::fixture::ParcelShop;
 
@@ -81,43 +77,4 @@ fn successor_gets_the_waiting_events_that_it_has_not_processed() {
         host.sleep(MOMENT).await;
         assert_eq!(probe.numbers("late"), [6, 7, 8, 2, 3, 4, 5, 9, 10, 11]);
     });
-}
-
-/// Gives the test the journal of its node.
-#[derive(Debug)]
-struct Observed(SharedBackend, Arc<OnceLock<Arc<dyn Journal>>>);
-
-impl Backend for Observed {
-    async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
-        self.0.open(host, node).await.inspect(|parts| _ = self.1.set(parts.journal.clone()))
-    }
-}
-
-#[test]
-fn queue_is_stored_in_a_version_that_all_members_read() {
-    // A member lists its subscribers, and then says whether it reads changes and ranges.
-    const CURRENT: &[u8] = b"ship\x10\x01\x18\x01";
-    for (version, earlier) in [(1, b"ship\x10\x00\x18\x00"), (2, b"ship\x10\x01\x18\x00")] {
-        catga_testkit::run(63, async |host| {
-            let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
-            let builder = |it| parcels(&probe, NAMES[it], &["ship"]).limits(limits(40));
-            let journal = Arc::new(OnceLock::new());
-            let backend = Observed(cluster.backend(0), journal.clone());
-            let node = builder(0).backend(backend).start().await.expect("it starts");
-            let _others = [cluster.start(1, builder(1)).await, cluster.start(2, builder(2)).await];
-            let key = StreamName::from_stored("catga.subscriber/ship/dead-letters");
-            let stored = async || {
-                let record = journal.get().expect("it is open").record(&key).await.expect("read");
-                (record.expect("a queue").value[1], node.subscribers()[0].parked)
-            };
-            cluster.peers().replace_end_of_answers(CURRENT, earlier);
-            probe.fail_only([0]);
-            order(&node, "a", 0..=50).await;
-            assert_eq!(stored().await, (version, 40));
-            assert_eq!(node.health().findings[0].code, "subscriber-paused");
-            cluster.peers().replace_end_of_answers(CURRENT, CURRENT);
-            host.sleep(Duration::from_secs(70)).await;
-            assert_eq!(stored().await, (3, 50), "it goes on after the upgrade");
-        });
-    }
 }

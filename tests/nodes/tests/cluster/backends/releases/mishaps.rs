@@ -1,11 +1,11 @@
-//! Upgrades that do not go as planned: downgrades, failed transfers and former builds.
+//! Upgrades that do not go as planned: downgrades and failed transfers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{Builder, FaultCode, MembershipError};
+use catga::{Builder, FaultCode};
 use catga_host::Host;
 use catga_testkit::run;
 use catga_tests::name;
@@ -14,7 +14,7 @@ use futures_util::future::{join, join3};
 use super::fleet::{Fleet, Log};
 use super::tills::{PAY_RUNS, Parts, Pay, builder};
 use super::{WHOLE, assert_writes};
-use crate::backends::altered::Alteration::{FormerRelease, Refusing};
+use crate::backends::altered::Alteration::Refusing;
 use crate::backends::altered::{Altered, Transfers};
 
 /// Takes this many seconds, and records no event.
@@ -107,11 +107,11 @@ fn an_older_node_that_cannot_take_the_leadership_still_holds_the_events_back() {
 }
 
 #[test]
-fn a_former_build_holds_nothing_back_while_it_drains() {
+fn an_older_release_holds_nothing_back_while_it_drains() {
     run(10, async |host| {
         let fleet = Fleet::new(&host, Log::Raft, WHOLE);
         let builder = with_chores(&fleet, 0, 0, &Arc::default()).name(name(0));
-        let former = builder.backend(Altered(fleet.cluster.config(0), FormerRelease));
+        let former = builder.backend(fleet.cluster.config(0));
         let (former, (), ()) =
             join3(Box::pin(former.start()), fleet.start(1, 1), fleet.start(2, 1)).await;
         let former = former.expect("a node starts");
@@ -144,25 +144,5 @@ fn a_command_backs_off_while_its_older_handler_takes_no_commands() {
         assert!(fleet.node(1).send(Pay(0)).await.is_err());
         let runs = PAY_RUNS.get() - before;
         assert!((2..300).contains(&runs), "{runs} runs until the deadline");
-    });
-}
-
-#[test]
-fn a_former_build_that_leads_counts_despite_an_earlier_registration() {
-    run(12, async |host| {
-        let fleet = Fleet::new(&host, Log::Raft, WHOLE).start_all([1; 3]).await;
-        assert_eq!(fleet.node(0).send(Pay(0)).await, Ok(100));
-        fleet.take(0).await.shutdown().await;
-        let former = fleet.cluster.assign(0, builder(1, Parts::All));
-        let former = former.backend(Altered(fleet.cluster.config(0), FormerRelease));
-        let former = Box::pin(former.start()).await.expect("a node starts");
-        former.cluster().lead(name(0)).await.expect("it leads");
-        fleet.replace(1, 2).await;
-        fleet.replace(2, 2).await;
-        fleet.pass(2).await;
-        let why = "node2 cannot lead: node1 runs an older build, which may be unable to read \
-                   `till.credited` version 1";
-        let refused = fleet.node(1).cluster().lead(name(1)).await;
-        assert_eq!(refused, Err(MembershipError::Refused(why.to_owned())));
     });
 }
