@@ -126,7 +126,10 @@ fn check_coverage(total: Coverage, options: &Options) -> Result<()> {
     const MANY: u64 = 50;
     let missing = total.missing();
     if options.seeds >= MANY && !missing.is_empty() {
-        bail!("not covered by any run: {}", missing.join(", "));
+        bail!(
+            "not covered by any run: {}; rare cases need more --ticks or --seeds",
+            missing.join(", ")
+        );
     }
     println!("\nall {} seeds passed", options.seeds);
     Ok(())

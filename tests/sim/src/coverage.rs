@@ -219,8 +219,8 @@ impl Coverage {
             ("moved machines", cluster.moves),
             ("majority without third", cluster.cores),
             ("replaced members", cluster.replaced),
-            ("newer builds", cluster.upgrades),
-            ("older builds", cluster.downgrades),
+            ("upgrades", cluster.upgrades),
+            ("downgrades", cluster.downgrades),
             ("mixed versions at end", cluster.mixed),
             ("activated new version", cluster.gone_over),
         ];
