@@ -24,7 +24,7 @@ jobs:
       fail-fast: false
       matrix:
         steps:
-          - format,tidy,clippy,budget --long
+          - format,tidy,clippy,budget
           - packages,documentation,doctests --long
           - servers,tests,page,dashboard
     steps:

@@ -50,7 +50,7 @@ enum Bench {
     Events(Options),
     /// A journal on disk that grows to millions of events
     Growth(Options),
-    /// Startup time and size of a node
+    /// Startup time, size and build time of a node
     Start(Options),
     /// Three nodes on disk, compared with other replicated databases
     Cluster(Options),
@@ -102,6 +102,7 @@ fn log() -> impl Subscriber + for<'a> LookupSpan<'a> + Send + Sync {
 }
 
 fn main() -> Result<()> {
+    start::build_time::wrap_compiler()?;
     log().init();
     match Bench::parse() {
         Bench::Local(options) => local::run(&options),

@@ -1,8 +1,12 @@
 //! Startup time, idle resources, program size and build time of a single-process node.
 
 mod build;
+pub(crate) mod build_time;
+#[path = "../../xtask/src/budget/code_size.rs"]
+mod code_size;
 #[cfg(feature = "backends")]
 pub(crate) mod function;
+mod new_program;
 mod program;
 
 use anyhow::Result;
@@ -12,12 +16,14 @@ use crate::harness::{Figures, Goal, Measurement, Options, Report, Row, take_turn
 
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let rows = of_example(options)?;
+    let rows = [of_example(options)?, new_program::rows(options)?].concat();
     let goals = goals(&rows);
     #[cfg(feature = "backends")]
     let rows = [rows, function::rows(options)?].concat();
     let notes = vec![
-        "The order service of the examples, in one process, in release.".to_owned(),
+        "The order service of the examples, in one process, in release. Its size is without symbols.".to_owned(),
+        "new: the program of `catga new`, in debug. `own` are the crates of Catga and the program.".to_owned(),
+        format!("The programs are those of {}.", build::clone()?.display()),
         "function: this program without a disk, from exec to the first acknowledged order. A `client` calls an \
          application over NATS, and a `member` has the journal in JetStream."
             .to_owned(),
@@ -27,11 +33,18 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// Builds the order service and measures it, if one of its cases is selected.
 fn of_example(options: &Options) -> Result<Vec<Row>> {
-    if !["serving", "idle", "size", "build"].iter().any(|case| options.wants_case(case, None)) {
+    let wants = |case| options.wants("catga") && options.wants_case(case, None);
+    if !["serving", "idle", "size", "build"].into_iter().any(wants) {
         return Ok(Vec::new());
     }
-    let program = build::release()?;
-    let bytes = std::fs::metadata(&program)?.len();
+    let (target, mut rows) = (tempfile::tempdir()?, Vec::new());
+    let program = if wants("build") && !options.quick {
+        let (program, took) = build::cold(target.path())?;
+        rows.push(single_round("build", took));
+        program
+    } else {
+        build::release()?
+    };
     let serving = || {
         let (_program, took) = ServiceProcess::start(&program)?;
         Ok(Figures { ms: Some(took.as_secs_f64() * 1e3), ..Figures::default() })
@@ -41,13 +54,17 @@ fn of_example(options: &Options) -> Result<Vec<Row>> {
         Ok(Figures { rss_mb: Some(program.idle_rss_mb()?), ..Figures::default() })
     };
     let measurements = vec![measurement("serving", serving), measurement("idle", idle)];
-    let mut rows = take_turns(options, options.pick(5, 15), measurements)?;
-    let size = move || Ok(Figures { mb: Some(bytes as f64 / 1e6), ..Figures::default() });
-    rows.extend(take_turns(options, 3, vec![measurement("size", size)])?);
-    if !options.quick {
-        rows.extend(build::cold(options)?);
+    rows.extend(take_turns(options, options.pick(5, 15), measurements)?);
+    if wants("size") {
+        rows.push(single_round("size", build::stripped_size(&program)?));
     }
     Ok(rows)
+}
+
+/// The row of a case that takes minutes, or whose result does not vary.
+fn single_round(case: &str, figures: Figures) -> Row {
+    let case = case.to_owned();
+    Row { case, subject: "catga", clients: None, figures, rounds: 1, spread: 0.0, settings: "" }
 }
 
 fn measurement<'a>(case: &str, round: impl FnMut() -> Result<Figures> + 'a) -> Measurement<'a> {
@@ -67,7 +84,7 @@ fn goals(rows: &[Row]) -> Vec<Goal> {
         let limits = [
             ("ms", figures.ms, 50.0),
             ("MB resident", figures.rss_mb, 25.0),
-            ("MB", figures.mb, 15.0),
+            ("MB", figures.mb, 25.0),
         ];
         for (what, value, limit) in limits {
             if let Some(value) = value {

@@ -69,11 +69,21 @@ pub(crate) struct Args {
     clients: Option<String>,
 }
 
+impl Args {
+    /// True if only cargo is measured. The benchmark program then needs neither optimizations nor servers.
+    fn measures_only_builds(&self) -> bool {
+        let is_build = |case: &str| case.starts_with("new/") || ["build", "size"].contains(&case);
+        self.name == OF_STARTS && self.cases.as_ref().is_some_and(|it| it.split(',').all(is_build))
+    }
+}
+
 pub(crate) fn run(args: &Args) -> Result<()> {
     if args.name == WITH_DATABASES {
         prerequisites::install_databases(args.only.as_deref());
     }
-    if [OF_EVENTS, OF_TABLES, OF_BACKENDS, OF_STARTS, OF_SERVICES].contains(&&*args.name) {
+    if [OF_EVENTS, OF_TABLES, OF_BACKENDS, OF_STARTS, OF_SERVICES].contains(&&*args.name)
+        && !args.measures_only_builds()
+    {
         // A benchmark needs few of them, and fails if it lacks one.
         for error in catga_servers::install_missing() {
             eprintln!("warning: {error:#}");
@@ -84,7 +94,8 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 
 fn command(args: &Args, commit: &str) -> Command {
     let mut command = cargo();
-    command.args(["run", "--profile", "dist", "--package", "catga-benches"]);
+    let profile = if args.measures_only_builds() { "dev" } else { "dist" };
+    command.args(["run", "--profile", profile, "--package", "catga-benches"]);
     if [WITH_DATABASES, OF_EVENTS].contains(&&*args.name) {
         command.args(["--features", "rivals"]);
     }
@@ -94,7 +105,7 @@ fn command(args: &Args, commit: &str) -> Command {
     if [OF_TABLES, OF_BACKENDS].contains(&&*args.name) {
         command.args(["--features", &args.name]);
     }
-    if [OF_STARTS, OF_SERVICES].contains(&&*args.name) {
+    if [OF_STARTS, OF_SERVICES].contains(&&*args.name) && !args.measures_only_builds() {
         command.args(["--features", OF_BACKENDS]);
     }
     command.args(["--", &args.name]);
@@ -142,6 +153,16 @@ mod tests {
         );
         let commit = command.get_envs().find(|(key, _)| *key == "CATGA_BENCH_COMMIT");
         assert_eq!(commit.and_then(|(_, value)| value), Some("abc123-dirty".as_ref()));
+    }
+
+    #[test]
+    fn builds_are_measured_by_an_unoptimized_program() {
+        let is_optimized = |cases: &str| {
+            let (name, cases) = (OF_STARTS.to_owned(), Some(cases.to_owned()));
+            let args = Args { name, quick: false, only: None, cases, clients: None };
+            command(&args, "abc123").get_args().any(|arg| arg == "dist")
+        };
+        assert!(!is_optimized("size,new/edit") && is_optimized("size,function/new"));
     }
 
     #[test]

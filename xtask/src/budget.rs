@@ -1,8 +1,9 @@
-//! `cargo xtask budget`: counts the instructions and allocations of the basic operations, and compares them with
-//! `benches/budget/budget.json`.
+//! `cargo xtask budget`: counts the instructions and allocations of the basic operations and the bytes of code, and
+//! compares them with `benches/budget/budget.json`.
 //!
 //! Times on shared machines differ by a third, so they hide a loss of a few percent. Counts do not.
 
+mod code_size;
 mod valgrind;
 
 use std::{collections::BTreeMap, env, fs, path::Path, process::Command};
@@ -17,7 +18,9 @@ use crate::{
 
 const FILE: &str = "benches/budget/budget.json";
 
-/// The cases of the program `catga-budget`.
+const PACKAGE: &str = "catga-budget";
+
+/// The cases of its program.
 const CASES: [&str; 6] = [
     "local-query",
     "local-command",
@@ -43,9 +46,11 @@ pub(crate) struct Args {
 
 #[derive(Debug, Deserialize, Serialize)]
 struct Budget {
-    /// The compiler and the target. Instructions are compared only if these are the same.
+    /// The compiler and the target. Instructions and code are compared only if these are the same.
     compiler: String,
     cases: BTreeMap<String, Cost>,
+    #[serde(default)]
+    code_bytes: BTreeMap<String, u64>,
 }
 
 /// The cost of one operation.
@@ -56,23 +61,35 @@ struct Cost {
     bytes: f64,
 }
 
-pub(crate) fn run(args: &Args) -> Result<()> {
+/// Builds the program whose operations are counted.
+pub(crate) fn build() -> Command {
+    let mut build = cargo();
+    build.args(["build", "--quiet", "--locked", "--profile", "budget", "--package", PACKAGE]);
+    build
+}
+
+/// `test_build` is a `cargo build` that uses the libraries of the tests.
+pub(crate) fn run(args: &Args, test_build: Command) -> Result<()> {
     if !cfg!(target_os = "linux") {
         println!("the budget is not checked: it needs Valgrind on Linux");
         return Ok(());
     }
     let workspace = Workspace::load()?;
-    let build =
-        ["build", "--quiet", "--locked", "--profile", "budget", "--package", "catga-budget"];
-    step::run(cargo().args(build))?;
-    let counted = count(&workspace.target.join("budget/catga-budget"))?;
+    let valgrind = catga_servers::VALGRIND.install_if_missing()?.join("valgrind");
+    step::run(&mut build())?;
+    let program = workspace.target.join("budget").join(PACKAGE);
+    let counted = Budget {
+        compiler: compiler()?,
+        cases: count_cases(&valgrind, &program)?,
+        code_bytes: count_code(&program, test_build)?,
+    };
     let path = workspace.root.join(FILE);
     if args.write {
         return Ok(fs::write(path, serde_json::to_string_pretty(&counted)? + "\n")?);
     }
     let budget: Budget = serde_json::from_str(&fs::read_to_string(path)?).context(FILE)?;
     if budget.compiler != counted.compiler {
-        println!("instructions are not compared: their budget is for {}", budget.compiler);
+        println!("instructions and code are not compared: their budget is for {}", budget.compiler);
     }
     let excess = budget.excess(&counted);
     ensure!(
@@ -83,13 +100,12 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     Ok(())
 }
 
-fn count(program: &Path) -> Result<Budget> {
-    let valgrind = catga_servers::VALGRIND.install_if_missing()?.join("valgrind");
+fn count_cases(valgrind: &Path, program: &Path) -> Result<BTreeMap<String, Cost>> {
     println!("{:<20} {:>12} {:>12} {:>12}", "", "instructions", "allocations", "bytes");
     let mut cases = BTreeMap::new();
     for case in CASES {
-        let once = valgrind::count(&valgrind, program, case, REPETITIONS)?;
-        let twice = valgrind::count(&valgrind, program, case, 2 * REPETITIONS)?;
+        let once = valgrind::count(valgrind, program, case, REPETITIONS)?;
+        let twice = valgrind::count(valgrind, program, case, 2 * REPETITIONS)?;
         let each = |count: fn(&Cost) -> f64| {
             ((count(&twice) - count(&once)).max(0.0) * 10.0 / f64::from(REPETITIONS)).round() / 10.0
         };
@@ -98,7 +114,18 @@ fn count(program: &Path) -> Result<Budget> {
         println!("{case:<20} {instructions:>12.0} {allocations:>12.1} {bytes:>12.0}");
         cases.insert(case.to_owned(), Cost { instructions, allocations, bytes });
     }
-    Ok(Budget { compiler: compiler()?, cases })
+    Ok(cases)
+}
+
+fn count_code(program: &Path, test_build: Command) -> Result<BTreeMap<String, u64>> {
+    let code = BTreeMap::from([
+        ("program".to_owned(), code_size::of_file(program)?),
+        ("further-command".to_owned(), code_size::of_command(test_build, PACKAGE)?),
+    ]);
+    for (what, bytes) in &code {
+        println!("{what:<20} {bytes:>12} bytes of code");
+    }
+    Ok(code)
 }
 
 /// Such as `1.95.0 x86_64-unknown-linux-gnu`.
@@ -128,6 +155,12 @@ impl Budget {
                 }
             }
         }
+        for (what, &bytes) in &counted.code_bytes {
+            let most = self.code_bytes.get(what).copied().unwrap_or_default();
+            if self.compiler == counted.compiler && bytes as f64 > most as f64 * TOLERANCE {
+                excess.push(format!("{what} takes {bytes} bytes of code in place of {most}"));
+            }
+        }
         excess
     }
 }
@@ -138,7 +171,8 @@ mod tests {
 
     fn budget(compiler: &str, instructions: f64, allocations: f64) -> Budget {
         let cost = Cost { instructions, allocations, bytes: 0.0 };
-        Budget { compiler: compiler.to_owned(), cases: [("order".to_owned(), cost)].into() }
+        let cases = [("order".to_owned(), cost)].into();
+        Budget { compiler: compiler.to_owned(), cases, code_bytes: BTreeMap::new() }
     }
 
     #[test]
@@ -147,6 +181,19 @@ mod tests {
         assert_eq!(most.excess(&budget("a", 1019.0, 0.0)), [""; 0]);
         let excess = most.excess(&budget("a", 1021.0, 0.0));
         assert_eq!(excess, ["order takes 1021 instructions in place of 1000"]);
+    }
+
+    #[test]
+    fn more_code_from_the_same_compiler_is_named() {
+        let code = |compiler, bytes| Budget {
+            code_bytes: [("program".to_owned(), bytes)].into(),
+            ..budget(compiler, 0.0, 0.0)
+        };
+        let most = code("a", 1000);
+        assert_eq!(most.excess(&code("a", 1019)), [""; 0]);
+        assert_eq!(most.excess(&code("b", 2000)), [""; 0]);
+        let excess = most.excess(&code("a", 1021));
+        assert_eq!(excess, ["program takes 1021 bytes of code in place of 1000"]);
     }
 
     #[test]

@@ -36,7 +36,7 @@ enum Xtask {
     Tidy,
     /// Run a benchmark in release mode, print its table, and write target/bench/NAME.json
     Bench(bench::Args),
-    /// Count the instructions and allocations of the basic operations, and compare them with their budget
+    /// Count instructions, allocations and bytes of code, and compare them with their budget
     Budget(budget::Args),
     /// Simulate nodes with many seeds, under power cuts, crashes, partitions and disk faults
     Sim(sim::Args),
@@ -60,7 +60,7 @@ fn main() -> ExitCode {
         Xtask::Runner(args) => test::runner::run(&args),
         Xtask::Tidy => tidy::run(),
         Xtask::Bench(args) => bench::run(&args),
-        Xtask::Budget(args) => budget::run(&args),
+        Xtask::Budget(args) => budget::run(&args, test::build()),
         Xtask::Sim(args) => sim::run(&args),
         Xtask::Chaos(args) => chaos::run(&args),
         Xtask::Fuzz(args) => fuzz::run(&args),

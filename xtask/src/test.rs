@@ -1,5 +1,6 @@
 //! `cargo xtask test`: runs everything that must pass. It needs only a Rust toolchain.
 
+mod background;
 mod kubernetes;
 mod left_out;
 mod linter;
@@ -15,7 +16,7 @@ use std::{
 
 use anyhow::Result;
 
-use self::{left_out::LeftOut, linter::Linter, scope::Scope, tier::Tier};
+use self::{background::Background, left_out::LeftOut, linter::Linter, scope::Scope, tier::Tier};
 use crate::{
     budget, dashboard, docs, package, prerequisites,
     step::{Step, cargo, run_all, run_beside},
@@ -52,7 +53,7 @@ pub(crate) struct Args {
     /// Only the format, the lints, and the tests without servers, processes or searches of seeds
     #[arg(long, conflicts_with = "long")]
     quick: bool,
-    /// Also the budget, rustdoc, the packages, cargo-deny, Kubernetes, a check for macOS, more repetitions, the searches for injected bugs, and campaigns with fresh seeds
+    /// Also rustdoc, the packages, cargo-deny, Kubernetes, a check for macOS, more repetitions, the searches for injected bugs, and campaigns with fresh seeds
     #[arg(long)]
     long: bool,
     /// Compile with clippy, in place of a step of its own. It is faster for a fresh clone, but other builds cannot use the results
@@ -105,11 +106,24 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     done
 }
 
+/// Returns a `cargo build` that shares its libraries with a run without options.
+pub(crate) fn build() -> Command {
+    let tools = catga_servers::install_build_tools();
+    build_as(Linter::OwnStep, if tools.is_ok() { Scope::Workspace } else { Scope::WithoutKafka })
+}
+
+fn build_as(linter: Linter, scope: Scope) -> Command {
+    linter.cargo(&format!("build --profile test {}", scope.options()))
+}
+
 fn run_stages(args: &Args, plan: &Plan) -> Result<()> {
     let (start, stages) = (Instant::now(), stages(plan)?);
     if !args.only.is_empty() {
         return run_all(chosen(stages, &args.only)?);
     }
+    // Its large crates compile one after the other, so a step of its own would leave cores idle for minutes.
+    let has_budget = plan.tier != Tier::Quick && cfg!(target_os = "linux");
+    let _budget = has_budget.then(|| Background::start(yielding(budget::build()))).transpose()?;
     for Stage { steps, beside } in stages {
         if beside.is_empty() {
             run_all(steps)?;
@@ -164,10 +178,12 @@ fn stages(plan: &Plan) -> Result<[Stage; 4]> {
         if linter == Linter::OwnStep {
             tests.beside.push(Step::program("clippy", yielding(clippy)));
         }
+        let build = yielding(build_as(linter, plan.scope));
+        tests
+            .beside
+            .push(left_out.check("budget", || budget::run(&budget::Args::default(), build)));
     }
     if tier == Tier::Long {
-        // It needs an optimized build.
-        checks.beside.push(left_out.check("budget", || budget::run(&budget::Args::default())));
         // Each compiles all libraries once more.
         tests.beside.extend([docs::step(), package::step(package::Depth::Check)]);
         campaigns.steps.push(left_out.check("deny", deny));
@@ -325,6 +341,7 @@ mod tests {
     #[test]
     fn steps_are_chosen_by_their_names() -> Result<()> {
         assert_eq!(names(Tier::Standard, &["tests", "tidy"])?, ["tidy", "tests"]);
+        assert_eq!(names(Tier::Standard, &["budget"])?, ["budget"]);
         assert!(names(Tier::Quick, &["budget"]).is_err());
         Ok(())
     }

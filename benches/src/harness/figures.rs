@@ -45,6 +45,14 @@ pub(crate) struct Figures {
     pub(crate) mb: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) seconds: Option<f64>,
+    /// The processor time of a build.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cpu_seconds: Option<f64>,
+    /// Its part for the crates of Catga and of the program.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) own_cpu_seconds: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) code_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) crates: Option<usize>,
     /// Lost acknowledged orders.

@@ -1,67 +1,83 @@
+//! Builds the order service, and runs cargo as it runs for a user.
+
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Instant;
-use std::{env, path::Path};
+use std::{env, fs};
 
 use anyhow::{Context, Result, ensure};
 
-use super::measurement;
-use crate::harness::{Figures, Options, Row, folder, take_turns};
+use super::build_time;
+use crate::harness::Figures;
 
 const PACKAGE: &str = "order-cluster";
 
-/// Builds the order service in release mode and returns its path.
+/// The variable that names another clone to build, such as that of an earlier commit.
+const CLONE: &str = "CATGA_BENCH_CLONE";
+
+/// The clone of Catga whose programs are built.
+pub(super) fn clone() -> Result<PathBuf> {
+    let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let clone = env::var_os(CLONE).map_or(own, PathBuf::from);
+    clone.canonicalize().with_context(|| format!("there is no clone in {}", clone.display()))
+}
+
+/// Builds the order service in release mode in the `target` of its clone, and returns its path.
 pub(super) fn release() -> Result<PathBuf> {
-    run(cargo().args(["build", "--release", "--package", PACKAGE]))?;
-    let target = folder()?;
-    let target = target.parent().context("the results stand in the target directory")?;
+    let target = clone()?.join("target");
+    run(&mut release_in(&target)?)?;
     Ok(target.join("release").join(PACKAGE))
 }
 
-/// Measures a clean build once, because it takes minutes.
-pub(super) fn cold(options: &Options) -> Result<Vec<Row>> {
-    let crates = crates()?;
-    let mut first = None;
-    let round = || {
-        let seconds = match first {
-            Some(seconds) => seconds,
-            None => *first.insert(build_in(tempfile::tempdir()?.path())?),
-        };
-        Ok(Figures { seconds: Some(seconds), crates: Some(crates), ..Figures::default() })
-    };
-    let mut rows = take_turns(options, 3, vec![measurement("build", round)])?;
-    for row in &mut rows {
-        row.rounds = 1;
-    }
-    Ok(rows)
+/// As [`release`], in the empty directory `target`. Also returns what that took.
+pub(super) fn cold(target: &Path) -> Result<(PathBuf, Figures)> {
+    let crates = Some(crates(&clone()?, PACKAGE)?);
+    let took = build_time::measure(&mut release_in(target)?)?;
+    Ok((target.join("release").join(PACKAGE), Figures { crates, ..took }))
 }
 
-fn build_in(target: &Path) -> Result<f64> {
-    let start = Instant::now();
-    let mut cargo = cargo();
-    cargo.args(["build", "--release", "--package", PACKAGE]).env("CARGO_TARGET_DIR", target);
-    run(&mut cargo)?;
-    Ok(start.elapsed().as_secs_f64())
+fn release_in(target: &Path) -> Result<Command> {
+    let mut cargo = cargo(&clone()?);
+    cargo.args(["build", "--release", "--package", PACKAGE, "--target-dir"]).arg(target);
+    Ok(cargo)
 }
 
-/// Returns the number of crates in its dependency tree, including those of the workspace.
-fn crates() -> Result<usize> {
-    let mut cargo = cargo();
-    cargo.args(["tree", "--package", PACKAGE, "--edges", "normal,build", "--prefix", "none"]);
+/// The size of `program` without its symbols.
+pub(super) fn stripped_size(program: &Path) -> Result<Figures> {
+    let dir = tempfile::tempdir()?;
+    let stripped = dir.path().join(PACKAGE);
+    run(Command::new("strip").arg("-o").arg(&stripped).arg(program))?;
+    Ok(Figures { mb: Some(fs::metadata(stripped)?.len() as f64 / 1e6), ..Figures::default() })
+}
+
+/// Downloads the crates that `package` needs, and returns their number, including those of the workspace.
+pub(super) fn crates(dir: &Path, package: &str) -> Result<usize> {
+    let mut cargo = cargo(dir);
+    cargo.args(["tree", "--package", package, "--edges", "normal,build", "--prefix", "none"]);
     let output = cargo.output().context("cannot run cargo tree")?;
-    ensure!(output.status.success(), "cargo tree failed");
+    ensure!(output.status.success(), "cargo tree: {}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout)?;
     let names = text.lines().map(|line| line.split(" (").next().unwrap_or(line));
     Ok(names.filter(|name| !name.is_empty()).collect::<BTreeSet<_>>().len())
 }
 
-fn cargo() -> Command {
-    Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+/// Cargo in `dir`, without the variables that would change its profiles or reuse another build.
+pub(super) fn cargo(dir: &Path) -> Command {
+    const IGNORED: [&str; 4] =
+        ["CARGO_INCREMENTAL", "CARGO_PKG_", "CARGO_PROFILE_", "CARGO_TARGET_DIR"];
+    let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo.current_dir(dir);
+    for (name, _) in env::vars_os() {
+        if IGNORED.iter().any(|start| name.to_string_lossy().starts_with(start)) {
+            cargo.env_remove(name);
+        }
+    }
+    cargo
 }
 
-fn run(command: &mut Command) -> Result<()> {
-    let status = command.status().context("cannot run cargo")?;
-    ensure!(status.success(), "cargo failed: {status}");
+pub(super) fn run(command: &mut Command) -> Result<()> {
+    let name = command.get_program().display().to_string();
+    let status = command.status().with_context(|| format!("cannot run {name}"))?;
+    ensure!(status.success(), "{name} failed: {status}");
     Ok(())
 }
