@@ -69,7 +69,7 @@ fn read_effects(
     files: &Arc<dyn Files>,
     dir: &Path,
     which: Option<Which>,
-    each: impl FnMut(DumpedEffect) -> bool,
+    each: &mut dyn FnMut(DumpedEffect) -> bool,
 ) -> Result<(), Fault> {
     if let Some(archived) = archive_in(files, dir).filter(|_| which.is_none()) {
         return archived.effects(each);

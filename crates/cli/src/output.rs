@@ -35,28 +35,28 @@ pub enum OutputFormat {
 impl Output {
     /// Writes `json` or `text` to standard output, depending on the format.
     pub(crate) fn write(self, json: &Value, text: impl FnOnce() -> String) -> Done {
-        let text = match self.format {
-            OutputFormat::Json => format!("{json:#}"),
-            OutputFormat::Text => text(),
-        };
-        let mut out = io::stdout().lock();
-        // Tables pad each line with spaces.
-        let written = text
-            .trim_end()
-            .lines()
-            .try_for_each(|line| writeln!(out, "{}", printable(line.trim_end())));
-        match written {
-            // The reader, such as `head`, has closed the pipe.
-            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
-            _ => Ok(true),
+        match self.format {
+            OutputFormat::Json => write_lines(&format!("{json:#}")),
+            OutputFormat::Text => write_lines(&text()),
         }
+    }
+}
+
+fn write_lines(text: &str) -> Done {
+    let mut out = io::stdout().lock();
+    // Tables pad each line with spaces.
+    let mut lines = text.trim_end().lines().map(str::trim_end);
+    match lines.try_for_each(|line| writeln!(out, "{}", printable(line))) {
+        // The reader, such as `head`, has closed the pipe.
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
+        _ => Ok(true),
     }
 }
 
 /// A table without borders.
 pub(crate) fn table<const N: usize>(head: [&str; N]) -> Table {
     let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_header(head);
+    table.load_style(presets::NOTHING).set_header(head.to_vec());
     table
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn table<const N: usize>(head: [&str; N]) -> Table {
 pub(crate) fn table_of<const N: usize>(items: &[Value], names: [&str; N]) -> String {
     let mut table = table(names);
     for item in items {
-        table.add_row(names.map(|name| cell(&item[name])));
+        table.add_row(cells(item, &names));
     }
     table.to_string()
 }
@@ -73,6 +73,10 @@ pub(crate) fn table_of<const N: usize>(items: &[Value], names: [&str; N]) -> Str
 pub(crate) fn lines_of(item: &Value, names: &[&str]) -> String {
     let given = names.iter().filter(|name| !item[**name].is_null());
     given.map(|name| format!("{name:<10} {}\n", cell(&item[*name]))).collect()
+}
+
+fn cells(item: &Value, names: &[&str]) -> Vec<String> {
+    names.iter().map(|name| cell(&item[*name])).collect()
 }
 
 fn cell(value: &Value) -> String {

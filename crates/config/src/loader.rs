@@ -151,7 +151,10 @@ impl Source for AllSources<'_, '_> {
     fn load<T: Clone>(&mut self, setting: &mut Setting<T>) {
         // The origin is stored under the path. A path without a dot could collide with a variable of the program.
         let (name, path) = (setting.variable(), Some(setting.path()).filter(|it| it.contains('.')));
-        self.variables.retain(|it, _| it != name && Some(&**it) != path);
+        self.variables.remove(name);
+        if let Some(path) = path {
+            self.variables.remove(path);
+        }
         let Some(found) = self.reader.setting(setting.declaration) else { return };
         let (text, origin) = (found.entry.value.text(), &found.entry.origin);
         setting.set(&Environment::from_iter([(name, &text)]), origin.clone());
@@ -159,7 +162,9 @@ impl Source for AllSources<'_, '_> {
             self.reader.invalid(&found, error.expected);
         }
         self.variables.insert(name.to_owned(), text.into());
-        self.variables.extend(path.map(|path| (path.to_owned(), origin.to_string().into())));
+        if let Some(path) = path {
+            self.variables.insert(path.to_owned(), origin.to_string().into());
+        }
     }
 }
 

@@ -30,7 +30,7 @@ pub fn dump(dir: impl AsRef<Path>, out: &mut dyn Write) -> Result<u64, Error> {
     let is_archive = super::archive_in(&files, dir.as_ref()).is_some();
     let mut count = 0;
     let mut written: io::Result<()> = Ok(());
-    super::read_effects(&files, dir.as_ref(), None, |effect| {
+    super::read_effects(&files, dir.as_ref(), None, &mut |effect| {
         written = line(&effect, is_archive, out);
         count += 1;
         written.is_ok()

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode, RecordedEvent};
 use catga_host::{Disk, Files};
-use catga_journal::{Backups, Which};
+use catga_journal::{Backups, DumpedEffect, Which};
 
 pub use self::check::{CheckedEvents, EventCheck, UnreadableEvent, check_events};
 pub use self::readers::EventReaders;
@@ -32,13 +32,13 @@ const RESERVED: &str = "catga.";
 fn read_events(
     dir: &Path,
     which: Option<Which>,
-    mut each: impl FnMut(RecordedEvent) -> bool,
+    each: &mut dyn FnMut(RecordedEvent) -> bool,
 ) -> Result<(), Fault> {
     let files: Arc<dyn Files> = Arc::new(Disk);
     let unreadable = |why: String| Fault::new(FaultCode::Unreadable, why);
-    let each = |effect: catga_journal::DumpedEffect| {
+    let each: &mut dyn FnMut(DumpedEffect) -> bool = &mut |effect| {
         let is_own = |event: &RecordedEvent| !event.meta.stream.category().starts_with(RESERVED);
-        effect.events.into_iter().filter(is_own).all(&mut each)
+        effect.events.into_iter().filter(is_own).all(&mut *each)
     };
     // `inspect` reports a directory that cannot be listed.
     if Backups::are_in(&*files, dir).unwrap_or_default() {

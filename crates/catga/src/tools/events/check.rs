@@ -94,7 +94,7 @@ pub fn check_events(
     }
     let mut check = EventCheck::default();
     let (mut reported, mut has_room) = (Ok(()), true);
-    read_events(dir.as_ref(), which, |event| {
+    read_events(dir.as_ref(), which, &mut |event| {
         if let Some(unreadable) = check.add(readers, event) {
             reported = report(&unreadable);
         }

@@ -50,7 +50,7 @@ pub fn sample_events(
     into: impl AsRef<Path>,
 ) -> Result<Vec<SampledEvent>, Error> {
     let mut payloads: BTreeMap<(Arc<str>, u32), Bytes> = BTreeMap::new();
-    read_events(dir.as_ref(), which, |event| {
+    read_events(dir.as_ref(), which, &mut |event| {
         let payload =
             payloads.entry((event.name, event.schema)).or_insert_with(|| event.payload.clone());
         if payload.len() > PAYLOAD_BYTES && event.payload.len() < payload.len() {

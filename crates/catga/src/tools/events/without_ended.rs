@@ -70,7 +70,7 @@ pub fn check_without_ended(
     readers: &EventReaders,
 ) -> Result<Vec<RebuiltView>, Error> {
     let mut kept_from = HashMap::new();
-    read_events(dir.as_ref(), which, |event| {
+    read_events(dir.as_ref(), which, &mut |event| {
         if event.boundary().is_some() {
             let version = event.meta.version;
             kept_from.insert(event.meta.stream, KeptFrom { version, earlier: 0 });
@@ -79,7 +79,7 @@ pub fn check_without_ended(
     })?;
     let begin = |view: &'_ ViewType| (*view, [(); 2].map(|()| FallibleFold(caught(view.begin))));
     let mut views: Vec<_> = readers.views().iter().map(begin).collect();
-    read_events(dir.as_ref(), which, |event| {
+    read_events(dir.as_ref(), which, &mut |event| {
         let kept = kept_from.get_mut(&event.meta.stream);
         let before = kept.filter(|kept| event.meta.version < kept.version);
         let is_left = before.map(|kept| kept.earlier += 1).is_none();
