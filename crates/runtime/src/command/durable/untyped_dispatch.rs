@@ -122,33 +122,30 @@ impl UntypedDispatch {
         } else {
             run.locally(may_be_retry).await.map(Routed::Here)
         };
-        match routed {
-            Ok(Routed::Elsewhere(answer)) => ForwardResponse::Completed(answer),
-            Ok(Routed::Here(Execution::Completed(answer, offset))) => {
-                encoded(&mut run, answer, offset)
-                    .map_or_else(ForwardResponse::failed, ForwardResponse::Completed)
-            }
-            Ok(Routed::Here(Execution::Recorded(offset, outcome))) => {
-                let (outcome, offset) = (*outcome, Some(offset));
-                ForwardResponse::Completed(EncodedAnswer {
-                    outcome,
-                    offset,
-                    stages: None,
-                    build: 0,
-                })
-            }
-            // Another node with the handler may not lag, or may reach the log.
-            Err(fault)
-                if is_routed
-                    && matches!(
-                        fault.code(),
-                        FaultCode::PositionNotReached | FaultCode::LogUnavailable
-                    ) =>
-            {
-                ForwardResponse::retry(fault)
-            }
-            Err(fault) => journal_fault_response(&*commands.node.journal, fault),
+        response(&mut run, routed, is_routed)
+    }
+}
+
+fn response(run: &mut Run<'_>, routed: Result<Routed, Fault>, is_routed: bool) -> ForwardResponse {
+    match routed {
+        Ok(Routed::Elsewhere(answer)) => ForwardResponse::Completed(answer),
+        Ok(Routed::Here(Execution::Completed(answer, offset))) => encoded(run, answer, offset)
+            .map_or_else(ForwardResponse::failed, ForwardResponse::Completed),
+        Ok(Routed::Here(Execution::Recorded(offset, outcome))) => {
+            let (outcome, offset) = (*outcome, Some(offset));
+            ForwardResponse::Completed(EncodedAnswer { outcome, offset, stages: None, build: 0 })
         }
+        // Another node with the handler may not lag, or may reach the log.
+        Err(fault)
+            if is_routed
+                && matches!(
+                    fault.code(),
+                    FaultCode::PositionNotReached | FaultCode::LogUnavailable
+                ) =>
+        {
+            ForwardResponse::retry(fault)
+        }
+        Err(fault) => journal_fault_response(&*run.path.commands.node.journal, fault),
     }
 }
 
