@@ -3,6 +3,9 @@
 //! A schema lacks aliases, and serde does not always report what it skips. But it refuses a field that is given
 //! twice, so a name is ignored if the message can be read with two of it.
 
+#[cfg(test)]
+mod fuzz;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::value::RawValue;
