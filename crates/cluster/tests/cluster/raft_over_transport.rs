@@ -31,7 +31,7 @@ async fn start_cluster(seed: u64) -> (Cluster, Recorder, Tally, usize) {
 #[test]
 fn writes_succeed_within_100_ms_after_the_leader_crashes() {
     let mut longest = ms(0);
-    for seed in 0..50 {
+    for seed in 0..by_tier(12, 50) {
         simulate(seed, async {
             let (mut cluster, recorder, mut tally, leader) = start_cluster(seed).await;
             let mut rng = Rng::with_seed(seed);
@@ -83,7 +83,7 @@ fn median_failover_on_fast_disks_takes_at_most_25_ms() {
 
 #[test]
 fn writes_succeed_within_250_ms_after_the_leader_loses_power() {
-    for seed in 1..=8 {
+    for seed in 1..=by_tier(3, 8) {
         simulate(seed, async {
             let (cluster, recorder, mut tally, leader) = start_cluster(seed).await;
             tally.keep(leader, &recorder);
@@ -98,7 +98,7 @@ fn writes_succeed_within_250_ms_after_the_leader_loses_power() {
 
 #[test]
 fn a_suspended_leader_is_replaced_and_becomes_a_follower() {
-    for seed in 1..=8 {
+    for seed in 1..=by_tier(3, 8) {
         simulate(seed, async {
             let (cluster, recorder, mut tally, leader) = start_cluster(seed).await;
             let paused = cluster.nodes[leader].take().expect("a running node");
@@ -150,7 +150,7 @@ fn a_single_broken_connection_does_not_change_the_leader() {
 
 #[test]
 fn acknowledged_entries_survive_a_power_loss_of_all_nodes() {
-    for seed in 1..=8 {
+    for seed in 1..=by_tier(3, 8) {
         simulate(seed, async {
             let (cluster, recorder, mut tally, _) = start_cluster(seed).await;
             for round in 0..5 {
@@ -246,7 +246,7 @@ fn leader_is_deposed_when_only_its_outgoing_links_are_cut() {
 
 #[test]
 fn leader_has_applied_an_entry_of_its_term() {
-    for seed in 0..10 {
+    for seed in 0..by_tier(4, 10) {
         simulate(seed, async {
             let (cluster, recorder, mut tally, leader) = start_cluster(seed).await;
             tally.keep(leader, &recorder);
@@ -288,7 +288,7 @@ async fn transfer_leadership(log: &RaftLog) -> (Result<TransferOutcome, String>,
 
 #[test]
 fn leadership_moves_to_voter_with_longest_log() {
-    for seed in 0..10 {
+    for seed in 0..by_tier(4, 10) {
         simulate(seed, async {
             let (mut cluster, recorder, mut tally, leader) = start_cluster(seed).await;
             // One follower lags and must not be chosen.

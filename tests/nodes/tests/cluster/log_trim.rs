@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use catga::DataDir;
 use catga::prelude::*;
+use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_tests::TestCluster;
 use catga_tests::shop::{count, order, shop};
@@ -94,7 +95,8 @@ fn single_node_that_restarts_often_trims_its_log() {
 
 #[test]
 fn cluster_that_restarts_often_trims_its_logs() {
-    for is_clean in [true, false] {
+    // A single node has both kinds of stop in each tier.
+    for is_clean in by_tier(vec![false], vec![true, false]) {
         catga_testkit::run(1, async |test| {
             let cluster = TestCluster::on_raft(&test, 1, 3);
             let start = || cluster.start_all_with(|_| shop(), |config| config.data_dir(data(KEPT)));

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use catga::Outcome;
 use catga::prelude::*;
+use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_tests::shared_log::UnknownAppend;
 use catga_tests::shop::{Look, add, sum};
@@ -17,7 +18,7 @@ use crate::backends::shared::start;
 fn each_command_counts_once_and_sees_all_that_was_acknowledged() {
     let clusters =
         [[Worker; 3], [Api, Worker, Worker], [Api, Api, Worker], [Former, Worker, Worker]];
-    for seed in 0..32 {
+    for seed in 0..by_tier(12, 32) {
         let kinds = clusters[seed as usize % clusters.len()];
         let first = run_at_random(seed, kinds);
         if seed < 2 {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Failure, Outcome, ReadLevel};
+use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_tests::shared_log::UnknownAppend;
 use catga_tests::shop::{Sum, put};
@@ -14,7 +15,7 @@ use crate::forwarding::fixture::start;
 /// once, and all answers to it agree.
 #[test]
 fn each_command_counts_once_under_random_faults() {
-    for seed in 0..40 {
+    for seed in 0..by_tier(12, 40) {
         let first = run_at_random(seed);
         if seed == 0 {
             assert_eq!(first, run_at_random(seed), "one seed gives one run");
