@@ -54,3 +54,4 @@ mod file_modes;
 mod golden;
 mod outside;
 mod read_back;
+mod sagas;

@@ -1,3 +1,5 @@
+//! Which steps a saga compensates, and in which order.
+
 use catga_host::Host;
 
 use crate::agenda::fixture::*;

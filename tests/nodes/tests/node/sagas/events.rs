@@ -1,3 +1,13 @@
+//! Which events a saga gets when it waits for them.
+
+mod called_sagas;
+mod causes;
+mod dropped_children;
+mod dropped_events;
+mod passed_causes;
+mod postponed;
+mod rounds;
+
 use catga_host::Host;
 
 use crate::agenda::fixture::*;

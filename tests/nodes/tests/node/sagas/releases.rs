@@ -1,3 +1,11 @@
+//! A new release continues the open sagas of the former one.
+
+mod matching;
+mod moved_waits;
+mod past_schemas;
+mod renames;
+mod stranded;
+
 use std::cell::RefCell;
 
 use catga_host::{Host, Open};

@@ -1,3 +1,5 @@
+//! Sagas on several nodes.
+
 use std::sync::Arc;
 
 use catga_host::Host;

@@ -1,3 +1,5 @@
+//! Sagas that are steps of another saga.
+
 use crate::agenda::fixture::*;
 
 #[test]

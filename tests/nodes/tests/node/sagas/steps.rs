@@ -1,3 +1,5 @@
+//! How the steps of a saga run, fail and time out.
+
 use catga::Limits;
 use catga_host::Host;
 use futures_util::StreamExt;

@@ -1,3 +1,5 @@
+//! A function that breaks a rule of sagas pauses.
+
 use catga_host::Host;
 
 use crate::agenda::fixture::*;
