@@ -64,7 +64,7 @@ impl ServerError {
 
     /// Returns true if the process exited because another program listens on its port.
     pub fn is_port_taken(&self) -> bool {
-        matches!(self, Self::Exited { output, .. } if output.contains("another program listens there"))
+        matches!(self, Self::Exited { output, .. } if output.contains(catga::host::PORT_TAKEN))
     }
 }
 

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use catga::host::read_text;
+use catga_host::tls_client::NO_TLS;
 use hyper::StatusCode;
 use serde::Deserialize;
 use tokio::net::TcpStream;
@@ -82,7 +83,7 @@ impl NodeApi {
             matches!(answer, Err(RequestError::NotConnected(_) | RequestError::InvalidRequest(_)));
         let code = if is_unsent { "unreachable" } else { "no-response" };
         let answer = answer.map_err(|error| match error {
-            RequestError::NotConnected(error) if error.to_string().contains("does not use TLS") => {
+            RequestError::NotConnected(error) if error.to_string().contains(NO_TLS) => {
                 format!("{}: the server there does not use TLS; use http:// in place of https://", self.at)
             }
             // A failed handshake.

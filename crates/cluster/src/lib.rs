@@ -22,6 +22,8 @@ mod snapshots;
 mod storage;
 mod wire;
 
+#[doc(hidden)]
+pub use catga_transport::rejection_marks;
 pub use catga_transport::{
     Address, LinkState, LinkStats, LocalSecret, LocalSecretError, NodeId, Peer, PeerTransport,
     Peers, Protocol, Recipient, Secret, SecretTooShort, Serve, StoreId, Topic, TransportOptions,

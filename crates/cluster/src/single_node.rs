@@ -8,7 +8,7 @@ mod log;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
+use catga_core::{Fault, FaultCode, FaultReason};
 use catga_host::{BoxFuture, Host, timeout};
 use catga_journal::{Journal, Replica};
 
@@ -96,13 +96,12 @@ async fn open_on_this_thread(
 }
 
 fn belongs_to_cluster(dir: &DataDir, members: &str) -> Fault {
-    // `crates/catga/src/tools/sagas.rs` matches on the wording of this error.
     let message = format!(
         "the data directory {} is that of a node in a cluster of {members}: start the node as a \
          member of that cluster, or give this process its own directory",
         dir.path().display(),
     );
-    Fault::new(FaultCode::LogUnavailable, message)
+    Fault::new(FaultCode::LogUnavailable, message).with_reason(FaultReason::DataOfCluster)
 }
 
 #[cfg(test)]

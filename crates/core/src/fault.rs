@@ -23,6 +23,18 @@ struct Inner {
     fields: Vec<FieldFault>,
     retry_after: Option<Duration>,
     calls: EndedCalls,
+    reason: Option<FaultReason>,
+}
+
+/// Tells a fault from others with its code. It is neither stored nor sent.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FaultReason {
+    /// The operating system has refused to read or write a file of the journal.
+    Io,
+    /// A single node was given the data directory of a member of a cluster.
+    DataOfCluster,
 }
 
 /// How many calls have ended with a fault. A fault that is passed on stays equal to itself.
@@ -199,6 +211,7 @@ impl Fault {
             fields: Vec::new(),
             retry_after: None,
             calls: EndedCalls(0),
+            reason: None,
         }))
     }
 
@@ -281,6 +294,20 @@ impl Fault {
         self.0.retry_after
     }
 
+    /// Sets the reason.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_reason(mut self, reason: FaultReason) -> Self {
+        self.0.reason = Some(reason);
+        self
+    }
+
+    /// The reason, if this process has made the fault with one.
+    #[doc(hidden)]
+    pub fn reason(&self) -> Option<FaultReason> {
+        self.0.reason
+    }
+
     /// How many calls have ended with this fault: more than one if a handler has passed on that of a nested call.
     #[doc(hidden)]
     pub fn ended_calls(&self) -> u32 {
@@ -341,7 +368,7 @@ impl fmt::Display for Fault {
         if self.0.outcome == Outcome::Unknown && self.0.code.outcome() == Outcome::NotExecuted {
             f.write_str(" (it may have been executed)")?;
         }
-        // Background work reads this from the text, which is all that it knows of a subscriber's error.
+        // The code and this wait are a format, which `error_marks` of the runtime reads from the errors of a program.
         self.0
             .retry_after
             .map_or(Ok(()), |time| write!(f, " (retry after {} ms)", time.as_millis()))

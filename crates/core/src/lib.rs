@@ -50,7 +50,7 @@ pub use event::{
     Boundary, EventFile, EventIdentity, EventMeta, EventSample, EventShape, EventVisitor,
     FoldError, RecordedEvent, StreamPlace,
 };
-pub use fault::{Fault, FaultCode, FaultKind, FieldFault, Outcome};
+pub use fault::{Fault, FaultCode, FaultKind, FaultReason, FieldFault, Outcome};
 pub use format::{
     AlikeVariants, CONVERTED_ONE_WAY, DebugDigest, DebugOf, DecodeError, EncodeError, Format,
     NotDebug, ReadBack, ReadBackError, Reread, Wire, encoded, has_unordered_data, read_back,

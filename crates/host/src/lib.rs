@@ -45,7 +45,7 @@ pub use files::{File, Files, Lock, Open};
 pub use host::Host;
 #[cfg(feature = "io-thread")]
 pub use io_thread::IoThread;
-pub use localhost::listen_with_localhost;
+pub use localhost::{PORT_TAKEN, listen_with_localhost};
 pub use machine::{MachineCheck, MachineNeeds, Severity};
 pub use network::{Accept, Connection, Duplex, Listener};
 pub use stop_signals::StopSignals;

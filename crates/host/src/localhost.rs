@@ -4,6 +4,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::{Accept, BoxFuture, Connection, Host, Listener};
 
+/// Part of the error of a program whose port is in use. The process that has started it looks for this in its output.
+#[doc(hidden)]
+pub const PORT_TAKEN: &str = "another program listens there";
+
 /// Listens on `address`. If that is a loopback or wildcard address, it also listens on the same port of
 /// `127.0.0.1` and `::1`.
 ///

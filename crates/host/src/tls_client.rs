@@ -18,7 +18,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 
-pub use self::explanation::explain;
+pub use self::explanation::{NO_TLS, explain};
 use self::identity::Identity;
 use self::renewed::Renewed;
 use self::trust::Trust;

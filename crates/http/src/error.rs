@@ -16,8 +16,8 @@ pub(crate) const ORIGIN_EXPECTED: &str = "it must be in full, as browsers name i
 pub enum ServeError {
     /// Another program has the port.
     #[error(
-        "cannot listen on {0}: another program listens there; stop it, or choose another port \
-         with the environment variable PORT"
+        "cannot listen on {0}: {why}; stop it, or choose another port with the environment variable PORT",
+        why = catga_host::PORT_TAKEN
     )]
     PortInUse(SocketAddr),
     /// The address cannot be listened on.

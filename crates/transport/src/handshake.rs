@@ -23,6 +23,7 @@ use crate::connection::FramedStream;
 use crate::context::TransportContext;
 use crate::frame::{Frame, FrameType, Header, ReadError};
 use crate::hello::{HELLO_MAX, Hello, PeerIdentity};
+use crate::rejection_marks::SECRET_ADVICE;
 use crate::required_proof::RequiredProof;
 use crate::secret::{ConnectionSide, PROOF_BYTES, Secret};
 use crate::tls::describe_error;
@@ -217,16 +218,12 @@ fn verify_proof(
     }
     let name = &hello.name;
     Err(Abort::Reject(match required {
-        // `crates/catga/src/backend/links/courier.rs` matches on the wording of this error.
         RequiredProof::LocalSecret | RequiredProof::LocalInsteadOfSecret { .. } => format!(
             "node {name} does not know the secret of this node's user: run both as one user with one home, or \
-             set CLUSTER_SECRET to the same value on both"
+             {SECRET_ADVICE}"
         ),
         _ => {
-            // `crates/catga/src/backend/links/courier.rs` matches on the wording of this error.
-            format!(
-                "the secret of node {name} differs: set CLUSTER_SECRET to the same value on both"
-            )
+            format!("the secret of node {name} differs: {SECRET_ADVICE}")
         }
     }))
 }

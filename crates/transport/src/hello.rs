@@ -3,6 +3,7 @@ use catga_core::NodeName;
 use prost::Message;
 
 use crate::context::TransportContext;
+use crate::rejection_marks::{SECRET_ADVICE, namesake};
 use crate::required_proof::{RequiredProof, secret_missing};
 use crate::{Address, Peer, Protocol, StoreId, TransportOptions};
 
@@ -123,10 +124,9 @@ impl Hello {
                     false => Ok(RequiredProof::LocalInsteadOfSecret { peer_has_secret }),
                 }
             }
-            // `crates/catga/src/backend/links/courier.rs` matches on the wording of this error.
-            (false, false) => Err(format!(
-                "node {name} proves no secret, but one is required: set CLUSTER_SECRET to the same value on both"
-            )),
+            (false, false) => {
+                Err(format!("node {name} proves no secret, but one is required: {SECRET_ADVICE}"))
+            }
             _ => Err(secret_missing(name, peer_has_secret)),
         }
     }
@@ -146,11 +146,8 @@ impl Hello {
             return Err(format!("this is node {name} itself"));
         }
         if self.id == me.id || name == me.name {
-            let (id, my_id, my_name) = (self.id, me.id, &me.name);
-            // `crates/catga/src/backend/links/courier.rs` matches on the id in parentheses in this error.
-            return Err(format!(
-                "node {name} ({id}) has the name or id of node {my_name} ({my_id})"
-            ));
+            let (id, my_id, my_name) = (namesake(self.id), namesake(me.id), &me.name);
+            return Err(format!("node {name} {id} has the name or id of node {my_name} {my_id}"));
         }
         Ok(Peer { name, id: self.id, store })
     }

@@ -37,6 +37,8 @@ mod reassembler;
 mod send_queue;
 
 mod hello;
+#[doc(hidden)]
+pub mod rejection_marks;
 mod required_proof;
 
 mod handshake;

@@ -1,5 +1,6 @@
 use crate::Peer;
 use crate::member_proofs::MemberProofs;
+use crate::rejection_marks::SECRET_ADVICE;
 
 /// What a peer must prove in the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,9 +36,5 @@ impl RequiredProof {
 /// Describes that only one of two nodes has a configured secret.
 pub(crate) fn secret_missing(name: &str, peer_has_secret: bool) -> String {
     let (theirs, ours) = if peer_has_secret { ("a", "none") } else { ("no", "one") };
-    // `crates/catga/src/backend/links/courier.rs` matches on the wording of this error.
-    format!(
-        "node {name} has {theirs} secret, and this node has {ours}: set CLUSTER_SECRET to the same value on \
-         both"
-    )
+    format!("node {name} has {theirs} secret, and this node has {ours}: {SECRET_ADVICE}")
 }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use catga_cluster::{DataDir, DataDirError};
-use catga_core::{Fault, FaultCode, Layer, NodeName};
+use catga_core::{Fault, FaultCode, FaultReason, Layer, NodeName};
 use catga_host::{Host, TokioHost};
 use catga_journal::{Backups, Which};
-use catga_runtime::{Backend, Builder, Rehearsal};
+use catga_runtime::{Backend, Builder, Rehearsal, StartFault};
 
 use crate::OnDisk;
 
@@ -44,7 +44,8 @@ pub async fn check_sagas<B: Backend, E: Layer, H: Layer>(
     let rehearsal = Box::pin(builder.name(name.as_str()).data_dir(copy).rehearse()).await;
     rehearsal.map_err(|error| {
         // The original error would advise starting the copy as a member.
-        if !error.to_string().contains("is that of a node in a cluster") {
+        let [StartFault::Journal(fault)] = error.faults() else { return error.into() };
+        if fault.reason() != Some(FaultReason::DataOfCluster) {
             return error.into();
         }
         let dir = dir.display();

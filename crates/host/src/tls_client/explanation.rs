@@ -5,6 +5,9 @@ use std::{error, fmt, io};
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError};
 
+/// Part of the [explanation](explain) if the server speaks another protocol.
+pub const NO_TLS: &str = "the server does not use TLS";
+
 /// The cause in words, if `error` or one of its sources is an error of TLS.
 pub fn explain(error: &(dyn error::Error + 'static)) -> Option<String> {
     let Some(tls) = error.downcast_ref::<Error>() else {
@@ -25,7 +28,7 @@ pub fn explain(error: &(dyn error::Error + 'static)) -> Option<String> {
             let why = "its signature is of a kind that is not supported, such as SHA-1 or the curve P-521";
             return Some(format!("invalid peer certificate: {why}"));
         }
-        Error::InvalidMessage(InvalidMessage::InvalidContentType) => "the server does not use TLS",
+        Error::InvalidMessage(InvalidMessage::InvalidContentType) => NO_TLS,
         Error::AlertReceived(AlertDescription::CertificateRequired) => {
             "the server requires a client certificate"
         }

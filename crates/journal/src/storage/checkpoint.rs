@@ -28,7 +28,7 @@ mod tests;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset, Position, RecordedEvent, StreamName};
+use catga_core::{Fault, FaultCode, FaultReason, Offset, Position, RecordedEvent, StreamName};
 use catga_engine::{KeyHead, RecordHead, State, StreamHead};
 
 use self::wide_records::{SharedRecord, WideRecords};
@@ -368,9 +368,9 @@ pub(crate) fn storage_fault(error: SegmentError) -> Fault {
             let advice = "the node rebuilds its index by itself; if it has stopped, start it again";
             return Fault::new(FaultCode::HistoryDamaged, format!("{error}; {advice}"));
         }
-        // Background work waits after such an error, as after one with a number.
-        SegmentError::Io { source, .. } if source.raw_os_error().is_none() && !error.is_loss() => {
-            return Fault::internal(format!("{error} (os error without a number)"));
+        // Background work waits after such an error.
+        SegmentError::Io { source, .. } if source.raw_os_error().is_some() || !error.is_loss() => {
+            return Fault::internal(error.to_string()).with_reason(FaultReason::Io);
         }
         SegmentError::Io { .. } => FaultCode::Internal,
         _ => FaultCode::Unreadable,

@@ -18,8 +18,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{
-    Fault, FaultCode, Offset, Position, Projection, Quarantined, RecordedEvent, ViewCell,
-    panic_message,
+    Fault, FaultCode, FaultReason, Offset, Position, Projection, Quarantined, RecordedEvent,
+    ViewCell, panic_message,
 };
 use catga_host::{BoxFuture, Host, Task, timeout};
 use catga_journal::{Journal, Watermark};
@@ -53,10 +53,9 @@ pub(crate) fn is_retried_read(fault: &Fault) -> bool {
 }
 
 /// True if background work waits after such a `fault`. That includes an error of the operating system, such as that of
-/// a volume which is not mounted yet. Only the text tells it from other internal faults.
+/// a volume which is not mounted yet.
 pub(crate) fn is_outage_of_reads(fault: &Fault) -> bool {
-    is_retried_read(fault)
-        || (fault.code() == FaultCode::Internal && fault.message().contains("(os error "))
+    is_retried_read(fault) || fault.reason() == Some(FaultReason::Io)
 }
 
 #[derive(Debug, Default)]

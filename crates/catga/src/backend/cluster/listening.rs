@@ -192,9 +192,10 @@ fn fault(why: String) -> Fault {
 pub(crate) fn bind_error(address: SocketAddr, error: &io::Error) -> String {
     let what = match error.kind() {
         io::ErrorKind::AddrInUse => {
-            "another program listens there; stop it, or choose another port with the environment \
-             variable PORT"
-                .to_owned()
+            format!(
+                "{}; stop it, or choose another port with the environment variable PORT",
+                catga_host::PORT_TAKEN
+            )
         }
         _ => error.to_string(),
     };

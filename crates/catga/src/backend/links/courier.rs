@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 #[cfg(feature = "tls")]
 use catga_cluster::Credentials;
+use catga_cluster::rejection_marks::{SECRET_ADVICE, namesake};
 use catga_cluster::{
     Address as Endpoint, LinkState, Peer, PeerTransport, Peers, Recipient, Secret, Serve, StoreId,
     Topic, TransportOptions,
@@ -240,7 +241,7 @@ async fn connect(
         // With TLS, a process with the same name rejects the handshake and reports its id. The rejection may be a
         // second old.
         Ok(LinkState::Rejected(why))
-            if to.name == directory.me.name && why.contains(&format!("({})", to.life.0)) =>
+            if to.name == directory.me.name && why.contains(&namesake(to.life.0)) =>
         {
             let is_gone = refuses_connections(host, &endpoint).await;
             Err(if is_gone { CallError::Gone } else { CallError::SameName })
@@ -248,7 +249,7 @@ async fn connect(
         Ok(LinkState::Rejected(why)) => {
             // The transport's advice applies only to a Raft cluster.
             let why = why.replace(
-                "set CLUSTER_SECRET to the same value on both",
+                SECRET_ADVICE,
                 "restart both nodes, so that they read the same row of the table link_secret",
             );
             Err(CallError::NotSent(format!("no connection to {endpoint}: {why}")))
