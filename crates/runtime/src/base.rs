@@ -2,6 +2,7 @@
 
 pub(crate) mod context;
 pub(crate) mod copied_streams;
+pub(crate) mod error_marks;
 pub(crate) mod error_texts;
 pub(crate) mod findings;
 pub(crate) mod followers;
@@ -9,6 +10,7 @@ pub(crate) mod guarded_tags;
 pub(crate) mod hex;
 pub(crate) mod history_cursor;
 pub(crate) mod incidents;
+pub(crate) mod job_error;
 pub(crate) mod late;
 pub(crate) mod lifecycle;
 pub(crate) mod limits;

@@ -13,16 +13,14 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD_NO_PAD as BASE64, Engine};
 use bytes::Bytes;
-use catga_core::saga::AttemptError;
-use catga_core::{Fault, FaultCode, Offset, PersonCipher, person_record};
+use catga_core::{Fault, Offset, PersonCipher, person_record};
 use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 use catga_telemetry::FaultTexts;
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 
-use super::retry_after;
-use super::supervisor::Interrupted;
+use super::error_marks;
 
 /// The person to whom all error texts belong. Each erasure writes its record. No program has this id, since its `%`
 /// would be escaped.
@@ -102,11 +100,9 @@ impl ErrorTexts {
         // An error may quote earlier ones, and must not outlive them.
         let (error, oldest) = self.decrypt_all(&error);
         tracing::trace!(target: "catga_runtime::error_texts", error, "encrypting an error");
-        let code = error.split_once(": ").filter(|(code, _)| FaultCode::parse(code).is_some());
-        let (code, text) = error.split_at(code.map_or(0, |(code, _)| code.len() + 2));
-        retry_after::keeping(text, |text| {
-            let text = self.encrypt(&**cipher, since.0.min(oldest), text);
-            format!("{code}{}", text.as_deref().unwrap_or(UNREADABLE))
+        error_marks::keeping_code_and_wait(&error, |text| {
+            self.encrypt(&**cipher, since.0.min(oldest), text)
+                .unwrap_or_else(|| UNREADABLE.to_owned())
         })
     }
 
@@ -121,21 +117,9 @@ impl ErrorTexts {
         }
     }
 
-    /// As [`clean`](Self::clean), for the error of a send or a step.
-    pub(crate) fn clean_attempt(&self, since: ErrorWatch, mut error: AttemptError) -> AttemptError {
-        let (AttemptError::Transient(text)
-        | AttemptError::Permanent(text)
-        | AttemptError::Postponed { error: text, .. }) = &mut error;
-        // The census looks for this text. An error of the program begins with its code.
-        if !text.starts_with(Interrupted::TIMED_OUT) {
-            *text = self.clean(since, &*text);
-        }
-        error
-    }
-
     /// The first `bytes` of a stored error. They are encrypted if it was, and the same erasures withhold them.
     pub(crate) fn abridged(&self, text: &str, bytes: usize) -> String {
-        let (text, oldest) = self.decrypt_all(&retry_after::without(text));
+        let (text, oldest) = self.decrypt_all(&error_marks::without_wait(text));
         let start = &text[..text.floor_char_boundary(bytes)];
         match oldest {
             Offset(u64::MAX) => start.to_owned(),
@@ -212,7 +196,7 @@ fn split_at_encrypted(text: &str) -> Option<(&str, &str, &str)> {
 /// An error as a record keeps it. An encrypted error within it does not count.
 pub(crate) fn shortened(text: &str) -> String {
     let encrypted = split_at_encrypted(text).map(|(_, it, _)| MARK.len() + it.len() + 1);
-    retry_after::keeping(text, |text| match encrypted {
+    error_marks::keeping_wait(text, |text| match encrypted {
         Some(encrypted) => text.chars().take(ERROR_CHARS_MAX + encrypted).collect(),
         None => without_middle(text, ERROR_CHARS_MAX),
     })

@@ -25,7 +25,7 @@ use catga_core::{Fault, FaultCode};
 pub(crate) use self::counts::CallCounts;
 pub(crate) use self::import_record::{HandOverRecord, ImportRecord};
 pub(crate) use self::job::{JobAnswer, JobCall, RemoteJob, pause_before_timeout};
-pub(crate) use self::link::{AT_WORK, Link, Repeat};
+pub(crate) use self::link::{Link, Repeat};
 pub(crate) use self::span::CallSpan;
 use crate::command::Commands;
 use crate::jobs::agenda::Agenda;

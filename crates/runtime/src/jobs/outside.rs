@@ -18,7 +18,6 @@ use catga_core::Retry;
 
 pub use self::breaker::Breaker;
 use self::dependency::Dependency;
-pub(crate) use self::dependency::is_at_limit;
 pub use self::error::OutsideError;
 pub use self::rate::Rate;
 pub(crate) use self::registry::Dependencies;

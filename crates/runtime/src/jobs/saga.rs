@@ -4,7 +4,6 @@
 //! the function over the history. The [`machine`] decides what to record and to run next, without I/O. The [`worker`]
 //! executes its decisions. [`dispatch`] begins a saga for a caller, and [`handle`] serves operators.
 
-mod cancel_reason;
 mod cursors;
 mod decoding;
 mod dispatch;

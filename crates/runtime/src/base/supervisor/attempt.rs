@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use super::Work;
 use super::suspects::Noted;
+use crate::base::error_marks::{QUOTE, TIMED_OUT};
 
 /// An attempt that is running. Dropping it shows that it did not end the process.
 #[derive(Debug)]
@@ -46,9 +47,9 @@ impl Drop for Attempt {
 /// Why an attempt has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Interrupted {
-    #[error("{text} {0:?} (`limits.attempt_timeout`)", text = Self::TIMED_OUT)]
+    #[error("{text} {0:?} (`limits.attempt_timeout`)", text = TIMED_OUT)]
     TimedOut(Duration),
-    #[error("the attempt panicked: {0}")]
+    #[error("the attempt panicked{mark}{0}", mark = QUOTE)]
     Panicked(String),
     /// The attempt did not begin. Only an operator should repeat it.
     #[error(
@@ -56,9 +57,4 @@ pub(crate) enum Interrupted {
          of memory"
     )]
     Crashed(u16),
-}
-
-impl Interrupted {
-    /// How the text of a timeout begins. A recorded failure has only its text.
-    pub(crate) const TIMED_OUT: &str = "the attempt timed out after";
 }

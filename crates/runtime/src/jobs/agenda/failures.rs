@@ -1,12 +1,12 @@
 use std::time::Duration;
 
-use catga_core::FaultCode;
 use prost::Message;
 
 use super::time::{Now, Time};
+use crate::base::error_marks::{self, Marks, Reason};
 use crate::base::error_texts::shortened;
-use crate::base::retry_after;
-use crate::base::supervisor::{BACKOFF, Interrupted, Outage, Setback};
+use crate::base::job_error::JobError;
+use crate::base::supervisor::{BACKOFF, Setback};
 use crate::command::Commands;
 
 /// The number of failed attempts at which the leader's health warns about a send or a step.
@@ -32,44 +32,55 @@ pub(crate) struct Failures {
 impl Failures {
     /// Adds a failed attempt. Returns false once the attempts have failed for `limits.retry_period`,
     /// which begins anew after an outage of the node.
-    pub(crate) fn add(&mut self, error: &str, commands: &Commands) -> bool {
+    pub(crate) fn add(&mut self, error: &JobError, commands: &Commands) -> bool {
         self.add_with(BACKOFF.delay(self.attempts, commands.node.host.random()), error, commands)
     }
 
     /// As [`add`](Self::add), with this `wait` before the next attempt.
-    pub(crate) fn add_with(&mut self, wait: Duration, error: &str, commands: &Commands) -> bool {
+    pub(crate) fn add_with(
+        &mut self,
+        wait: Duration,
+        error: &JobError,
+        commands: &Commands,
+    ) -> bool {
         let now = Now::of(commands);
-        if self.attempts == 0 || Outage::is_awaited(error) || Outage::is_awaited(&self.last_error) {
+        if self.attempts == 0 || error.marks.is_awaited() || self.marks().is_awaited() {
             self.since_ms = now.journal_ms;
         }
-        self.next_attempt = now.after(wait.max(retry_after::of(error)));
+        self.next_attempt = now.after(wait.max(error.marks.wait));
         self.attempts = self.attempts.saturating_add(1);
-        self.last_error = shortened(error);
+        self.last_error = shortened(&error.to_string());
         let failing = Duration::from_millis(now.journal_ms.saturating_sub(self.since_ms));
         failing < commands.node.limits.retry_period
     }
 
     /// Schedules the next attempt without counting a failure.
-    pub(crate) fn postpone(&mut self, error: &str, wait: Duration, commands: &Commands) {
-        self.next_attempt = Now::of(commands).after(wait.max(retry_after::of(error)));
+    pub(crate) fn postpone(&mut self, error: &JobError, wait: Duration, commands: &Commands) {
+        self.next_attempt = Now::of(commands).after(wait.max(error.marks.wait));
         // This wait is no failure, and the dependency has its own finding.
-        self.last_error = shortened(&retry_after::without(error));
+        self.last_error = shortened(&error_marks::without_wait(&error.to_string()));
     }
 
     /// The last attempt, for the streak of its send or step. The census sees these failures only if `are_recorded`.
     pub(crate) fn setback(&self, postponed_for: Duration, are_recorded: bool) -> Setback<'_> {
         let error = &self.last_error;
-        let is_reported = (are_recorded && self.are_many()) || Outage::is_awaited(error);
+        let is_reported = (are_recorded && self.are_many()) || self.marks().is_awaited();
         Setback { error, postponed_for, is_reported }
+    }
+
+    /// What the record keeps of the last error.
+    pub(crate) fn marks(&self) -> Marks {
+        Marks::of(&self.last_error)
     }
 
     pub(crate) fn are_many(&self) -> bool {
         // Long attempts, and long waits between them, must not delay the warning.
-        let waited = retry_after::of(&self.last_error).saturating_mul(self.attempts);
+        let Marks { wait, reason, .. } = self.marks();
+        let waited = wait.saturating_mul(self.attempts);
         self.attempts >= WARN_ATTEMPTS
             || waited > BACKOFF.longest(u32::MAX)
-            || self.last_error.contains(Interrupted::TIMED_OUT)
+            || reason == Some(Reason::TimedOut)
             // A handler with a `Tx` hangs only until its deadline, which an election may use up once.
-            || (self.attempts > 1 && self.last_error.contains(FaultCode::DeadlineBeforeStart.as_str()))
+            || (self.attempts > 1 && reason == Some(Reason::MissedDeadline))
     }
 }

@@ -23,6 +23,7 @@ use super::hedging::Hedging;
 use super::seen_position::SeenPosition;
 use super::{CallCounts, CallSpan, check_resumed, request};
 use crate::base::context::{NodeContext, last_event};
+use crate::base::error_marks::AT_WORK;
 use crate::base::race::yield_now;
 use crate::jobs::agenda::Agenda;
 
@@ -31,10 +32,6 @@ const IN_FLIGHT_MAX: usize = 1024;
 
 /// How long the first attempt may be silent before another one begins beside it. It doubles for each further one.
 const PATIENCE: Duration = Duration::from_secs(2);
-
-/// Part of the fault of a call whose handler is still running.
-pub(crate) const AT_WORK: &str =
-    "an earlier attempt may have reached its handler, and has no answer yet";
 
 /// The pause of a call that must wait for the [budget](Hedging) of further attempts.
 const HEDGE_PAUSE: Duration = Duration::from_millis(250);

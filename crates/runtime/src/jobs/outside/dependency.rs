@@ -12,6 +12,7 @@ use super::metrics::DependencyMetrics;
 use crate::Finding;
 use crate::Rate;
 use crate::base::context::NodeContext;
+use crate::base::error_marks::{AT_CONCURRENCY, AT_RATE};
 use crate::base::error_texts::{ErrorWatch, shortened};
 use crate::jobs::outside::rate::TokenBucket;
 
@@ -126,7 +127,7 @@ impl Dependency {
             return Ok(permit);
         }
         self.metrics.rejected_by_concurrency.inc();
-        let why = format!("{running}{BUSY}{ahead} are waiting");
+        let why = format!("{running}{AT_CONCURRENCY}{ahead} are waiting");
         Err(self.unavailable(&why, BUSY_WAIT))
     }
 
@@ -208,15 +209,6 @@ impl Dependency {
         }
         warnings
     }
-}
-
-/// Parts of the faults of the two limits.
-const BUSY: &str = " calls are running and ";
-const AT_RATE: &str = "its rate limit is reached";
-
-/// True if `error` says that a call has to wait for its turn, which is no failure of the other system.
-pub(crate) fn is_at_limit(error: &str) -> bool {
-    error.contains(AT_RATE) || error.contains(BUSY)
 }
 
 /// Decrements the queue length on drop.

@@ -2,7 +2,6 @@
 
 use prost::Message;
 
-use super::cancel_reason::public_part;
 use super::event::{Plan, RunStart, SagaEvent};
 use super::receipts::Receipt;
 use super::record::Blocker;
@@ -34,10 +33,4 @@ fn fields_of_earlier_releases_keep_their_meaning() {
     assert_eq!(note.operator.as_deref(), Some("ann"));
     let linked = read::<Cause>(b"\x2a\x10\x0a\x0cpaid order/1\x10\x07");
     assert_eq!(linked.version_in("order/1", &["paid order/1".to_owned()]), 7);
-}
-
-#[test]
-fn a_stored_reason_of_a_cancel_stays_private() {
-    let stored = "saga trip/k was cancelled: fraud [not shown to its caller]";
-    assert_eq!(public_part(stored), "saga trip/k was cancelled");
 }

@@ -35,12 +35,13 @@ use self::remote_calls::RemoteCalls;
 use self::run::Run;
 use self::signals::Signals;
 use super::EventWaits;
-use super::cancel_reason::BY_DEADLINE;
 use super::dropped_children::answer_holds_event;
 use super::event::SagaChange;
 use super::function::Function;
 use super::instance::Instance;
 use super::record::Blocker;
+use crate::base::error_marks::cancel_reason::BY_DEADLINE;
+use crate::base::error_marks::{QUOTE, split_quote};
 use crate::base::error_texts::ErrorWatch;
 use crate::base::supervisor::{Interrupted, Work};
 use crate::command::catalog::AttemptResult;
@@ -286,9 +287,9 @@ impl Machine {
     }
 
     fn block(&mut self, mut block: Blocker) {
-        if let Some((explanation, quote)) = block.reason.split_once(": ") {
+        if let Some((explanation, quote)) = split_quote(&block.reason) {
             let quote = self.run.agenda.commands.node.error_texts.clean(self.error_watch, quote);
-            block.reason = format!("{explanation}: {quote}");
+            block.reason = format!("{explanation}{QUOTE}{quote}");
         }
         block.origin.get_or_insert_default().at_ms = self.run.now.wall.as_millis();
         (self.function, self.run.saga.record.block) = (None, Some(block));

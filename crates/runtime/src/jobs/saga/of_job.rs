@@ -6,7 +6,8 @@ use catga_core::saga::StepResult;
 use catga_core::{Fault, FaultCode, Offset, Outcome, StreamName};
 
 use super::instance::Instance;
-use super::{SagaId, SagaRecord, cancel_reason};
+use super::{SagaId, SagaRecord};
+use crate::base::error_marks::{cancel_reason, with_saga_state};
 use crate::base::race::unless;
 use crate::command::admission::job_keys::OWNER;
 use crate::command::commit::Writes;
@@ -50,8 +51,8 @@ impl<'a> SagaOfJob<'a> {
             }
             let changed = unless(self.agenda.draining(), watch.changed());
             if !commands.node.deadlines.by(until, changed).await.is_ok_and(|it| it.is_some()) {
-                let message =
-                    format!("saga {} of the callee is {}", self.id, record.state().as_str());
+                let message = format!("saga {} of the callee is", self.id);
+                let message = with_saga_state(&message, record.state().as_str());
                 return Ok(Some((
                     StepResult::Fault(Fault::new(FaultCode::SagaRunning, message)),
                     offset,

@@ -14,6 +14,7 @@ use super::event::{Plan, StepKind};
 use super::record::Blocker;
 use super::run_history::RunHistory;
 use super::unclaimed::{Likeness, UnclaimedSteps, has_same_kind};
+use crate::base::error_marks::QUOTE;
 use crate::command::catalog::Catalog;
 use crate::payload_json;
 
@@ -265,7 +266,7 @@ pub(super) fn changed_input(number: u32, plan: &Plan, request: &StepRequest) -> 
     // The inputs are the program's data, so they come last.
     changed(
         number,
-        format!("`{}` has another input; {ADVICE}: {inputs}", plan.operation),
+        format!("`{}` has another input; {ADVICE}{QUOTE}{inputs}", plan.operation),
         request.digest,
     )
 }

@@ -8,8 +8,8 @@ use catga_core::{
 };
 use prost::{Enumeration, Message};
 
-use super::cancel_reason;
 use super::event::EventCursor;
+use crate::base::error_marks::cancel_reason;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub(super) enum ResultKind {

@@ -1,10 +1,11 @@
 //! What the name and the record of a saga say about it, without its events.
 
-use catga_core::{FaultCode, Timestamp};
+use catga_core::Timestamp;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{FailedAttempts, PREFIX, SagaId, SagaRecord, SagaState};
+use crate::base::error_marks;
 use crate::base::error_texts::ErrorTexts;
 use crate::command::sends::ids::saga_parts;
 use crate::read::subscription::cause::cause;
@@ -88,7 +89,7 @@ impl SagaSummary {
             version: record.version_for_repairs(),
             actions: actions(record, record.is_compensating),
             code: match failures {
-                Some(failures) => fault_code(&failures.last_error).map(str::to_owned),
+                Some(failures) => failures.marks().code.map(|code| code.as_str().to_owned()),
                 None => origin.and_then(|it| it.code.clone()),
             },
             blocked: origin.map(|it| Timestamp::from_millis(it.at_ms)),
@@ -125,11 +126,11 @@ impl SagaSummary {
 /// The cause of `reason`, with the name of the compensation or the step at its beginning: one repair must not skip
 /// different ones. The name of a step loses its key and its numbers.
 fn cause_of_blocker(reason: &str) -> String {
-    let named = reason.split_once('`').filter(|(before, _)| !before.contains(": "));
-    let named = named.and_then(|(before, rest)| Some((before, rest.split_once('`')?)));
-    let Some((before, (name, after))) = named else { return cause(reason) };
+    let Some(([before, name, after], is_compensation)) = error_marks::split_name(reason) else {
+        return cause(reason);
+    };
     let name = match name.split_once('/') {
-        _ if before.ends_with("compensation ") => name.to_owned(),
+        _ if is_compensation => name.to_owned(),
         Some((step, _)) => cause(step) + "/…",
         None => cause(name),
     };
@@ -151,11 +152,6 @@ pub(super) fn actions(record: &SagaRecord, has_answered: bool) -> Vec<&'static s
         ("cancel", !has_answered),
     ];
     actions.into_iter().filter_map(|(action, applies)| applies.then_some(action)).collect()
-}
-
-/// The code with which the text of a fault begins. Other beginnings are the program's text, which may have any data.
-pub(super) fn fault_code(error: &str) -> Option<&'static str> {
-    Some(FaultCode::parse(error.split_once(": ")?.0)?.as_str())
 }
 
 #[cfg(test)]

@@ -2,13 +2,13 @@
 
 use catga_core::{Fault, FaultCode, Offset};
 
-use super::cancel_reason::{BY_DEADLINE, WHILE_FAILING};
 use super::event::{ResultKind, SagaChange, SagaEvent, StepKind};
 use super::id::SagaId;
 use super::instance::Instance;
 use super::run_history::RunHistory;
 use crate::Finding;
 use crate::base::context::NodeContext;
+use crate::base::error_marks::cancel_reason;
 use crate::command::admission::job_keys;
 use crate::command::catalog::Catalog;
 use crate::command::sends::report_forbidden;
@@ -32,7 +32,7 @@ impl Failed {
                 let fault = answer.whole_fault();
                 if fault.code() != FaultCode::SagaCancelled {
                     Some(Self::ByFault)
-                } else if fault.message().ends_with(BY_DEADLINE) {
+                } else if cancel_reason::is_only_late(fault.message()) {
                     let children: Vec<_> = open_children(history).collect();
                     (!children.is_empty()).then_some(Self::IfChildren(children))
                 } else {
@@ -101,7 +101,7 @@ async fn was_any_failing(node: &NodeContext, mut sagas: Vec<SagaId>) -> Result<b
 
 fn was_failing(history: &RunHistory) -> bool {
     let fault = history.answer().filter(|it| it.kind() == ResultKind::Fault);
-    fault.is_some_and(|it| it.whole_fault().message().ends_with(WHILE_FAILING))
+    fault.is_some_and(|it| cancel_reason::was_failing(it.whole_fault().message()))
 }
 
 fn open_children(history: &RunHistory) -> impl Iterator<Item = SagaId> {

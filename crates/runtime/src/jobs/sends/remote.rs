@@ -73,8 +73,3 @@ pub(super) async fn attempt(
     };
     Ok(StepResult::Fault(fault))
 }
-
-/// True if the callee has recorded the `error` of a dead letter under its key, so that a retry needs another one.
-pub(super) fn is_recorded(error: &str) -> bool {
-    !error.starts_with(FaultCode::Expired.as_str())
-}

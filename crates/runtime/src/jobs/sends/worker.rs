@@ -3,12 +3,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::saga::{AttemptError, StepResult};
-use catga_core::{Context, Failure, Fault, NO_CONTEXT, StreamName};
+use catga_core::{Context, Failure, Fault, FaultCode, NO_CONTEXT, StreamName};
 use parking_lot::Mutex;
 use tracing::Instrument;
 
 use super::stored::{StoredSend, failures_key};
 use super::{SendRecord, remote};
+use crate::base::job_error::{JobError, JobErrorKind};
 use crate::base::supervisor::{Interrupted, Setback, Subject, Work};
 use crate::command::balance::Workload;
 use crate::command::catalog::{AttemptResult, Handler};
@@ -119,15 +120,17 @@ impl DueSend<'_> {
         let given_name = (self.name != self.send.record.id).then_some(self.name);
         let mut is_by_crash = false;
         let attempted = self.attempt(&mut is_by_crash).await;
-        let is_remote = self.send.record.job.is_some();
-        if let Err(AttemptError::Permanent(error)) = &attempted
-            && (error == SAGA_EXISTS || (is_remote && remote::is_recorded(error)))
+        let has_saga = matches!(&attempted, Err(AttemptError::Permanent(it)) if it == SAGA_EXISTS);
+        let attempted = attempted.map_err(|error| JobError::from(error).cleaned(texts, watch));
+        // A callee has recorded each final error under the key of the job, unless that has expired.
+        if let Err(JobError { kind: JobErrorKind::Permanent, marks, .. }) = &attempted
+            && (has_saga
+                || (self.send.record.job.is_some() && marks.code != Some(FaultCode::Expired)))
         {
             // The key of the saga or of the job that a retry begins.
             let StoredSend { record, offset, .. } = &mut self.send;
             (record.id, record.job) = (derived_key(&format!("{}/{offset}", record.id)), None);
         }
-        let attempted = attempted.map_err(|error| texts.clean_attempt(watch, error));
         self.send.record.failures.is_by_crash = is_by_crash;
         let (agenda, send, command) =
             (self.agenda, self.name, self.send.record.command.name.clone());
@@ -137,7 +140,7 @@ impl DueSend<'_> {
                 commands.node.supervisor.streaks.extend(subject, setback, commands.node.host.now());
             }
         };
-        let (error, is_retried) = match attempted {
+        let error = match attempted {
             Ok(rejection) => {
                 commands.sends.add(-1);
                 agenda.metrics.count_send(if rejection.is_some() { "rejected" } else { "done" });
@@ -155,19 +158,17 @@ impl DueSend<'_> {
                 }
                 return Ok(());
             }
-            Err(AttemptError::Postponed { error, wait }) => {
+            Err(error @ JobError { kind: JobErrorKind::Postponed(wait), .. }) => {
                 failures.postpone(&error, wait, commands);
                 extend_streak(failures.setback(wait, true));
                 agenda.metrics.count_send("postponed");
                 let writes = self.send.retry_later(commands);
                 return commands.committer.commit_writes(writes, &self.context).await.map(drop);
             }
-            Err(AttemptError::Transient(error)) => (error, true),
-            Err(AttemptError::Permanent(error)) => (error, false),
+            Err(error) => error,
         };
-        let (is_retried, attempts) =
-            (failures.add(&error, commands) && is_retried, failures.attempts);
-        let failures = failures.clone();
+        let is_retried = failures.add(&error, commands) && error.kind == JobErrorKind::Transient;
+        let (attempts, failures, error) = (failures.attempts, failures.clone(), error.to_string());
         let writes = match is_retried {
             true => self.send.retry_later(commands),
             false => self.send.rewrite(commands, None),

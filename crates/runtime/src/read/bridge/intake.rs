@@ -14,9 +14,9 @@ use super::identity::{MessageKey, Seen};
 use super::monitor::Lane;
 use super::partition::moved;
 use super::{BridgeMonitor, FailedMessage, Inbox, MessageEffect, Retried};
+use crate::base::error_marks::{Marks, OTHER_CONTENT};
 use crate::base::race::unless;
-use crate::base::retry_after;
-use crate::base::supervisor::{BACKOFF, Interrupted, Outage, Work, WorkKind};
+use crate::base::supervisor::{BACKOFF, Interrupted, Work, WorkKind};
 use crate::command::catalog::{Handlers, JoinedError};
 use crate::command::commit::Writes;
 
@@ -182,13 +182,13 @@ impl Intake<'_> {
                 Err(AttemptError::Outage(error)) => {
                     // The handler may have another retryable fault for this message alone.
                     let since = outage_since.unwrap_or(now);
-                    outage_since = (!Outage::is_awaited(&error)).then_some(since);
+                    outage_since = (!Marks::of(&error).is_awaited()).then_some(since);
                     let is_over = |since| now.saturating_sub(since) >= limits.retry_period;
                     if outage_since.is_some_and(is_over) && command.is_ok() {
                         command = Err(error);
                     } else {
                         self.wait_after(work, &error).await?;
-                        self.wait_until(now + retry_after::of(&error), retried.as_ref()).await?;
+                        self.wait_until(now + Marks::of(&error).wait, retried.as_ref()).await?;
                     }
                 }
                 Err(AttemptError::Failed(error)) if attempts + 1 < limits.delivery_attempts => {
@@ -197,7 +197,7 @@ impl Intake<'_> {
                     attempts += 1;
                     tracing::warn!(bridge, attempts, error, "the command of {name} failed");
                     self.sleep(wait).await?;
-                    self.wait_until(now + retry_after::of(&error), retried.as_ref()).await?;
+                    self.wait_until(now + Marks::of(&error).wait, retried.as_ref()).await?;
                 }
                 Err(AttemptError::Failed(error) | AttemptError::Permanent(error)) => {
                     (attempts, command) = (attempts + 1, Err(error));
@@ -298,9 +298,6 @@ const LOOPING: &str = "it has no id, and was handled three times because no ackn
 
 const NO_KEYS: &str = "all idempotency keys are in use; the inbox waits until some expire, or until \
                        `limits.keys` is raised on every node";
-
-const OTHER_CONTENT: &str =
-    "an earlier message had its id and another body, type or key, or other headers";
 
 impl From<JoinedError> for AttemptError {
     fn from(error: JoinedError) -> Self {

@@ -8,12 +8,10 @@ use catga_journal::Journal;
 
 use super::partition_record::PartitionRecord;
 use super::{FailedMessage, Inbox, MessageEffect};
+use crate::base::error_marks;
 use crate::command::catalog::JoinedError;
 use crate::command::sends::ids::{IN_USE, OF_MESSAGE};
 use crate::command::stored::read;
-
-/// Part of the error that every build records for a message with the id of another one.
-const FOREIGN_ID: &str = "an earlier message had its id";
 
 impl MessageEffect<'_> {
     /// Makes one attempt at the `command` of a failed message with this `origin`. The origin of this effect is used
@@ -44,8 +42,8 @@ impl MessageEffect<'_> {
         // The inbox may have had another name.
         let origin = |name: &str| format!("{OF_MESSAGE}{}/{name}", event.meta.stream.key());
         let key = inbox.key_of(message, Some(command), &self.handlers.catalog);
-        Ok(match (&key, &inbox.source, name_in(error)) {
-            _ if error.contains(FOREIGN_ID) => None,
+        Ok(match (&key, &inbox.source, error_marks::message_name(error)) {
+            _ if error_marks::has_foreign_id(error) => None,
             (Some(key), ..) => Some(origin(key.as_str())),
             (None, Source::Topic(_), Some((name, partition))) => {
                 match halts_before(&*self.handlers.commands.node.journal, event, partition).await? {
@@ -56,12 +54,6 @@ impl MessageEffect<'_> {
             (None, ..) => None,
         })
     }
-}
-
-/// The name of a topic's message, with which its `error` begins, and the partition in that name.
-fn name_in(error: &str) -> Option<(&str, &str)> {
-    let name = &error[..=error.find("`: ")?];
-    Some((name, name.split_once('`')?.1.rsplit_once('@')?.0))
 }
 
 /// How often `partition` was halted before the failed message `event`. Earlier notices may be forgotten, later ones not.

@@ -7,8 +7,8 @@ use catga_telemetry::SpanKind;
 
 use super::Subscription;
 use super::delivery_target::DeliveryError;
+use crate::base::error_marks;
 use crate::base::error_texts::without_middle;
-use crate::base::retry_after;
 use crate::base::supervisor::{Interrupted, Work};
 use crate::base::telemetry::job_span;
 use crate::command::Commands;
@@ -37,7 +37,7 @@ impl Subscription {
         let delivered = attempted.unwrap_or_else(|why| Err(self.interrupted(&why)));
         let clean = |text: &str| {
             let text = commands.node.error_texts.clean(watch, text);
-            retry_after::keeping(&text, |text| without_middle(text, ERROR_CHARS_MAX))
+            error_marks::keeping_wait(&text, |text| without_middle(text, ERROR_CHARS_MAX))
         };
         let delivered = delivered.map_err(|error| error.map_text(clean));
         let Some(tracer) = tracer else { return delivered };

@@ -8,7 +8,7 @@ use catga_core::{
 use catga_host::BoxFuture;
 use futures_util::TryFutureExt;
 
-use crate::base::retry_after;
+use crate::base::error_marks::Marks;
 use crate::command::sends::CurrentJob;
 use crate::read::bridge::{BridgeMonitor, Inbox, InboxTarget, OutboxTarget};
 
@@ -123,7 +123,7 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
             let (delivered, postponed) = CallSite::Attempt.scope(delivered).await;
             delivered.map_err(|(error, has_called)| match postponed {
                 Some(wait) => {
-                    let wait = wait.max(retry_after::of(error.reason()));
+                    let wait = wait.max(Marks::of(error.reason()).wait);
                     DeliveryError::Postponed { error, wait, has_called }
                 }
                 None if is_permanent_fault(&error) => DeliveryError::Permanent(error),
@@ -133,10 +133,10 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
     }
 }
 
-/// True if the subscriber has returned a permanent fault. Its error is a text, which a fault begins with its code.
+/// True if the subscriber has returned a permanent fault.
 ///
 /// `denied` does not count: the errors of other systems begin with that word too, and may be an outage.
 fn is_permanent_fault(error: &SubscriberError) -> bool {
-    let code = error.reason().split_once(": ").and_then(|(code, _)| FaultCode::parse(code));
+    let code = Marks::of(error.reason()).code;
     code.is_some_and(|code| code != FaultCode::Denied && Fault::new(code, "").is_permanent())
 }

@@ -19,8 +19,8 @@ use super::progress::{SubscriberProgress, read_progress};
 use super::recording::Recorder;
 use super::{PAGE, SIGNALLED, Subscription};
 use crate::base::context::Feature;
+use crate::base::error_marks::Marks;
 use crate::base::race::unless;
-use crate::base::supervisor::Outage;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::streams::retention_queue::RetentionQueue;
@@ -129,7 +129,8 @@ pub(super) async fn retry_failed_message(
         Ok(offset) => recorder.adopt(offset, next),
         Err(error) => {
             let error = commands.node.error_texts.clean(watch, error);
-            let error = if Outage::is_awaited(&error) { failed(error) } else { permanent(error) };
+            let error =
+                if Marks::of(&error).is_awaited() { failed(error) } else { permanent(error) };
             return Ok(DeliveryOutcome::Failed(error));
         }
     }

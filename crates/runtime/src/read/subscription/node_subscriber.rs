@@ -9,9 +9,9 @@ use super::cursor::{Cursor, EventPosition};
 use super::delivery_target::{DeliveryError, SubscriptionTarget};
 use super::pause::{HELD, resting};
 use super::{PAGE, SIGNALLED, Subscription};
+use crate::base::error_marks::Marks;
 use crate::base::race::unless;
-use crate::base::retry_after;
-use crate::base::supervisor::{BACKOFF, Outage, Work};
+use crate::base::supervisor::{BACKOFF, Work};
 use crate::command::Commands;
 use crate::read::projector::is_outage_of_reads;
 use crate::read::provenance::ForgottenEvents;
@@ -144,8 +144,8 @@ impl<'a> NodeSubscriber<'a> {
                 false => subscription.attempt((commands, work), (event, attempt), delivery).await,
             };
             let delivered = delivered.map_err(|error| match error {
-                DeliveryError::Failed(error) if Outage::of(error.reason()).is_some() => {
-                    let wait = work.failed(&error).max(retry_after::of(error.reason()));
+                DeliveryError::Failed(error) if Marks::of(error.reason()).outage().is_some() => {
+                    let wait = work.failed(&error).max(Marks::of(error.reason()).wait);
                     DeliveryError::Postponed { error, wait, has_called: false }
                 }
                 error => error,
@@ -160,7 +160,7 @@ impl<'a> NodeSubscriber<'a> {
                     // All later events wait, as during an outage.
                     work.failed(&error);
                     let wait = BACKOFF.delay(attempt - 1, host.random());
-                    self.unless_draining(host.sleep(wait.max(retry_after::of(error.reason()))))
+                    self.unless_draining(host.sleep(wait.max(Marks::of(error.reason()).wait)))
                         .await?;
                     attempt += 1;
                     continue;

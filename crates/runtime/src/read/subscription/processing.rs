@@ -16,8 +16,8 @@ use super::parked::ParkedRange;
 use super::pause::HELD;
 use super::progress::SubscriberProgress;
 use super::retries::IN_LINE;
-use crate::base::retry_after;
-use crate::base::supervisor::{BACKOFF, Outage};
+use crate::base::error_marks::{Marks, Outage};
+use crate::base::supervisor::BACKOFF;
 use crate::command::commit::Writes;
 
 /// The delay between the attempts at a deferred event during an outage of the node.
@@ -126,12 +126,12 @@ impl OwnershipEpoch<'_> {
                 }
                 DeliveryOutcome::Failed(DeliveryError::Failed(error)) => {
                     subscription.retrying(event, attempts + 1, error.reason());
-                    let is_outage = Outage::of(error.reason()).is_some();
+                    let is_outage = Marks::of(error.reason()).outage().is_some();
                     let wait = match is_outage {
                         true => work.failed(&error),
                         false => BACKOFF.delay(attempts, host.random()),
                     };
-                    let wait = wait.max(retry_after::of(error.reason()));
+                    let wait = wait.max(Marks::of(error.reason()).wait);
                     attempts += u32::from(!is_outage);
                     // Once an event is deferred, waiting no longer keeps the order of the streams.
                     if attempts >= attempts_max
@@ -193,13 +193,13 @@ impl OwnershipEpoch<'_> {
                 return Ok(());
             }
             DeliveryOutcome::Failed(DeliveryError::Failed(error))
-                if Outage::of(error.reason()).is_some_and(|outage| {
+                if Marks::of(error.reason()).outage().is_some_and(|outage| {
                     outage == Outage::Unavailable || waited() < commands.node.limits.retry_period
                 }) =>
             {
                 self.retries.last_probe = Some(position);
                 tracing::debug!(subscriber = owner.subscription.name, %error, "delivery postponed");
-                let wait = OUTAGE_INTERVAL.max(retry_after::of(error.reason()));
+                let wait = OUTAGE_INTERVAL.max(Marks::of(error.reason()).wait);
                 self.retries.postpone(position, commands.node.host.now().saturating_add(wait));
                 return Ok(());
             }

@@ -3,11 +3,12 @@
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use catga_core::saga::{AttemptError, StepResult};
+use catga_core::saga::StepResult;
 use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 use tracing::Span;
 
+use crate::base::job_error::JobError;
 use crate::base::supervisor::{self, Interrupted};
 use crate::base::telemetry::job_span;
 use crate::command::catalog::{AttemptResult, Handler};
@@ -58,24 +59,20 @@ impl Attempt {
         &self,
         agenda: &Agenda,
         (saga, step): (&Instance, u32),
-        attempted: &AttemptResult,
+        attempted: &Result<StepResult, JobError>,
     ) {
         let (Some(tracer), Some(started)) = (&agenda.commands.node.tracer, self.started) else {
             return;
         };
         let error = match attempted {
-            Ok(StepResult::Fault(fault)) => Some(fault.message()),
+            Ok(StepResult::Fault(fault)) => Some(fault.message().to_owned()),
             Ok(_) => None,
-            Err(
-                AttemptError::Transient(error)
-                | AttemptError::Permanent(error)
-                | AttemptError::Postponed { error, .. },
-            ) => Some(error.as_str()),
+            Err(error) => Some(error.to_string()),
         };
         let (history, failures) = (&saga.history, saga.failures.get(step));
         let (label, trace) =
             (history.step(step).plan.label(), history.began.context.to_context().trace);
-        if let Some(mut span) = job_span(tracer, label, (trace, started), error) {
+        if let Some(mut span) = job_span(tracer, label, (trace, started), error.as_deref()) {
             if history.outcome.is_some() {
                 span.name = format!("compensate {label}").into();
             }

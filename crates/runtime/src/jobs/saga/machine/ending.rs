@@ -10,15 +10,16 @@ use super::attempts::Attempts;
 use super::open_steps::OpenSteps;
 use super::run::Run;
 use super::signals::Signals;
+use crate::base::error_marks::cancel_reason;
 use crate::base::error_texts::{ErrorWatch, shortened};
 use crate::command::catalog::Handler;
 use crate::command::streams::retention_queue::RetentionQueue;
+use crate::jobs::saga::SagaId;
 use crate::jobs::saga::cursors::CursorRecords;
 use crate::jobs::saga::event::{RunStart, SagaChange, StepKind};
 use crate::jobs::saga::function::Function;
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::run_history::RunOutcome;
-use crate::jobs::saga::{SagaId, cancel_reason};
 use crate::jobs::sends::SendRecord;
 
 /// The delay before the compensation of an external step that did not succeed is sent once more.

@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::saga::{AttemptError, StepResult};
+use catga_core::saga::StepResult;
 use catga_core::{Fault, FaultCode};
 use catga_journal::failpoints::Failpoint;
 
 use super::remote_calls::{Attempted, Purpose};
 use super::{Machine, retry_policy, streaks};
+use crate::base::error_marks::{self, Reason};
+use crate::base::job_error::{JobError, JobErrorKind};
 use crate::command::catalog::AttemptResult;
 use crate::jobs::calls::{JobAnswer, RemoteJob, pause_before_timeout};
-use crate::jobs::saga::SagaState;
 use crate::jobs::saga::event::SagaChange;
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::remote_step::Settlement;
@@ -20,13 +21,12 @@ impl Machine {
     /// Records how an attempt has ended, unless the function has dropped its step.
     pub(in crate::jobs::saga) fn finish(&mut self, step: u32, attempted: AttemptResult) {
         let (texts, watch) = (&self.run.agenda.commands.node.error_texts, self.error_watch);
-        let is_queued = retry_policy::is_queued(&attempted);
         let attempted = match attempted {
             // Other faults are recorded already, or have been cleaned.
             Ok(StepResult::Fault(fault)) if self.attempts.get(step).is_some() => {
                 Ok(StepResult::Fault(texts.clean_fault(watch, fault)))
             }
-            attempted => attempted.map_err(|error| texts.clean_attempt(watch, error)),
+            attempted => attempted.map_err(|error| JobError::from(error).cleaned(texts, watch)),
         };
         if let Some(attempt) = self.attempts.get(step) {
             attempt.export(&self.run.agenda, (&self.run.saga, step), &attempted);
@@ -43,43 +43,34 @@ impl Machine {
         if let (Some(_), Ok(StepResult::Fault(fault))) = (self.attempts.remove(step), &attempted) {
             streaks::note_if_timeout(&self.run, step, fault);
         }
-        if attempted.is_err() {
-            self.run.dequeue(step, self.function.as_deref());
-        }
         let finished = match attempted {
             Ok(result) => {
                 self.finish_command(step, result);
                 Ok(())
             }
-            Err(error)
-                if !is_queued
-                    && retry_policy::record(
-                        &mut self.run,
-                        self.function.as_deref(),
-                        step,
-                        &error,
-                    ) =>
-            {
-                Ok(())
-            }
-            Err(AttemptError::Transient(error)) => {
-                self.run.fail(step, &error, self.function.as_deref())
-            }
-            Err(AttemptError::Postponed { error, wait }) => {
-                self.run.agenda.metrics.count_step("postponed");
-                self.run
-                    .saga
-                    .failures
-                    .change(step, |it| it.postpone(&error, wait, &self.run.agenda.commands));
-                streaks::note_failure(&self.run, step, Some(wait));
-                Ok(())
-            }
-            Err(AttemptError::Permanent(error)) => Err(self.run.unrecordable(step, &error)),
+            Err(error) => self.fail(step, &error),
         };
         self.run.open.set_aside(step, &self.run.saga);
         if let Err(block) = finished {
             self.block(block);
         }
+    }
+
+    #[cold]
+    fn fail(&mut self, step: u32, error: &JobError) -> Result<(), Blocker> {
+        let (run, function) = (&mut self.run, self.function.as_deref());
+        run.dequeue(step, function);
+        match error.kind {
+            // No policy applies to an attempt that only waits for its turn at a guard.
+            JobErrorKind::Postponed(wait) if error.marks.reason == Some(Reason::Queued) => {
+                retry_policy::postpone(run, step, error, wait)
+            }
+            _ if retry_policy::record(run, function, step, error) => {}
+            JobErrorKind::Postponed(wait) => retry_policy::postpone(run, step, error, wait),
+            JobErrorKind::Transient => return run.fail(step, error, function),
+            JobErrorKind::Permanent => return Err(run.unrecordable(step, &error.to_string())),
+        }
+        Ok(())
     }
 
     /// Records an answer. The effect of a command with a `Tx` applies even if the function has dropped the step
@@ -104,10 +95,8 @@ impl Machine {
         if let (Some(block), Some(_)) =
             (&self.run.saga.record.block, &self.run.saga.history.outcome)
         {
-            self.run
-                .saga
-                .failures
-                .change(step, |it| it.add(&block.reason, &self.run.agenda.commands));
+            let error = JobError::new(JobErrorKind::Permanent, block.reason.clone());
+            self.run.saga.failures.change(step, |it| it.add(&error, &self.run.agenda.commands));
         }
     }
 
@@ -143,10 +132,10 @@ impl Machine {
             }
             Ok(JobAnswer::Withdrawn(got)) => (None, settlement(false).with(got)),
             Ok(JobAnswer::Running { state, wait }) => {
-                self.postpone_call(step, purpose, &state.to_string(), wait);
+                let why = JobError::new(JobErrorKind::Postponed(wait), state.to_string());
+                self.postpone_call(step, purpose, &why, wait);
                 // Such a saga waits for the operator of the callee, so this side reports it too.
-                let is_in = |it: SagaState| state.message().ends_with(it.as_str());
-                match is_in(SagaState::Stuck) || is_in(SagaState::Paused) {
+                match error_marks::is_saga_blocked(state.message()) {
                     true => streaks::note_failure(&self.run, step, Some(wait)),
                     false => streaks::note_result(&self.run, step, &StepResult::Fault(state)),
                 }
@@ -163,7 +152,7 @@ impl Machine {
                     ..Blocker::by_step(step, &reason)
                 });
             }
-            Err(error) => return self.fail_call(step, purpose, error),
+            Err(error) => return self.fail_call(step, purpose, &error.into()),
         };
         if purpose.is_compensation {
             self.settle_compensation(step, purpose, result, settlement);
@@ -233,7 +222,7 @@ impl Machine {
         }
     }
 
-    fn postpone_call(&mut self, step: u32, purpose: Purpose, why: &str, mut wait: Duration) {
+    fn postpone_call(&mut self, step: u32, purpose: Purpose, why: &JobError, mut wait: Duration) {
         if Purpose::of(&self.run, step) != Some(purpose) {
             return;
         }
@@ -248,31 +237,22 @@ impl Machine {
         self.run.saga.failures.change(step, |it| it.postpone(why, wait, &self.run.agenda.commands));
     }
 
-    fn fail_call(
-        &mut self,
-        step: u32,
-        purpose: Purpose,
-        error: AttemptError,
-    ) -> Result<(), Blocker> {
-        match error {
+    fn fail_call(&mut self, step: u32, purpose: Purpose, error: &JobError) -> Result<(), Blocker> {
+        let (run, function) = (&mut self.run, self.function.as_deref());
+        match error.kind {
             // The function has given the attempt up meanwhile.
-            _ if Purpose::of(&self.run, step) != Some(purpose) => {}
-            _ if !purpose.is_withdrawal
-                && retry_policy::record(&mut self.run, self.function.as_deref(), step, &error) => {}
-            AttemptError::Postponed { error, wait } => {
-                self.postpone_call(step, purpose, &error, wait);
+            _ if Purpose::of(run, step) != Some(purpose) => {}
+            _ if !purpose.is_withdrawal && retry_policy::record(run, function, step, error) => {}
+            JobErrorKind::Postponed(wait) => {
+                self.postpone_call(step, purpose, error, wait);
                 streaks::note_failure(&self.run, step, Some(wait));
             }
             // No operator may skip a withdrawal, so it is repeated until it expires.
-            AttemptError::Transient(error) | AttemptError::Permanent(error)
-                if purpose.is_withdrawal =>
-            {
-                self.run.saga.failures.change(step, |it| it.add(&error, &self.run.agenda.commands));
-                streaks::note_failure(&self.run, step, None);
+            _ if purpose.is_withdrawal => {
+                run.saga.failures.change(step, |it| it.add(error, &run.agenda.commands));
+                streaks::note_failure(run, step, None);
             }
-            AttemptError::Transient(error) | AttemptError::Permanent(error) => {
-                return self.run.fail(step, &error, self.function.as_deref());
-            }
+            _ => return run.fail(step, error, function),
         }
         Ok(())
     }

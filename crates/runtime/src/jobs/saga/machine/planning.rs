@@ -6,17 +6,18 @@ use catga_journal::failpoints::Failpoint;
 
 use super::attempts::{Attempts, PARALLEL_MAX};
 use super::run::Run;
+use crate::base::error_marks::cancel_reason;
 use crate::command::catalog::Handler;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::time::{Clock, Time};
 use crate::jobs::calls::RemoteJob;
+use crate::jobs::saga::SagaId;
 use crate::jobs::saga::event::{Plan, RunStart, SagaChange, StepKind};
 use crate::jobs::saga::event_waits::{wait_key, wait_value};
 use crate::jobs::saga::function::Function;
 use crate::jobs::saga::instance::{Instance, RUN_BYTES_MAX, STEPS_MAX};
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::unclaimed::kind_of;
-use crate::jobs::saga::{SagaId, cancel_reason};
 use crate::jobs::sends::{check_size, to_stored};
 
 /// The maximum size of a command that its plan keeps for operators.

@@ -1,18 +1,19 @@
 //! Records the result or the failure of a step.
 
-use catga_core::Fault;
 use catga_core::saga::{AttemptError, StepResult};
+use catga_core::{Fault, FaultCode};
 
 use super::attempts::Attempts;
 use super::run::Run;
 use super::streaks;
+use crate::base::error_marks::{COMPENSATION, QUOTE};
 use crate::base::error_texts::shortened;
+use crate::base::job_error::JobError;
 use crate::command::catalog::AttemptResult;
 use crate::jobs::saga::StepState;
 use crate::jobs::saga::event::{SagaChange, StoredResult};
 use crate::jobs::saga::function::Function;
 use crate::jobs::saga::record::Blocker;
-use crate::jobs::saga::summary::fault_code;
 use crate::jobs::saga::upcast::{current_result, stored_result};
 
 impl Run {
@@ -24,7 +25,7 @@ impl Run {
     ) -> Result<SagaChange, Blocker> {
         let result = match result {
             StepResult::Fault(fault) if self.saga.history.outcome.is_some() => {
-                let reason = format!("{} has failed: {fault}", self.describe(step));
+                let reason = format!("{} has failed{QUOTE}{fault}", self.describe(step));
                 return Err(Blocker::by_step(step, &reason).with_code(Some(fault.code().as_str())));
             }
             StepResult::Fault(fault) if fault.is_permanent() => {
@@ -42,7 +43,7 @@ impl Run {
         };
         let entry = self.agenda.catalog.get(&command.name).ok();
         let text = entry.map(|entry| (entry.rejection)(&error)).unwrap_or_default();
-        let reason = format!("{} was rejected: {text}", self.describe(step));
+        let reason = format!("{} was rejected{QUOTE}{text}", self.describe(step));
         Err(Blocker::by_step(step, &reason)
             .with_code(entry.and_then(|it| (it.rejection_code)(&error))))
     }
@@ -94,7 +95,7 @@ impl Run {
     pub(super) fn fail(
         &mut self,
         step: u32,
-        error: &str,
+        error: &JobError,
         function: Option<&Function>,
     ) -> Result<(), Blocker> {
         self.agenda.metrics.count_step("failed");
@@ -105,17 +106,19 @@ impl Run {
             .change(step, |it| (it.add(error, &self.agenda.commands), it.attempts));
         streaks::note_failure(self, step, None);
         if !is_retried && !self.has_own_time(step, function) {
-            let reason = format!("{what} has failed {attempts} times: {error}");
-            return Err(Blocker::by_step(step, &reason).with_code(fault_code(error)));
+            let reason = format!("{what} has failed {attempts} times{QUOTE}{error}");
+            return Err(
+                Blocker::by_step(step, &reason).with_code(error.marks.code.map(FaultCode::as_str))
+            );
         }
-        tracing::warn!(saga = %self.saga.id, what, attempts, error, "a step of a saga failed; trying again");
+        tracing::warn!(saga = %self.saga.id, what, attempts, error = error.to_string(), "a step of a saga failed; trying again");
         Ok(())
     }
 
     pub(super) fn unrecordable(&self, step: u32, why: &str) -> Blocker {
         Blocker {
             step: Some(step),
-            ..Blocker::by_code(format!("cannot record {}: {why}", self.describe(step)))
+            ..Blocker::by_code(format!("cannot record {}{QUOTE}{why}", self.describe(step)))
         }
     }
 
@@ -123,7 +126,7 @@ impl Run {
         let plan = &self.saga.history.step(step).plan;
         match plan.compensation.as_ref().filter(|_| self.saga.history.outcome.is_some()) {
             Some(command) => {
-                format!("the compensation `{}` of step `{}`", command.name, plan.label())
+                format!("the {COMPENSATION}`{}` of step `{}`", command.name, plan.label())
             }
             None => format!("step `{}`", plan.label()),
         }

@@ -5,17 +5,15 @@
 
 use std::time::Duration;
 
-use catga_core::saga::AttemptError;
 use catga_core::{Due, Retry};
 use catga_host::Backoff;
 
 use super::run::Run;
 use super::streaks;
-use crate::base::supervisor::Outage;
+use crate::base::error_marks::Reason;
+use crate::base::job_error::{JobError, JobErrorKind};
 use crate::jobs::agenda::downtime::record_clocks;
 use crate::jobs::agenda::time::Now;
-use crate::jobs::calls::AT_WORK;
-use crate::jobs::outside::is_at_limit;
 use crate::jobs::saga::event::{Plan, SagaChange};
 use crate::jobs::saga::function::Function;
 
@@ -25,12 +23,6 @@ const DELAY_MIN: Duration = Duration::from_millis(1);
 /// The time between the attempts during an outage of Catga.
 const OUTAGE_WAIT: Duration = Duration::from_secs(5);
 
-/// True for an attempt that only waits for its turn at a guard. No policy applies to it. Ask before its error is
-/// encrypted.
-pub(super) fn is_queued<T>(attempted: &Result<T, AttemptError>) -> bool {
-    matches!(attempted, Err(AttemptError::Postponed { error, .. }) if is_at_limit(error))
-}
-
 /// Records how an attempt at `step` has failed. Returns false, and records nothing, if no policy applies.
 ///
 /// An attempt that an outage of the other system has postponed counts too: otherwise the step would never give up.
@@ -39,17 +31,17 @@ pub(super) fn record(
     run: &mut Run,
     function: Option<&Function>,
     step: u32,
-    error: &AttemptError,
+    error: &JobError,
 ) -> bool {
     let Some(retry) = policy(run, function, step) else { return false };
-    let (error, postponed) = match error {
-        AttemptError::Transient(error) => (error, Duration::ZERO),
+    let postponed = match (error.kind, error.marks.reason) {
+        (JobErrorKind::Transient, _) => Duration::ZERO,
         // The step only waits for a slow handler of another application.
-        AttemptError::Postponed { error, .. } if error.contains(AT_WORK) => return false,
-        AttemptError::Postponed { error, wait } => (error, *wait),
-        AttemptError::Permanent(_) => return false,
+        (JobErrorKind::Postponed(_), Some(Reason::CalleeAtWork)) => return false,
+        (JobErrorKind::Postponed(wait), _) => wait,
+        (JobErrorKind::Permanent, _) => return false,
     };
-    if Outage::is_awaited(error) {
+    if error.marks.is_awaited() {
         postpone(run, step, error, postponed.max(OUTAGE_WAIT));
     } else {
         count(run, (step, retry), error, postponed);
@@ -75,14 +67,15 @@ fn failed(run: &Run, step: u32) -> u32 {
     run.saga.failures.get(step).map_or(0, |it| it.attempts)
 }
 
-fn postpone(run: &mut Run, step: u32, error: &str, wait: Duration) {
+/// Records the time of the next attempt, without using one up.
+pub(super) fn postpone(run: &mut Run, step: u32, error: &JobError, wait: Duration) {
     run.saga.failures.change(step, |it| it.postpone(error, wait, &run.agenda.commands));
     run.agenda.metrics.count_step("postponed");
     streaks::note_failure(run, step, Some(wait));
 }
 
 /// Uses up an attempt, and records the time of the next one or that there is none.
-fn count(run: &mut Run, (step, retry): (u32, Retry), error: &str, postponed: Duration) {
+fn count(run: &mut Run, (step, retry): (u32, Retry), error: &JobError, postponed: Duration) {
     let (commands, before) = (&run.agenda.commands, failed(run, step));
     let (attempts, now) = (before.saturating_add(1), Now::of(commands));
     let delay = retry.delays_after(attempts).map(|(first, longest)| {
@@ -99,7 +92,7 @@ fn count(run: &mut Run, (step, retry): (u32, Retry), error: &str, postponed: Dur
     run.agenda.metrics.count_step("failed");
     streaks::note_failure(run, step, None);
     let plan = &run.saga.history.step(step).plan;
-    let (saga, what) = (&run.saga.id, plan.label());
+    let (saga, what, error) = (&run.saga.id, plan.label(), error.to_string());
     if delay.is_some() {
         tracing::warn!(%saga, what, attempts, error, "a step of a saga failed; trying again");
     } else {

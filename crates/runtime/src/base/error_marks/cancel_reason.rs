@@ -4,31 +4,40 @@
 
 use crate::base::error_texts::shortened;
 
-pub(super) const BY_DEADLINE: &str = "its deadline has passed";
-pub(super) const BY_PARENT: &str = "its parent does not wait for it any more";
-pub(super) const BY_CALLER: &str = "the application that has called it has withdrawn its step";
+pub(crate) const BY_DEADLINE: &str = "its deadline has passed";
+pub(crate) const BY_PARENT: &str = "its parent does not wait for it any more";
+pub(crate) const BY_CALLER: &str = "the application that has called it has withdrawn its step";
 
 /// Follows one of the first two if the saga was retrying a step, or was paused.
-pub(super) const WHILE_FAILING: &str = ", and it was failing";
+const WHILE_FAILING: &str = ", and it was failing";
 
 const CANCELLED: &str = " was cancelled";
 const PRIVATE: &str = " [not shown to its caller]";
 
 /// `reason` as a request records it if only operators may read it.
-pub(super) fn private(reason: &str) -> String {
+pub(crate) fn private(reason: &str) -> String {
     shortened(reason) + PRIVATE
 }
 
 /// The message of the fault with which `saga` answers a request that has `reason`.
-pub(super) fn message(saga: &impl std::fmt::Display, reason: &str, is_failing: bool) -> String {
+pub(crate) fn message(saga: &impl std::fmt::Display, reason: &str, is_failing: bool) -> String {
     let is_noted = is_failing && matches!(reason, BY_DEADLINE | BY_PARENT);
     format!("saga {saga}{CANCELLED}: {reason}{}", if is_noted { WHILE_FAILING } else { "" })
 }
 
 /// The part of such a message that a caller or a parent gets.
-pub(super) fn public_part(message: &str) -> &str {
+pub(crate) fn public_part(message: &str) -> &str {
     match message.ends_with(PRIVATE) {
         true => &message[..message.find(CANCELLED).map_or(0, |at| at + CANCELLED.len())],
         false => message,
     }
+}
+
+/// True if such a message says that the deadline has passed while the saga was not failing.
+pub(crate) fn is_only_late(message: &str) -> bool {
+    message.ends_with(BY_DEADLINE)
+}
+
+pub(crate) fn was_failing(message: &str) -> bool {
+    message.ends_with(WHILE_FAILING)
 }
