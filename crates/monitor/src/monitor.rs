@@ -1,11 +1,11 @@
 //! The monitor of one node: its background task, and the questions that it asks and answers.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use catga_core::NodeName;
+use catga_core::sorted::{VecMap, sort_by, sort_by_key};
 use catga_host::{AbortOnDrop, BoxFuture};
 use catga_runtime::{MemberStatus, Node, Question, Questions, Responder, Unanswered};
 use futures_util::future::join_all;
@@ -41,7 +41,7 @@ pub struct Monitor(Arc<Shared>);
 struct Shared {
     recorder: Arc<Recorder>,
     sampling: Mutex<Option<AbortOnDrop>>,
-    answers: Mutex<BTreeMap<&'static str, Answer>>,
+    answers: Mutex<VecMap<&'static str, Answer>>,
     nodes: NodesCache,
 }
 
@@ -159,9 +159,9 @@ impl Monitor {
     /// The members that get a question: this node, the leader and the voters before any others.
     pub(crate) fn asked(&self, mut members: Vec<MemberStatus>) -> Vec<MemberStatus> {
         let own = self.node().name();
-        members.sort_by_key(|it| (it.name != own, !it.is_leader, !it.has_vote));
+        sort_by_key(&mut members, |it| (it.name != own, !it.is_leader, !it.has_vote));
         members.truncate(ASKED_MAX);
-        members.sort_by(|a, b| a.name.as_str().cmp(b.name.as_str()));
+        sort_by(&mut members, |a, b| a.name.as_str().cmp(b.name.as_str()));
         members
     }
 }

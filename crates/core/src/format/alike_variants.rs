@@ -8,9 +8,9 @@ mod pair;
 mod reading;
 mod sample;
 
-use std::collections::BTreeSet;
-
 use serde::de::DeserializeOwned;
+
+use crate::sorted::VecSet;
 
 use self::reading::{Complaint, Reading, read};
 use self::sample::{ANY_KEY, Kind, SCALARS, Sample};
@@ -45,7 +45,7 @@ impl AlikeVariants {
         if cfg!(panic = "abort") {
             return None;
         }
-        let mut search = Search { read: read::<T>, seen: BTreeSet::new(), places: 0 };
+        let mut search = Search { read: read::<T>, seen: VecSet::new(), places: 0 };
         // A made-up `Personal` comes from no caller.
         crate::Decryption::allow_stored_in(|| search.explore(Sample::HOLE, 0))
     }
@@ -55,7 +55,7 @@ impl AlikeVariants {
 struct Search {
     read: fn(&Sample) -> Reading,
     /// The explored types, or lists of variants, each with the name under which it was found.
-    seen: BTreeSet<(Vec<&'static str>, &'static str)>,
+    seen: VecSet<(Vec<&'static str>, &'static str)>,
     places: usize,
 }
 

@@ -7,7 +7,6 @@
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
@@ -18,6 +17,7 @@ use serde::de::{
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::format::value_hash::{converted_fields, omitted_fields};
+use crate::sorted::VecMap;
 use crate::{AlikeVariants, Format};
 
 /// Stands for the struct of a field that is converted when it is written, and not when it is read.
@@ -61,7 +61,7 @@ type Short = (&'static str, &'static [&'static str]);
 struct Found {
     short: RefCell<Vec<Short>>,
     /// For each watched struct, the number of values that a function of `deserialize_with` or `with` has read.
-    converted: RefCell<BTreeMap<&'static str, usize>>,
+    converted: RefCell<VecMap<&'static str, usize>>,
     /// True if serde has buffered a value, as for `flatten` and `tag`.
     has_unwatched: Cell<bool>,
 }

@@ -5,9 +5,11 @@ mod serializer;
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::Serialize;
+
+use crate::sorted::VecMap;
 
 use self::serializer::hash;
 
@@ -49,7 +51,7 @@ pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<BTreeSe
 /// The number of single values that a function of `serialize_with` or `with` has written, by the Rust name of serde's
 /// wrapper for those of one type. Collections do not count, since sorting one loses nothing.
 #[cold]
-pub(crate) fn converted_fields<T: Serialize + ?Sized>(value: &T) -> BTreeMap<&'static str, usize> {
+pub(crate) fn converted_fields<T: Serialize + ?Sized>(value: &T) -> VecMap<&'static str, usize> {
     let inspection = Inspection::default();
     hash(value, Some(&inspection)).map(|_| inspection.converted.take()).unwrap_or_default()
 }
@@ -65,7 +67,7 @@ struct Inspection {
     omitted: RefCell<BTreeSet<&'static str>>,
     /// True if the last value that has ended is a sequence, a map or `None`.
     is_after_collection: Cell<bool>,
-    converted: RefCell<BTreeMap<&'static str, usize>>,
+    converted: RefCell<VecMap<&'static str, usize>>,
 }
 
 impl Inspection {
@@ -95,6 +97,8 @@ impl Inspection {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use std::collections::{HashMap, HashSet};
 
     use super::*;

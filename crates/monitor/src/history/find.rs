@@ -1,7 +1,6 @@
 //! Finds what an id stands for.
 
-use std::collections::BTreeSet;
-
+use catga_core::sorted::VecSet;
 use catga_core::{Fault, MessageId, Offset, Position, SessionId, StreamName};
 use catga_journal::{EffectSearch, Filter, Search};
 use catga_runtime::{Node, SagaFilter, SagaState, Trails};
@@ -93,7 +92,7 @@ impl FoundIds {
             let uuid = (key.len() == 36).then(|| StreamName::new(category, &lower));
             StreamName::readings(category, key).into_iter().chain(uuid)
         };
-        let names: BTreeSet<_> = keys.chain(id.split_once('/')).flat_map(readings).collect();
+        let names: VecSet<_> = keys.chain(id.split_once('/')).flat_map(readings).collect();
         for name in &names {
             let last = Trails(node).journal().stream_page_before(name, Offset(u64::MAX), 1).await?;
             self.streams.extend(last.events.first().map(StreamHead::from));

@@ -7,6 +7,7 @@ mod sagas;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catga_core::sorted::sort_by_key;
 use catga_core::{Fault, MessageId, Offset, Position, RecordedEvent, StreamName};
 use catga_runtime::{Actor, Delivered, EventReader, Node, PlannedStep, SagaState, Trail, Trails};
 
@@ -98,7 +99,7 @@ impl<'n> Placement<'n> {
             }
         }
         // A parent plans the step before its child is placed.
-        of_sagas.sort_by_key(|(_, decoded)| decoded.parent.is_some());
+        sort_by_key(&mut of_sagas, |(_, decoded)| decoded.parent.is_some());
         let cause = effect.metadata.causation.and_then(|id| self.effects.get(&id)).cloned();
         let (parent, causing_events) = cause.unzip();
         let (is_root, known_sagas) = (self.causes.is_empty(), self.sagas.len());

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use catga_core::sorted::VecSet;
 use catga_core::{Fault, Offset, Position, StreamName};
 use catga_journal::EffectSearch;
 use catga_runtime::{Node, SagaName, Trail, Trails};
@@ -167,7 +168,7 @@ async fn root_of(
     for _ in 0..DEPTH_MAX {
         let offset = trail.effect.offset;
         let mut began = offset;
-        for saga in sagas_of(&trail).collect::<BTreeSet<_>>() {
+        for saga in sagas_of(&trail).collect::<VecSet<_>>() {
             let first = trails.journal().stream_page(saga, Offset::ZERO, 1).await?.events;
             began = first.first().map_or(began, |it| began.min(it.meta.position.offset));
         }

@@ -1,8 +1,8 @@
 //! What a member says about itself. Viewers get all of it, so it must never contain data or an error text.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
+use catga_core::sorted::{VecMap, sort_by, sort_by_key};
 use catga_runtime::{ClusterStatus, Node, SubscriberState};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -173,8 +173,8 @@ impl NodeReport {
     }
 
     /// Returns the kinds of the bridges and tables by their names.
-    fn read_metrics(&mut self, text: &str) -> BTreeMap<String, String> {
-        let (mut kinds, mut sagas) = (BTreeMap::new(), Vec::new());
+    fn read_metrics(&mut self, text: &str) -> VecMap<String, String> {
+        let (mut kinds, mut sagas) = (VecMap::new(), Vec::new());
         for sample in samples(text) {
             let (label, value) = (|name| sample.label(name).into_owned(), sample.value as u64);
             let system =
@@ -204,9 +204,9 @@ impl NodeReport {
                 _ => {}
             }
         }
-        self.systems.sort_by(|a, b| a.name.cmp(&b.name));
+        sort_by(&mut self.systems, |a, b| a.name.cmp(&b.name));
         let rank = |it: &SagaCount| SAGA_STATES.iter().position(|state| *state == it.state);
-        sagas.sort_by(|a, b| (rank(a), &a.command).cmp(&(rank(b), &b.command)));
+        sort_by(&mut sagas, |a, b| (rank(a), &a.command).cmp(&(rank(b), &b.command)));
         if let Some(jobs) = &mut self.jobs {
             jobs.sagas = sagas;
         }
@@ -214,7 +214,7 @@ impl NodeReport {
     }
 }
 
-fn readers(node: &Node, kinds: &BTreeMap<String, String>) -> Vec<Reader> {
+fn readers(node: &Node, kinds: &VecMap<String, String>) -> Vec<Reader> {
     let reader = |name: &str, kind: &str, behind, is_stopped| Reader {
         name: name.to_owned(),
         kind: kinds.get(name).map_or(kind, String::as_str).to_owned(),
@@ -231,6 +231,6 @@ fn readers(node: &Node, kinds: &BTreeMap<String, String>) -> Vec<Reader> {
     let views = node.projections().into_iter();
     let views = views.map(|it| reader(it.name, "projection", it.behind, it.quarantined.is_some()));
     let mut all: Vec<_> = subscribers.chain(views).collect();
-    all.sort_by_key(|it| Reverse((it.is_stopped, it.dead_letters, it.behind)));
+    sort_by_key(&mut all, |it| Reverse((it.is_stopped, it.dead_letters, it.behind)));
     all
 }

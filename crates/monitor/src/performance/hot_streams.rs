@@ -1,7 +1,6 @@
 //! The streams and tags on which the commands of all nodes conflict and wait.
 
-use std::collections::BTreeMap;
-
+use catga_core::sorted::{VecMap, sort_by};
 use catga_runtime::{Contended, Performance, Question};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -95,26 +94,26 @@ impl HotStreams {
     pub(super) async fn of(monitor: &Monitor) -> Self {
         let (nodes, missing): (Vec<OfNode>, _) = answered(monitor.ask_all(HOT_STREAMS, &()).await);
         let mut totals = Totals { seconds: 0.0, waited_ms: 0.0, missing };
-        let mut merged = BTreeMap::new();
+        let mut merged = VecMap::<_, Heat>::new();
         for node in nodes {
             totals.seconds = totals.seconds.max(node.seconds);
             totals.waited_ms += node.waited_ms;
             for HotStream { name, heat } in node.items {
-                let (commands, waited_ms, conflicts) =
-                    (heat.commands, heat.waited_ms, heat.conflicts);
-                let add = |sum: &mut Heat| {
-                    sum.commands = sum.commands.saturating_add(commands);
-                    sum.conflicts = sum.conflicts.saturating_add(conflicts);
-                    sum.waited_ms += waited_ms;
+                let key = (name, heat.category.is_some());
+                let Some(sum) = merged.get_mut(&key) else {
+                    merged.insert(key, heat);
+                    continue;
                 };
-                merged.entry((name, heat.category.is_some())).and_modify(add).or_insert(heat);
+                sum.commands = sum.commands.saturating_add(heat.commands);
+                sum.conflicts = sum.conflicts.saturating_add(heat.conflicts);
+                sum.waited_ms += heat.waited_ms;
             }
         }
         let items = merged.into_iter().map(|((name, _), heat)| HotStream { name, heat });
         let mut items: Vec<_> = items.collect();
         // As on each node, a conflict weighs as much as a millisecond.
         let weight = |it: &HotStream| it.heat.waited_ms + it.heat.conflicts as f64;
-        items.sort_by(|one, other| weight(other).total_cmp(&weight(one)));
+        sort_by(&mut items, |one, other| weight(other).total_cmp(&weight(one)));
         items.truncate(LISTED_MAX);
         Self { items, totals }
     }

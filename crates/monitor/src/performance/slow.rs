@@ -1,5 +1,6 @@
 //! The last slow and the last failed commands of all nodes.
 
+use catga_core::sorted::sort_by_key;
 use catga_runtime::{NotedCommand, NotedCommands, Performance, Question};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -126,7 +127,7 @@ impl SlowCommands {
             skipped = skipped.saturating_add(node.skipped);
         }
         for list in [&mut slow, &mut failed] {
-            list.sort_by_key(|command| std::cmp::Reverse(command.summary.at_ms));
+            sort_by_key(list, |command| std::cmp::Reverse(command.summary.at_ms));
         }
         let own = Performance::of(monitor.node());
         let (threshold_ms, has_stages) = (millis(own.slow_threshold()), own.has_stages());

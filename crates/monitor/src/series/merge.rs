@@ -1,9 +1,9 @@
 //! The answer of one node to a query, and the answers of all members as one.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use catga_core::NodeName;
+use catga_core::sorted::VecMap;
 use catga_runtime::Unanswered;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -115,7 +115,7 @@ impl ClusterSeries {
                 *all = combine(*all, value.unwrap_or(f32::NAN));
             }
         };
-        let (mut seconds, mut series) = (gaps(), BTreeMap::<Key, Vec<f32>>::new());
+        let (mut seconds, mut series) = (gaps(), VecMap::<Key, Vec<f32>>::new());
         let (mut changes, mut missing, mut truncated) = (Vec::new(), Vec::new(), false);
         for (node, answer) in answers {
             let answer = match answer {

@@ -1,9 +1,8 @@
 //! Reports an event that lacks a tag, and was recorded after a handler began to rely on that tag. The node may learn
 //! of either first.
 
-use std::collections::BTreeMap;
-
 use catga_core::Offset;
+use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 
 use crate::Finding;
@@ -15,7 +14,7 @@ const NAMES_MAX: usize = 1024;
 
 /// By the name of the tag.
 #[derive(Debug, Default)]
-pub(crate) struct GuardedTags(Mutex<BTreeMap<String, Uses>>);
+pub(crate) struct GuardedTags(Mutex<VecMap<String, Uses>>);
 
 #[derive(Debug, Default)]
 struct Uses {

@@ -17,11 +17,11 @@ mod suspects;
 mod tests;
 mod work;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use catga_host::{Backoff, Host};
 use parking_lot::Mutex;
 
@@ -50,7 +50,7 @@ pub(crate) struct Supervisor {
     stall_wait: Duration,
     is_held: bool,
     suspects: Suspects,
-    works: Mutex<BTreeMap<(WorkKind, String), Weak<WorkState>>>,
+    works: Mutex<VecMap<(WorkKind, String), Weak<WorkState>>>,
 }
 
 impl Supervisor {

@@ -1,7 +1,6 @@
 //! The handlers of commands by name, for commands that come from the journal.
 
 use std::any::type_name;
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
@@ -9,6 +8,7 @@ use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use catga_core::saga::{AttemptError, Driver, SagaInfo, StepResult};
+use catga_core::sorted::VecMap;
 use catga_core::{
     Context, CurrentCall, Decryption, Dispatch, DomainError, EncodedCommand, EncodedRejection,
     Envelope, Failure, Fault, Format, Handle, Journalled, Offset, RejectionKind, Request, Reread,
@@ -49,7 +49,7 @@ pub(crate) trait JoinedHandler: Send + Sync + 'static {
 /// Why a joined command has no effect: a fault, or the text of a rejection that is not recorded.
 pub(crate) type JoinedError = Failure<String>;
 
-pub(crate) type JoinedHandlers = BTreeMap<&'static str, Box<dyn JoinedHandler>>;
+pub(crate) type JoinedHandlers = VecMap<&'static str, Box<dyn JoinedHandler>>;
 
 /// Runs a handler once the views of its service have reached the offset.
 type RunPlain =
@@ -122,7 +122,7 @@ impl CatalogEntry {
 }
 
 #[derive(Default)]
-pub(crate) struct Catalog(BTreeMap<&'static str, CatalogEntry>);
+pub(crate) struct Catalog(VecMap<&'static str, CatalogEntry>);
 
 impl Catalog {
     pub(crate) fn add_durable<M: Request>(&mut self) {

@@ -4,11 +4,11 @@
 //! has a record for each index that was used, and the node compares these with the declarations of the program.
 //! Values with another number of parts would do the same, so the record has that number.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Condition, Fault, IndexName, StreamName};
 use catga_engine::RecordWrite;
 use parking_lot::Mutex;
@@ -73,13 +73,13 @@ impl fmt::Display for Index {
 #[derive(Debug)]
 pub(crate) struct Indexes {
     node: Arc<NodeContext>,
-    declared: BTreeSet<Index>,
+    declared: VecSet<Index>,
     /// Those whose values may have any number of parts.
-    mixed: BTreeSet<Index>,
+    mixed: VecSet<Index>,
     /// As read at the start, and at each use of an index that was not among them.
-    recorded: Mutex<BTreeMap<Index, Bytes>>,
+    recorded: Mutex<VecMap<Index, Bytes>>,
     /// Those that the program has tried to use without a declaration. The text of a fault may be withheld from the log.
-    used_undeclared: Mutex<BTreeSet<Index>>,
+    used_undeclared: Mutex<VecSet<Index>>,
     /// Those that have a record and have passed the check, which then cannot fail again.
     admitted: Mutex<Vec<IndexName>>,
 }

@@ -24,11 +24,11 @@ mod supervision;
 pub(crate) mod time;
 pub(crate) mod workers;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
+use catga_core::sorted::VecMap;
 use catga_core::{Offset, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
 
@@ -75,9 +75,9 @@ pub(crate) struct Warnings {
     /// None unless this node leads, and has counted the jobs.
     census: Option<Vec<Finding>>,
     /// The schedules that are due and not sent yet, with the wall time of the occurrence.
-    pub(crate) due_schedules: BTreeMap<String, u64>,
+    pub(crate) due_schedules: VecMap<String, u64>,
     /// The schedules that are stopped, since making their command ends the process.
-    pub(crate) stopped_schedules: BTreeMap<String, Finding>,
+    pub(crate) stopped_schedules: VecMap<String, Finding>,
     pub(crate) rehearsal: Option<String>,
     /// A downtime that timers do not count.
     downtime: Option<Finding>,

@@ -1,6 +1,8 @@
 //! Maps the parts of a node to their modules, for health reports.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
+
+use catga_core::sorted::VecSet;
 
 use crate::{Finding, FindingCode};
 use crate::{Node, Wiring};
@@ -18,10 +20,10 @@ pub struct ModuleStatus {
 /// The names of the parts of a module.
 pub(crate) struct ModuleParts {
     pub(crate) name: &'static str,
-    subscribers: BTreeSet<&'static str>,
+    subscribers: VecSet<&'static str>,
     /// Projections and tables. If several modules read one, it belongs to the first module.
-    projections: BTreeSet<&'static str>,
-    dependencies: BTreeSet<&'static str>,
+    projections: VecSet<&'static str>,
+    dependencies: VecSet<&'static str>,
 }
 
 impl ModuleParts {
@@ -43,8 +45,8 @@ impl ModuleParts {
 
     pub(crate) fn without(self, before: &Self) -> Self {
         Self {
-            subscribers: &self.subscribers - &before.subscribers,
-            projections: &self.projections - &before.projections,
+            subscribers: self.subscribers.difference(&before.subscribers).copied().collect(),
+            projections: self.projections.difference(&before.projections).copied().collect(),
             ..self
         }
     }

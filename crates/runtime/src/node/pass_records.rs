@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use catga_core::sorted::sort_by_key;
 use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_host::timeout;
 use catga_journal::Journal;
@@ -95,7 +96,7 @@ impl PassRecords {
         writes.require(guard.clone(), journal.record(&guard).await?.map(|head| head.offset));
         writes.put(guard, Bytes::new());
         let mut others = all(journal).await?;
-        others.sort_by_key(|other| other.record.rank(pass.incarnation));
+        sort_by_key(&mut others, |other| other.record.rank(pass.incarnation));
         for ended in others.iter().rev().skip(PassRecord::COUNT_MAX - 1) {
             writes.delete(key(&ended.name));
         }

@@ -1,8 +1,8 @@
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Context, Fault, FaultCode, Timestamp};
 use catga_engine::{Directive, Verdict};
 use catga_journal::failpoints::Failpoint;
@@ -115,7 +115,7 @@ pub(super) fn next_version(members: &[MemberStatus], engine: EngineVersions) -> 
 
 /// The non-members that still have a session, each with the time at which this leader first noticed it.
 #[derive(Debug, Default)]
-struct AbsentNodes(BTreeMap<Arc<str>, Duration>);
+struct AbsentNodes(VecMap<Arc<str>, Duration>);
 
 impl AbsentNodes {
     /// Returns one of `nodes` that has not been a member for [`SESSION_GRACE`].

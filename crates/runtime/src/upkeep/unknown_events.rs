@@ -5,9 +5,9 @@
 
 mod bookmark;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use catga_core::sorted::VecSet;
 use catga_core::{Offset, RecordedEvent};
 use catga_host::{BoxFuture, Task};
 use catga_journal::Filter;
@@ -42,7 +42,7 @@ struct Search {
     upto: Offset,
     end: Offset,
     /// The category and the name of each reported event.
-    found: BTreeSet<(String, Arc<str>)>,
+    found: VecSet<(String, Arc<str>)>,
     has_skipped: bool,
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn search(
             commands: commands.clone(),
             upto: Offset::ZERO,
             end: commands.node.journal.applied().get(),
-            found: BTreeSet::new(),
+            found: VecSet::new(),
             has_skipped: false,
         };
         for _ in 0..START_READS {

@@ -1,7 +1,7 @@
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use catga_host::Host;
 use parking_lot::Mutex;
 
@@ -17,7 +17,7 @@ pub struct FindingStore {
     /// The last case of each code and subject, with its time. Subjects are names in the program, so there are few.
     raised: Mutex<Vec<(Finding, Duration)>>,
     /// The last result of each background check.
-    checked: Mutex<BTreeMap<String, Vec<Finding>>>,
+    checked: Mutex<VecMap<String, Vec<Finding>>>,
 }
 
 impl FindingStore {

@@ -1,8 +1,9 @@
 //! Finds the oldest running attempt. An attempt reads no clock and allocates nothing for that: it is dated by the next
 //! check of the health, together with all that have begun since the check before.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
+
+use catga_core::sorted::VecMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Ages {
@@ -10,7 +11,7 @@ pub(super) struct Ages {
     group: u64,
     undated: u32,
     /// The date of each earlier group, and how many of its attempts still run.
-    dated: BTreeMap<u64, (Duration, u32)>,
+    dated: VecMap<u64, (Duration, u32)>,
 }
 
 impl Ages {

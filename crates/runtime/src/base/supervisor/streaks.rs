@@ -4,11 +4,11 @@
 //! with `within`, and items that are postponed without end. The sends of one name also have a streak of their own,
 //! which a success under another name does not end.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use catga_core::sorted::{VecSet, sort_by_key};
 use parking_lot::Mutex;
 
 use super::WorkKind;
@@ -114,8 +114,8 @@ impl Streaks {
         let all = self.all.lock();
         let mut found: Vec<_> = all.iter().filter_map(|it| Some((it, it.finding(now)?))).collect();
         // The sends of a command have one finding, about all of them if possible.
-        found.sort_by_key(|&(it, _)| &it.send);
-        let mut shown = BTreeSet::new();
+        sort_by_key(&mut found, |&(it, _)| &it.send);
+        let mut shown = VecSet::new();
         found.retain(|&(it, _)| shown.insert((&it.command, &it.step)));
         found.into_iter().map(|(_, finding)| finding).collect()
     }

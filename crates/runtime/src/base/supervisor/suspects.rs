@@ -12,13 +12,12 @@
 mod fuzz;
 mod note;
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use catga_core::sorted::VecMap;
 use catga_host::{File, Files, Open};
 use parking_lot::Mutex;
 
@@ -57,7 +56,7 @@ pub(super) struct Suspects {
 struct Notes {
     file: Arc<dyn File>,
     /// The slot and the crashes of each suspect that this process has not attempted.
-    inherited: BTreeMap<u64, (usize, u16)>,
+    inherited: VecMap<u64, (usize, u16)>,
     free: Vec<usize>,
     slots: usize,
 }
@@ -159,11 +158,11 @@ impl Notes {
     fn inherit(file: Arc<dyn File>) -> io::Result<Self> {
         let mut bytes = vec![0; file.len()?.min(NOTES_MAX * Note::LEN as u64) as usize];
         file.read_at(&mut bytes, 0)?;
-        let mut notes = Self { file, inherited: BTreeMap::new(), free: Vec::new(), slots: 0 };
+        let mut notes = Self { file, inherited: VecMap::new(), free: Vec::new(), slots: 0 };
         let mut kept = Vec::new();
         for note in Note::decode_all(&bytes).filter(|note| note.starts < STARTS_MAX) {
-            if let Entry::Vacant(entry) = notes.inherited.entry(note.item) {
-                entry.insert((notes.slots, note.crashes));
+            if !notes.inherited.contains_key(&note.item) {
+                notes.inherited.insert(note.item, (notes.slots, note.crashes));
                 notes.slots += 1;
                 kept.extend(Note { starts: note.starts + 1, ..note }.encode());
             }

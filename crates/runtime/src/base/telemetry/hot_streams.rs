@@ -1,9 +1,9 @@
 //! Counts the conflicts and the waiting of commands by stream. Only commands that conflict or wait come here.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use catga_core::StreamName;
+use catga_core::sorted::{VecMap, sort_by_key};
 use parking_lot::Mutex;
 
 use super::minute::LastMinute;
@@ -61,7 +61,7 @@ struct Part {
     /// A key may name a person, so an erasure ends the part.
     since: ErrorWatch,
     total: Contention,
-    streams: BTreeMap<(Contended, StreamName), Contention>,
+    streams: VecMap<(Contended, StreamName), Contention>,
 }
 
 /// Counts a wait when it is dropped, so also that of a command which gives up.
@@ -87,7 +87,7 @@ impl HotStreams {
         let Part { total, streams, .. } = minute.current(now, || Part {
             since: node.error_texts.watch(),
             total: Contention::default(),
-            streams: BTreeMap::new(),
+            streams: VecMap::new(),
         });
         total.add(more);
         streams.entry((subject, stream.clone())).or_default().add(more);
@@ -100,7 +100,7 @@ impl HotStreams {
     pub(crate) fn read(node: &NodeContext, most: usize) -> (Contention, Vec<HotStream>) {
         let mut minute = node.recorder.hot_streams.0.lock();
         minute.retain(node.host.now(), |part| !node.error_texts.has_erasure_after(part.since));
-        let (mut total, mut streams) = (Contention::default(), BTreeMap::<_, Contention>::new());
+        let (mut total, mut streams) = (Contention::default(), VecMap::<_, Contention>::new());
         for part in minute.iter() {
             total.add(&part.total);
             for (stream, contention) in &part.streams {
@@ -115,9 +115,9 @@ impl HotStreams {
 /// A stream or a tag with its contention.
 pub type HotStream = ((Contended, StreamName), Contention);
 
-fn hottest(streams: BTreeMap<(Contended, StreamName), Contention>, most: usize) -> Vec<HotStream> {
+fn hottest(streams: VecMap<(Contended, StreamName), Contention>, most: usize) -> Vec<HotStream> {
     let mut streams = Vec::from_iter(streams);
-    streams.sort_by_key(|(_, contention)| std::cmp::Reverse(contention.heat()));
+    sort_by_key(&mut streams, |(_, contention)| std::cmp::Reverse(contention.heat()));
     streams.truncate(most);
     streams
 }

@@ -3,13 +3,13 @@
 //! It reads the monotonic clock and not the CPU time, since a blocked thread uses no CPU.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use catga_host::Host;
 use parking_lot::Mutex;
 
@@ -70,7 +70,7 @@ struct Recording {
     began: Duration,
     until: Duration,
     /// By kind and name, of which a program has a fixed number.
-    frames: BTreeMap<&'static str, BTreeMap<String, Arc<Frame>>>,
+    frames: VecMap<&'static str, VecMap<String, Arc<Frame>>>,
 }
 
 #[derive(Debug)]
@@ -95,7 +95,7 @@ impl Profiler {
             return running.id == id;
         }
         let (host, until) = (Arc::clone(host), began + length);
-        *last = Some(Recording { id, host, began, until, frames: BTreeMap::new() });
+        *last = Some(Recording { id, host, began, until, frames: VecMap::new() });
         self.is_on.store(true, Ordering::Relaxed);
         true
     }

@@ -4,11 +4,11 @@
 //! the other. The first saga with a key leaves an empty record, `catga.agenda/keyed/COMMAND`. A transaction looks only
 //! if that exists.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::saga::CATEGORY;
+use catga_core::sorted::VecMap;
 use catga_core::{Condition, Fault, FaultCode, StreamName};
 use catga_engine::{Effect, IdempotencyKey, Lookup};
 use catga_journal::{Journal, RecordWatch};
@@ -24,7 +24,7 @@ use crate::command::sends::ids::{saga_parts, saga_stream};
 
 /// The commands that are known to lack the record, each with a watch of it.
 #[derive(Debug, Default)]
-pub(crate) struct SagaKeys(Mutex<BTreeMap<String, Arc<RecordWatch>>>);
+pub(crate) struct SagaKeys(Mutex<VecMap<String, Arc<RecordWatch>>>);
 
 impl SagaKeys {
     /// False if no saga has a key of this command. It neither reads the journal nor allocates.

@@ -1,3 +1,4 @@
+use catga_core::sorted::sort;
 use prost::Message;
 
 /// The commands, schedules and subscribers that a balanced node can run. Each list is sorted.
@@ -32,7 +33,7 @@ impl Announcement {
     pub(crate) fn set_origin(&mut self, crates: &[&str], build: Option<u64>) {
         if self.commands().next().is_none() && self.schedules.is_empty() && !crates.is_empty() {
             self.crates = crates.iter().map(|it| (*it).to_owned()).collect();
-            self.crates.sort();
+            sort(&mut self.crates);
             self.crates.dedup();
             self.build = build;
         }

@@ -1,6 +1,6 @@
-use std::collections::BTreeMap;
 use std::future::pending;
 
+use catga_core::sorted::VecMap;
 use catga_core::{NodeName, Offset};
 use catga_journal::{Journal, Watermark};
 use parking_lot::Mutex;
@@ -27,7 +27,7 @@ struct State {
     /// False while the journal is unavailable, and once it has failed.
     has_journal: bool,
     /// The members that answered the last poll.
-    peers: BTreeMap<NodeName, Announcement>,
+    peers: VecMap<NodeName, Announcement>,
     ownership: Ownership,
     /// The round-robin counter for forwarded commands.
     turn: usize,
@@ -35,7 +35,7 @@ struct State {
 
 impl Directory {
     pub(super) fn new(own: Announcement) -> Self {
-        let (peers, ownership) = (BTreeMap::new(), Ownership::default());
+        let (peers, ownership) = (VecMap::new(), Ownership::default());
         let (is_announced, has_journal) = (false, true);
         let state = Mutex::new(State { own, is_announced, has_journal, peers, ownership, turn: 0 });
         Self { state, ownership_changes: Watermark::default(), losses: Watermark::default() }

@@ -2,9 +2,9 @@
 //! at every moment.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::NodeName;
+use catga_core::sorted::{VecMap, VecSet};
 use catga_journal::{Leadership, Role, Watermark};
 
 use super::Announcement;
@@ -32,7 +32,7 @@ pub(super) struct Ownership {
     schedules: Vec<String>,
     /// The commands whose sends this node runs. On the leader the set is inverted: it lists the commands that are left
     /// to peers. The leader thus also runs sends that no node handles, so that they fail visibly.
-    commands: BTreeSet<String>,
+    commands: VecSet<String>,
     has_sagas: bool,
 }
 
@@ -40,7 +40,7 @@ impl Ownership {
     /// The leader owns every workload that it can run. Any other goes to the first node, by name, that can run it.
     pub(super) fn of(
         (node, own): (&NodeName, &Announcement),
-        peers: &BTreeMap<NodeName, Announcement>,
+        peers: &VecMap<NodeName, Announcement>,
         leadership: &Leadership,
     ) -> Self {
         let all = peers.iter().chain([(node, own)]);

@@ -1,5 +1,4 @@
-use std::collections::BTreeMap;
-
+use catga_core::sorted::VecMap;
 use catga_host::BoxFuture;
 
 use super::{ForwardResponse, ForwardedCommand};
@@ -10,4 +9,4 @@ pub(crate) trait RemoteHandler: Send + Sync + 'static {
 }
 
 /// The handlers for forwarded commands by command name; empty without peers.
-pub(crate) type RemoteHandlers = BTreeMap<&'static str, Box<dyn RemoteHandler>>;
+pub(crate) type RemoteHandlers = VecMap<&'static str, Box<dyn RemoteHandler>>;

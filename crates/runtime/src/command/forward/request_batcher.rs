@@ -1,4 +1,3 @@
-use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -7,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
+use catga_core::sorted::VecMap;
 use catga_host::{BoxFuture, Host};
 use catga_journal::failpoints::Failpoint;
 use parking_lot::Mutex;
@@ -33,7 +33,7 @@ pub(crate) struct RequestBatcher {
 #[derive(Default)]
 struct OpenBatches {
     /// By receiver; no batch is empty.
-    batches: BTreeMap<NodeName, Batch>,
+    batches: VecMap<NodeName, Batch>,
     next_number: u64,
 }
 

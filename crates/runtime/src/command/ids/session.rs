@@ -1,7 +1,8 @@
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use catga_core::{MessageId, SessionId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -47,7 +48,7 @@ struct Ids {
     /// Whether each sequence from `lowest` on is done.
     done: VecDeque<bool>,
     /// The sequences with an unknown outcome, and until when they can be retried.
-    kept: BTreeMap<u64, Duration>,
+    kept: VecMap<u64, Duration>,
     /// True if the journal has closed the session, or has never opened it.
     closed: bool,
 }
@@ -155,7 +156,7 @@ impl Session {
         let given_up = stopped_at.unwrap_or(u64::MAX)..low_water.saturating_sub(HELD_BACK_MAX);
         ids.kept.retain(|sequence, until| *until > now && !given_up.contains(sequence));
         self.kept.store(ids.kept.len(), Ordering::Relaxed);
-        let kept = ids.kept.range(..low_water).map(|(sequence, _)| *sequence).collect();
+        let kept = ids.kept.keys().copied().take_while(|it| *it < low_water).collect();
         SessionAcks { low_water, kept }
     }
 
@@ -193,7 +194,7 @@ fn low_water(lowest: u64) -> u64 {
 
 impl Ids {
     fn new() -> Self {
-        Self { lowest: 1, done: VecDeque::new(), kept: BTreeMap::new(), closed: false }
+        Self { lowest: 1, done: VecDeque::new(), kept: VecMap::new(), closed: false }
     }
 
     fn mark_done(&mut self, sequence: u64) {

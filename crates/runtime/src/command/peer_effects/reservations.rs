@@ -1,6 +1,6 @@
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use catga_core::{NodeName, StreamName};
 use parking_lot::Mutex;
 
@@ -13,7 +13,7 @@ const STREAMS_MAX: usize = 1024;
 /// Assigns a contended stream to one node, where its commands queue up if the leader lacks their handler. Otherwise
 /// the node with the lowest latency to the leader would win each conflict.
 #[derive(Debug, Default)]
-pub(crate) struct Reservations(Mutex<BTreeMap<StreamName, (NodeName, Duration)>>);
+pub(crate) struct Reservations(Mutex<VecMap<StreamName, (NodeName, Duration)>>);
 
 impl Reservations {
     /// Returns the node that has reserved `stream`, unless it is `from`. Renews a reservation of `from`.

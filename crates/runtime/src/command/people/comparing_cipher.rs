@@ -1,9 +1,9 @@
 //! Reports a field that may have been renamed within a `Personal`, which shows only once it is decrypted.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use catga_core::sorted::VecMap;
 use catga_core::{CipherError, PersonCipher};
 use parking_lot::Mutex;
 
@@ -19,7 +19,7 @@ pub(crate) struct ComparingCipher {
     cipher: Arc<dyn PersonCipher>,
     node: Weak<NodeContext>,
     /// How many values of each type were decrypted.
-    counts: Mutex<BTreeMap<&'static str, u64>>,
+    counts: Mutex<VecMap<&'static str, u64>>,
 }
 
 impl ComparingCipher {

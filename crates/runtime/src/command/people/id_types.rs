@@ -2,8 +2,7 @@
 //!
 //! Equal UUIDs or texts are no coincidence, and a plain number may be an id of any type.
 
-use std::collections::BTreeMap;
-
+use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 
 use crate::Finding;
@@ -16,7 +15,7 @@ const NUMBERS_MAX: usize = 4096;
 
 /// The type in which this process has first seen each number.
 #[derive(Debug, Default)]
-pub(crate) struct IdTypes(Mutex<BTreeMap<u64, &'static str>>);
+pub(crate) struct IdTypes(Mutex<VecMap<u64, &'static str>>);
 
 impl IdTypes {
     pub(crate) fn note(&self, node: &NodeContext, id: &str, rust_name: &'static str) {

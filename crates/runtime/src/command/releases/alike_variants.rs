@@ -1,8 +1,7 @@
 //! Reports the recorded types of a node that would be read back as another variant of an `untagged` enum. It is no
 //! error, since such values may be in the journal already.
 
-use std::collections::BTreeMap;
-
+use catga_core::sorted::VecMap;
 use catga_core::{AlikeVariants, Request};
 use parking_lot::Mutex;
 
@@ -10,7 +9,7 @@ use crate::Finding;
 
 /// The findings, by the name of a message and its part.
 #[derive(Debug, Default)]
-pub(crate) struct AmbiguousTypes(Mutex<BTreeMap<(&'static str, &'static str), Finding>>);
+pub(crate) struct AmbiguousTypes(Mutex<VecMap<(&'static str, &'static str), Finding>>);
 
 impl AmbiguousTypes {
     pub(crate) fn add_command<M: Request>(&self) {

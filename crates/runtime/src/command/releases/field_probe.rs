@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
 
 use catga_core::Reread;
+use catga_core::sorted::{VecMap, VecSet, sort_by_key};
 use rmpv::Value;
 
 use super::variant_probe::lost_variant;
@@ -74,7 +75,7 @@ fn search(
     first_ignored: &mut Option<String>,
 ) -> Option<(String, String)> {
     let read = structs(read);
-    let (mut probes, mut places) = (0..PROBES_MAX, BTreeMap::new());
+    let (mut probes, mut places) = (0..PROBES_MAX, VecMap::new());
     // The outer none ends the search.
     let mut error_with = |place: &[usize], added: &[&str]| {
         probes.next()?;
@@ -82,14 +83,14 @@ fn search(
     };
     for (path, shapes) in structs(stored) {
         let Some(written) = read.get(&path) else { continue };
-        let written: BTreeSet<_> = written.keys().flatten().map(|(name, _)| *name).collect();
+        let written: VecSet<_> = written.keys().flatten().map(|(name, _)| *name).collect();
         for (fields, place) in shapes {
             let mut unread: Vec<_> = fields
                 .iter()
                 .filter(|it| it.1 != Content::Null && !written.contains(it.0))
                 .collect();
             // A blank field must not hide one that is set.
-            unread.sort_by_key(|it| it.1 == Content::Blank);
+            sort_by_key(&mut unread, |it| it.1 == Content::Blank);
             for &(ignored, content) in unread {
                 let has_turn =
                     places.entry((ignored, content)).or_insert(0..PLACES_MAX).next().is_some();
@@ -99,7 +100,7 @@ fn search(
                 if content == Content::Set {
                     first_ignored.get_or_insert_with(|| ignored.to_owned());
                 }
-                let names: BTreeSet<_> = fields.iter().map(|(name, _)| *name).collect();
+                let names: VecSet<_> = fields.iter().map(|(name, _)| *name).collect();
                 for &name in written.iter().chain(omitted).filter(|it| !names.contains(*it)) {
                     if error_with(&place, &[name, name])?.is_some()
                         && !error_with(&place, &[name])?

@@ -2,9 +2,9 @@
 //! other tags.
 
 use std::any::TypeId;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use catga_core::sorted::VecMap;
 use catga_core::{EventShape, Fault, Offset, RecordedEvent, StreamName, Tag};
 use catga_journal::Filter;
 use parking_lot::Mutex;
@@ -19,9 +19,9 @@ use crate::command::streams::boundaries::ended_key;
 #[derive(Debug, Default)]
 pub(super) struct MovedEvents {
     /// By the type of the aggregate or of the event.
-    samples: Mutex<BTreeMap<TypeId, Arc<EventSample>>>,
+    samples: Mutex<VecMap<TypeId, Arc<EventSample>>>,
     /// An event that a load has missed, for each name and category.
-    missed: Mutex<BTreeMap<(Arc<str>, String), RecordedEvent>>,
+    missed: Mutex<VecMap<(Arc<str>, String), RecordedEvent>>,
 }
 
 /// The check of a reader of one stream.

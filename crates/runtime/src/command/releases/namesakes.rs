@@ -1,8 +1,8 @@
 //! Reports events and aggregates that share a name, if the node cannot prove whether they are the same.
 
 use std::any::{TypeId, type_name};
-use std::collections::{BTreeMap, BTreeSet};
 
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{
     Aggregate, Event, EventShape, EventVisitor, RecordedEvent, Stream, StreamEvent, StreamName,
     StreamPlace, payload_hash,
@@ -25,26 +25,26 @@ type MayFold = fn(&str) -> bool;
 #[derive(Debug, Default)]
 pub(crate) struct Namesakes {
     /// By each current and former name.
-    events: BTreeMap<&'static str, Vec<EventType>>,
+    events: VecMap<&'static str, Vec<EventType>>,
     /// Those of them that declare tags.
-    pub(super) tagged: BTreeMap<&'static str, Vec<EventShape>>,
+    pub(super) tagged: VecMap<&'static str, Vec<EventShape>>,
     aggregates: Mutex<Aggregates>,
     pub(super) renamed_fields: RenamedFields,
     pub(super) moved: MovedEvents,
     /// The aggregates of the declared events, by their escaped category.
-    folds: BTreeMap<String, Vec<MayFold>>,
+    folds: VecMap<String, Vec<MayFold>>,
     pub(crate) ambiguous: AmbiguousTypes,
     pub(crate) twins: TwinEvents,
     /// By the name, the version and the category of the event.
-    doubts: Mutex<BTreeMap<(&'static str, u32, String), Finding>>,
+    doubts: Mutex<VecMap<(&'static str, u32, String), Finding>>,
 }
 
 #[derive(Debug, Default)]
 struct Aggregates {
     /// By category, the Rust types that events name as their stream.
-    streams: BTreeMap<&'static str, BTreeSet<&'static str>>,
+    streams: VecMap<&'static str, VecSet<&'static str>>,
     /// For each aggregate, those types of its own events. They are views of one stream.
-    views: BTreeMap<TypeId, Vec<&'static str>>,
+    views: VecMap<TypeId, Vec<&'static str>>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -4,6 +4,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use catga_core::sorted::sort_by_key;
 use catga_core::{EventShape, Offset, RecordedEvent, Request, Reread};
 use catga_journal::RecordedOutcome;
 use parking_lot::Mutex;
@@ -44,7 +45,7 @@ impl RenamedFields {
         let is_new = shapes.iter().all(|(known, _)| known.id != shape.id);
         if is_new {
             shapes.push((shape, 0));
-            shapes.sort_by_key(|(it, _)| it.version <= 1);
+            sort_by_key(&mut shapes, |(it, _)| it.version <= 1);
             self.has_versions.fetch_or(shape.version > 1, Ordering::Relaxed);
         }
         is_new

@@ -1,8 +1,7 @@
 //! Reports event types that the history cannot tell apart, as after a declaration was copied with its `name`.
 
-use std::collections::BTreeSet;
-
 use catga_core::EventIdentity;
+use catga_core::sorted::VecSet;
 use parking_lot::Mutex;
 
 use crate::Finding;
@@ -10,7 +9,7 @@ use crate::base::message_type::without_path;
 
 /// The event types that a node reads or has recorded.
 #[derive(Debug, Default)]
-pub(crate) struct TwinEvents(Mutex<BTreeSet<EventIdentity>>);
+pub(crate) struct TwinEvents(Mutex<VecSet<EventIdentity>>);
 
 impl TwinEvents {
     pub(crate) fn add(&self, event: EventIdentity) {

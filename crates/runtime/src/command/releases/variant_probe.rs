@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use catga_core::Reread;
+use catga_core::sorted::VecMap;
 use rmpv::Value;
 
 use super::field_probe::{PLACES_MAX, PROBES_MAX, Reader, encode, parse, part_at};
@@ -21,7 +22,7 @@ pub(super) fn lost_variant(
     (stored, is_json): (&Value, bool),
     read: &Value,
 ) -> Option<String> {
-    let (read, mut probes) = (texts(read), BTreeMap::new());
+    let (read, mut probes) = (texts(read), VecMap::new());
     let is_as_before = |changed: Option<Value>| {
         let Reread { bytes, .. } = reader(&encode(&changed?, is_json)?).ok()?;
         let (value, _) = parse(&bytes)?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Context, StagedSend, StreamName};
 use prost::Message;
 
@@ -18,7 +19,7 @@ pub(crate) fn key(name: &str) -> StreamName {
 }
 
 /// By name, the first cause of each recorded send that a transaction replaces by the same command.
-pub(crate) type Replaced = BTreeMap<String, Box<Cause>>;
+pub(crate) type Replaced = VecMap<String, Box<Cause>>;
 
 /// Some fields of the record of a send.
 #[derive(Message)]

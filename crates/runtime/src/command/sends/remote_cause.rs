@@ -4,6 +4,7 @@
 
 use std::mem::take;
 
+use catga_core::sorted::sort;
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal};
 use prost::Message;
@@ -81,7 +82,7 @@ impl CauseOfJob {
         }
         let mut names = former.map(|it| it.names.clone()).unwrap_or_default();
         names.extend(cause.passed_names());
-        names.sort_unstable();
+        sort(&mut names);
         names.dedup();
         Ok(RemoteCause {
             names,

@@ -3,8 +3,9 @@
 //! A handler claims a value if it requires a tag and records it. If the two values are equal by chance, one handler
 //! only runs again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use catga_core::sorted::VecSet;
 use catga_core::{Condition, Staged, Tag};
 
 use super::tags::{required, split};
@@ -21,7 +22,7 @@ struct Kind {
     event: String,
     tag: String,
     /// The names of the tags that had the value in each such claim. A guard on one of them already sees it.
-    visible_by: BTreeSet<String>,
+    visible_by: VecSet<String>,
 }
 
 impl Claims {

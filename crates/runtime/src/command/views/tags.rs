@@ -2,23 +2,22 @@
 //!
 //! No command is refused for one: a node knows only the events that it reads, so the tag may still be right.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Condition, EventVisitor, KeyKind, Offset, Staged, StreamEvent, StreamPlace, Tag};
 
 /// The tags that the events of a view or an aggregate declare.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DeclaredTags {
-    fields: BTreeMap<&'static str, Vec<KeyKind>>,
+    fields: VecMap<&'static str, Vec<KeyKind>>,
     /// The names of the events.
-    events: BTreeSet<&'static str>,
+    events: VecSet<&'static str>,
     /// False if an event was implemented by hand. None if the view names no events.
     are_derived: Option<bool>,
 }
 
 impl EventVisitor for DeclaredTags {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
-        self.events.extend(E::NAMES);
+        self.events.extend(E::NAMES.iter().copied());
         self.add(E::tag_fields(), !E::key_fields().is_empty());
     }
 }
@@ -57,16 +56,17 @@ impl DeclaredTags {
 /// Says what is wrong with a required tag, if anything. The transaction then also requires the similar tag of its own
 /// events, which costs at most another run.
 pub(super) fn check(staged: &mut Staged, is_declared: impl Fn(&Tag) -> bool) -> Option<String> {
-    let mut required = required(staged);
-    let mut own: BTreeSet<_> = staged.events.iter().flat_map(|event| &event.tags).collect();
-    own.retain(|tag| required.remove(*tag).is_none());
+    let all = required(staged);
+    let mut own: VecSet<_> = staged.events.iter().flat_map(|event| &event.tags).collect();
+    let required: Vec<_> = all.iter().filter(|(tag, _)| !own.contains(*tag)).collect();
     if required.is_empty() {
         return None;
     }
-    let by_name: BTreeMap<_, _> = own.iter().map(|it| ((split(it).0, letters(it)), *it)).collect();
-    let by_value: BTreeMap<_, _> = by_name.iter().map(|((_, value), it)| (value, *it)).collect();
+    own.retain(|tag| !all.contains_key(*tag));
+    let by_name: VecMap<_, _> = own.iter().map(|it| ((split(it).0, letters(it)), *it)).collect();
+    let by_value: VecMap<_, _> = by_name.iter().map(|((_, value), it)| (value, *it)).collect();
     let mut problem = None;
-    for (tag, after) in &required {
+    for (tag, after) in required {
         let (name, value) = (split(tag).0, letters(tag));
         let (why, similar) = match by_name.get(&(name, value.clone())) {
             Some(own) => ("spells its value otherwise than the event that it records", Some(own)),
@@ -81,7 +81,7 @@ pub(super) fn check(staged: &mut Staged, is_declared: impl Fn(&Tag) -> bool) -> 
 }
 
 /// The tags of the conditions, each with the offset after which it must be quiet.
-pub(super) fn required(staged: &Staged) -> BTreeMap<Tag, Offset> {
+pub(super) fn required(staged: &Staged) -> VecMap<Tag, Offset> {
     let required = staged.conditions.iter().filter_map(|condition| match condition {
         Condition::TagQuiet { tag, after } => Some((tag.clone(), *after)),
         _ => None,

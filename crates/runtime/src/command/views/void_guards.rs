@@ -3,8 +3,9 @@
 //! That is right for a precondition. So this module acts only on what shows otherwise: the handler records the value
 //! under another tag, or a job that it has caused records the tag.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Condition, MessageId, NewEvent, Staged, Tag, ViewSet};
 
 use super::tags::{required, split};
@@ -46,7 +47,7 @@ impl Decider {
 pub(super) struct VoidGuards {
     /// By the name of a required tag, the name of a recorded one, and their handler: true if they have always had the
     /// same value.
-    synonyms: BTreeMap<(String, String, &'static str), bool>,
+    synonyms: VecMap<(String, String, &'static str), bool>,
     /// Oldest first.
     open: VecDeque<OpenGuard>,
 }
@@ -72,9 +73,9 @@ impl VoidGuards {
             return;
         }
         let folded = staged.events.iter().filter(|event| folds(read, event));
-        let own: BTreeSet<_> = folded.flat_map(|event| &event.tags).map(split).collect();
-        let others: BTreeSet<_> = own.iter().map(|(name, _)| *name).collect();
-        let mut pairs = BTreeMap::new();
+        let own: VecSet<_> = folded.flat_map(|event| &event.tags).map(split).collect();
+        let others: VecSet<_> = own.iter().map(|(name, _)| *name).collect();
+        let mut pairs = VecMap::new();
         for tag in void.keys() {
             let (name, value) = split(tag);
             for other in others.iter().filter(|it| **it != name) {

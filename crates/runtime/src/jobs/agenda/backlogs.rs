@@ -1,5 +1,4 @@
-use std::collections::BTreeMap;
-
+use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -8,7 +7,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 /// The jobs wait in the journal. Only the range of their pointers is in memory.
 pub(super) struct Backlogs {
     /// None while the command's last range is being dispatched.
-    ranges: Mutex<BTreeMap<String, Option<PointerRange>>>,
+    ranges: Mutex<VecMap<String, Option<PointerRange>>>,
     begun: UnboundedSender<String>,
 }
 

@@ -1,9 +1,9 @@
 //! Counts the open jobs for health, metrics and `limits.sends`.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use catga_core::Fault;
+use catga_core::sorted::VecMap;
 use catga_journal::failpoints::Failpoint;
 
 use super::Agenda;
@@ -38,12 +38,12 @@ pub(super) const HELD: Problem = (
 #[derive(Default)]
 struct Census {
     records: u32,
-    sagas: BTreeMap<(String, &'static str), i64>,
+    sagas: VecMap<(String, &'static str), i64>,
     waiting_sends: usize,
     dead_sends: usize,
     of_schedules: Vec<Finding>,
     /// The number of jobs with each problem, and the first of them.
-    problems: BTreeMap<Problem, (usize, String)>,
+    problems: VecMap<Problem, (usize, String)>,
 }
 
 /// Recounts the jobs after each change, until a read fails.

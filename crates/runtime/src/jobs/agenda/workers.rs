@@ -3,6 +3,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use catga_core::StreamName;
+use catga_core::sorted::VecMap;
 use catga_journal::Journal;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
@@ -17,7 +18,7 @@ pub(super) struct Workers {
     kind: WorkKind,
     mailboxes: Mutex<BTreeMap<String, Arc<Mailbox>>>,
     emptied: Notify,
-    slots: Mutex<BTreeMap<String, Arc<Slots>>>,
+    slots: Mutex<VecMap<String, Arc<Slots>>>,
     shared: Arc<Semaphore>,
     limit: usize,
 }

@@ -1,9 +1,9 @@
 //! Ends the leases of a holder whose record this node has seen unchanged for the holder's lease time. It uses only the
 //! monotonic clock of this node.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode, Offset};
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
@@ -26,7 +26,7 @@ const SCAN_PAUSE: Duration = Duration::from_millis(100);
 const USUAL_TIME_MAX: Duration = Duration::from_mins(10);
 
 /// The offset of each holder's record, and when it expires.
-type Holders = BTreeMap<u64, (Offset, Duration)>;
+type Holders = VecMap<u64, (Offset, Duration)>;
 
 /// Never ends. This node had applied `started_at` before it could hold a lease.
 pub(super) async fn run(agenda: &Agenda, started_at: Offset) {

@@ -1,9 +1,10 @@
 //! The leases that this process holds or waits for.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode};
 use catga_host::Host;
 use catga_journal::FillLevel;
@@ -30,7 +31,7 @@ pub(super) struct Table {
 
 #[derive(Default)]
 struct Slots {
-    by_name: BTreeMap<Arc<str>, Slot>,
+    by_name: VecMap<Arc<str>, Slot>,
     is_closed: bool,
 }
 
@@ -103,7 +104,7 @@ impl Table {
         let (mut slots, mut survey) = (self.slots.lock(), Survey::default());
         let now = self.host.now();
         slots.prune();
-        for (name, slot) in &mut slots.by_name {
+        for (name, slot) in slots.by_name.iter_mut() {
             match slot.grant.clone() {
                 None => survey.wanted.push(name.clone()),
                 Some(grant) if grant.ends_at(self.margin()) <= now => {

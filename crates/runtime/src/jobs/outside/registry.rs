@@ -1,5 +1,6 @@
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+use catga_core::sorted::{VecMap, VecSet};
 
 use super::dependency::Dependency;
 use super::metrics::MetricFamilies;
@@ -11,9 +12,9 @@ use crate::base::metrics::Metrics;
 /// The systems that a node calls, by name.
 #[derive(Default)]
 pub(crate) struct Dependencies {
-    all: BTreeMap<&'static str, Arc<Dependency>>,
+    all: VecMap<&'static str, Arc<Dependency>>,
     /// The names that the services of the current module have asked for.
-    requested: BTreeSet<&'static str>,
+    requested: VecSet<&'static str>,
     metrics: MetricFamilies,
 }
 
@@ -44,7 +45,7 @@ impl Dependencies {
         }
     }
 
-    pub(crate) fn take_requested(&mut self) -> BTreeSet<&'static str> {
+    pub(crate) fn take_requested(&mut self) -> VecSet<&'static str> {
         std::mem::take(&mut self.requested)
     }
 

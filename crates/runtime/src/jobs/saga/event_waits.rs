@@ -1,9 +1,10 @@
 //! Wakes the sagas that wait for an event. Each wait is a record `catga.wait/CATEGORY/STREAM/STEP/SAGA`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use catga_core::saga::EventMatcher;
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, NO_CONTEXT, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
 use parking_lot::{Mutex, MutexGuard};
@@ -172,8 +173,8 @@ impl EventWaits {
     fn watched<'e>(
         &self,
         events: &'e [RecordedEvent],
-    ) -> BTreeMap<&'e StreamName, Vec<&'e RecordedEvent>> {
-        let (categories, mut by_stream) = (self.categories(), BTreeMap::<_, Vec<_>>::new());
+    ) -> VecMap<&'e StreamName, Vec<&'e RecordedEvent>> {
+        let (categories, mut by_stream) = (self.categories(), VecMap::<_, Vec<_>>::new());
         for event in events.iter().filter(|event| categories.contains(event.meta.stream.category()))
         {
             by_stream.entry(&event.meta.stream).or_default().push(event);

@@ -33,7 +33,7 @@ struct Table {
     by_step: BTreeMap<u32, Failures>,
     /// By the journal time of the next attempt.
     by_time: BTreeSet<(u64, u32)>,
-    by_attempts: BTreeSet<(u32, u32)>,
+    by_attempts: BTreeSet<(u64, u32)>,
     /// The steps that the next effect must write.
     changed: BTreeSet<u32>,
 }
@@ -91,7 +91,7 @@ impl StepFailures {
         let mut failures = self.remove(step).unwrap_or_default();
         let (result, table) = (change(&mut failures), self.0.get_or_insert_default());
         table.by_time.insert((failures.next_attempt.ms, step));
-        table.by_attempts.insert((failures.attempts, step));
+        table.by_attempts.insert((u64::from(failures.attempts), step));
         table.by_step.insert(step, failures);
         table.changed.insert(step);
         result
@@ -101,7 +101,7 @@ impl StepFailures {
         let table = self.0.as_mut()?;
         let failures = table.by_step.remove(&step)?;
         table.by_time.remove(&(failures.next_attempt.ms, step));
-        table.by_attempts.remove(&(failures.attempts, step));
+        table.by_attempts.remove(&(u64::from(failures.attempts), step));
         table.changed.insert(step);
         Some(failures)
     }
@@ -133,6 +133,7 @@ impl StepFailures {
             }
         }
         let inline = table.by_attempts.iter().rev().take(if is_separate { 1 } else { INLINE_MAX });
-        record.failures = inline.map(|(_, step)| (*step, table.by_step[step].clone())).collect();
+        record.failures.clear();
+        record.failures.extend(inline.map(|(_, step)| (*step, table.by_step[step].clone())));
     }
 }

@@ -1,11 +1,11 @@
 //! Replays the open sagas without running steps, to find sagas that would pause once this build leads.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::Fault;
 use catga_core::saga::Action;
+use catga_core::sorted::VecMap;
 use catga_host::Task;
 use catga_journal::Journal;
 use serde::Serialize;
@@ -79,7 +79,7 @@ async fn rehearse_on(
         None => check(),
     };
     let is_own = |command: &str| !skips_unknown || catalog.get(command).is_ok();
-    let mut doubts = BTreeMap::new();
+    let mut doubts = VecMap::new();
     let by_text = |it: crate::Finding| (it.to_string(), it);
     let mut scan = RecordScan::new(journal, sends::PREFIX, "");
     while goes_on(rehearsal.sends)
@@ -209,7 +209,7 @@ pub(super) fn check(
 
 impl Rehearsal {
     /// Makes `doubts` findings of the node, or warnings if there is none.
-    fn report(&mut self, doubts: BTreeMap<String, crate::Finding>, commands: Option<&Commands>) {
+    fn report(&mut self, doubts: VecMap<String, crate::Finding>, commands: Option<&Commands>) {
         for (text, finding) in doubts {
             match commands {
                 Some(commands) => incidents::warn(&commands.node, finding),

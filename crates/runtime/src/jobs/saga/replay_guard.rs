@@ -1,8 +1,7 @@
 //! Supervises the replays that only inspect a job. They run the program's code, which must not end the process at each
 //! start.
 
-use std::collections::BTreeMap;
-
+use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 
 use crate::base::supervisor::{Interrupted, Work, WorkKind};
@@ -13,7 +12,7 @@ const WORK: &str = "catga.rehearsal";
 
 /// The jobs at which former processes have ended. The supervisor rejects each only once.
 #[derive(Default)]
-pub(crate) struct CrashedReplays(Mutex<BTreeMap<(WorkKind, String), Interrupted>>);
+pub(crate) struct CrashedReplays(Mutex<VecMap<(WorkKind, String), Interrupted>>);
 
 pub(super) struct ReplayGuard<'a> {
     crashed: &'a CrashedReplays,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catga_core::sorted::VecMap;
 use catga_core::{Timestamp, payload_hash};
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
@@ -54,7 +55,7 @@ pub(crate) struct RunHistory {
     /// The number of steps with each identity.
     identities: BTreeMap<u64, u32>,
     /// The last step of each command, by the hash of its name, with the [`last_event`](Self::last_event) at its plan.
-    last_commands: BTreeMap<u64, (u32, Option<u64>)>,
+    last_commands: VecMap<u64, (u32, Option<u64>)>,
     /// The step that got a result last.
     last_result: Option<u32>,
     results: u32,

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use catga_core::sorted::sort_by_key;
 use catga_core::{Fault, Offset, RecordedEvent, Timestamp};
 use catga_journal::{Filter, Search};
 use serde::Serialize;
@@ -203,7 +204,7 @@ impl Sagas<'_> {
         };
         let is_whole = self.scan(filter, "", is_spent, visit).await?.is_none();
         let mut groups: Vec<_> = groups.into_values().collect();
-        groups.sort_by_key(|group| (group.state == "failing", Reverse(group.count)));
+        sort_by_key(&mut groups, |group| (group.state == "failing", Reverse(group.count)));
         let complete = is_whole && !is_cut && groups.len() <= GROUPS_MAX;
         groups.truncate(GROUPS_MAX);
         for counted in &mut counts {

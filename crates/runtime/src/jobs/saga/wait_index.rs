@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Boundary, Fault, RecordedEvent, StreamName};
 use catga_journal::Journal;
 
@@ -27,7 +28,7 @@ const AGE_MIN: usize = 16_384;
 const AGE_PER_RECORD: usize = 4;
 
 /// The saga and the step of each wait on one stream, by the names of its events; none if these are not known.
-type Waits = BTreeMap<Vec<String>, BTreeSet<(String, u32)>>;
+type Waits = VecMap<Vec<String>, BTreeSet<(String, u32)>>;
 
 /// The index of a reader that sees all events in order.
 #[derive(Default)]
@@ -70,10 +71,10 @@ impl WaitIndex {
             None => self.list(journal, stream).await?,
         };
         let end = events.last().filter(|event| event.boundary() == Some(Boundary::End));
-        let newest: BTreeMap<_, _> =
+        let newest: VecMap<_, _> =
             events.iter().map(|event| (&*event.name, event.meta.position.offset)).collect();
         let (mut named, mut reads) = (Vec::new(), 0_usize);
-        for (names, group) in &mut waits {
+        for (names, group) in waits.iter_mut() {
             if end.is_none()
                 && !names.is_empty()
                 && !names.iter().any(|name| newest.contains_key(name.as_str()))

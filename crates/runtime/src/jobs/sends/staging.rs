@@ -1,5 +1,4 @@
-use std::collections::{BTreeMap, BTreeSet};
-
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Due, EncodedCommand, Fault, FaultCode, StagedSend};
 
 use super::{SendRecord, key};
@@ -82,8 +81,8 @@ pub(crate) fn check_size(commands: &Commands, command: &EncodedCommand) -> Resul
 
 /// The commands that are sent for several times. Their later sends begin a round, or the sagas of all rounds would get
 /// the same first event.
-fn series_of(sends: &[StagedSend]) -> BTreeSet<&str> {
-    let (mut first_dues, mut series) = (BTreeMap::new(), BTreeSet::new());
+fn series_of(sends: &[StagedSend]) -> VecSet<&str> {
+    let (mut first_dues, mut series) = (VecMap::new(), VecSet::new());
     for send in sends {
         if let StagedSend::Send { command, due, .. } = send
             && *first_dues.entry(&*command.name).or_insert(*due) != *due

@@ -1,10 +1,10 @@
 //! Answers one request for an export.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_calls::{CallRequest, CallResponse};
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode, Outcome, SideEffects};
 use catga_journal::Survives;
 use catga_telemetry::FaultTexts;
@@ -33,9 +33,9 @@ pub(super) struct Audience {
     /// None for HTTP.
     pub(super) medium: Option<String>,
     /// Each with whether it may name the user.
-    pub(super) callers: BTreeMap<String, bool>,
-    pub(super) counts: BTreeMap<String, CallCounts>,
-    messages: BTreeMap<&'static str, ExportedMessage>,
+    pub(super) callers: VecMap<String, bool>,
+    pub(super) counts: VecMap<String, CallCounts>,
+    messages: VecMap<&'static str, ExportedMessage>,
     source: Source,
     events: EventWatch,
 }

@@ -1,8 +1,8 @@
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use catga_calls::{CallTransport, check_application, check_message};
+use catga_core::sorted::VecMap;
 use catga_core::{DeclaredContract, Request, RequestVisitor};
 
 use super::exported::ExportedMessage;
@@ -31,7 +31,7 @@ pub struct Export {
     pub(crate) messages: Messages,
     pub(crate) events: EventTypes,
     /// Each with whether it may name the user.
-    pub(crate) callers: BTreeMap<String, bool>,
+    pub(crate) callers: VecMap<String, bool>,
     pub(super) has_people: bool,
     /// None if it is served over HTTP.
     pub(super) transport: Option<Arc<dyn CallTransport>>,

@@ -1,8 +1,8 @@
 //! The metrics of imports and exports.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use catga_core::sorted::VecMap;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -69,7 +69,7 @@ impl ApplicationMetrics {
             }
         }
         // A caller may use several exports.
-        let mut callers = BTreeMap::<&str, [u64; 2]>::new();
+        let mut callers = VecMap::<&str, [u64; 2]>::new();
         for (caller, counts) in applications.server.iter().flat_map(|server| server.counts()) {
             let sum = callers.entry(caller).or_default();
             *sum = [sum[0] + counts.answered.get(), sum[1] + counts.faulted.get()];

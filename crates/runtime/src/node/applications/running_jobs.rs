@@ -1,8 +1,9 @@
 //! The jobs of other applications whose handlers run on this node. Their callers wait only some seconds for an attempt,
 //! so the callee bounds and supervises them.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode, Outcome};
 use parking_lot::Mutex;
 
@@ -25,12 +26,12 @@ struct Jobs {
     /// The keys of the jobs whose handlers take no `Tx`.
     running: BTreeSet<String>,
     /// How many of those are sends, by command.
-    sends: BTreeMap<&'static str, usize>,
+    sends: VecMap<&'static str, usize>,
     /// Failures that came after their callers had stopped waiting, by key.
     failures: VecDeque<(String, CallAnswer)>,
     /// The jobs at which former processes have ended. The supervisor rejects each only once.
-    crashed: BTreeMap<String, Interrupted>,
-    works: BTreeMap<&'static str, Work>,
+    crashed: VecMap<String, Interrupted>,
+    works: VecMap<&'static str, Work>,
 }
 
 /// Marks a job as running until it is dropped.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_calls::{CallHandler, CallRequest, CallResponse, CallTransport, header};
+use catga_core::sorted::sort_by_key;
 use catga_core::{CatchPanic, Fault, FaultCode, Offset, Outcome};
 use catga_host::{BoxFuture, Host, Task, timeout};
 use catga_journal::Watermark;
@@ -66,7 +67,7 @@ pub(super) struct Medium {
 impl ExportServer {
     pub(super) fn new(exports: Vec<Export>) -> Self {
         let mut transports: Vec<_> = exports.iter().filter_map(|it| it.transport.clone()).collect();
-        transports.sort_by_key(|it| it.identity());
+        sort_by_key(&mut transports, |it| it.identity());
         transports.dedup_by_key(|it| it.identity());
         Self {
             audiences: exports.into_iter().map(Audience::new).collect(),

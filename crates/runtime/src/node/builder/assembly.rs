@@ -9,6 +9,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use catga_config::Settings;
+use catga_core::sorted::sort;
 use catga_core::{
     Each, Event, Layer, Message, Offset, PersonCipher, Registry, Request, Scope, Service, Stack,
     Subscriber,
@@ -221,9 +222,9 @@ impl Assembly {
             names.push(name.to_owned());
         }
         own.schedules.extend(self.schedules.iter().map(|schedule| schedule.name.clone()));
-        own.schedules.sort();
+        sort(&mut own.schedules);
         own.subscribers.extend(self.subscriptions.cluster_wide_names().map(ToOwned::to_owned));
-        own.subscribers.sort();
+        sort(&mut own.subscribers);
         own.set_origin(&self.subscriber_crates, build);
         own
     }

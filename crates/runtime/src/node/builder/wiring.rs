@@ -1,9 +1,9 @@
 use std::any::TypeId;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use catga_core::sorted::VecMap;
 use catga_core::{
     Aggregate, Contract, ContractList, IndexName, Message, Projection, Table, TableBackend,
     TableProjection, TypeMap, View, ViewCell,
@@ -41,7 +41,7 @@ pub struct Wiring {
     pub(crate) indexes: Vec<IndexName>,
     pub(crate) tenants: TenantRules,
     /// The Rust type of each message name.
-    names: BTreeMap<&'static str, MessageType>,
+    names: VecMap<&'static str, MessageType>,
     /// The contracts of all clients.
     contracts: Vec<(&'static str, ContractList)>,
     pub(crate) views: ViewReach,
@@ -64,7 +64,7 @@ impl Wiring {
             inventory: Inventory::default(),
             indexes: Vec::new(),
             tenants: TenantRules::default(),
-            names: BTreeMap::new(),
+            names: VecMap::new(),
             contracts: Vec::new(),
             views: ViewReach::default(),
             node: Late::unset(),

@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Timestamp, panic_message};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -18,7 +19,7 @@ type Identity = (&'static str, BTreeMap<&'static str, String>);
 #[derive(Default)]
 pub(crate) struct Checks {
     added: Mutex<Vec<Check>>,
-    began: Mutex<BTreeMap<Identity, Timestamp>>,
+    began: Mutex<VecMap<Identity, Timestamp>>,
 }
 
 /// The finding of a check that has panicked, which must not hide the other findings.

@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 
 use catga_broker::Bookmark;
+use catga_core::sorted::sort_by_key;
 
 /// Each message writes them again, so they are few.
 const BOOKMARKS_MAX: usize = 4;
@@ -39,7 +40,7 @@ impl FormerBookmarks {
     /// Those from `offset` on, the furthest first.
     pub(super) fn reaching(&self, offset: u64) -> Vec<Bookmark> {
         let mut found = Vec::from_iter(self.0.iter().copied().filter(|it| it.offset >= offset));
-        found.sort_by_key(|bookmark| Reverse(bookmark.offset));
+        sort_by_key(&mut found, |bookmark| Reverse(bookmark.offset));
         found
     }
 }

@@ -1,7 +1,7 @@
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
+use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
@@ -10,7 +10,7 @@ use crate::{SubscriberState, SubscriberStatus};
 /// The supervised work of a bridge on its owner, for its [`SubscriberStatus`].
 #[derive(Debug, Default)]
 pub(crate) struct BridgeMonitor {
-    lanes: Mutex<BTreeMap<String, Lane>>,
+    lanes: Mutex<VecMap<String, Lane>>,
     /// Shared by the items that are retried and not skipped yet.
     skip: Mutex<Weak<AtomicBool>>,
 }

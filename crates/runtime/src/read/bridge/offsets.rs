@@ -1,8 +1,7 @@
 //! Compares the offsets of two inboxes of one topic, so that a renamed inbox runs no message again.
 
-use std::collections::BTreeMap;
-
 use catga_broker::Source;
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::Journal;
 
@@ -87,8 +86,8 @@ fn prefix(inbox: &str) -> String {
 async fn partitions(
     journal: &dyn Journal,
     inbox: &str,
-) -> Result<BTreeMap<String, (Offset, PartitionRecord)>, Fault> {
-    let (prefix, mut all) = (prefix(inbox), BTreeMap::new());
+) -> Result<VecMap<String, (Offset, PartitionRecord)>, Fault> {
+    let (prefix, mut all) = (prefix(inbox), VecMap::new());
     let mut next = Some(prefix.clone());
     while let Some(from) = next {
         let page = journal.records(&prefix, &from, PAGE).await?;

@@ -3,11 +3,11 @@
 //! They are not delivered afterwards, since later events of their streams have been. Nor does the owner wait at them: a
 //! canary would stop the subscriber, and so would an old node while a release removes an event type.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, Offset, Position};
 use catga_journal::Filter;
 
@@ -31,7 +31,7 @@ struct Watcher<'a> {
     names: EventNames,
     checked: Cursor,
     /// By the name of the event.
-    passed: BTreeMap<Arc<str>, Passed>,
+    passed: VecMap<Arc<str>, Passed>,
 }
 
 /// The events of one name that were passed over.
@@ -48,7 +48,7 @@ pub(super) async fn watch(
     now: Offset,
 ) -> Infallible {
     let (keys, names) = (RecordKeys::of(subscription.name), EventNames::default());
-    let (checked, passed) = (Cursor::at(now), BTreeMap::new());
+    let (checked, passed) = (Cursor::at(now), VecMap::new());
     let mut watcher = Watcher { subscription, node, keys, names, checked, passed };
     loop {
         // Each write of the names is one of the cursor too.
@@ -106,7 +106,7 @@ impl Watcher<'_> {
 
     fn report(&mut self) {
         let subscriber = self.subscription.name;
-        for (event, Passed { first, last }) in &mut self.passed {
+        for (event, Passed { first, last }) in self.passed.iter_mut() {
             // The owner may have the newer release. That is ruled out once an owner takes the event again.
             let Some(last) = last.take_if(|_| !self.names.has_dropped(event)) else { continue };
             let message = format!(

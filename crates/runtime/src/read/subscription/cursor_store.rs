@@ -4,12 +4,12 @@
 #[cfg(test)]
 mod fuzz;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
+use catga_core::sorted::VecMap;
 use catga_core::{Offset, payload_hash};
 use catga_host::Files;
 use catga_journal::segment::{FileKind, SegmentError, SlotFile, read_whole, write_whole};
@@ -141,7 +141,7 @@ impl CursorStore {
     }
 
     /// The files of subscribers other than `names`, by the name of their subscriber. Blocks.
-    pub(super) fn others(&self, names: &[&str]) -> Result<BTreeMap<String, PathBuf>, SegmentError> {
+    pub(super) fn others(&self, names: &[&str]) -> Result<VecMap<String, PathBuf>, SegmentError> {
         let dir = self.cursors.path("");
         let named = |file: String| (name_of(&file), dir.with_file_name(&file));
         Ok(self.cursors.others(names)?.into_iter().map(named).collect())

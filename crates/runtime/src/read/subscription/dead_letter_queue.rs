@@ -4,9 +4,9 @@
 //! So an event is *doubtful* from its first failure until any delivery succeeds, and doubtful events of several streams
 //! are an outage. New events are still attempted then, so bad events stop no other stream.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use catga_core::sorted::VecSet;
 use catga_core::{RecordedEvent, StreamName, Timestamp};
 
 use super::cursor::EventPosition;
@@ -130,7 +130,7 @@ impl DeadLetterQueue {
     }
 
     fn has_several_streams(&self, counts: impl Fn(&FailedEvent) -> bool) -> bool {
-        let mut streams = BTreeSet::new();
+        let mut streams = VecSet::new();
         let mut entries =
             self.entries.iter().filter(|it| it.dead_letter.as_ref().is_some_and(&counts));
         entries.any(|entry| streams.insert(&entry.stream) && streams.len() == OUTAGE_STREAMS)

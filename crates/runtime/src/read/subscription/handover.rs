@@ -6,10 +6,10 @@
 //! The former name keeps a link to its successor, which waits for a rollback to run that name again. A removal leaves
 //! a link to no name. So a subscriber that returns repeats nothing.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use catga_core::sorted::VecSet;
 use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_journal::Journal;
 
@@ -173,7 +173,7 @@ async fn find_predecessor(
     (subscriber, link): (&str, &StreamName),
     follows: bool,
 ) -> Result<Option<Predecessor>, Fault> {
-    let mut seen = BTreeSet::from([subscriber.to_owned()]);
+    let mut seen = VecSet::from_iter([subscriber.to_owned()]);
     let mut next = journal.record(link).await?;
     while let Some(link) = next {
         let name = String::from_utf8_lossy(&link.value).into_owned();

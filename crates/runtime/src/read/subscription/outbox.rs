@@ -3,10 +3,11 @@
 //! Each round publishes the first unconfirmed event of each stream and of each key. So neither a rejection nor a
 //! broken connection lets an event overtake an earlier one.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use catga_broker::{BrokerMessage, PublishError, Publisher};
 use catga_core::RecordedEvent;
+use catga_core::sorted::VecSet;
 
 use super::WINDOW;
 use super::cursor::EventPosition;
@@ -159,7 +160,7 @@ impl Publishing {
 
     /// The indexes of the unconfirmed events that are the first of both their stream and their key.
     fn next_round(recorder: &Recorder<'_>, window: &Window<'_>) -> Vec<usize> {
-        let (mut streams, mut keys, mut round) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+        let (mut streams, mut keys, mut round) = (VecSet::new(), VecSet::new(), Vec::new());
         for (index, (event, state)) in window.iter().take(WINDOW).enumerate() {
             let stream = &event.meta.stream;
             let is_first = !matches!(state, PublishState::Confirmed) && streams.insert(stream);

@@ -1,9 +1,9 @@
 //! The cursors on this node's disk whose subscriber with `each = "node"` the program no longer has.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode};
 use catga_journal::segment::SegmentError;
 use parking_lot::Mutex;
@@ -16,7 +16,7 @@ use crate::command::Commands;
 #[derive(Debug)]
 pub(super) struct OwnerlessFiles {
     store: CursorStore,
-    paths: Mutex<BTreeMap<String, PathBuf>>,
+    paths: Mutex<VecMap<String, PathBuf>>,
 }
 
 impl OwnerlessFiles {

@@ -4,10 +4,10 @@
 //! with each further attempt and each further event. So for a while after a slow failure, the owner waits for an attempt
 //! only briefly, and then lets it continue in a task of its own. So does an attempt that keeps conflicting.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, RecordedEvent};
 use catga_host::{AbortOnDrop, timeout};
 use tokio::sync::futures::Notified;
@@ -30,8 +30,8 @@ pub(super) const IN_LINE: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub(super) struct Retries {
     /// An event without a time is due.
-    due: BTreeMap<EventPosition, Duration>,
-    running: BTreeMap<EventPosition, (Timed, AbortOnDrop)>,
+    due: VecMap<EventPosition, Duration>,
+    running: VecMap<EventPosition, (Timed, AbortOnDrop)>,
     finished: Arc<Notify>,
     /// Until when attempts run in tasks of their own.
     impatient_until: Duration,

@@ -2,9 +2,9 @@
 //!
 //! The proof has their digest. A task computes it again from the history, without the database.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use catga_core::sorted::VecSet;
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_host::AbortOnDrop;
 use catga_journal::Filter;
@@ -167,7 +167,7 @@ impl Check {
     /// The digest of the statements of this executable; none if it varies within `runs`.
     async fn digest(
         &self,
-        discarded: &BTreeSet<Offset>,
+        discarded: &VecSet<Offset>,
         runs: usize,
     ) -> Result<Option<StatementRanges>, Fault> {
         let (node, definition) = (&self.commands.node, &self.table.definition);

@@ -1,5 +1,4 @@
-use std::collections::BTreeMap;
-
+use catga_core::sorted::VecMap;
 use catga_core::{Offset, RecordedEvent};
 
 /// The maximum number of events in one transaction. It is large, to amortize commits while a table is filled.
@@ -21,7 +20,7 @@ pub(super) struct Batch {
     pub(super) events: Vec<RecordedEvent>,
     bytes: usize,
     /// The errors of the database so far.
-    failed: BTreeMap<Step, String>,
+    failed: VecMap<Step, String>,
 }
 
 /// The folding of one event.
@@ -36,7 +35,7 @@ pub(super) struct Step {
 impl Batch {
     /// An empty batch after the offset `after`.
     pub(super) fn new(after: Offset) -> Self {
-        Self { after, upto: after, events: Vec::new(), bytes: 0, failed: BTreeMap::new() }
+        Self { after, upto: after, events: Vec::new(), bytes: 0, failed: VecMap::new() }
     }
 
     /// True if no further page belongs into this batch.

@@ -1,5 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use catga_core::sorted::VecSet;
 use catga_core::{Offset, Position, RecordedEvent, StreamName, Tag, Timestamp, payload_hash};
 use prost::Message;
 
@@ -92,7 +93,7 @@ pub(super) struct FailedEvent {
 
 impl HeldEffect {
     pub(super) fn new(at: Offset, events: &[RecordedEvent], failure: Option<FailedEvent>) -> Self {
-        let streams: BTreeSet<_> = events.iter().map(|event| event.meta.stream.as_str()).collect();
+        let streams: VecSet<_> = events.iter().map(|event| event.meta.stream.as_str()).collect();
         let streams = streams.into_iter().map(str::to_owned).collect();
         let tags = events.iter().flat_map(|event| &*event.tags).map(hash_of).collect();
         Self { offset: at.0, streams, failure, tags, has_tags: true, ..Self::default() }
@@ -100,7 +101,7 @@ impl HeldEffect {
 
     /// This effect as the first that a release of the `listed` ones leaves for its next transaction.
     pub(super) fn resuming(self, streams: BTreeSet<String>, listed: &[Self]) -> Self {
-        let tags: BTreeSet<_> = listed.iter().flat_map(|it| &it.tags).copied().collect();
+        let tags: VecSet<_> = listed.iter().flat_map(|it| &it.tags).copied().collect();
         Self {
             streams: streams.into_iter().collect(),
             tags: tags.into_iter().collect(),
@@ -228,7 +229,7 @@ impl DeadLetters {
                 attempts: failure.attempts,
                 error: failure.error.clone(),
                 at: Timestamp::from_millis(failure.at_ms),
-                parked: behind.collect::<BTreeSet<_>>().len(),
+                parked: behind.collect::<VecSet<_>>().len(),
                 is_retried: false,
                 request: None,
             })

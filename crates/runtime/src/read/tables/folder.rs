@@ -1,7 +1,7 @@
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use catga_core::sorted::VecMap;
 use catga_core::{RecordedEvent, Rows, panic_message};
 use parking_lot::Mutex;
 
@@ -18,7 +18,7 @@ pub(super) struct Folder {
     varying: Arc<VaryingSql>,
     /// The events whose folds end the process, by offset and index. The supervisor says that once, and an event may be
     /// folded several times.
-    crashing: Mutex<BTreeMap<(u64, u32), String>>,
+    crashing: Mutex<VecMap<(u64, u32), String>>,
 }
 
 impl Folder {

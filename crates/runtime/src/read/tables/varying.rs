@@ -1,7 +1,6 @@
 //! Notes SQL of a table that gives other rows in each run, so that they differ between nodes and after a rebuild.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{payload_hash, varying_sql};
 use parking_lot::Mutex;
 
@@ -19,9 +18,9 @@ pub(super) struct VaryingSql {
 #[derive(Default)]
 struct State {
     /// By the address and the length of each text, which is a constant.
-    checked: BTreeMap<(usize, usize), ConnectionUse>,
+    checked: VecMap<(usize, usize), ConnectionUse>,
     /// The id and the description of each use that the program does not accept.
-    found: BTreeSet<(String, String)>,
+    found: VecSet<(String, String)>,
 }
 
 impl VaryingSql {

@@ -1,8 +1,8 @@
 //! How far each importer has copied. The source forgets no event beyond that.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_journal::Journal;
 use parking_lot::Mutex;
@@ -21,7 +21,7 @@ pub(super) const RECORD_INTERVAL: Duration = Duration::from_secs(60);
 
 /// When this node has last recorded the cursor of each importer. They are callers that the program names.
 #[derive(Debug, Default)]
-pub(crate) struct Importers(Mutex<BTreeMap<String, Duration>>);
+pub(crate) struct Importers(Mutex<VecMap<String, Duration>>);
 
 fn key(importer: &str) -> StreamName {
     StreamName::from_stored([PREFIX, importer].concat())

@@ -1,8 +1,8 @@
 //! The leader's part of retention: writes the marks before which the journal omits a stream's events.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
 use catga_engine::FORGETS_EVENTS;
 use catga_journal::{Journal, KeptFrom};
@@ -44,14 +44,14 @@ struct Holds {
     /// The conditions that no report has changed. A member that restarts withdraws its report.
     reports_unchanged: Writes,
     /// The streams with a dead letter or a parked event, each with one of its subscribers.
-    dead_letters: BTreeMap<StreamName, String>,
+    dead_letters: VecMap<StreamName, String>,
 }
 
 /// The entries of the next effect.
 #[derive(Default)]
 struct Batch {
     writes: Writes,
-    marks: BTreeMap<StreamName, KeptFrom>,
+    marks: VecMap<StreamName, KeptFrom>,
     bytes: usize,
 }
 
@@ -112,9 +112,9 @@ impl Holds {
         }
         // Read after the cursors: the effect that moves a cursor past a failed event also records its dead letter.
         let recorded = recorded_subscribers(&*commands.node.journal).await?;
-        let subscribers: BTreeSet<_> =
+        let subscribers: VecSet<_> =
             members.iter().flat_map(|(_, it)| &it.subscribers).chain(&recorded).collect();
-        let mut dead_letters = BTreeMap::new();
+        let mut dead_letters = Vec::new();
         for subscriber in subscribers {
             let streams = streams_with_dead_letters(&*commands.node.journal, subscriber).await?;
             dead_letters.extend(streams.into_iter().map(|stream| (stream, subscriber.clone())));
@@ -125,7 +125,7 @@ impl Holds {
             held_time: HeldTime::read(&*commands.node.journal).await?,
             members,
             reports_unchanged,
-            dead_letters,
+            dead_letters: VecMap::from_iter(dead_letters),
         })
     }
 

@@ -4,10 +4,9 @@
 //! another replay gives the request the recorded result. If the function then still asks for the recorded step, the
 //! request is an added one. In doubt the saga pauses.
 
-use std::collections::BTreeSet;
-
 use catga_core::Timestamp;
 use catga_core::saga::{Action, StepRequest, StepResult};
+use catga_core::sorted::{VecSet, sort_by_key};
 
 use super::Function;
 use crate::command::catalog::{Catalog, Handler};
@@ -81,7 +80,7 @@ impl Function {
         // An operator has answered a changed input of these commands with `skip`.
         let skipped = unasked.iter().map(|step| history.step(*step));
         let skipped = skipped.filter(|step| step.is_skipped && step.plan.name.is_none());
-        let declared_new: BTreeSet<_> = skipped.map(|step| step.plan.operation.as_str()).collect();
+        let declared_new: VecSet<_> = skipped.map(|step| step.plan.operation.as_str()).collect();
         let mut in_doubt: Vec<_> = unasked.difference(&asked_later).copied().collect();
         for request in self.new.values().filter(|it| !declared_new.contains(it.operation)) {
             if trials == TRIALS_MAX {
@@ -89,7 +88,7 @@ impl Function {
             }
             let is_candidate = |it: &u32| self.may_be(request, *it, is_midway, history);
             let mut likeliest: Vec<_> = in_doubt.iter().copied().filter(is_candidate).collect();
-            likeliest.sort_by_key(|step| unlikeness(request, &history.step(*step).plan));
+            sort_by_key(&mut likeliest, |step| unlikeness(request, &history.step(*step).plan));
             for number in likeliest.into_iter().take(CANDIDATES_MAX) {
                 let step = history.step(number);
                 if asked_later.contains(&number) || trials == TRIALS_MAX {
@@ -177,7 +176,7 @@ impl Function {
     ) -> Timestamp {
         if self.unclaimed.first().is_some() {
             let unasked = self.unclaimed.all().into_iter().map(|it| history.step(it));
-            let taken: BTreeSet<_> =
+            let taken: VecSet<_> =
                 unasked.filter(|it| it.is_open()).map(|it| it.planned_at).collect();
             while taken.contains(&now) {
                 now = Timestamp::from_millis(now.as_millis() + 1);

@@ -1,9 +1,10 @@
 //! The attempts at calls, commands and compensations that run on this node.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::task::{Context, Poll};
 
 use catga_core::saga::AttemptError;
+use catga_core::sorted::VecMap;
 
 use super::attempt::{Attempt, lagging_views};
 use super::injection::injected;
@@ -22,7 +23,7 @@ pub(super) const PARALLEL_MAX: usize = 256;
 #[derive(Default)]
 pub(super) struct Attempts {
     /// The attempts at calls and at commands without a `Tx`, by step.
-    running: BTreeMap<u32, Attempt>,
+    running: VecMap<u32, Attempt>,
     /// The results that are not recorded yet.
     pub(super) results: VecDeque<(u32, AttemptResult)>,
     /// True if a call was polled since the machine has last advanced.
@@ -142,7 +143,7 @@ impl Attempts {
         mut function: Option<&mut Function>,
         cx: &mut Context<'_>,
     ) -> bool {
-        for (step, attempt) in &mut self.running {
+        for (step, attempt) in self.running.iter_mut() {
             if let Some(handler) = &mut attempt.handler
                 && let Poll::Ready(attempted) = attempt.span.in_scope(|| handler.as_mut().poll(cx))
             {
@@ -171,7 +172,7 @@ impl Attempts {
     /// Lets the supervisor watch each awaited attempt. One with a `within` stalls only when another would time out.
     pub(super) fn watch(&mut self, run: &Run, function: Option<&Function>, work: &Work) {
         let patience = run.agenda.commands.node.limits.attempt_timeout;
-        for (step, attempt) in &mut self.running {
+        for (step, attempt) in self.running.iter_mut() {
             if function.is_some_and(|function| !function.awaits(*step)) {
                 attempt.watched = None;
             } else if attempt.watched.is_none() {

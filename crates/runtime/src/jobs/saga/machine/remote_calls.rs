@@ -3,7 +3,7 @@
 //! A step is bound to its callee in the effect of its plan, and is unsettled until the callee has recorded an answer.
 //! Once the function no longer waits for it, each attempt is a withdrawal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::future::ready;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -11,6 +11,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use catga_core::Position;
 use catga_core::saga::{AttemptError, StepResult};
+use catga_core::sorted::VecMap;
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 
@@ -32,8 +33,8 @@ pub(super) struct Purpose {
 /// The attempts whose answers are not recorded yet, by step.
 #[derive(Default)]
 pub(super) struct RemoteCalls {
-    running: BTreeMap<u32, (Purpose, BoxFuture<'static, Attempted>)>,
-    ended: BTreeMap<u32, (Purpose, Attempted)>,
+    running: VecMap<u32, (Purpose, BoxFuture<'static, Attempted>)>,
+    ended: VecMap<u32, (Purpose, Attempted)>,
     /// The steps whose withdrawal this machine has tried. Until then, a recorded pause may be that of the call.
     withdrawn: BTreeSet<u32>,
 }

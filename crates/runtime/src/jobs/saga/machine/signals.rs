@@ -4,6 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::saga::{Action, AttemptError, EventMatcher, StepResult};
+use catga_core::sorted::{VecMap, sort_by_key};
 use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName, Timestamp, payload_hash};
 use catga_journal::{Filter, Journal};
 
@@ -189,7 +190,7 @@ impl Signals {
         }
         let unsettled = signals.iter().map(|(_, step, _)| step).chain(&self.held);
         self.stale.extend(unsettled.map(|step| key_of(*step, &saga.history.step(*step).plan).0));
-        signals.sort_by_key(|(place, ..)| *place);
+        sort_by_key(&mut signals, |(place, ..)| *place);
         // Signals after `end` wait for the next read: a stream that was read first may have an earlier event by now.
         let later = signals.split_off(signals.partition_point(|((offset, _), ..)| *offset <= end));
         // An event between this read and the effect that renews its wait may wake nothing.
@@ -240,8 +241,8 @@ impl Signals {
         &mut self,
         history: &RunHistory,
         mut function: Option<&mut Function>,
-    ) -> (Vec<u32>, BTreeMap<u32, EventMatcher>) {
-        let (mut children, mut awaited) = (Vec::new(), BTreeMap::new());
+    ) -> (Vec<u32>, VecMap<u32, EventMatcher>) {
+        let (mut children, mut awaited) = (Vec::new(), Vec::new());
         self.held.clear();
         for stream in std::mem::take(&mut self.stale) {
             let (mut from, last) = ((stream, 0, 0), (stream, u64::MAX, u32::MAX));
@@ -252,12 +253,12 @@ impl Signals {
                 } else if let Some(matcher) = matcher_of(function.as_deref(), step).cloned()
                     && self.probe(step, function.as_deref_mut())
                 {
-                    awaited.insert(step, matcher);
+                    awaited.push((step, matcher));
                     from = (stream, name + 1, 0);
                 }
             }
         }
-        (children, awaited)
+        (children, VecMap::from_iter(awaited))
     }
 
     /// True if the function awaits an open wait. Otherwise the wait is noted as held.
@@ -271,7 +272,7 @@ impl Signals {
         &mut self,
         agenda: &Agenda,
         saga: &Instance,
-        awaited: BTreeMap<u32, EventMatcher>,
+        awaited: VecMap<u32, EventMatcher>,
     ) -> Result<Vec<EventWait>, Fault> {
         let (commands, began) = (&agenda.commands, &saga.history.began);
         let (journal, types) = (&*commands.node.journal, commands.releases.namesakes.get());
