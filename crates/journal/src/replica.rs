@@ -18,6 +18,7 @@ mod compaction_plan;
 mod compactor;
 mod compactor_status;
 mod disk;
+mod dyn_log;
 mod effect_search;
 mod effect_waiters;
 mod faults;
@@ -45,17 +46,17 @@ mod sweeper;
 
 use std::fmt;
 use std::future::poll_fn;
-use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
 use catga_core::Fault;
-use catga_host::{Host, Task};
+use catga_host::{BoxFuture, Host, Task};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use self::batcher::{Batcher, QueuedEffect};
 use self::checkpointer::Checkpointer;
+use self::dyn_log::DynLog;
 use self::maintenance::MaintenanceTasks;
 use self::shared::ReplicaShared;
 use crate::{Leadership, Log, Watermark};
@@ -110,31 +111,31 @@ impl<L: Log> Replica<L> {
     where
         F: Future<Output = Result<L, Fault>>,
     {
-        // Boxed, so that this large, short-lived future does not enlarge the enclosing one.
-        let opened = Box::pin(disk::open(&host, &options)).await?;
+        let opened = disk::open(&host, &options).await?;
         let shared = Arc::new(ReplicaShared::new(&host, &options, opened));
         shared.check_engine_version(shared.engine_version())?;
         let log = Arc::new(open_log(ReplicaApplier::new(Arc::clone(&shared))).await?);
+        let dyn_log: Arc<dyn DynLog> = log.clone();
         let (queue, queued) = mpsc::channel(options.queue_capacity);
         let (stop, stopped) = oneshot::channel();
         let ended = Arc::new(Watermark::default());
         let batcher = Batcher::new(
             Arc::clone(&host),
             Arc::clone(&shared),
-            Arc::clone(&log),
+            Arc::clone(&dyn_log),
             options.clone(),
             queued,
             stopped,
         );
         // Stopped by `stop` or by the end of the queue; completes all pending commits either way.
         let task = batcher.run(Arc::clone(&ended));
-        drop(host.spawn("journal-batcher", Box::pin(task)));
-        let checkpointer = Checkpointer::start(&host, &log, &shared);
-        let maintenance = MaintenanceTasks::start(&host, &log, &shared);
+        drop(host.spawn("journal-batcher", task));
+        let checkpointer = Checkpointer::start(&host, &dyn_log, &shared);
+        let maintenance = MaintenanceTasks::start(&host, &dyn_log, &shared);
         // Read before the task starts, so that it sees every later change.
-        let leadership = log.leadership();
-        let watch = watch(Arc::clone(&log), Arc::clone(&shared), leadership);
-        let watch = Mutex::new(host.spawn("journal-watch", Box::pin(watch)));
+        let leadership = dyn_log.leadership();
+        let watch = watch(dyn_log, Arc::clone(&shared), leadership);
+        let watch = Mutex::new(host.spawn("journal-watch", watch));
         Ok(Arc::new(Self {
             host,
             log,
@@ -156,23 +157,29 @@ impl<L: Log> Replica<L> {
 }
 
 /// Counts leadership changes, and stops the replica when its log has stopped.
-async fn watch<L: Log>(log: Arc<L>, shared: Arc<ReplicaShared>, mut leadership: Leadership) {
-    let mut failed = pin!(log.failed());
-    loop {
-        let stopped = {
-            let mut changed = pin!(log.leadership_changed(&leadership));
-            let either = poll_fn(|cx| match failed.as_mut().poll(cx) {
-                Poll::Ready(fault) => Poll::Ready(Some(fault)),
-                Poll::Pending => changed.as_mut().poll(cx).map(|()| None),
-            });
-            either.await
-        };
-        if let Some(fault) = stopped {
-            return shared.fail(&fault);
+fn watch(
+    log: Arc<dyn DynLog>,
+    shared: Arc<ReplicaShared>,
+    mut leadership: Leadership,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut failed = log.failed();
+        loop {
+            let stopped = {
+                let mut changed = log.leadership_changed(&leadership);
+                let either = poll_fn(|cx| match failed.as_mut().poll(cx) {
+                    Poll::Ready(fault) => Poll::Ready(Some(fault)),
+                    Poll::Pending => changed.as_mut().poll(cx).map(|()| None),
+                });
+                either.await
+            };
+            if let Some(fault) = stopped {
+                return shared.fail(&fault);
+            }
+            leadership = log.leadership();
+            shared.leadership_changes.advance(shared.leadership_changes.get().next());
         }
-        leadership = log.leadership();
-        shared.leadership_changes.advance(shared.leadership_changes.get().next());
-    }
+    })
 }
 
 impl<L> Drop for Replica<L> {

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
+use catga_core::sorted;
 use catga_host::BoxFuture;
 use catga_journal::{FillLevel, MemberState, MemberStatus, MembershipError, PeerError};
 use futures_util::future::join_all;
@@ -111,7 +112,7 @@ impl Peers {
             status: own.with_engine_version(shared.options.replica.engine_version_max),
             announcement: members.announcement.0.clone(),
         });
-        list.sort_by(|a, b| a.status.name.cmp(&b.status.name));
+        sorted::sort_by(&mut list, |a, b| a.status.name.cmp(&b.status.name));
         list
     }
 

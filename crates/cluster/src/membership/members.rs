@@ -2,6 +2,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use catga_core::NodeName;
+use catga_core::sorted;
 use catga_host::{BoxFuture, Host};
 use catga_journal::{
     EngineVersions, Log, MemberState, MemberStatus, MembershipChange, MembershipError,
@@ -46,7 +47,7 @@ impl RaftLog {
                 if is_voter { status } else { status.without_vote() }
             })
             .collect();
-        all.sort_by(|one, other| one.name.cmp(&other.name));
+        sorted::sort_by(&mut all, |one, other| one.name.cmp(&other.name));
         all
     }
 

@@ -3,9 +3,11 @@
 use std::io;
 use std::time::Duration;
 
+use catga_host::BoxFuture;
 use openraft_rt::deterministic_rng::DeterministicRng;
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::TokioRuntime;
+use tokio::task::JoinHandle;
 
 use crate::{FifoWatch, Tasks};
 
@@ -45,12 +47,7 @@ impl AsyncRuntime for Rt {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        let Some(tasks) = Tasks::current() else {
-            return Inner::spawn(future);
-        };
-        let task = Inner::spawn(tasks.enter(future));
-        tasks.add(task.abort_handle());
-        task
+        spawn_boxed(Box::pin(future))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
@@ -101,6 +98,17 @@ impl AsyncRuntime for Rt {
     {
         Inner::spawn_blocking(f)
     }
+}
+
+/// Takes a box, since tokio compiles its tasks once for each type of future.
+fn spawn_boxed<T: Send + 'static>(future: BoxFuture<'static, T>) -> JoinHandle<T> {
+    let Some(tasks) = Tasks::current() else {
+        return Inner::spawn(future);
+    };
+    let future: BoxFuture<'static, T> = Box::pin(tasks.enter(future));
+    let task = Inner::spawn(future);
+    tasks.add(task.abort_handle());
+    task
 }
 
 #[cfg(test)]

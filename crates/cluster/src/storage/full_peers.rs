@@ -1,7 +1,8 @@
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use openraft::AsyncRuntime;
 use openraft::async_runtime::Instant as _;
 use parking_lot::Mutex;
@@ -18,7 +19,7 @@ type Instant = <Rt as AsyncRuntime>::Instant;
 /// The leader keeps sending entries, so it learns when there is space again.
 #[derive(Clone, Debug)]
 pub(crate) struct PeersWithoutSpace {
-    reports: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
+    reports: Arc<Mutex<VecMap<NodeId, Instant>>>,
     ttl: Duration,
 }
 

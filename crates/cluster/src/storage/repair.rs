@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use catga_core::sorted;
 use catga_host::{BoxFuture, Host, Task, timeout};
 use catga_journal::Repairable;
 use openraft::async_runtime::WatchReceiver;
@@ -148,7 +149,7 @@ impl RepairTask {
             .filter(|(id, _)| **id != metrics.id)
             .map(|(id, node)| Recipient { address: node.address.as_str().into(), id: Some(*id) })
             .collect();
-        others.sort_by_key(|other| other.id != leader);
+        sorted::sort_by_key(&mut others, |other| other.id != leader);
         others
     }
 }

@@ -1,21 +1,21 @@
 //! Backs up a running replica.
 
-use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset, Timestamp};
-use catga_host::{Host, timeout};
+use catga_host::{BoxFuture, Host, timeout};
 use tokio::sync::oneshot;
 
 use super::checkpoint::RETRY_INTERVAL;
 use super::checkpointer::LOG_DELAY;
+use super::dyn_log::DynLog;
 use super::pieces::disk;
 use super::shared::{ReplicaShared, durable_state};
 use super::{faults, index_repair};
 use crate::storage::checkpoint::backups::BackupOrigin;
 use crate::storage::checkpoint::{Manifest, OutgoingPieces};
-use crate::{Backup, BackupError, Backups, Log};
+use crate::{Backup, BackupError, Backups};
 
 /// The maximum number of attempts. A backup is retried if a piece is corrupt or a repair has changed it.
 const ATTEMPTS: u32 = 5;
@@ -24,15 +24,15 @@ const ATTEMPTS: u32 = 5;
 const REPAIR_TIME: Duration = Duration::from_secs(1);
 
 /// Starts a backup of everything up to `from` at least. Only a shutdown of the replica cancels it.
-pub(super) fn backup<L: Log>(
-    log: &Arc<L>,
+pub(super) fn backup(
+    log: Weak<dyn DynLog>,
     shared: &Arc<ReplicaShared>,
     into: Backups,
     from: Offset,
-) -> impl Future<Output = Result<Backup, BackupError>> + use<L> {
+) -> BoxFuture<'static, Result<Backup, BackupError>> {
     let host = shared.disk.as_ref().map(|disk| Arc::clone(&disk.host));
-    let (log, shared) = (Arc::downgrade(log), Arc::downgrade(shared));
-    async move {
+    let shared = Arc::downgrade(shared);
+    Box::pin(async move {
         let host = host.ok_or(BackupError::NoDisk)?;
         let source = BackupSource { log, shared, host: Arc::clone(&host) };
         let (done, made) = oneshot::channel();
@@ -42,17 +42,17 @@ pub(super) fn backup<L: Log>(
         };
         drop(host.spawn_behind("backup", Box::pin(task)));
         made.await.unwrap_or_else(|_| Err(Fault::internal("the backup was cancelled").into()))
-    }
+    })
 }
 
 /// The replica to back up. Weak references let it shut down meanwhile.
-struct BackupSource<L> {
-    log: Weak<L>,
+struct BackupSource {
+    log: Weak<dyn DynLog>,
     shared: Weak<ReplicaShared>,
     host: Arc<dyn Host>,
 }
 
-impl<L: Log> BackupSource<L> {
+impl BackupSource {
     async fn back_up(&self, into: &Backups, from: Offset) -> Result<Backup, BackupError> {
         let store = into.store(&self.host.files()).await?;
         let _lock = store.lock()?;
@@ -91,7 +91,7 @@ impl<L: Log> BackupSource<L> {
     /// When the checkpoint fails or is blocked, for example by a full disk.
     async fn make_checkpoint(&self) -> Result<(), BackupError> {
         let Some(log) = self.log.upgrade() else { return Err(faults::shutting_down().into()) };
-        let mut snapshot = pin!(log.snapshot());
+        let mut snapshot = log.snapshot();
         loop {
             if let Ok(made) = timeout(&*self.host, RETRY_INTERVAL, &mut snapshot).await {
                 return Ok(made?);

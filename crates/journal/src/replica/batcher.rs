@@ -16,11 +16,12 @@ use tokio::sync::{mpsc, oneshot};
 
 use self::returning::ReturningCallers;
 use super::clock::Stamp;
+use super::dyn_log::DynLog;
 use super::proposals::{Proposal, ProposalId, VerdictSender};
 use super::shared::ReplicaShared;
 use super::{ReplicaOptions, faults, proposals};
 use crate::failpoints::Failpoint;
-use crate::{AppendError, Log, LogIndex, Role, Watermark};
+use crate::{AppendError, LogIndex, Role, Watermark};
 
 /// An effect that waits for its entry.
 #[derive(Debug)]
@@ -38,9 +39,9 @@ pub(super) struct QueuedEffect {
 /// effect would always get an entry of its own. Therefore the batcher yields once to tasks that are about to commit,
 /// as long as that adds effects. The batcher exits once it was stopped or the queue has no senders, and every append
 /// has returned.
-pub(super) struct Batcher<L> {
+pub(super) struct Batcher {
     shared: Arc<ReplicaShared>,
-    log: Arc<L>,
+    log: Arc<dyn DynLog>,
     options: ReplicaOptions,
     queue: mpsc::Receiver<QueuedEffect>,
     stop: Option<oneshot::Receiver<()>>,
@@ -106,11 +107,11 @@ struct PendingAppend {
     future: BoxFuture<'static, Result<LogIndex, AppendError>>,
 }
 
-impl<L: Log> Batcher<L> {
+impl Batcher {
     pub(super) fn new(
         host: Arc<dyn Host>,
         shared: Arc<ReplicaShared>,
-        log: Arc<L>,
+        log: Arc<dyn DynLog>,
         options: ReplicaOptions,
         queue: mpsc::Receiver<QueuedEffect>,
         stop: oneshot::Receiver<()>,
@@ -131,9 +132,11 @@ impl<L: Log> Batcher<L> {
     }
 
     /// Runs the batcher, and then advances `ended` to 1, also when aborted or after a panic.
-    pub(super) async fn run(mut self, ended: Arc<Watermark>) {
-        let _end = EndOnDrop(Arc::clone(&self.shared), ended);
-        poll_fn(|cx| self.poll(cx)).await;
+    pub(super) fn run(mut self, ended: Arc<Watermark>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let _end = EndOnDrop(Arc::clone(&self.shared), ended);
+            poll_fn(|cx| self.poll(cx)).await;
+        })
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
@@ -292,8 +295,7 @@ impl<L: Log> Batcher<L> {
         let appended = self.shared.clock.now_if_timing();
         let proposal = Proposal { bytes: bytes.clone(), entry, senders, appended };
         let proposal_id = self.shared.proposals.register(proposal);
-        let log = Arc::clone(&self.log);
-        let mut future: BoxFuture<'static, _> = Box::pin(async move { log.append(bytes).await });
+        let mut future = Arc::clone(&self.log).append(bytes);
         // Polled at once: this fixes the order of the entries, and completes an append to a log in
         // memory.
         match future.as_mut().poll(cx) {

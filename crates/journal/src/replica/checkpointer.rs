@@ -1,11 +1,11 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use catga_host::{Host, Task, timeout};
+use catga_host::{BoxFuture, Host, Task, timeout};
 use parking_lot::Mutex;
 
+use super::dyn_log::DynLog;
 use super::shared::ReplicaShared;
-use crate::Log;
 
 /// How long a shutdown waits for a last checkpoint, which only shortens the next start.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -20,9 +20,9 @@ pub(super) struct Checkpointer(Mutex<Option<Task>>);
 
 impl Checkpointer {
     /// Starts the task, if the replica has a disk.
-    pub(super) fn start<L: Log>(
+    pub(super) fn start(
         host: &Arc<dyn Host>,
-        log: &Arc<L>,
+        log: &Arc<dyn DynLog>,
         shared: &Arc<ReplicaShared>,
     ) -> Self {
         let task = shared.disk.is_some().then(|| {
@@ -33,20 +33,26 @@ impl Checkpointer {
     }
 
     /// Stops the task, after a last checkpoint of the applied state.
-    pub(super) async fn stop<L: Log>(&self, log: &L, shared: &ReplicaShared) {
-        let task = self.0.lock().take();
-        let (Some(task), Some(disk)) = (task, &shared.disk) else { return };
-        task.abort();
-        if !disk.is_behind() || shared.check_running().is_err() {
-            return;
-        }
-        match timeout(&*disk.host, SHUTDOWN_TIMEOUT, log.snapshot()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(fault)) => {
-                tracing::warn!(node = %shared.node, %fault, "the last checkpoint failed")
+    pub(super) fn stop<'a>(
+        &'a self,
+        log: &'a dyn DynLog,
+        shared: &'a ReplicaShared,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let task = self.0.lock().take();
+            let (Some(task), Some(disk)) = (task, &shared.disk) else { return };
+            task.abort();
+            if !disk.is_behind() || shared.check_running().is_err() {
+                return;
             }
-            Err(_) => tracing::warn!(node = %shared.node, "the last checkpoint timed out"),
-        }
+            match timeout(&*disk.host, SHUTDOWN_TIMEOUT, log.snapshot()).await {
+                Ok(Ok(())) => {}
+                Ok(Err(fault)) => {
+                    tracing::warn!(node = %shared.node, %fault, "the last checkpoint failed")
+                }
+                Err(_) => tracing::warn!(node = %shared.node, "the last checkpoint timed out"),
+            }
+        })
     }
 }
 
@@ -57,7 +63,7 @@ impl Drop for Checkpointer {
     }
 }
 
-async fn trim<L: Log>(log: &Weak<L>, shared: &Weak<ReplicaShared>) {
+async fn trim(log: &Weak<dyn DynLog>, shared: &Weak<ReplicaShared>) {
     let Some(log) = log.upgrade() else { return };
     let limit = shared.upgrade().and_then(|shared| {
         let disk = shared.disk.as_ref()?;
@@ -68,7 +74,7 @@ async fn trim<L: Log>(log: &Weak<L>, shared: &Weak<ReplicaShared>) {
     }
 }
 
-async fn run<L: Log>(log: Weak<L>, shared: Weak<ReplicaShared>, host: Arc<dyn Host>) {
+async fn run(log: Weak<dyn DynLog>, shared: Weak<ReplicaShared>, host: Arc<dyn Host>) {
     loop {
         trim(&log, &shared).await;
         let wait = {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_core::{Condition, Fault, FaultCode, Offset, StreamName, Timestamp};
 use catga_engine::{FORGETS_EVENTS, RecordWrite, RecordedAnswer};
+use catga_host::BoxFuture;
 
 use super::background::behind;
 use super::disk::ReplicaDisk;
@@ -33,21 +34,23 @@ const FREED_PART: usize = 5;
 const MARKS_MAX: usize = 16 << 10;
 
 /// See [`Journal::plan_compaction`](crate::Journal::plan_compaction).
-pub(super) async fn plan(
+pub(super) fn plan(
     shared: &Arc<ReplicaShared>,
     after: Offset,
-) -> Result<Option<Compaction>, Fault> {
-    let sealed = shared.read(|state| {
-        let engine = &state.engine;
-        let has_marks =
-            engine.version() >= FORGETS_EVENTS && after < engine.state().forgotten_upto();
-        state.durable.as_ref().filter(|_| has_marks)?.archive.sealed_with(after.0 + 1)
-    })?;
-    let Some(sealed) = sealed else { return Ok(None) };
-    behind(shared, "compaction-plan", move |shared, disk| {
-        Box::pin(async move { Planner::new(shared, disk)?.examine(sealed.first) })
+) -> BoxFuture<'_, Result<Option<Compaction>, Fault>> {
+    Box::pin(async move {
+        let sealed = shared.read(|state| {
+            let engine = &state.engine;
+            let has_marks =
+                engine.version() >= FORGETS_EVENTS && after < engine.state().forgotten_upto();
+            state.durable.as_ref().filter(|_| has_marks)?.archive.sealed_with(after.0 + 1)
+        })?;
+        let Some(sealed) = sealed else { return Ok(None) };
+        behind(shared, "compaction-plan", move |shared, disk| {
+            Box::pin(async move { Planner::new(shared, disk)?.examine(sealed.first) })
+        })
+        .await
     })
-    .await
 }
 
 struct Planner<'a> {

@@ -11,10 +11,10 @@ use catga_host::{Backoff, timeout};
 
 use super::background::behind;
 use super::disk::ReplicaDisk;
+use super::dyn_log::DynLog;
 use super::pieces::disk;
 use super::reads;
 use super::shared::{ReplicaShared, durable_state};
-use crate::Log;
 use crate::storage::archive::{RewrittenSegment, SealedSegment, SegmentName};
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::compaction::{CompactionPlan, CompactionRequest, REQUESTS};
@@ -36,7 +36,7 @@ const RETRY: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(
 /// The number of requests read per page.
 const PAGE: usize = 1000;
 
-pub(super) async fn run<L: Log>(log: Weak<L>, shared: Arc<ReplicaShared>) {
+pub(super) async fn run(log: Weak<dyn DynLog>, shared: Arc<ReplicaShared>) {
     let Ok(disk) = disk(&shared) else { return };
     let requests = shared.record_watches.add(REQUESTS);
     let mut is_archive_checked = false;
@@ -90,8 +90,8 @@ enum Round {
     Waits,
 }
 
-async fn round<L: Log>(
-    log: &Weak<L>,
+async fn round(
+    log: &Weak<dyn DynLog>,
     shared: &Arc<ReplicaShared>,
     disk: &ReplicaDisk,
 ) -> Result<Round, Fault> {

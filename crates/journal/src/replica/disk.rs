@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset};
 use catga_engine::{Engine, Limits, MemoryState};
+use catga_host::BoxFuture;
 use catga_host::Host;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -89,79 +90,81 @@ pub(super) struct InitialState {
 ///
 /// # Errors
 /// When there are checkpoints and none can be read.
-pub(super) async fn open(
-    host: &Arc<dyn Host>,
-    options: &ReplicaOptions,
-) -> Result<InitialState, Fault> {
-    let incarnation = || options.incarnation.unwrap_or_else(|| host.random());
-    let Some(disk_options) = &options.disk else {
-        let incarnation = incarnation();
-        let state = empty(options.limits, incarnation, Heads::default(), None);
-        return Ok(InitialState { state, incarnation, disk: None });
-    };
-    let mut checkpoints =
-        CheckpointStore::new(disk_options.files.clone(), disk_options.dir.clone())
-            .with_segment_bytes(disk_options.segment_bytes);
-    if disk_options.repaired {
-        checkpoints = checkpoints.with_repair();
-    }
-    let empty_store = checkpoints.empty().await.map_err(storage_fault)?;
-    ReplacementSegment::remove_unfinished(&checkpoints).map_err(storage_fault)?;
-    let found =
-        checkpoints.open().await.map_err(|error| open_fault(error, disk_options.repaired))?;
-    let (state, incarnation, newest) = match found {
-        None => {
+pub(super) fn open<'a>(
+    host: &'a Arc<dyn Host>,
+    options: &'a ReplicaOptions,
+) -> BoxFuture<'a, Result<InitialState, Fault>> {
+    Box::pin(async move {
+        let incarnation = || options.incarnation.unwrap_or_else(|| host.random());
+        let Some(disk_options) = &options.disk else {
             let incarnation = incarnation();
-            let heads = Heads::on_disk(empty_store.index.clone());
-            (empty(options.limits, incarnation, heads, Some(empty_store)), incarnation, None)
+            let state = empty(options.limits, incarnation, Heads::default(), None);
+            return Ok(InitialState { state, incarnation, disk: None });
+        };
+        let mut checkpoints =
+            CheckpointStore::new(disk_options.files.clone(), disk_options.dir.clone())
+                .with_segment_bytes(disk_options.segment_bytes);
+        if disk_options.repaired {
+            checkpoints = checkpoints.with_repair();
         }
-        Some((checkpoint, durable)) => {
-            let incarnation = checkpoint.incarnation;
-            if options.incarnation.is_some_and(|expected| expected != incarnation) {
-                let dir = disk_options.dir.display();
-                let message =
-                    format!("{dir} holds a checkpoint of another incarnation of the journal");
-                return Err(Fault::new(FaultCode::Unreadable, message));
+        let empty_store = checkpoints.empty().await.map_err(storage_fault)?;
+        ReplacementSegment::remove_unfinished(&checkpoints).map_err(storage_fault)?;
+        let found =
+            checkpoints.open().await.map_err(|error| open_fault(error, disk_options.repaired))?;
+        let (state, incarnation, newest) = match found {
+            None => {
+                let incarnation = incarnation();
+                let heads = Heads::on_disk(empty_store.index.clone());
+                (empty(options.limits, incarnation, heads, Some(empty_store)), incarnation, None)
             }
-            let Checkpoint { index, engine, .. } = &checkpoint;
-            let newest = Manifest::of(incarnation, *index, engine, &durable);
-            (restored(options.limits, checkpoint, durable)?, incarnation, Some(newest))
-        }
-    };
-    // A node that restarts often makes its checkpoints when it stops, so the start must trim.
-    let fallback = newest.as_ref().and_then(|newest| checkpoints.index_before(newest.offset()));
-    let disk = ReplicaDisk {
-        host: Arc::clone(host),
-        staging: Arc::new(Staging::new(checkpoints.clone())),
-        checkpoints,
-        started_at: newest.as_ref().map_or(Offset::ZERO, Manifest::offset),
-        newest: Mutex::new(newest),
-        taken_over: AtomicU64::new(0),
-        repaired: AtomicU64::new(0),
-        options: disk_options.clone(),
-        checkpoint_fault: Mutex::default(),
-        backlog: CheckpointBacklog::default(),
-        write_lock: tokio::sync::Mutex::default(),
-        applied_bytes: AtomicU64::new(0),
-        progress: Mutex::new(Progress { fallback, ..Progress::default() }),
-        due: Notify::new(),
-        finished: Watermark::default(),
-        maintenance: tokio::sync::RwLock::default(),
-        is_closing: AtomicBool::new(false),
-        compactor: CompactorStatus::default(),
-        restore_point_dir: options.restore_point_dir.clone(),
-        scrub: HistoryScrub::default(),
-        leftover_callers: LeftoverCallers::default(),
-        index_repair: IndexRepair::default(),
-        archived: options.archive.as_ref().map(|dir| ArchivedSegments::new(host.files(), dir)),
-        cause_summaries: Summaries::open(
-            disk_options.files.clone(),
-            &disk_options.dir,
-            incarnation,
-        ),
-        summaries: Summaries::open(disk_options.files.clone(), &disk_options.dir, incarnation),
-    };
-    Ok(InitialState { state, incarnation, disk: Some(disk) })
+            Some((checkpoint, durable)) => {
+                let incarnation = checkpoint.incarnation;
+                if options.incarnation.is_some_and(|expected| expected != incarnation) {
+                    let dir = disk_options.dir.display();
+                    let message =
+                        format!("{dir} holds a checkpoint of another incarnation of the journal");
+                    return Err(Fault::new(FaultCode::Unreadable, message));
+                }
+                let Checkpoint { index, engine, .. } = &checkpoint;
+                let newest = Manifest::of(incarnation, *index, engine, &durable);
+                (restored(options.limits, checkpoint, durable)?, incarnation, Some(newest))
+            }
+        };
+        // A node that restarts often makes its checkpoints when it stops, so the start must trim.
+        let fallback = newest.as_ref().and_then(|newest| checkpoints.index_before(newest.offset()));
+        let disk = ReplicaDisk {
+            host: Arc::clone(host),
+            staging: Arc::new(Staging::new(checkpoints.clone())),
+            checkpoints,
+            started_at: newest.as_ref().map_or(Offset::ZERO, Manifest::offset),
+            newest: Mutex::new(newest),
+            taken_over: AtomicU64::new(0),
+            repaired: AtomicU64::new(0),
+            options: disk_options.clone(),
+            checkpoint_fault: Mutex::default(),
+            backlog: CheckpointBacklog::default(),
+            write_lock: tokio::sync::Mutex::default(),
+            applied_bytes: AtomicU64::new(0),
+            progress: Mutex::new(Progress { fallback, ..Progress::default() }),
+            due: Notify::new(),
+            finished: Watermark::default(),
+            maintenance: tokio::sync::RwLock::default(),
+            is_closing: AtomicBool::new(false),
+            compactor: CompactorStatus::default(),
+            restore_point_dir: options.restore_point_dir.clone(),
+            scrub: HistoryScrub::default(),
+            leftover_callers: LeftoverCallers::default(),
+            index_repair: IndexRepair::default(),
+            archived: options.archive.as_ref().map(|dir| ArchivedSegments::new(host.files(), dir)),
+            cause_summaries: Summaries::open(
+                disk_options.files.clone(),
+                &disk_options.dir,
+                incarnation,
+            ),
+            summaries: Summaries::open(disk_options.files.clone(), &disk_options.dir, incarnation),
+        };
+        Ok(InitialState { state, incarnation, disk: Some(disk) })
+    })
 }
 
 /// The fault of a state that cannot be opened.

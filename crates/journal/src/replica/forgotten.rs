@@ -1,6 +1,7 @@
 //! Checks whether a range of the history contains forgotten events.
 
 use catga_core::{Fault, Offset, RecordedEvent};
+use catga_host::BoxFuture;
 
 use super::reads::{stored_page, without_forgotten};
 use super::shared::ReplicaShared;
@@ -11,33 +12,35 @@ use crate::storage::checkpoint::{DurableState, decode};
 const PAGE: u64 = 1000;
 
 /// See [`Journal::has_forgotten`](crate::Journal::has_forgotten).
-pub(super) async fn any(
-    shared: &ReplicaShared,
+pub(super) fn any<'a>(
+    shared: &'a ReplicaShared,
     mut after: Offset,
     upto: Offset,
-    wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
-) -> Result<bool, Fault> {
-    while after < upto {
-        let limit = PAGE.min(upto.0 - after.0) as usize;
-        let mut page = stored_page(shared, after, &Filter::All, limit)?;
-        page.events.retain(|event| event.meta.position.offset <= upto && wants(event));
-        let (stored, end) = (page.events.len(), page.upto.min(upto));
-        if without_forgotten(shared, page)?.events.len() < stored {
-            return Ok(true);
+    wants: &'a (dyn Fn(&RecordedEvent) -> bool + Sync),
+) -> BoxFuture<'a, Result<bool, Fault>> {
+    Box::pin(async move {
+        while after < upto {
+            let limit = PAGE.min(upto.0 - after.0) as usize;
+            let mut page = stored_page(shared, after, &Filter::All, limit)?;
+            page.events.retain(|event| event.meta.position.offset <= upto && wants(event));
+            let (stored, end) = (page.events.len(), page.upto.min(upto));
+            if without_forgotten(shared, page)?.events.len() < stored {
+                return Ok(true);
+            }
+            // Checked after the page is read, since a compaction may have removed events just before that read.
+            if let Some(durable) = shared.read(|state| state.durable.clone())?
+                && has_removed_events(&durable, after, end)?
+            {
+                return Ok(true);
+            }
+            if end <= after {
+                break;
+            }
+            after = end;
+            tokio::task::yield_now().await;
         }
-        // Checked after the page is read, since a compaction may have removed events just before that read.
-        if let Some(durable) = shared.read(|state| state.durable.clone())?
-            && has_removed_events(&durable, after, end)?
-        {
-            return Ok(true);
-        }
-        if end <= after {
-            break;
-        }
-        after = end;
-        tokio::task::yield_now().await;
-    }
-    Ok(false)
+        Ok(false)
+    })
 }
 
 fn has_removed_events(

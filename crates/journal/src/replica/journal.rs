@@ -198,7 +198,7 @@ impl<L: Log> Journal for Replica<L> {
         let is_within = scan.index.is_some()
             && (Offset(1)..=self.applied().get()).contains(&scan.next_offset());
         match scan.stream.clone() {
-            Some(stream) => Box::pin(stream_pages::scan(&self.shared, stream, scan, limit)),
+            Some(stream) => stream_pages::scan(&self.shared, stream, scan, limit),
             None if is_within => Box::pin(ready(reads::part(&self.shared, scan, limit))),
             None => crate::port::default_reads::scan(self, scan, limit),
         }
@@ -228,11 +228,11 @@ impl<L: Log> Journal for Replica<L> {
         (after, upto): (Offset, Offset),
         wants: &'a (dyn Fn(&RecordedEvent) -> bool + Sync),
     ) -> BoxFuture<'a, Result<bool, Fault>> {
-        Box::pin(forgotten::any(&self.shared, after, upto.min(self.forgotten_upto()), wants))
+        forgotten::any(&self.shared, after, upto.min(self.forgotten_upto()), wants)
     }
 
     fn plan_compaction(&self, after: Offset) -> BoxFuture<'_, Result<Option<Compaction>, Fault>> {
-        Box::pin(compaction_plan::plan(&self.shared, after))
+        compaction_plan::plan(&self.shared, after)
     }
 
     fn unavailable(&self) -> Option<String> {
@@ -339,7 +339,7 @@ impl<L: Log> Journal for Replica<L> {
         into: Backups,
         from: Offset,
     ) -> BoxFuture<'static, Result<Backup, BackupError>> {
-        Box::pin(backup::backup(&self.log, &self.shared, into, from))
+        backup::backup(Arc::<L>::downgrade(&self.log), &self.shared, into, from)
     }
 
     /// Effects in the queue are rejected. The log completes pending appends, in doubt if their outcome is unknown.

@@ -6,18 +6,18 @@ use std::sync::atomic::Ordering;
 use catga_host::{Host, Task};
 use parking_lot::Mutex;
 
+use super::dyn_log::DynLog;
 use super::shared::ReplicaShared;
 use super::{compactor, history_scrub, index_repair, summarizer, sweeper};
-use crate::Log;
 
 /// The tasks of that work.
 #[derive(Debug)]
 pub(super) struct MaintenanceTasks(Mutex<Vec<Task>>, Arc<ReplicaShared>);
 
 impl MaintenanceTasks {
-    pub(super) fn start<L: Log>(
+    pub(super) fn start(
         host: &Arc<dyn Host>,
-        log: &Arc<L>,
+        log: &Arc<dyn DynLog>,
         shared: &Arc<ReplicaShared>,
     ) -> Self {
         let mut tasks = Vec::new();

@@ -1,6 +1,7 @@
 //! Pages of one stream, from memory and from disk.
 
 use catga_core::{Fault, Offset, RecordedEvent, StreamName};
+use catga_host::BoxFuture;
 
 use super::shared::ReplicaShared;
 use crate::storage::checkpoint::storage_fault;
@@ -9,20 +10,22 @@ use crate::storage::stream_walk::{PageStart, Part, StreamWalk, WalkEnd, WalkFrom
 use crate::{EventScan, KeptFrom, Page};
 
 /// See [`Journal::scan`](crate::Journal::scan).
-pub(super) async fn scan(
-    shared: &ReplicaShared,
+pub(super) fn scan<'a>(
+    shared: &'a ReplicaShared,
     stream: StreamName,
-    scan: &mut EventScan,
+    scan: &'a mut EventScan,
     limit: usize,
-) -> Result<Vec<RecordedEvent>, Fault> {
-    let mut part = Part { scan: scan.clone(), ..Part::default() };
-    let page = match scan.is_back {
-        true => page_before(shared, &stream, scan.at, limit, Some(&mut part)).await?,
-        false => page(shared, &stream, scan.at, limit, Some(&mut part)).await?,
-    };
-    // A part of an effect fills a page, so only the last effect can be cut.
-    let rest = part.cut.filter(|(offset, _)| *offset == page.upto).map(|(_, rest)| rest);
-    Ok(scan.pass(page, rest))
+) -> BoxFuture<'a, Result<Vec<RecordedEvent>, Fault>> {
+    Box::pin(async move {
+        let mut part = Part { scan: scan.clone(), ..Part::default() };
+        let page = match scan.is_back {
+            true => page_before(shared, &stream, scan.at, limit, Some(&mut part)).await?,
+            false => page(shared, &stream, scan.at, limit, Some(&mut part)).await?,
+        };
+        // A part of an effect fills a page, so only the last effect can be cut.
+        let rest = part.cut.filter(|(offset, _)| *offset == page.upto).map(|(_, rest)| rest);
+        Ok(scan.pass(page, rest))
+    })
 }
 
 /// See [`Journal::stream_page`](crate::Journal::stream_page).

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use catga_core::sorted;
 use catga_core::{Fault, FaultCode, Position, payload_hash};
 use catga_host::{Files, Open};
 
@@ -84,7 +85,9 @@ impl ArchivedSegments {
             }
         }
         // Of two generations of a segment, the larger one has all events of the other.
-        names.sort_by_key(|(name, length)| (name.incarnation, name.first, Reverse(*length)));
+        sorted::sort_by_key(&mut names, |(name, length)| {
+            (name.incarnation, name.first, Reverse(*length))
+        });
         names.dedup_by_key(|(name, _)| (name.incarnation, name.first));
         for (name, _) in names {
             if !self.read(name, &name.path(&self.dir), &mut each).map_err(storage_fault)? {

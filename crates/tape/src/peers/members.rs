@@ -1,10 +1,10 @@
 //! The table of known peer processes.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
+use catga_core::sorted::{self, VecMap};
 use catga_journal::{MemberState, MemberStatus};
 
 use super::strangers::Strangers;
@@ -41,7 +41,7 @@ pub struct Member {
 
 #[derive(Debug)]
 pub(crate) struct Members {
-    processes: BTreeMap<Address, Process>,
+    processes: VecMap<Address, Process>,
     /// This node's announcement, and its number.
     pub(crate) announcement: (Bytes, u64),
     pub(crate) strangers: Strangers,
@@ -80,7 +80,7 @@ impl Process {
 impl Members {
     pub(crate) fn new(announcement: Bytes) -> Self {
         Self {
-            processes: BTreeMap::new(),
+            processes: VecMap::new(),
             announcement: (announcement, 1),
             strangers: Strangers::default(),
         }
@@ -179,7 +179,7 @@ impl Members {
     ) -> Vec<Address> {
         leader.inspect(|leader| self.add(leader, now));
         let mut due = Vec::new();
-        for (address, process) in &mut self.processes {
+        for (address, process) in self.processes.iter_mut() {
             let is_leader = leader == Some(address);
             let interval = if is_leader { leader_interval } else { interval };
             let is_due = process.asked_at.is_none_or(|at| now.saturating_sub(at) >= interval);
@@ -208,7 +208,7 @@ impl Members {
     pub(crate) fn candidates(&self, now: Duration) -> Vec<Address> {
         let mut running: Vec<_> = self.processes.iter().collect();
         running.retain(|(_, it)| it.is_reachable(now) && it.phase() == Some(PeerPhase::Running));
-        running.sort_by_key(|(_, it)| {
+        sorted::sort_by_key(&mut running, |(_, it)| {
             std::cmp::Reverse(it.status.as_ref().map(|it| it.applied_place))
         });
         running.into_iter().map(|(address, _)| address.clone()).collect()

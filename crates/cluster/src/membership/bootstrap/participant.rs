@@ -3,6 +3,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use catga_core::sorted;
 use catga_host::{BoxFuture, Files, Host};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -52,7 +53,7 @@ impl Bootstrap {
         mut members: Vec<String>,
         version: u32,
     ) -> Result<Self, BootstrapError> {
-        members.sort();
+        sorted::sort(&mut members);
         members.dedup();
         let initial = InitialMembership::read(&*files, &path)?;
         let (write_lock, adopted) = (Arc::default(), watch::Sender::default());

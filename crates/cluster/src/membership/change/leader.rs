@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catga_core::NodeName;
+use catga_core::sorted;
 use catga_journal::MembershipChange;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -45,7 +46,7 @@ impl MembershipChanger {
         let Some((id, _)) = members.nodes().find(|(_, node)| node.name == *change.member()) else {
             let mut names: Vec<_> =
                 members.nodes().map(|(_, node)| node.name.to_string()).collect();
-            names.sort();
+            sorted::sort(&mut names);
             return StepOutcome::NoSuchMember { members: names };
         };
         if members.get_joint_config().len() > 1 {

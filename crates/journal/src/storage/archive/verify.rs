@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use catga_core::sorted;
 use catga_host::Files;
 
 use super::segment_dir::{SegmentDir, SegmentName};
@@ -56,7 +57,7 @@ impl ReferencedSegments {
         let mut names: Vec<_> = self.segments.keys().copied().collect();
         // If the directory cannot be listed, opening the files reports the error.
         names.extend(self.dir.segments().unwrap_or_default());
-        names.sort_unstable();
+        sorted::sort(&mut names);
         names.dedup();
         let report = |name| (self.dir.path(name), self.segment(name));
         names.into_iter().map(report).collect()
@@ -67,7 +68,7 @@ impl ReferencedSegments {
             return Ok("not part of any checkpoint".to_owned());
         };
         let mut references = references.clone();
-        references.sort_unstable_by_key(|reference| reference.last);
+        sorted::sort_by_key(&mut references, |reference| reference.last);
         let (reader, first) = (self.dir.open(name)?, name.first);
         let mut scan = reader.scan();
         let mut verifier = SegmentVerifier::new(first);

@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use catga_core::Offset;
+use catga_core::sorted;
 use catga_host::{Files, Open};
 use parking_lot::{Mutex, MutexGuard};
 
@@ -335,7 +336,7 @@ impl CheckpointStore {
             let is_gone = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
             wanted(table) && !self.files.open(&path, Open::Read).is_err_and(is_gone)
         });
-        pinned.sort_unstable_by_key(|table| table.name);
+        sorted::sort_by_key(&mut pinned, |table| table.name);
         pinned.dedup();
         pinned.clone()
     }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use catga_core::sorted;
 use catga_host::Files;
 
 use super::table::{BLOCK, FILTER, FOOTER, TRAILER, Table};
@@ -25,7 +26,7 @@ pub(crate) fn verify(
     };
     let mut reports = Vec::new();
     let mut names = tables.to_vec();
-    names.sort_unstable();
+    sorted::sort(&mut names);
     names.dedup();
     for name in &names {
         reports.push((dir.path(*name), table(&dir, *name)));

@@ -1,4 +1,4 @@
-use std::collections::BTreeSet;
+use catga_core::sorted::VecSet;
 
 use super::store::{BackupStore, number};
 use super::stored_piece::StoredPiece;
@@ -27,7 +27,7 @@ impl BackupStore {
         // An unreadable manifest may list any piece, so none is removed.
         let records = records.collect::<Result<Vec<_>, _>>()?;
         let stored = records.iter().flat_map(|backup_manifest| &backup_manifest.stored);
-        let named: BTreeSet<String> = stored.map(StoredPiece::name).collect();
+        let named: VecSet<String> = stored.map(StoredPiece::name).collect();
         let dir = self.pieces_dir();
         for name in self.list(&dir)? {
             let is_own = StoredPiece::of_name(&name).is_some() || name.ends_with(PART);

@@ -1,0 +1,55 @@
+//! The log as the tasks of a replica see it. They do not know its type, so they are compiled once.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catga_core::Fault;
+use catga_host::BoxFuture;
+
+use crate::{AppendError, Leadership, Log, LogIndex};
+
+/// Methods of [`Log`], for a trait object.
+pub(super) trait DynLog: Send + Sync {
+    fn append(self: Arc<Self>, entry: Bytes) -> BoxFuture<'static, Result<LogIndex, AppendError>>;
+    fn term(&self) -> u64;
+    fn leadership(&self) -> Leadership;
+    fn leadership_changed<'a>(&'a self, known: &'a Leadership) -> BoxFuture<'a, ()>;
+    fn snapshot(&self) -> BoxFuture<'_, Result<(), Fault>>;
+    fn trim_limit(&self, checkpoint: LogIndex, kept_bytes: usize) -> Option<LogIndex>;
+    fn trim(&self, upto: LogIndex) -> BoxFuture<'_, ()>;
+    fn failed(&self) -> BoxFuture<'_, Fault>;
+}
+
+impl<L: Log> DynLog for L {
+    fn append(self: Arc<Self>, entry: Bytes) -> BoxFuture<'static, Result<LogIndex, AppendError>> {
+        Box::pin(async move { Log::append(&*self, entry).await })
+    }
+
+    fn term(&self) -> u64 {
+        Log::term(self)
+    }
+
+    fn leadership(&self) -> Leadership {
+        Log::leadership(self)
+    }
+
+    fn leadership_changed<'a>(&'a self, known: &'a Leadership) -> BoxFuture<'a, ()> {
+        Box::pin(Log::leadership_changed(self, known))
+    }
+
+    fn snapshot(&self) -> BoxFuture<'_, Result<(), Fault>> {
+        Box::pin(Log::snapshot(self))
+    }
+
+    fn trim_limit(&self, checkpoint: LogIndex, kept_bytes: usize) -> Option<LogIndex> {
+        Log::trim_limit(self, checkpoint, kept_bytes)
+    }
+
+    fn trim(&self, upto: LogIndex) -> BoxFuture<'_, ()> {
+        Box::pin(Log::trim(self, upto))
+    }
+
+    fn failed(&self) -> BoxFuture<'_, Fault> {
+        Box::pin(Log::failed(self))
+    }
+}
