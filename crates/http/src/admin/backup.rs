@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use catga_core::{Fault, FaultCode};
-use catga_runtime::{Backup, BackupError, Backups, Finding, Node};
+use catga_runtime::{Backup, BackupError, Backups, FindingCode, Node};
 use parking_lot::Mutex;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -73,7 +73,7 @@ impl BackupDirectory {
         let watched = Arc::downgrade(&unusable);
         node.register_check(move || {
             let why = watched.upgrade()?.lock().clone();
-            Some(Vec::from_iter(why.map(|why| Finding::new("backups-unusable", why))))
+            Some(Vec::from_iter(why.map(|why| FindingCode::BackupsUnusable.finding(why))))
         });
         let had_backups = backups.prepare(&node.host().files()).await.unwrap_or_else(|error| {
             tracing::warn!(dir = %backups.dir().display(), %error, "no backups can be made");

@@ -3,7 +3,7 @@ use axum::extract::Path;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use catga_core::{Fault, FaultCode, Position};
-use catga_runtime::{DeadLetter, HistoryCursor};
+use catga_runtime::{DeadLetter, FindingCode, HistoryCursor};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -185,7 +185,12 @@ async fn list(Path(subscriber): Path<String>, mut request: AdminRequest) -> Resp
             let letters = letters.into_iter().map(DeadLetterBody::from);
             // A hold does not stop tables.
             let held = request.node.subscribers().iter().any(|it| it.name == subscriber)
-                && request.node.health().findings.iter().any(|it| it.code == "jobs-held");
+                && request
+                    .node
+                    .health()
+                    .findings
+                    .iter()
+                    .any(|it| it.code == FindingCode::JobsHeld.as_str());
             if request.is_viewer() {
                 let dead_letters = letters.map(ViewerLetter::from).collect();
                 return Json(ViewerLetters { dead_letters, held }).into_response();

@@ -6,7 +6,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, StatusCode};
 use axum::{Json, Router};
 use catga_core::Decryption;
-use catga_runtime::{Finding, Node, NodeState};
+use catga_runtime::{Finding, FindingCode, Node, NodeState};
 use serde::Serialize;
 
 use crate::Role;
@@ -38,6 +38,7 @@ struct Health {
 #[derive(Debug, Serialize)]
 struct FindingBody {
     code: &'static str,
+    class: &'static str,
     parameters: BTreeMap<&'static str, String>,
     message: String,
     since: String,
@@ -46,8 +47,9 @@ struct FindingBody {
 
 impl From<Finding> for FindingBody {
     fn from(finding: Finding) -> Self {
-        let Finding { code, parameters, message, since, is_blocking, .. } = finding;
-        Self { code, parameters, message, since: since.to_string(), blocking: is_blocking }
+        let Finding { code, class, parameters, message, since, is_blocking, .. } = finding;
+        let (class, since) = (class.as_str(), since.to_string());
+        Self { code, class, parameters, message, since, blocking: is_blocking }
     }
 }
 
@@ -106,15 +108,20 @@ fn register_checks(node: &Node, access: &Arc<Access>, tls: Option<&Arc<dyn Encry
     node.register_check(move || {
         let access = access.upgrade()?;
         let warnings = access.callers.iter().flat_map(|callers| callers.warnings());
-        let unreadable = warnings.map(|why| Finding::new("credentials-unreadable", why));
+        let unreadable = warnings.map(|why| FindingCode::CredentialsUnreadable.finding(why));
         let unverified = (Decryption::unknown_reads() > reads)
-            .then(|| Finding::new("personal-unverified", UNKNOWN_READ));
-        Some(unreadable.chain(unverified).chain(access.exposures.findings(&*access.host)).collect())
+            .then(|| FindingCode::PersonalUnverified.finding(UNKNOWN_READ));
+        Some(unreadable.chain(unverified).chain(access.exposures.current()).collect())
     });
     if let Some(tls) = tls.map(Arc::downgrade) {
         node.register_check(move || {
             let warning = tls.upgrade()?.warning();
-            Some(warning.map(|why| Finding::new("https-files-refused", why)).into_iter().collect())
+            Some(
+                warning
+                    .map(|why| FindingCode::HttpsFilesRefused.finding(why))
+                    .into_iter()
+                    .collect(),
+            )
         });
     }
 }

@@ -4,7 +4,9 @@ use axum::extract::Path;
 use axum::http::Method;
 use axum::response::Response;
 use catga_core::{Each, Fault, FaultCode};
-use catga_runtime::{HistoryCursor, Node, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
+use catga_runtime::{
+    FindingCode, HistoryCursor, Node, OwnerlessSubscriber, SubscriberState, SubscriberStatus,
+};
 use serde::Serialize;
 use serde_json::json;
 use utoipa::ToSchema;
@@ -225,7 +227,9 @@ async fn resume(Path(name): Path<String>, mut request: AdminRequest) -> Response
     let (seen, node) = (SeenPause::of(&mut request), &request.node);
     let resume = async {
         seen.check_node(node)?;
-        if let Some(held) = node.health().findings.into_iter().find(|it| it.code == "jobs-held") {
+        if let Some(held) =
+            node.health().findings.into_iter().find(|it| it.code == FindingCode::JobsHeld.as_str())
+        {
             return Err(Fault::new(FaultCode::WrongState, held.message));
         }
         match seen.event {

@@ -11,6 +11,7 @@ mod policy;
 use std::sync::Arc;
 
 use catga_host::Host;
+use catga_runtime::FindingStore;
 use catga_telemetry::{FaultTexts, NodeTracer};
 
 pub use self::caller::Caller;
@@ -22,7 +23,7 @@ pub(crate) use self::middleware::{admit, guarded};
 pub(crate) use self::policy::{NEEDS_CALLERS, Policy};
 use crate::AdminToken;
 use crate::auth::callers::Callers;
-use crate::auth::exposures::{Exposure, Exposures};
+use crate::auth::exposures::Exposure;
 use crate::auth::passes::Passes;
 use crate::auth::principal::PrincipalReader;
 use crate::auth::rates::RateLimiter;
@@ -54,14 +55,14 @@ pub(crate) struct Access {
     pub(crate) api_page: Audience,
     /// Who may read the metrics and the status.
     pub(crate) metrics: Audience,
-    pub(crate) exposures: Exposures,
+    pub(crate) exposures: FindingStore,
     pub(crate) guest_keys: GuestKeys,
 }
 
 impl Access {
     /// Makes `exposure` a finding of the node.
     pub(crate) fn report(&self, exposure: Exposure) {
-        self.exposures.report(exposure, &*self.host);
+        self.exposures.warn(exposure.finding());
     }
 
     /// False if the routes for operators do not exist.

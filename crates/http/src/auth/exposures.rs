@@ -1,19 +1,11 @@
 //! The findings of a server whose program does its own authentication, mostly about requests that one with callers
 //! would have refused. The program may mean to serve them, so it is only told.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use catga_host::Host;
-use catga_runtime::Finding;
-use parking_lot::Mutex;
-
-/// How long a finding lasts after its last request.
-const SHOWN_FOR: Duration = Duration::from_secs(24 * 3600);
+use catga_runtime::{Finding, FindingCode};
 
 /// What was served, by the path of its route or the name of its command.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Exposure {
     Events(Arc<str>),
     Key(&'static str),
@@ -23,14 +15,14 @@ pub(crate) enum Exposure {
 }
 
 impl Exposure {
-    fn finding(&self) -> Finding {
+    pub(crate) fn finding(&self) -> Finding {
         match self {
             Self::Events(path) => {
                 let message = format!(
                     "GET {path} has served a request without a principal: no layer of the node guards events; use \
                      `events_where` in place of `events`, or `events_open` if they are public"
                 );
-                Finding::new("events-unguarded", message).with("path", path)
+                FindingCode::EventsUnguarded.finding(message).with("path", path)
             }
             Self::Key(command) => {
                 let message = format!(
@@ -38,7 +30,7 @@ impl Exposure {
                      and the call may be that of the program; use UUIDs as keys, give the program's calls a \
                      `.principal(…)`, or use `Routes::callers`"
                 );
-                Finding::new("key-guessable", message).with("command", command)
+                FindingCode::KeyGuessable.finding(message).with("command", command)
             }
             Self::CrossSite(command) => {
                 let message = format!(
@@ -46,40 +38,18 @@ impl Exposure {
                      consent by CORS; `Routes::callers` refuses that, and your own pages should send `Content-Type: \
                      application/json`"
                 );
-                Finding::new("command-cross-site", message).with("command", command)
+                FindingCode::CommandCrossSite.finding(message).with("command", command)
             }
             Self::ClientKey(path) => {
                 let message = format!(
                     "the handler of {path} has used the `Idempotency-Key` of its request as a key of the program, so \
                      another caller with that key gets the same answer; add `.context(caller.into())` to the call"
                 );
-                Finding::new("key-shared", message).with("path", path)
+                FindingCode::KeyShared.finding(message).with("path", path)
             }
-            Self::LostCookie => Finding::new(
-                "cookie-lost",
-                "a layer has given a cookie a new value at the recheck of an open stream, and no client gets that \
+            Self::LostCookie => FindingCode::CookieLost.finding("a layer has given a cookie a new value at the recheck of an open stream, and no client gets that \
                  value; let the layer set no cookie for a request with the extension `Recheck`",
             ),
         }
-    }
-}
-
-/// The last time of each exposure.
-#[derive(Default)]
-pub(crate) struct Exposures(Mutex<BTreeMap<Exposure, Duration>>);
-
-impl Exposures {
-    pub(crate) fn report(&self, exposure: Exposure, host: &dyn Host) {
-        let mut all = self.0.lock();
-        if !all.contains_key(&exposure) {
-            tracing::warn!("{}", exposure.finding());
-        }
-        all.insert(exposure, host.now());
-    }
-
-    pub(crate) fn findings(&self, host: &dyn Host) -> Vec<Finding> {
-        let mut all = self.0.lock();
-        all.retain(|_, at| host.now() < *at + SHOWN_FOR);
-        all.keys().map(Exposure::finding).collect()
     }
 }

@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use axum::Router;
 use catga_config::{AnySetting, HttpSettings, SETTINGS, with_origins};
-use catga_runtime::{APPLICATION_PREFIX, Node};
+use catga_runtime::{APPLICATION_PREFIX, FindingStore, Node};
 
 use super::{RouteSettings, Routes};
 use crate::auth::access::{Access, Audience, NEEDS_CALLERS};
 use crate::auth::callers;
 use crate::auth::callers::Callers;
-use crate::auth::exposures::Exposures;
 use crate::auth::passes::Passes;
 use crate::auth::rates::{RateLimiter, RateOptions};
 use crate::auth::shared_keys::GuestKeys;
@@ -241,7 +240,7 @@ impl AccessOptions {
             checked_principal: settings.principal.clone().filter(|_| has_calls),
             api_page: unless(self.has_open_api_page, Audience::CallersAndOperators),
             metrics: unless(self.has_open_metrics, Audience::Monitors),
-            exposures: Exposures::default(),
+            exposures: FindingStore::new(node.host().clone()),
             guest_keys: GuestKeys::default(),
         })
     }

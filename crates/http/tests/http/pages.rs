@@ -51,7 +51,7 @@ async fn a_finding_has_a_code_parameters_and_the_time_when_it_began() {
     let health = shop.send("GET /health", &[], "").await.json();
     let finding = json!({
         "code": "shelf-empty", "parameters": {"shelf": "7"}, "message": health["reasons"][0],
-        "since": first.since.to_string(), "blocking": false,
+        "since": first.since.to_string(), "blocking": false, "class": "needs-operator",
     });
     assert_eq!((&health["status"], &health["findings"]), (&json!("Degraded"), &json!([finding])));
     assert!(shop.node.metrics_text().contains("catga_findings{code=\"shelf-empty\"} 1"));

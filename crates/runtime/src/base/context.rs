@@ -17,6 +17,7 @@ use catga_telemetry::NodeTracer;
 pub(crate) use self::engine::Feature;
 use crate::base::copied_streams::CopiedStreams;
 use crate::base::error_texts::ErrorTexts;
+use crate::base::findings::FindingStore;
 use crate::base::followers::Followers;
 use crate::base::guarded_tags::GuardedTags;
 use crate::base::incidents::Incidents;
@@ -44,6 +45,7 @@ pub(crate) struct NodeContext {
     pub(crate) misses: Misses,
     pub(crate) copied: CopiedStreams,
     pub(crate) incidents: Incidents,
+    pub(crate) findings: FindingStore,
     pub(crate) guarded_tags: GuardedTags,
     pub(crate) followers: Followers,
     pub(crate) error_texts: ErrorTexts,

@@ -7,7 +7,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
 
 /// Counts and logs the misses of the readers of one node.
@@ -46,8 +46,8 @@ impl Misses {
         let what = "may have missed the event that it waits for: earlier events of the stream are forgotten; \
                     check the saga, and choose a longer `ended`";
         tracing::warn!(saga, %stream, "the saga {what}");
-        let finding = Finding::new("saga-missed-events", format!("saga {saga} {what}"));
-        node.incidents.report(finding, node.host.now());
+        let finding = FindingCode::SagaMissedEvents.finding(format!("saga {saga} {what}"));
+        node.findings.raise(finding);
     }
 }
 
@@ -88,8 +88,8 @@ impl MissCheck {
             "subscriber `{name}` {has} missed events that were forgotten before it read them; check its work for the \
              ended streams, and choose a longer `ended`"
         );
-        let finding = Finding::new("subscriber-missed-events", text).with("subscriber", name);
-        node.incidents.report(finding, node.host.now());
+        let finding = FindingCode::SubscriberMissedEvents.finding(text).with("subscriber", name);
+        node.findings.raise(finding);
     }
 
     /// Reports a miss if the page `(after, upto]` lacks a forgotten event for which `wants` is true. All such events

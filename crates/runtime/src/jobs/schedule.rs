@@ -21,7 +21,7 @@ pub(crate) use self::occurrence::Occurrence;
 pub use self::status::ScheduleStatus;
 pub(crate) use self::status::Schedules;
 use crate::command::catalog::Catalog;
-use crate::{Finding, StartFault};
+use crate::{Finding, FindingCode, StartFault};
 
 pub(crate) const PREFIX: &str = "catga.schedule/";
 
@@ -104,9 +104,12 @@ pub(crate) struct ScheduleRecord {
 
 impl ScheduleRecord {
     pub(crate) fn into_findings(self, name: &str) -> impl Iterator<Item = Finding> {
-        [("schedule-skipped", self.skipped), ("schedule-rejected", self.rejected)]
-            .into_iter()
-            .filter_map(move |(code, text)| Some(Finding::new(code, text?).with("schedule", name)))
+        [
+            (FindingCode::ScheduleSkipped, self.skipped),
+            (FindingCode::ScheduleRejected, self.rejected),
+        ]
+        .into_iter()
+        .filter_map(move |(code, text)| Some(code.finding(text?).with("schedule", name)))
     }
 }
 

@@ -162,6 +162,7 @@ fn degradations(node: &Node) -> Vec<Finding> {
         .extend(commands.clock.clock_warning().map(|why| FindingCode::ClockDiffers.finding(why)));
     let held = commands.releases.warnings(inner.context.journal.term()).into_iter();
     findings.extend(held.map(|why| FindingCode::EventSchemaHeld.finding(why)));
+    findings.extend(inner.context.findings.current());
     findings.extend(inner.context.incidents.findings(inner.context.host.now()));
     findings.extend(balance_warnings(node));
     let untraced = inner.context.tracer.as_deref().and_then(NodeTracer::export_failure);
@@ -202,7 +203,7 @@ fn balance_warnings(node: &Node) -> Vec<Finding> {
 
 /// Checks the health of `node` now and then, until it is dropped.
 pub(crate) async fn keep_checking(host: Arc<dyn Host>, node: Weak<NodeInner>) {
-    let Some(mut unstarted) = node.upgrade().map(|it| Unstarted::register(&Node(it))) else {
+    let Some(mut unstarted) = node.upgrade().map(|it| Unstarted::of(&Node(it))) else {
         return;
     };
     let (mut applied, mut idle) = (0, 0);

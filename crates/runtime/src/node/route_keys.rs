@@ -15,11 +15,10 @@ use catga_journal::{Journal, RecordWatch};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::base::context::{Feature, last_event};
-use crate::base::incidents;
 use crate::command::admission::call_context::idempotency_key;
 use crate::command::commit::Writes;
 use crate::jobs::saga::SagaId;
-use crate::{Finding, Node};
+use crate::{FindingCode, Node};
 
 const PREFIX: &str = "catga.agenda/route/";
 
@@ -111,8 +110,8 @@ impl RouteKeys {
                 "a request and its retry have run as `{other}` and as `{command}`, which two releases serve at one \
                  route; check their effects, and keep the `name` of a command"
             );
-            let finding = Finding::new("retry-ran-twice", message).with("command", command);
-            incidents::warn(&self.node.0.context, finding.with("other", other));
+            let finding = FindingCode::RetryRanTwice.finding(message).with("command", command);
+            self.node.0.context.findings.warn(finding.with("other", other));
         }
     }
 

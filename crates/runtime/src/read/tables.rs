@@ -47,7 +47,7 @@ use self::stop::Stop;
 use self::varying::VaryingSql;
 use crate::command::views::Gaps;
 use crate::read::provenance::Provenance;
-use crate::{Finding, ProjectionStatus};
+use crate::{Finding, FindingCode, ProjectionStatus};
 
 /// How often a starting node logs the progress of its tables.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -169,13 +169,13 @@ impl TableState {
         let name = self.definition.name;
         let stopped = self.stopped.get().map(|why| {
             let message = format!("table `{name}` stopped at {}: {}", why.position, why.reason);
-            Finding::new("table-stopped", message).with("table", name)
+            FindingCode::TableStopped.finding(message).with("table", name)
         });
         let dead_letters = self.dead_letters().finding(name);
         let changed = self.foreign_change.lock().as_ref().map(|how| {
             let message =
                 format!("table `{name}` may be wrong: {how}; otherwise {}", notes::REBUILD);
-            Finding::new("view-unproven", message).with("table", name)
+            FindingCode::ViewUnproven.finding(message).with("table", name)
         });
         let outside = self.writes_outside.lock().clone();
         let own = [stopped, dead_letters, changed, outside, self.varying.finding(name)];

@@ -6,8 +6,7 @@ use catga_core::{Fault, FaultCode};
 use catga_engine::{Effect, FORGETS_EVENTS};
 
 use super::NodeContext;
-use crate::Finding;
-use crate::base::incidents;
+use crate::FindingCode;
 
 /// The first engine version that guarantees support for the agenda.
 const HAS_AGENDA: u32 = 4;
@@ -70,7 +69,7 @@ impl NodeContext {
              {KEEPS_METADATA}; upgrade all members and unset ENGINE_VERSION_MAX. A single process activates it a \
              day after its upgrade"
         );
-        incidents::warn(self, Finding::new("metadata-dropped", message));
+        self.findings.warn(FindingCode::MetadataDropped.finding(message));
     }
 
     /// Fails if the journal or any member does not support the agenda.

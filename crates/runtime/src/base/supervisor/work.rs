@@ -11,9 +11,9 @@ use xxhash_rust::xxh3::Xxh3Default;
 use super::ages::Ages;
 use super::suspects::{Noted, Probation, Suspicion};
 use super::{Attempt, Interrupted, Supervisor};
-use crate::Finding;
 use crate::base::race::unless;
 use crate::base::telemetry::Timed;
+use crate::{Finding, FindingCode};
 
 /// The delays during an outage. They stay short, because all items of the work wait.
 const OUTAGE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
@@ -300,7 +300,7 @@ impl Work {
     pub(super) fn finding(&self) -> Option<Finding> {
         let finding = match self.outage() {
             Some((failures, error)) if failures > 1 || self.is_stalled() => {
-                Finding::new("work-failing", format!("{self} cannot continue: {error}"))
+                FindingCode::WorkFailing.finding(format!("{self} cannot continue: {error}"))
             }
             _ if self.is_stalled() && !self.is_held() => {
                 let cause = match self.0.progress.lock().attempts_running {
@@ -310,7 +310,7 @@ impl Work {
                 let waited = self.waited().as_secs();
                 let message =
                     format!("{self} has work that has not advanced for {waited} s: {cause}");
-                Finding::new("work-stalled", message)
+                FindingCode::WorkStalled.finding(message)
             }
             _ => return None,
         };

@@ -1,9 +1,8 @@
 use catga_core::{Context, Fault};
 use catga_engine::{IdempotencyKey, Metadata};
 
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 
 /// The metadata of a call, as its effect records it.
 pub(crate) fn metadata(context: &Context) -> Metadata {
@@ -28,7 +27,7 @@ pub(crate) fn report_empty_key(node: &NodeContext, command: &str) {
         "`{command}` was sent with an empty key, so each equal command with that key gets the first answer and does \
          not run; give each command its own key, or none"
     );
-    incidents::warn(node, Finding::new("key-empty", message).with("command", command));
+    node.findings.warn(FindingCode::KeyEmpty.finding(message).with("command", command));
 }
 
 pub(super) fn scoped_key(owner: Option<&str>, name: &str, key: String) -> IdempotencyKey {
@@ -71,7 +70,7 @@ pub(crate) fn check_tenant(
             "`{command}` was sent with one key {what}; put the tenant into the key, or if it is one command for \
              all, send it with `.context(Context::default())`"
         );
-        incidents::warn(node, Finding::new("key-shared", message).with("command", command));
+        node.findings.warn(FindingCode::KeyShared.finding(message).with("command", command));
     }
     recorded.map_or(Ok(()), |_| {
         Err(Fault::invalid("the key was used in another tenant; put the tenant into the key"))

@@ -2,9 +2,8 @@
 
 use catga_core::{Condition, Offset, StreamName, Tag};
 
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::base::telemetry::{Contended, HotStreams};
 
 /// An attempt that was not recorded, since another effect came first.
@@ -79,7 +78,7 @@ impl Conflict {
                 "`{handler}` has sent a command or published an event outside of its `Tx`, and does that again after \
                  a conflict; use `tx.send` or `tx.append`, or give the command a key"
             );
-            incidents::warn(node, Finding::new("call-repeated", message).with("handler", handler));
+            node.findings.warn(FindingCode::CallRepeated.finding(message).with("handler", handler));
         }
     }
 }

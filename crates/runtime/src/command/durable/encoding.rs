@@ -2,9 +2,8 @@ use bytes::Bytes;
 use catga_core::{Fault, Format, ReadBackError, Request, encoded, read_back_encoded};
 
 use super::typed_call::TypedCall;
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::command::admission::{PayloadHashes, PayloadShape};
 use crate::command::faults::unencodable;
 use crate::command::payload_order::{list_order, tuple_order};
@@ -37,7 +36,7 @@ pub(super) fn check_retry(node: &NodeContext, name: &str, typed: &dyn TypedCall,
     {
         let message =
             format!("`{name}` may have got the answer of another command, since it {error}");
-        incidents::warn(node, Finding::new("retry-in-doubt", message).with("command", name));
+        node.findings.warn(FindingCode::RetryInDoubt.finding(message).with("command", name));
     }
 }
 

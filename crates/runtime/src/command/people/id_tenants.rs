@@ -10,9 +10,8 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 use uuid::fmt::{Hyphenated, Simple};
 
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 
 /// The most people whose tenant is cached.
 const PEOPLE_MAX: usize = 4096;
@@ -32,10 +31,8 @@ impl IdTenants {
                  the tenant, as in `tx.person(&(tenant, id))`, or if it is one person, call \
                  `.person_ids_are_global()` on the builder"
             );
-            incidents::warn(
-                node,
-                Finding::new("person-id-shared", message).with("between", "tenants"),
-            );
+            node.findings
+                .warn(FindingCode::PersonIdShared.finding(message).with("between", "tenants"));
         }
     }
 

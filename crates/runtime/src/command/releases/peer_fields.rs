@@ -10,9 +10,8 @@ use catga_core::{Format, Request, Reread};
 use catga_journal::RecordedOutcome;
 
 use super::field_probe::{Reader, ignored_and_missing};
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 
 /// Equal on nodes that run one executable with the same type `M`, which need no comparison. Zero if unknown.
 pub(crate) fn build_of<M: Request>(node: &NodeContext) -> u64 {
@@ -42,7 +41,7 @@ pub(crate) fn check_input(
          that value; if the field is new, check what the command has done, and upgrade this node; if it was \
          removed, keep it with `#[serde(default, skip_serializing)]`, or raise the `version`"
     );
-    incidents::warn(node, Finding::new("field-ignored", message).with("command", command));
+    node.findings.warn(FindingCode::FieldIgnored.finding(message).with("command", command));
 }
 
 /// Compares an answer that a peer may have written, unless a past schema reads it.
@@ -69,6 +68,6 @@ fn report_renamed(node: &NodeContext, (command, part): (&str, &str), ignored: &s
          lacks `{missing}`; if it was renamed, its value was lost: keep the former name with `#[serde(rename = …)]`, \
          or raise the `version`"
     );
-    let finding = Finding::new("field-in-doubt", message).with("command", command);
-    incidents::warn(node, finding.with("part", part));
+    let finding = FindingCode::FieldInDoubt.finding(message).with("command", command);
+    node.findings.warn(finding.with("part", part));
 }

@@ -1,8 +1,7 @@
 //! Reports a `Forbidden` rejection that no caller gets.
 
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 
 /// Reports that a send or a broker message of `command` is dropped. Its sender may have had the grant.
 pub(crate) fn report_forbidden(node: &NodeContext, command: &str) {
@@ -10,5 +9,5 @@ pub(crate) fn report_forbidden(node: &NodeContext, command: &str) {
         "a send or an inbox message of `{command}` was rejected as `Forbidden`, and is dropped. Neither has grants: \
          check the grant where it is sent"
     );
-    incidents::warn(node, Finding::new("send-forbidden", message).with("command", command));
+    node.findings.warn(FindingCode::SendForbidden.finding(message).with("command", command));
 }

@@ -12,10 +12,9 @@ use catga_journal::KeptFrom;
 use quick_cache::UnitWeighter;
 use quick_cache::sync::Cache;
 
-use crate::Finding;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::command::commit::Writes;
+use crate::{Finding, FindingCode};
 
 /// The most streams whose owner is cached. Finding the first event of a long stream takes time.
 const STREAMS_MAX: usize = 65_536;
@@ -67,7 +66,7 @@ impl StreamTenants {
                 Err(Fault::denied(format!("this `{category}` belongs to another tenant")))
             }
             (Ok(Some(Some(owner))), false) if *owner != *tenant => {
-                incidents::warn(&self.node, shared_stream(category));
+                self.node.findings.warn(shared_stream(category));
                 Ok(None)
             }
             (Ok(None), true) => Ok(Some(Condition::StreamAbsent { stream: stream.clone() })),
@@ -160,5 +159,5 @@ fn shared_stream(category: &str) -> Finding {
         "a tenant has used a stream of `{category}` that another tenant began; put the tenant into its key and call \
          `.separate_tenants()` on the builder, or declare the aggregate with `.shared_by_tenants::<…>()`"
     );
-    Finding::new("stream-shared", message).with("category", category)
+    FindingCode::StreamShared.finding(message).with("category", category)
 }

@@ -19,9 +19,9 @@ use super::Views;
 use super::claims::Claims;
 use super::tags::{self, DeclaredTags};
 use super::void_guards::{Decider, VoidGuards};
-use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::guarded_tags;
+use crate::{Finding, FindingCode};
 
 /// The views from this number on share a bit.
 const LAST_BIT: usize = 62;
@@ -188,7 +188,7 @@ impl GuardedViews {
             let message = format!(
                 "`{handler}` {problem}; give `Tag::new` the name and the value of the field in `#[event(tag = …)]`"
             );
-            report(node, Finding::new("tag-unmatched", message).with("handler", handler));
+            report(node, FindingCode::TagUnmatched.finding(message).with("handler", handler));
         }
         if let Some(all) = self.all.get() {
             let mut guards = all.void_guards.lock();
@@ -217,7 +217,7 @@ impl GuardedViews {
                  commands can both pass; record the event in `{guard}`, or decide again and call `tx.require` in \
                  `{handler}`"
             );
-            report(node, Finding::new("tag-unguarded", message).with("handler", handler));
+            report(node, FindingCode::TagUnguarded.finding(message).with("handler", handler));
         }
     }
 
@@ -256,7 +256,7 @@ fn require_unused(conditions: &mut [Condition]) {
 }
 
 fn report(node: &NodeContext, finding: Finding) {
-    if node.incidents.report(finding.clone(), node.host.now()) {
+    if node.findings.raise(finding.clone()) {
         tracing::error!("{finding}");
     }
 }

@@ -2,9 +2,8 @@
 
 use catga_core::Position;
 
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 
 #[derive(Debug, Default)]
 pub(super) struct SeenPosition {
@@ -21,8 +20,8 @@ impl SeenPosition {
                     "several journals answer for `{application}` in turn, so a key may count twice; give all its \
                      nodes one journal"
                 );
-                let finding = Finding::new("import-several-journals", message);
-                incidents::warn(node, finding.with("application", application));
+                let finding = FindingCode::ImportSeveralJournals.finding(message);
+                node.findings.warn(finding.with("application", application));
             }
             self.former.rotate_right(1);
             self.former[0] = Some(other.incarnation);

@@ -14,8 +14,7 @@ use super::event::{
 use super::function::Function;
 use super::instance::Instance;
 use super::{CompensationState, PREFIX, SagaId};
-use crate::Finding;
-use crate::base::incidents;
+use crate::FindingCode;
 use crate::command::stored::decode;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::RecordScan;
@@ -80,8 +79,8 @@ pub(super) async fn check_inherited(
              timed out or cancelled; keep that child outside of its loop, or give its wait a name if that is intended",
             saga.id, plan.operation, plan.target
         );
-        let finding = Finding::new("saga-event-dropped", message);
-        incidents::warn(node, finding.with("command", &saga.history.began.input.name));
+        let finding = FindingCode::SagaEventDropped.finding(message);
+        node.findings.warn(finding.with("command", &saga.history.began.input.name));
     }
     Ok(())
 }

@@ -5,9 +5,8 @@
 use catga_core::RecordedEvent;
 
 use super::instance::Instance;
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 
 /// More than the clocks of two applications usually differ.
 const EARLY_MS: u64 = 60_000;
@@ -30,9 +29,7 @@ pub(super) fn check(node: &NodeContext, saga: &Instance, event: &RecordedEvent) 
              needs the event of its own step, use the reply, or wait until the event has the id of its order",
             saga.id, event.name, event.meta.at
         );
-        incidents::warn(
-            node,
-            Finding::new("saga-event-early", message).with("command", &began.input.name),
-        );
+        node.findings
+            .warn(FindingCode::SagaEventEarly.finding(message).with("command", &began.input.name));
     }
 }

@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use catga_calls::{CallTransport, check_application};
 use catga_core::{Contract, ContractList, DeclaredContract, RequestVisitor};
-use parking_lot::Mutex;
 
 use crate::jobs::calls::Link;
 use crate::jobs::calls::description::MessageDescription;
 use crate::upkeep::copies::copier::Copy;
 use crate::upkeep::copies::cursor;
 use crate::upkeep::copies::event_type::EventTypes;
-use crate::{EventSet, Finding, StartFault};
+use crate::{EventSet, StartFault};
 
 /// The commands, queries and events that this application uses of another one. They work wherever local ones do.
 ///
@@ -53,8 +52,6 @@ pub(crate) struct CheckedImport {
     pub(crate) messages: Vec<MessageDescription>,
     /// None unless it has events or erasures.
     pub(crate) copy: Option<Arc<Copy>>,
-    /// What the last description of the callee has shown.
-    pub(crate) findings: Mutex<Vec<Finding>>,
 }
 
 impl Import {
@@ -134,12 +131,7 @@ impl ImportOptions {
         let link = Arc::new(Link::new(application, transport, copied, first_read));
         let copy =
             Copy { begins_now, has_erasures, forget_after, ..Copy::new(link.clone(), events) };
-        CheckedImport {
-            link,
-            messages,
-            copy: is_copied.then(|| Arc::new(copy)),
-            findings: Mutex::default(),
-        }
+        CheckedImport { link, messages, copy: is_copied.then(|| Arc::new(copy)) }
     }
 
     pub(crate) fn application(&self) -> &str {

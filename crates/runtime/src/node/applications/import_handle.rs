@@ -6,7 +6,6 @@ use serde::Serialize;
 
 use super::CheckedImport;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::base::late::Late;
 use crate::command::commit::Writes;
 use crate::jobs::agenda::Agenda;
@@ -15,7 +14,7 @@ use crate::jobs::saga::{LostStep, lost_steps};
 use crate::node::NodeInner;
 use crate::upkeep::copies::resumption::Resumption;
 use crate::upkeep::hand_over::{check_named_sends, hand_over};
-use crate::{BackupError, Backups, Finding, HandedOver};
+use crate::{BackupError, Backups, FindingCode, HandedOver};
 
 /// One import of a node, from [`Node::import`](crate::Node::import) or [`Wiring::import`](crate::Wiring::import). Its
 /// methods fail with `not-found` if the node has no such import.
@@ -147,8 +146,8 @@ fn check_erasable(import: &CheckedImport, node: &NodeContext) {
         "a subscriber, a send or a step decrypts personal data of `{application}`, and an error text that quotes it \
          would outlast its erasure; {remedy}"
     );
-    let finding = Finding::new("import-unerasable", message).with("application", application);
-    incidents::warn(node, finding);
+    let finding = FindingCode::ImportUnerasable.finding(message).with("application", application);
+    node.findings.warn(finding);
 }
 
 /// What an import has lost, and the writes that let it go on.

@@ -8,14 +8,13 @@ use catga_host::timeout;
 
 use super::CheckedImport;
 use super::import_handle::resume;
-use crate::Finding;
-use crate::base::incidents;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::ImportRecord;
 use crate::upkeep::hand_over::event_use::EventWatch;
 use crate::upkeep::hand_over::finish_answered;
+use crate::{Finding, FindingCode};
 
 /// The longest time between two comparisons, and the same while they have findings.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -27,7 +26,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Runs until the node drains.
 pub(super) async fn run(import: Arc<CheckedImport>, agenda: Arc<Agenda>) {
     let (node, link) = (&agenda.commands.node, &import.link);
-    let work = node.supervisor.work(WorkKind::Task, &format!("import of {}", link.application));
+    let name = format!("import of {}", link.application);
+    let work = node.supervisor.work(WorkKind::Task, &name);
     let events = EventWatch::default();
     let rounds = async {
         let mut awaits_first_answer = false;
@@ -36,7 +36,7 @@ pub(super) async fn run(import: Arc<CheckedImport>, agenda: Arc<Agenda>) {
                 Ok(findings) => {
                     work.advanced();
                     let wait = if findings.is_empty() { INTERVAL } else { INTERVAL_WITH_FINDINGS };
-                    *import.findings.lock() = findings;
+                    node.findings.replace(&name, findings);
                     wait
                 }
                 Err(fault) => work.failed(&fault),
@@ -57,7 +57,7 @@ async fn compare(
     let (node, link) = (&agenda.commands.node, &import.link);
     let application = &link.application;
     let finding =
-        |code, message: String| Finding::new(code, message).with("application", application);
+        |code: FindingCode, message: String| code.finding(message).with("application", application);
     *awaits_first_answer |= ImportRecord::has_never_answered(&*node.journal, application).await?;
     let (_, record) = ImportRecord::bound(link, agenda).await?;
     if *awaits_first_answer && record.hand_over.as_ref().is_some_and(|it| it.backup == Some(0)) {
@@ -70,7 +70,7 @@ async fn compare(
             "`{application}` cannot answer this application: {}",
             description.mismatch(own)?
         );
-        Some(finding("import-mismatch", message).with("message", &own.name))
+        Some(finding(FindingCode::ImportMismatch, message).with("message", &own.name))
     });
     let mut findings: Vec<_> = mismatches.collect();
     if record.incarnation == Some(description.position.incarnation) {
@@ -84,13 +84,13 @@ async fn compare(
             "`{application}` was restored or has a new journal, so sends, steps and the copy of its events wait; see \
              `imports lost {application}`, and then run `imports resume {application}`"
         );
-        findings.push(finding("import-restored", message));
+        findings.push(finding(FindingCode::ImportRestored, message));
     } else {
         resume(import, agenda).await?;
         let message = format!(
             "`{application}` has its journal in memory and has started again, so it has lost what it had answered"
         );
-        incidents::warn(node, finding("import-restarted", message));
+        node.findings.warn(finding(FindingCode::ImportRestarted, message));
     }
     Ok(findings)
 }

@@ -103,9 +103,7 @@ impl Assembly {
                 }
             }
         }
-        let import = Arc::new(import);
-        self.applications.imports.push(import.clone());
-        self.checks.add(Arc::new(move || Some(import.findings.lock().clone())));
+        self.applications.imports.push(Arc::new(import));
     }
 
     /// Called once all services and imports are added.

@@ -13,6 +13,7 @@ use super::standing_down::without_leading;
 use super::{Builder, DEFAULT_NAME, Options, balancing, help};
 use crate::base::context::NodeContext;
 use crate::base::error_texts::ErrorTexts;
+use crate::base::findings::FindingStore;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::limits::check_limits;
 use crate::base::misses::Misses;
@@ -241,6 +242,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             lifecycle: Lifecycle::running(),
             supervisor,
             incidents: Default::default(),
+            findings: FindingStore::new(host.clone()),
             guarded_tags: Default::default(),
             misses: Misses::default(),
             copied: std::mem::take(&mut assembly.copied),

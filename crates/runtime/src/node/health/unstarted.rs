@@ -3,16 +3,14 @@
 //!
 //! The first owner of such work writes its record. From then on, a leader that lacks the work reports it.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::StreamName;
-use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;
 use crate::base::supervisor::WorkKind;
 use crate::jobs::schedule;
-use crate::{Finding, Node};
+use crate::{FindingCode, Node};
 
 /// How long a rolling release may take to reach the leader.
 const RELEASE_WAIT: Duration = Duration::from_mins(2);
@@ -20,7 +18,6 @@ const RELEASE_WAIT: Duration = Duration::from_mins(2);
 /// Watches the records of the work that runs on one node of a cluster.
 pub(super) struct Unstarted {
     works: Vec<Expected>,
-    findings: Arc<Mutex<Vec<Finding>>>,
 }
 
 struct Expected {
@@ -31,8 +28,7 @@ struct Expected {
 }
 
 impl Unstarted {
-    /// Adds the findings of each later [`check`](Self::check) to the health of `node`.
-    pub(super) fn register(node: &Node) -> Self {
+    pub(super) fn of(node: &Node) -> Self {
         let schedules = node.0.agenda.schedules.iter();
         let schedules =
             schedules.map(|it| (WorkKind::Schedule, &*it.name, schedule::key(&it.name)));
@@ -43,10 +39,7 @@ impl Unstarted {
             record,
             missing_since: None,
         });
-        let findings = Arc::<Mutex<Vec<Finding>>>::default();
-        let shown = Arc::downgrade(&findings);
-        node.register_check(move || shown.upgrade().map(|it| it.lock().clone()));
-        Self { works: works.collect(), findings }
+        Self { works: works.collect() }
     }
 
     pub(super) async fn check(&mut self, node: &NodeContext) {
@@ -62,10 +55,13 @@ impl Unstarted {
                     "this node has the {kind} `{name}`, but the leader has not started it: run the same release on all nodes"
                 );
                 findings.push(
-                    Finding::new("work-not-started", message).with("kind", kind).with("name", name),
+                    FindingCode::WorkNotStarted
+                        .finding(message)
+                        .with("kind", kind)
+                        .with("name", name),
                 );
             }
         }
-        *self.findings.lock() = findings;
+        node.findings.replace("unstarted work", findings);
     }
 }

@@ -10,11 +10,10 @@ use super::MapError;
 use super::cloud_event::{context_of, type_of};
 use super::identity::MessageKey;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::base::message_type::MessageType;
 use crate::command::admission::check_key_retention;
 use crate::command::catalog::Catalog;
-use crate::{Finding, StartFault};
+use crate::{FindingCode, StartFault};
 
 /// The reserved category of the offsets of inboxes, and of the streams of their failed messages.
 const CATEGORY: &str = "catga.inbox";
@@ -235,8 +234,8 @@ impl Inbox {
                  `Inbox::refuse_personal`",
                 self.name
             );
-            let finding = Finding::new("personal-unverified", message);
-            incidents::warn(node, finding.with("inbox", self.name));
+            let finding = FindingCode::PersonalUnverified.finding(message);
+            node.findings.warn(finding.with("inbox", self.name));
         }
         mapped
     }

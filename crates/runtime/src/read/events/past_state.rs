@@ -9,9 +9,8 @@ use catga_core::{
 };
 use catga_host::BoxFuture;
 
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::check_incarnation;
-use crate::base::incidents;
 use crate::command::Running;
 
 /// The number of events per read.
@@ -248,8 +247,8 @@ impl StreamHistory {
              which adds no condition, so two commands can decide from one state; use `tx.load`, or \
              `At::Position(node.position())` if the decision needs no guard"
         );
-        let finding = Finding::new("state-unguarded", message).with("category", category);
-        incidents::warn(&self.node.commands().node, finding);
+        let finding = FindingCode::StateUnguarded.finding(message).with("category", category);
+        self.node.commands().node.findings.warn(finding);
     }
 }
 

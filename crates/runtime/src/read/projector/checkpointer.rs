@@ -15,9 +15,9 @@ use super::erased::Saved;
 use super::forced_pace::ForcedPace;
 use super::restoring::{Stored, restore, unsaved_field};
 use super::{ErasedProjection, PAGE};
-use crate::Finding;
 use crate::read::provenance::{Doubt, Provenance};
 use crate::read::view_store::{CheckpointKey, ViewStore};
+use crate::{Finding, FindingCode};
 
 /// A state of this size takes some milliseconds to encode. Folding, and all commands that wait for the
 /// view, would stop meanwhile.
@@ -119,7 +119,7 @@ impl Checkpointer {
         let message = format!(
             "projection `{name}` has no new checkpoint, so the next start folds {since}: {why}"
         );
-        Some(Finding::new("checkpoint-failing", message).with("projection", name))
+        Some(FindingCode::CheckpointFailing.finding(message).with("projection", name))
     }
 
     /// Counts the folded `events` of the next `effects` effects.

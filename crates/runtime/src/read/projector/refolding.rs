@@ -13,10 +13,10 @@ use catga_host::{AbortOnDrop, timeout};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::{Checkpointer, ErasedProjection, PAGE, Projector};
-use crate::Finding;
 use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
+use crate::{Finding, FindingCode};
 
 /// How long a start waits for the copy, before it serves the view of the checkpoint.
 const START_WAIT: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ impl Projector {
             let text = format!(
                 "projection `{name}` serves what another executable has folded, while this one folds all events again"
             );
-            Finding::new("view-refolding", text).with("projection", name)
+            FindingCode::ViewRefolding.finding(text).with("projection", name)
         })
     }
 
@@ -85,8 +85,8 @@ impl Projector {
             let text = format!(
                 "projection `{projection}` may be wrong: this executable cannot fold its events again: {error}"
             );
-            let finding = Finding::new("view-unproven", text).with("projection", projection);
-            node.incidents.report(finding, node.host.now());
+            let finding = FindingCode::ViewUnproven.finding(text).with("projection", projection);
+            node.findings.raise(finding);
         }
         self.run(commands).await;
     }

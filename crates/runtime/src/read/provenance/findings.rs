@@ -7,8 +7,8 @@ use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
 use super::{Doubt, Proof, Provenance, StateDigest};
-use crate::Finding;
 use crate::command::releases::Namesakes;
+use crate::{Finding, FindingCode};
 
 /// Begins the only lack that `needs_forgotten = false` excuses. Stored proofs have this text.
 const FORGOTTEN: &str = "events that were forgotten before it folded them";
@@ -96,7 +96,8 @@ impl Provenance {
 
     pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> {
         let Self { kind, name, .. } = *self;
-        let lacks = self.lacks.get().map(|what| ("view-incomplete", format!("lacks {what}")));
+        let lacks =
+            self.lacks.get().map(|what| (FindingCode::ViewIncomplete, format!("lacks {what}")));
         let lacks = lacks.filter(|_| !Failpoint::IncompleteViewUnreported.is_active());
         let differs = self.differs.load(Ordering::Relaxed).then(|| Doubt::OtherState.key());
         let doubt = self.doubt.lock().clone().or(differs).map(|key| {
@@ -104,10 +105,10 @@ impl Provenance {
             let text = format!(
                 "may be wrong: {why}; rebuild it, or write `accept = \"{id}\"` in its attribute if it is right"
             );
-            ("view-unproven", text)
+            (FindingCode::ViewUnproven, text)
         });
         lacks.into_iter().chain(doubt).map(move |(code, text)| {
-            Finding::new(code, format!("{kind} `{name}` {text}")).with(kind, name)
+            code.finding(format!("{kind} `{name}` {text}")).with(kind, name)
         })
     }
 }

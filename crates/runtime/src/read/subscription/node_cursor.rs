@@ -10,9 +10,9 @@ use tokio::sync::{Mutex as AsyncMutex, Notify};
 use super::cursor::{Cursor, ProcessedRange};
 use super::cursor_store::{CursorFile, CursorKey, CursorStore};
 use super::former_names::FormerNames;
-use crate::Finding;
 use crate::base::named_files::{ReadError, WriteError, may_pass};
 use crate::base::stamp::{has_history, stamp};
+use crate::{Finding, FindingCode};
 
 /// The maximum number of effects without a matching event before the cursor is written. The next start rereads them.
 const SKIPPED_MAX: u64 = 65_536;
@@ -216,7 +216,7 @@ impl NodeCursor {
              events again or miss some: {error}",
             self.key.subscriber
         );
-        Some(Finding::new("cursor-unwritten", message).with("subscriber", self.key.subscriber))
+        Some(FindingCode::CursorUnwritten.finding(message).with("subscriber", self.key.subscriber))
     }
 
     /// Writes the cursor if it has moved, and syncs it if `syncs`. Returns true if it is durable. Blocks.

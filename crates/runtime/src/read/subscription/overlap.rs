@@ -7,7 +7,7 @@ use catga_journal::Journal;
 
 use super::event_names::EventNames;
 use super::records::{RecordKeys, StoredCursor};
-use crate::Finding;
+use crate::{Finding, FindingCode};
 
 /// Two subscribers of one event, which no program has had together.
 #[derive(Debug)]
@@ -40,7 +40,10 @@ impl Overlap {
             "subscriber `{own}` gets events that `{other}`, which no node runs, has processed; if it was renamed, it \
              repeats that work with other keys: use `subscribers hand-over {other} {own}`, and check what it has called"
         );
-        Finding::new("subscribers-overlap", message).with("subscriber", own).with("other", other)
+        FindingCode::SubscribersOverlap
+            .finding(message)
+            .with("subscriber", own)
+            .with("other", other)
     }
 }
 

@@ -12,10 +12,10 @@ use super::overlap::Overlap;
 use super::progress::read_queue;
 use super::records::{PREFIX, RecordKeys};
 use super::{PAGE, SubscriberAdmin, Subscription, Subscriptions};
-use crate::Finding;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::command::balance::Workload;
+use crate::{Finding, FindingCode};
 
 /// The minimum time between two reads of the records, which change with each delivery.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
@@ -120,7 +120,8 @@ impl Subscriptions {
                  such a subscriber, or drop its undelivered events with `subscribers remove`; if its module is moving out, \
                  run `imports hand-over` before that"
             );
-            Finding::new("subscriber-without-owner", message)
+            FindingCode::SubscriberWithoutOwner
+                .finding(message)
                 .with("subscriber", name)
                 .with("each", each)
         };

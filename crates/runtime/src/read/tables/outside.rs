@@ -3,7 +3,7 @@
 use catga_core::TableStore;
 
 use super::TableState;
-use crate::Finding;
+use crate::FindingCode;
 
 /// Updates the finding of `table`, and logs a new one.
 pub(super) fn check(table: &TableState, store: &dyn TableStore) {
@@ -18,7 +18,7 @@ pub(super) fn check(table: &TableState, store: &dyn TableStore) {
         written.join("`, `"),
         written.join(" ")
     );
-    let finding = Finding::new("table-writes-outside", message).with("table", name);
+    let finding = FindingCode::TableWritesOutside.finding(message).with("table", name);
     if table.writes_outside.lock().replace(finding.clone()).as_ref() != Some(&finding) {
         tracing::error!("{finding}");
     }

@@ -13,9 +13,8 @@ use super::event_type::{EventType, EventTypes};
 use super::importers::RECORD_INTERVAL;
 use super::page::{Place, Read};
 use super::reader::read_page;
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::leadership_changed;
-use crate::base::incidents;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::commit::{InternalEffect, Writes};
@@ -138,9 +137,8 @@ impl Copy {
                 "`{names}` of `{application}` is copied from now on, and earlier ones are missing here; check the views \
                  that fold them, and cancel the sagas that wait for one"
             );
-            incidents::warn(
-                node,
-                Finding::new("copy-incomplete", message).with("application", application),
+            node.findings.warn(
+                FindingCode::CopyIncomplete.finding(message).with("application", application),
             );
         }
         Ok(())

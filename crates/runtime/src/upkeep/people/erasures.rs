@@ -8,8 +8,7 @@ use catga_host::Files;
 use catga_journal::segment::SegmentError;
 use catga_journal::{BackupError, Backups, ErasedPeople, Journal, RecordPage};
 
-use crate::Finding;
-use crate::base::incidents;
+use crate::FindingCode;
 use crate::command::Commands;
 use crate::command::people::keys::{RecordedPerson, person_erased};
 
@@ -81,7 +80,7 @@ pub(super) async fn report_missed(commands: &Commands, dir: &Path) -> Result<(),
             missed.len(),
             missed[..missed.len().min(NAMED_MAX)].join(", ")
         );
-        incidents::warn(node, Finding::new("erasure-missed", message));
+        node.findings.warn(FindingCode::ErasureMissed.finding(message));
     }
     Ok(())
 }

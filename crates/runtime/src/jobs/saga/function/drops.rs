@@ -1,9 +1,8 @@
 //! Reports an event that a function has got in a future which it has then dropped.
 
 use super::Function;
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::command::catalog::Catalog;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::saga::event::StepKind;
@@ -94,8 +93,8 @@ impl Function {
                  check that; call `saga.again` after fewer rounds, or give the wait a name",
                 self.stream
             );
-            let finding = Finding::new("saga-events-unchecked", message);
-            return incidents::warn(node, finding.with("command", &history.began.input.name));
+            let finding = FindingCode::SagaEventsUnchecked.finding(message);
+            return node.findings.warn(finding.with("command", &history.began.input.name));
         }
         let Ok(mut trial) = Self::new(catalog, &self.stream, history, self.stand_ins.build())
         else {
@@ -114,8 +113,8 @@ impl Function {
                  keep a `join` outside of its loop, or give the wait a name if that is intended",
                 self.stream
             );
-            let finding = Finding::new("saga-event-dropped", message);
-            incidents::warn(node, finding.with("command", &history.began.input.name));
+            let finding = FindingCode::SagaEventDropped.finding(message);
+            node.findings.warn(finding.with("command", &history.began.input.name));
         }
     }
 }

@@ -3,9 +3,8 @@
 use catga_core::saga::Action;
 
 use super::Function;
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::jobs::saga::run_history::{RecordedStep, RunHistory};
 
 impl Function {
@@ -32,8 +31,8 @@ impl Function {
                 history.step(*later).plan.label(),
                 former.label()
             );
-            let finding = Finding::new("step-in-doubt", message);
-            return incidents::warn(node, finding.with("command", &history.began.input.name));
+            let finding = FindingCode::StepInDoubt.finding(message);
+            return node.findings.warn(finding.with("command", &history.began.input.name));
         }
     }
 

@@ -3,9 +3,8 @@
 use catga_core::{Fault, Offset, RecordedEvent};
 
 use super::event_wait::EventWait;
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::base::race::yield_now;
 use crate::command::sends::{Earlier, RemoteCause};
 use crate::jobs::saga::instance::Instance;
@@ -53,5 +52,5 @@ pub(super) fn report(node: &NodeContext, saga: &Instance, event: &RecordedEvent)
          came just before the cause; if the saga needs such events, send it earlier; if not, give the wait a name",
         saga.id, event.name, event.meta.stream
     );
-    incidents::warn(node, Finding::new("saga-missed-events", message));
+    node.findings.warn(FindingCode::SagaMissedEvents.finding(message));
 }

@@ -6,9 +6,8 @@
 use catga_core::{Fault, Offset};
 
 use super::event_wait::EventWait;
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::command::sends::{Cause, Chain};
 use crate::jobs::saga::event::EventCursor;
 use crate::jobs::saga::instance::Instance;
@@ -43,7 +42,7 @@ impl EventWait {
              needs such events, send it at once and let it sleep; if not, call `tx.unsend` before the new send",
             saga.id, missed.name
         );
-        incidents::warn(node, Finding::new("saga-missed-events", message));
+        node.findings.warn(FindingCode::SagaMissedEvents.finding(message));
         Ok(())
     }
 }

@@ -16,9 +16,8 @@ use parking_lot::Mutex;
 use super::before_start;
 use super::event_wait::EventWait;
 use super::result_index::ResultIndex;
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::base::race::yield_now;
 use crate::command::sends::Chain;
 use crate::command::stored::decode;
@@ -185,8 +184,8 @@ impl EventWait {
                  own, send a command that begins the saga; if they share it, send them at once and let them sleep",
                 saga.id, event.name, self.stream
             );
-            let finding = Finding::new("saga-event-shared", message);
-            incidents::warn(node, finding.with("command", &saga.history.began.input.name));
+            let finding = FindingCode::SagaEventShared.finding(message);
+            node.findings.warn(finding.with("command", &saga.history.began.input.name));
         }
         Ok(())
     }
@@ -267,7 +266,7 @@ impl EventWait {
             saga.id
         );
         tracing::warn!(stream = %self.stream, "{text}");
-        node.incidents.report(Finding::new("saga-missed-events", text), node.host.now());
+        node.findings.raise(FindingCode::SagaMissedEvents.finding(text));
     }
 }
 
