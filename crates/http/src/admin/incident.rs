@@ -3,6 +3,7 @@
 use axum::extract::State;
 use axum::http::{Method, header};
 use axum::response::{IntoResponse, Response};
+use catga_core::sorted::sort_by_key;
 use catga_core::{FaultCode, Position, RecordedEvent};
 use catga_runtime::{Incident, IncidentRun, Node, StateError};
 
@@ -155,7 +156,7 @@ impl Selection {
                 events = events.resume(page.next);
             }
         }
-        found.sort_by_key(|event| (event.meta.position.offset, event.meta.index));
+        sort_by_key(&mut found, |event| (event.meta.position.offset, event.meta.index));
         Ok(found)
     }
 }

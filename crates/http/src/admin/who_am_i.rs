@@ -8,6 +8,7 @@ use axum::extract::{MatchedPath, Request};
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
+use catga_core::sorted::sort;
 use futures_util::FutureExt;
 use serde::Serialize;
 use tower::ServiceExt;
@@ -68,7 +69,7 @@ impl About {
         let paths = unreserved_routes().into_iter().map(|(operation, _)| operation.path);
         let paths = paths.chain([page::PATH]).filter(|path| path.starts_with("/cluster/"));
         let mut hidden_paths: Vec<_> = paths.filter(is_hidden).map(str::to_owned).collect();
-        hidden_paths.sort();
+        sort(&mut hidden_paths);
         hidden_paths.dedup();
         Arc::new(Self { title: title.to_owned(), options: options.clone(), hidden_paths })
     }

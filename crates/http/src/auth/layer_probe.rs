@@ -1,6 +1,5 @@
 //! Finds out whether the program's tower layers authenticate, which a layer does not declare.
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -12,6 +11,7 @@ use axum::http::header::{CACHE_CONTROL, HOST, USER_AGENT};
 use axum::http::{Method, Request, StatusCode};
 use axum::routing::any;
 use catga_core::CatchPanic;
+use catga_core::sorted::VecSet;
 use catga_host::{Host, timeout};
 use tower::ServiceExt;
 
@@ -42,7 +42,7 @@ impl LayerProbe {
     ) -> Self {
         let reached = async || (REACHED, [(CACHE_CONTROL, "no-store")]);
         // A layer may decide by the matched path.
-        let paths: BTreeSet<_> = routes.iter().map(|(_, path)| path.as_str()).collect();
+        let paths: VecSet<_> = routes.iter().map(|(_, path)| path.as_str()).collect();
         let router = paths
             .into_iter()
             .fold(Router::new(), |all, path| all.route(path, any(handler(reached))));

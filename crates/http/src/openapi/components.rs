@@ -1,7 +1,6 @@
 //! Names the schemas of all routes. Equal ones share a name, and different ones never do.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use catga_core::sorted::{VecMap, VecSet, sort_by_key};
 use serde_json::{Map, Value, json};
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::Schema;
@@ -97,7 +96,7 @@ impl Components {
         }
         // In case the program enables `preserve_order`.
         named.sort_keys();
-        let mut names = BTreeMap::new();
+        let mut names = VecMap::new();
         for index in reachable(paths, &schemas) {
             let name = free_name(&definitions[index], |name| named.contains_key(name));
             named.insert(name.clone(), schemas[index].take());
@@ -125,7 +124,7 @@ impl Components {
     fn representatives(&self) -> Vec<usize> {
         let all = &self.definitions;
         let mut order: Vec<_> = (0..all.len()).collect();
-        order.sort_by_key(|&at| {
+        sort_by_key(&mut order, |&at| {
             (all[at].derived.is_none(), all[at].rust.is_none(), self.usages[at])
         });
         let (mut chosen, mut distinct) = (vec![0; all.len()], Vec::new());
@@ -229,8 +228,8 @@ fn opened(schema: &Value, definitions: &[Definition], depth: usize) -> Option<Va
 }
 
 /// The definitions that `paths` needs, directly or not.
-fn reachable(paths: &Value, schemas: &[Value]) -> BTreeSet<usize> {
-    let (mut reached, mut next) = (BTreeSet::new(), targets(paths));
+fn reachable(paths: &Value, schemas: &[Value]) -> VecSet<usize> {
+    let (mut reached, mut next) = (VecSet::new(), targets(paths));
     while let Some(index) = next.pop() {
         if reached.insert(index) {
             next.extend(targets(&schemas[index]));

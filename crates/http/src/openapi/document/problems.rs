@@ -1,8 +1,7 @@
 //! The error responses of operations, with the codes of their rejections.
 
-use std::collections::BTreeSet;
-
 use catga_core::FaultCode;
+use catga_core::sorted::VecSet;
 use serde_json::{Value, json};
 
 use super::Document;
@@ -38,8 +37,7 @@ impl Document<'_> {
         let has_callers = self.access.callers.is_some();
         let is_guarded = has_callers || policy.audience() == Audience::Operators;
         let is_limited = has_callers || policy.rate.is_some() || self.access.rates.all.is_some();
-        let mut statuses = BTreeSet::<u16>::new();
-        statuses.extend(ALWAYS.iter().chain(own));
+        let mut statuses: VecSet<_> = ALWAYS.iter().chain(own).copied().collect();
         statuses.extend([401, 403].into_iter().filter(|_| is_guarded));
         statuses.extend(is_limited.then_some(429));
         statuses.extend(rejections.unwrap_or_default().iter().map(|(_, kind)| kind.status()));
@@ -60,7 +58,7 @@ impl Document<'_> {
 
     fn problem_with(&self, status: u16, rejections: Rejections) -> Value {
         let own = rejections.unwrap_or_default().iter().filter(|(_, kind)| kind.status() == status);
-        let own: BTreeSet<_> = own.map(|(code, _)| *code).collect();
+        let own: VecSet<_> = own.map(|(code, _)| *code).collect();
         let (mut description, mut schema) = (meaning(status).to_owned(), self.problem.clone());
         if !own.is_empty() {
             let quoted: Vec<_> = own.iter().map(|code| format!("`{code}`")).collect();
