@@ -21,7 +21,6 @@ pub(crate) mod named_files;
 pub(crate) mod payload_json;
 pub(crate) mod peers;
 pub(crate) mod race;
-pub(crate) mod retry_after;
 pub(crate) mod stamp;
 pub(crate) mod start_error;
 pub(crate) mod status;

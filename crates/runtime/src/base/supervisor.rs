@@ -10,7 +10,6 @@ mod ages;
 mod attempt;
 mod hold;
 mod metrics;
-mod outage;
 mod streaks;
 mod suspects;
 #[cfg(test)]
@@ -28,7 +27,6 @@ use parking_lot::Mutex;
 pub(crate) use self::attempt::{Attempt, Interrupted};
 pub(crate) use self::hold::is_hold_requested;
 pub(crate) use self::metrics::WorkMetrics;
-pub(crate) use self::outage::Outage;
 use self::streaks::Streaks;
 pub(crate) use self::streaks::{Setback, Subject};
 use self::suspects::Suspects;

@@ -21,6 +21,7 @@ use super::schemas::{CommandSchemas, reply_since};
 use super::stored::StoredCommand;
 use crate::Finding;
 use crate::base::context::NodeContext;
+use crate::base::error_marks::{COMPENSATION, QUOTE};
 use crate::base::message_type::without_path;
 use crate::base::{incidents, typed_json};
 use crate::command::Commands;
@@ -252,7 +253,7 @@ impl Catalog {
             (entry.check)(&payload).map(|()| (entry, payload))
         }));
         checked.unwrap_or_else(|panic| {
-            Err(format!("decoding `{}` panicked: {}", command.name, panic_message(&*panic)))
+            Err(format!("decoding `{}` panicked{QUOTE}{}", command.name, panic_message(&*panic)))
         })
     }
 
@@ -288,7 +289,7 @@ impl Catalog {
         let (entry, _) = self.entry_of(command)?;
         match entry.handler {
             Handler::Saga(_) => Err(format!(
-                "the compensation `{}` is a saga; begin it with `tx.send` in another command",
+                "the {COMPENSATION}`{}` is a saga; begin it with `tx.send` in another command",
                 command.name
             )),
             Handler::Durable | Handler::Plain(_) | Handler::Imported(_) => Ok(entry),
@@ -309,7 +310,7 @@ impl Catalog {
 
 fn decode<M: Request>(payload: &[u8]) -> Result<M, String> {
     M::Format::decode_stored(payload)
-        .map_err(|error| format!("cannot decode the stored command `{}`: {error}", M::NAME))
+        .map_err(|error| format!("cannot decode the stored command `{}`{QUOTE}{error}", M::NAME))
 }
 
 /// Runs the commands that come from the journal or from a broker.

@@ -17,8 +17,8 @@ use super::outcome::{DeliveryOutcome, StopReason};
 use super::owner::Owner;
 use super::progress::SubscriberProgress;
 use super::recording::Recorder;
+use crate::base::error_marks::Marks;
 use crate::base::error_texts::ErrorWatch;
-use crate::base::supervisor::Outage;
 use crate::read::bridge::{OutboxTarget, Retried, Unpublishable};
 
 /// The state of an event in the window.
@@ -234,14 +234,14 @@ impl Publishing {
                 }
                 // The mapping may have a retryable fault for this event alone.
                 Err(Unpublishable::NotNow(error))
-                    if (host.now() >= give_up_at && !Outage::is_awaited(&error))
+                    if (host.now() >= give_up_at && !Marks::of(&error).is_awaited())
                         || retried.as_ref().is_some_and(Retried::is_skipped) =>
                 {
                     return Ok(PublishState::Failed(error));
                 }
                 Err(Unpublishable::NotNow(error)) => {
                     retried.get_or_insert_with(|| outbox.monitor.retried());
-                    if Outage::is_awaited(&error) {
+                    if Marks::of(&error).is_awaited() {
                         give_up_at = host.now().saturating_add(period);
                     }
                     Self::wait_after(owner, outbox, error).await?;

@@ -19,7 +19,7 @@ use super::delivery::{Handled, Rerun, handle};
 use super::outcome::StopReason;
 use super::owner::Owner;
 use super::recording::Recorder;
-use crate::base::retry_after;
+use crate::base::error_marks::Marks;
 use crate::base::supervisor::BACKOFF;
 use crate::command::Commands;
 
@@ -93,7 +93,7 @@ impl Retries {
             left => commands.node.limits.delivery_attempts.saturating_sub(left).saturating_sub(1),
         };
         let wait = BACKOFF.delay(repeated, commands.node.host.random());
-        let wait = wait.max(retry_after::of(&event.last_error));
+        let wait = wait.max(Marks::of(&event.last_error).wait);
         self.postpone(event.position, commands.node.host.now().saturating_add(wait));
     }
 
