@@ -1,11 +1,11 @@
 //! Asks the members for their schemas, and transfers the leadership to a node whose events all members can read.
 
-use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::NodeName;
+use catga_core::sorted::VecMap;
 use catga_host::timeout;
 use catga_journal::Role;
 use futures_util::future::join_all;
@@ -45,9 +45,9 @@ struct FailedTransfer {
 struct Survey<'a> {
     gate: &'a ReleaseGate,
     peers: &'a dyn PeerCalls,
-    silent_since: BTreeMap<NodeName, Duration>,
+    silent_since: VecMap<NodeName, Duration>,
     /// The stand-ins that have not taken the leadership in `term`. They still hold schemas back.
-    failed: BTreeMap<NodeName, FailedTransfer>,
+    failed: VecMap<NodeName, FailedTransfer>,
     term: u64,
     /// The earliest time of the next transfer.
     transfer_at: Duration,
@@ -128,7 +128,7 @@ impl Survey<'_> {
         let (asked_at, mut members) = (host.now(), self.peers.members());
         members.retain(|member| member.name != *node);
         let answers = join_all(members.iter().map(|it| release_of(self.peers, &it.name))).await;
-        let (mut peers, mut silent_since) = (Vec::new(), BTreeMap::new());
+        let (mut peers, mut silent_since) = (Vec::new(), VecMap::new());
         for (member, answer) in members.into_iter().zip(answers) {
             let release = match answer {
                 ReleaseAnswer::Announced { release, .. } => release,

@@ -3,9 +3,7 @@
 //! A handler claims a value if it requires a tag and records it. If the two values are equal by chance, one handler
 //! only runs again.
 
-use std::collections::BTreeMap;
-
-use catga_core::sorted::VecSet;
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Condition, Staged, Tag};
 
 use super::tags::{required, split};
@@ -29,7 +27,7 @@ impl Claims {
     /// Notes the claims of `staged`, and also requires their values under the tags of other claims. `is_read` is true
     /// for an event of the views that the handler has read.
     pub(super) fn widen(&mut self, staged: &mut Staged, is_read: impl Fn(&str) -> bool) {
-        let (known, mut added) = (required(staged), BTreeMap::new());
+        let (known, mut added) = (required(staged), Vec::new());
         for event in &staged.events {
             for (tag, after) in event.tags.iter().filter_map(|tag| known.get_key_value(tag)) {
                 let (name, value) = split(tag);
@@ -53,7 +51,8 @@ impl Claims {
                 );
             }
         }
-        let added = added.into_iter().filter(|(tag, _)| !known.contains_key(tag));
+        let added =
+            VecMap::from_iter(added).into_iter().filter(|(tag, _)| !known.contains_key(tag));
         staged.conditions.extend(added.map(|(tag, after)| Condition::TagQuiet { tag, after }));
     }
 }

@@ -3,7 +3,7 @@
 //! That is right for a precondition. So this module acts only on what shows otherwise: the handler records the value
 //! under another tag, or a job that it has caused records the tag.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Condition, MessageId, NewEvent, Staged, Tag, ViewSet};
@@ -97,13 +97,14 @@ impl VoidGuards {
         if !self.synonyms.values().any(|is_same| *is_same) {
             return;
         }
-        let (known, mut added) = (required(staged), BTreeMap::new());
+        let (known, mut added) = (required(staged), Vec::new());
         for ((name, other, _), _) in self.synonyms.iter().filter(|(_, is_same)| **is_same) {
             for (tag, after) in known.iter().filter(|(tag, _)| split(tag).0 == name) {
-                added.insert(Tag::from_stored(format!("{other}/{}", split(tag).1)), *after);
+                added.push((Tag::from_stored(format!("{other}/{}", split(tag).1)), *after));
             }
         }
-        let added = added.into_iter().filter(|(tag, _)| !known.contains_key(tag));
+        let added =
+            VecMap::from_iter(added).into_iter().filter(|(tag, _)| !known.contains_key(tag));
         staged.conditions.extend(added.map(|(tag, after)| Condition::TagQuiet { tag, after }));
     }
 

@@ -2,8 +2,7 @@
 //! offset or the key of the message. The subscriber makes that event a dead letter, and runs the message again on
 //! request.
 
-use std::collections::BTreeSet;
-
+use catga_core::sorted::VecSet;
 use catga_core::{
     Condition, Fault, FaultCode, NO_CONTEXT, NewEvent, Offset, RecordedEvent, StreamName,
 };
@@ -207,19 +206,19 @@ pub(super) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writ
         Err(fault) if fault.code() == FaultCode::Unreadable => SubscriberProgress::default(),
         read => read?.unwrap_or_default().1,
     };
-    let (mut writes, mut streams) = (Writes::default(), BTreeSet::from([own]));
+    let (mut writes, mut streams) = (Writes::default(), vec![own]);
     let failed = progress.queue().failed().filter(|it| it.event_name == FAILED);
     let positions: Vec<_> = failed.map(|it| it.position).collect();
     for position in positions {
         if let Some(event) = position.read(journal).await? {
             writes.append(FailedMessage::final_erasure(&event));
-            streams.insert(event.meta.stream);
+            streams.push(event.meta.stream);
         }
     }
     for event in failed_after(journal, inbox, progress.cursor).await? {
         writes.append(FailedMessage::final_erasure(&event));
     }
-    for stream in streams {
+    for stream in VecSet::from_iter(streams) {
         if let Some((_, settled)) = settlement(commands, &stream).await? {
             writes.append(settled);
         }

@@ -3,6 +3,7 @@
 use std::mem;
 use std::sync::{Arc, Weak};
 
+use catga_core::sorted::sort;
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::Journal;
 
@@ -100,7 +101,7 @@ impl SubscriberProgress {
         let mut ranges = self.ranges();
         let is_known = self.coverage.began.is_some();
         ranges.extend(former.ranges());
-        ranges.sort_unstable();
+        sort(&mut ranges);
         let first = ranges[0].after;
         let began = (is_known && former.coverage.began.is_some()).then_some(first);
         self.coverage = Coverage { began, ahead: ranges };

@@ -1,7 +1,6 @@
 //! Makes the local effects of a page.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{
     Boundary, Context, EventMeta, Fault, FaultCode, NewEvent, Position, RecordedEvent, StreamName,
     Tag, Timestamp,
@@ -31,8 +30,8 @@ struct Translation<'a> {
     copy: &'a Copy,
     commands: &'a Commands,
     /// The local version of each stream that has a boundary in the page.
-    versions: BTreeMap<StreamName, u64>,
-    erased: BTreeSet<String>,
+    versions: VecMap<StreamName, u64>,
+    erased: VecSet<String>,
 }
 
 /// The effects before the first effect that this release cannot read, and the fault of that effect.
@@ -42,7 +41,7 @@ pub(super) async fn of_page(
     page: Page,
 ) -> Result<(Vec<LocalEffect>, Result<(), Fault>), Fault> {
     let mut translation =
-        Translation { copy, commands, versions: BTreeMap::new(), erased: BTreeSet::new() };
+        Translation { copy, commands, versions: VecMap::new(), erased: VecSet::new() };
     for event in page.effects.iter().flat_map(|effect| &effect.events) {
         if event.tags.iter().any(|tag| Boundary::of_tag(&Tag::from_stored(tag.as_str())).is_some())
         {
