@@ -10,5 +10,3 @@ pub(crate) mod params;
 pub(crate) mod preconditions;
 pub(crate) mod query_string;
 pub(crate) mod spelling;
-
-use crate::base::invalid;

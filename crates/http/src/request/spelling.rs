@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::value::RawValue;
 
-use crate::request::invalid::Invalid;
+use crate::base::invalid::Invalid;
 
 /// The deepest nesting that is searched, and the most names that are tried, since each reads the body again.
 const READS_MAX: usize = 8;

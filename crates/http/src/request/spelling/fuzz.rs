@@ -6,7 +6,7 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 
 use super::{READS_MAX, misspelt_in_json};
-use crate::request::invalid::Invalid;
+use crate::base::invalid::Invalid;
 
 const FIELD: &str = "unitPrice";
 
