@@ -5,9 +5,8 @@ use catga_core::Offset;
 use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 
 /// The most names that are kept, since a program may compute them.
 const NAMES_MAX: usize = 1024;
@@ -48,6 +47,6 @@ fn note(node: &NodeContext, tag: &str, change: impl FnOnce(&mut Uses)) {
         "a guard on the tag `{tag}` may have missed `{event}` at offset {offset}, which another release has recorded \
          without it; upgrade all nodes, and check what the handler has decided meanwhile"
     );
-    let finding = Finding::new("events-untagged", message).with("event", event);
-    incidents::warn(node, finding.with("tag", tag));
+    let finding = FindingCode::EventsUntagged.finding(message).with("event", event);
+    node.findings.warn(finding.with("tag", tag));
 }

@@ -13,9 +13,8 @@ use catga_core::{Condition, Fault, IndexName, StreamName};
 use catga_engine::RecordWrite;
 use parking_lot::Mutex;
 
-use crate::Finding;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
+use crate::{Finding, FindingCode};
 
 /// A record has the key `catga.index/KIND/NAME`, and two bytes: the number of parts of the values, and 1 if the
 /// index has had that number from its beginning. Earlier builds write an empty value, and read none.
@@ -132,10 +131,9 @@ impl Indexes {
              of them. Restore their form, or use a new index. If both forms are meant, add `.mixed_index({index})` \
              to the builder"
         );
-        incidents::warn(
-            &self.node,
-            Finding::new("index-mixed", &message).with("index", &index.name),
-        );
+        self.node
+            .findings
+            .warn(FindingCode::IndexMixed.finding(&message).with("index", &index.name));
         // A program of an older build may have used several forms from the beginning, and must keep working.
         match is_original == 1 && !self.declared.is_empty() {
             true => Err(Fault::internal(message)),
@@ -162,7 +160,8 @@ impl Indexes {
                  it: a changed index is empty. Otherwise add `.index({index})` to the builder, also if it is no \
                  longer used"
             );
-            Finding::new("index-undeclared", message)
+            FindingCode::IndexUndeclared
+                .finding(message)
                 .with("index", &index.name)
                 .with("kind", &index.kind)
         };

@@ -30,7 +30,7 @@ use std::sync::{Arc, OnceLock};
 
 use catga_core::sorted::VecMap;
 use catga_core::{Offset, Timestamp};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use self::downtime::LastReading;
 use self::drain::Drain;
@@ -42,7 +42,7 @@ use crate::command::catalog::{Catalog, Handlers, JoinedHandlers};
 use crate::jobs::calls::Links;
 use crate::jobs::saga::{CrashedReplays, Handovers, LongChecks};
 use crate::jobs::schedule::{CheckedSchedule, LATE_MAX_MS};
-use crate::{Finding, SagaHook};
+use crate::{Finding, FindingCode, SagaHook};
 
 /// The value of a watermark that serves as a signal.
 pub(crate) const SIGNALLED: Offset = Offset(1);
@@ -65,24 +65,11 @@ pub(crate) struct Agenda {
     pub(crate) waits_to_forget: AtomicBool,
     /// The reading of the clocks before this process, until its first owner has counted the downtime.
     pub(crate) last_reading: Mutex<Option<LastReading>>,
-    warnings: Mutex<Warnings>,
-    drain: Drain,
-}
-
-/// The health warnings of the agenda.
-#[derive(Default)]
-pub(crate) struct Warnings {
-    /// None unless this node leads, and has counted the jobs.
-    census: Option<Vec<Finding>>,
     /// The schedules that are due and not sent yet, with the wall time of the occurrence.
-    pub(crate) due_schedules: VecMap<String, u64>,
-    /// The schedules that are stopped, since making their command ends the process.
-    pub(crate) stopped_schedules: VecMap<String, Finding>,
-    pub(crate) rehearsal: Option<String>,
-    /// A downtime that timers do not count.
-    downtime: Option<Finding>,
-    /// Why the leader cannot forget events.
-    pub(crate) retention: Option<String>,
+    pub(crate) due_schedules: Mutex<VecMap<String, u64>>,
+    /// True if this node leads, has counted the jobs, and has found none that is held.
+    holds_no_jobs: AtomicBool,
+    drain: Drain,
 }
 
 impl Agenda {
@@ -108,7 +95,8 @@ impl Agenda {
             build_of_waits: OnceLock::new(),
             waits_to_forget: AtomicBool::new(false),
             last_reading: Mutex::default(),
-            warnings: Mutex::default(),
+            due_schedules: Mutex::default(),
+            holds_no_jobs: AtomicBool::new(false),
             drain: Drain::default(),
         })
     }
@@ -120,32 +108,18 @@ impl Agenda {
     }
 
     pub(crate) fn health_warnings(&self) -> Vec<Finding> {
-        let warnings = self.warnings();
+        let due = self.due_schedules.lock();
         let now_ms = self.commands.node.host.wall_ms();
-        let overdue =
-            warnings.due_schedules.iter().filter(|(_, due_ms)| now_ms > **due_ms + LATE_MAX_MS);
+        let overdue = due.iter().filter(|(_, due_ms)| now_ms > **due_ms + LATE_MAX_MS);
         let overdue = overdue.map(|(name, due_ms)| {
             let message = format!(
                 "schedule {name} is due since {}: its former occurrence has not ended, or its command cannot be \
                  sent; see `sagas list`, `sends list` and the log",
                 Timestamp::from_millis(*due_ms)
             );
-            Finding::new("schedule-overdue", message).with("schedule", name)
+            FindingCode::ScheduleOverdue.finding(message).with("schedule", name)
         });
-        let rehearsal = warnings.rehearsal.iter().map(|why| Finding::new("rehearsal-failed", why));
-        let retention =
-            warnings.retention.iter().map(|why| Finding::new("forgetting-overdue", why));
-        let kept = warnings.census.iter().flatten().chain(warnings.stopped_schedules.values());
-        kept.chain(&warnings.downtime)
-            .cloned()
-            .chain(rehearsal)
-            .chain(retention)
-            .chain(overdue)
-            .collect()
-    }
-
-    pub(crate) fn warnings(&self) -> MutexGuard<'_, Warnings> {
-        self.warnings.lock()
+        overdue.collect()
     }
 }
 

@@ -32,7 +32,7 @@ use crate::base::race::yield_now;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::command::Commands;
 use crate::read::provenance::Provenance;
-use crate::{Finding, ProjectionStatus, ViewStore};
+use crate::{Finding, FindingCode, ProjectionStatus, ViewStore};
 
 /// The most events of one read from the journal.
 const PAGE: usize = 512;
@@ -350,7 +350,7 @@ impl Projections {
             Some(why) => {
                 let (name, position) = (why.projection, why.position);
                 let message = format!("projection `{name}` stopped at {position}: {}; correct the fold and restart the node", why.reason);
-                Some(Finding::new("projection-stopped", message).with("projection", name))
+                Some(FindingCode::ProjectionStopped.finding(message).with("projection", name))
             }
             None => projector.checkpointer.get().and_then(|checkpointer| checkpointer.warning()),
         });

@@ -22,6 +22,7 @@ use self::progress::REPORTS;
 pub(crate) use self::progress::withdraw_report;
 use self::queue::RetentionQueues;
 pub(crate) use self::readers::Readers;
+use crate::FindingCode;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::streams::retention_queue::{QUEUES, RetentionQueue};
@@ -78,7 +79,7 @@ impl Retention {
             let wait = queues.next_due(commands).await?;
             self.agenda.waits_to_forget.store(wait.is_some(), Ordering::Relaxed);
             if wait != Some(Duration::ZERO) {
-                self.agenda.warnings().retention = None;
+                commands.node.findings.clear(FindingCode::ForgettingOverdue);
                 match wait {
                     Some(wait) => {
                         _ = unless(entries.changed(), host.sleep(wait.min(SLEEP_MAX))).await
@@ -101,7 +102,7 @@ impl Retention {
                 }
                 held
             } else {
-                self.agenda.warnings().retention = None;
+                commands.node.findings.clear(FindingCode::ForgettingOverdue);
                 progress.report(commands, demand).await?;
                 demand.entries
             };

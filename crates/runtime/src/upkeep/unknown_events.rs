@@ -13,13 +13,12 @@ use catga_host::{BoxFuture, Task};
 use catga_journal::Filter;
 
 use self::bookmark::Bookmark;
-use crate::Finding;
-use crate::base::incidents;
 use crate::base::named_files::NamedFiles;
 use crate::base::race::yield_now;
 use crate::base::stamp::stamp;
 use crate::command::Commands;
 use crate::command::releases::Namesakes;
+use crate::{Finding, FindingCode};
 
 /// The number of events in one read.
 const PAGE: usize = 256;
@@ -125,7 +124,7 @@ impl Search {
                 && self.found.len() < FOUND_MAX
                 && self.found.insert((stream.category().to_owned(), Arc::clone(&event.name)))
             {
-                incidents::warn(node, finding(event));
+                node.findings.warn(finding(event));
             }
         }
     }
@@ -139,5 +138,5 @@ fn finding(event: &RecordedEvent) -> Finding {
          otherwise restore its type and its fold",
         event.schema, event.meta.position
     );
-    Finding::new("event-unknown", message).with("event", name).with("category", category)
+    FindingCode::EventUnknown.finding(message).with("event", name).with("category", category)
 }

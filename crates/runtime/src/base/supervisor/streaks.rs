@@ -12,7 +12,7 @@ use catga_core::sorted::{VecSet, sort_by_key};
 use parking_lot::Mutex;
 
 use super::WorkKind;
-use crate::Finding;
+use crate::{Finding, FindingCode};
 
 /// A streak is a finding once it has this many attempts, over at least this time.
 const ATTEMPTS_MIN: u32 = 10;
@@ -147,7 +147,8 @@ impl Streak {
             format!("{subject} has not succeeded in any attempt for {seconds} s: {error}");
         let kind = if self.step.is_some() { WorkKind::Saga } else { WorkKind::Send };
         Some(
-            Finding::new("work-failing", message)
+            FindingCode::WorkFailing
+                .finding(message)
                 .with("kind", kind.word())
                 .with("name", &self.command),
         )

@@ -15,9 +15,8 @@ use catga_journal::{Journal, RecordWatch};
 use parking_lot::Mutex;
 
 use super::call_context::{owner_and_command, scoped_key};
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::{NodeContext, last_event};
-use crate::base::incidents;
 use crate::command::commit::Writes;
 use crate::command::handled;
 use crate::command::sends::ids::{saga_parts, saga_stream};
@@ -100,8 +99,8 @@ pub(crate) fn report_overlap(node: &NodeContext, key: &IdempotencyKey) {
             "`{command}` and its retry have run at the same moment in two releases, with a `Tx` and with a `Saga`; \
              check their effects"
         );
-        let finding = Finding::new("retry-ran-twice", message).with("command", command);
-        incidents::warn(node, finding.with("other", command));
+        let finding = FindingCode::RetryRanTwice.finding(message).with("command", command);
+        node.findings.warn(finding.with("other", command));
     }
 }
 

@@ -7,9 +7,8 @@ use catga_core::sorted::VecMap;
 use catga_core::{CipherError, PersonCipher};
 use parking_lot::Mutex;
 
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::command::releases::field_probe::{Reader, renamed_field};
 use crate::command::releases::renamed_fields::is_sampled;
 
@@ -59,7 +58,7 @@ impl PersonCipher for ComparingCipher {
                 "a `Personal<{type_name}>` has a field or a variant that this release ignores; if it was renamed, add \
                  `#[serde(alias = …)]`; otherwise keep it in the type"
             );
-            incidents::warn(&node, Finding::new("field-in-doubt", message).with("type", type_name));
+            node.findings.warn(FindingCode::FieldInDoubt.finding(message).with("type", type_name));
         }
     }
 }

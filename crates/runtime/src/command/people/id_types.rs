@@ -5,9 +5,8 @@
 use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::base::message_type::without_path;
 
 /// The lowest numbers are kept, since two sequences overlap there.
@@ -34,7 +33,7 @@ impl IdTypes {
                 "a `{first}` and a `{rust_name}` with the same number are one person, so erasing either erases both; \
                  add the kind, as in `tx.person(&(\"customer\", id))`, or if they are one person, use one type"
             );
-            incidents::warn(node, Finding::new("person-id-shared", message));
+            node.findings.warn(FindingCode::PersonIdShared.finding(message));
         }
     }
 }

@@ -5,7 +5,7 @@ use catga_core::sorted::VecMap;
 use catga_core::{AlikeVariants, Request};
 use parking_lot::Mutex;
 
-use crate::Finding;
+use crate::{Finding, FindingCode};
 
 /// The findings, by the name of a message and its part.
 #[derive(Debug, Default)]
@@ -25,7 +25,7 @@ impl AmbiguousTypes {
             "the {part} of `{name}` has an `untagged` enum{place} (in `{within}`) that reads one of its variants \
              as an earlier one; give the enum a tag, and declare the stored schema as a past version"
         );
-        let finding = Finding::new("variants-alike", message).with("message", name);
+        let finding = FindingCode::VariantsAlike.finding(message).with("message", name);
         self.0.lock().insert((name, part), finding.with("part", part));
     }
 

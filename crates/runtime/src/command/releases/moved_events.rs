@@ -11,10 +11,9 @@ use parking_lot::Mutex;
 
 use super::Namesakes;
 use super::event_sample::{Changes, EventSample, PAGE, place_of};
-use crate::Finding;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::command::streams::boundaries::ended_key;
+use crate::{Finding, FindingCode};
 
 #[derive(Debug, Default)]
 pub(super) struct MovedEvents {
@@ -88,8 +87,9 @@ impl Namesakes {
                      it; read them by type or from a view, or read only `.after(…)` them",
                     shape.name
                 );
-                let finding = Finding::new("events-untagged", message).with("event", shape.name);
-                incidents::warn(node, finding.with("tag", name));
+                let finding =
+                    FindingCode::EventsUntagged.finding(message).with("event", shape.name);
+                node.findings.warn(finding.with("tag", name));
             }
         }
     }
@@ -136,7 +136,7 @@ impl MoveCheck<'_> {
             let is_own = self.sample.shapes.iter().any(|it| event.is_in(it.categories));
             if is_own || !self.types.is_in_place(&event) {
                 let advice = "let the open sagas wait for its former type, or publish it again";
-                incidents::warn(node, moved("a saga", &event, advice));
+                node.findings.warn(moved("a saga", &event, advice));
             }
         }
         Ok(())
@@ -184,5 +184,5 @@ fn moved(reader: &str, event: &RecordedEvent, advice: &str) -> Finding {
          stream; {advice}; if it is another event, declare its aggregate with `.aggregate::<A>()`",
         event.meta.position
     );
-    Finding::new("events-moved", message).with("event", name).with("category", category)
+    FindingCode::EventsMoved.finding(message).with("event", name).with("category", category)
 }

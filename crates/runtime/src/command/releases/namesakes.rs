@@ -13,7 +13,7 @@ use super::alike_variants::AmbiguousTypes;
 use super::moved_events::MovedEvents;
 use super::renamed_fields::RenamedFields;
 use super::twin_events::TwinEvents;
-use crate::Finding;
+use crate::{Finding, FindingCode};
 
 /// The most findings about events. Further ones show once these are corrected.
 const DOUBTS_MAX: usize = 16;
@@ -186,7 +186,7 @@ impl Namesakes {
         }
         let message = reason();
         tracing::warn!("{message}");
-        let finding = Finding::new("event-in-doubt", message).with("event", name);
+        let finding = FindingCode::EventInDoubt.finding(message).with("event", name);
         doubts.insert(key, finding.with("version", version).with("category", category));
     }
 
@@ -201,7 +201,7 @@ impl Namesakes {
                      name, or if they are views of one stream, give their events the same `stream`",
                     Vec::from_iter(types.iter().copied()).join("` and `")
                 );
-                Finding::new("aggregate-name-shared", message).with("category", category)
+                FindingCode::AggregateNameShared.finding(message).with("category", category)
             })
         });
         shared

@@ -11,10 +11,9 @@ use parking_lot::Mutex;
 
 pub(crate) use super::field_probe::Reader;
 use super::field_probe::renamed_field;
-use crate::Finding;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::command::schemas::reply_since;
+use crate::{Finding, FindingCode};
 
 /// After this many events of a type, only one in [`SAMPLED`] is compared, so that a rebuild stays fast.
 const COMPARED_MAX: u64 = 1000;
@@ -99,7 +98,7 @@ pub(crate) fn field_in_doubt(
     payload: &[u8],
 ) -> Option<Finding> {
     let message = format!("a stored {part} of `{command}` {}", renamed_field(reader, payload)?);
-    Some(Finding::new("field-in-doubt", message).with("command", command).with("part", part))
+    Some(FindingCode::FieldInDoubt.finding(message).with("command", command).with("part", part))
 }
 
 /// Compares the recorded answer that a retry gets, unless a past schema reads it.
@@ -112,6 +111,6 @@ pub(crate) fn check_answer<M: Request>(node: &NodeContext, outcome: &RecordedOut
     if (since..=M::VERSION).contains(&outcome.version.map_or(1, |it| it.handler))
         && let Some(finding) = field_in_doubt(M::NAME, part, reader, &outcome.payload)
     {
-        incidents::warn(node, finding);
+        node.findings.warn(finding);
     }
 }

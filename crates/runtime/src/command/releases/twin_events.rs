@@ -4,8 +4,8 @@ use catga_core::EventIdentity;
 use catga_core::sorted::VecSet;
 use parking_lot::Mutex;
 
-use crate::Finding;
 use crate::base::message_type::without_path;
+use crate::{Finding, FindingCode};
 
 /// The event types that a node reads or has recorded.
 #[derive(Debug, Default)]
@@ -27,7 +27,7 @@ impl TwinEvents {
                 "the events `{one}` and `{other}` are both recorded as `{name}`, so the readers of each get both; \
                  give each its own `name`, or if they are one event, give both types the same name"
             );
-            let finding = Finding::new("event-name-shared", message).with("event", name);
+            let finding = FindingCode::EventNameShared.finding(message).with("event", name);
             Some(finding.with("version", version).with("category", category?))
         };
         all.chunk_by(|one, next| one.stored == next.stored).filter_map(finding).collect()

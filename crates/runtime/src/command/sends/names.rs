@@ -7,9 +7,8 @@ use catga_core::{Context, StagedSend, StreamName};
 use prost::Message;
 
 use super::{Cause, CurrentJob};
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::command::stored::{StoredCommand, StoredContext, read};
 
 pub(crate) const PREFIX: &str = "catga.send/";
@@ -52,7 +51,7 @@ pub(crate) fn check_commands(node: &NodeContext, sends: &[StagedSend]) {
             && *lost != *command.name
         {
             let message = replaced(name, lost, &command.name);
-            incidents::warn(node, Finding::new("send-name-shared", message).with("command", lost));
+            node.findings.warn(FindingCode::SendNameShared.finding(message).with("command", lost));
         }
     }
 }
@@ -118,7 +117,7 @@ pub(crate) async fn check_replaced(
             }
             _ => continue,
         };
-        incidents::warn(node, Finding::new("send-name-shared", message).with("command", lost));
+        node.findings.warn(FindingCode::SendNameShared.finding(message).with("command", lost));
     }
     causes
 }
@@ -143,7 +142,7 @@ async fn check_spelling(node: &NodeContext, name: &str, other: &str) {
             "the send `{text}` of `{command}` was neither removed nor replaced, since its name is once a tuple and \
              once a text with `/`; write both in the same way"
         );
-        incidents::warn(node, Finding::new("send-name-shared", message).with("command", command));
+        node.findings.warn(FindingCode::SendNameShared.finding(message).with("command", command));
     }
 }
 

@@ -1,5 +1,6 @@
 //! Counts the open jobs for health, metrics and `limits.sends`.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catga_core::Fault;
@@ -10,7 +11,6 @@ use super::Agenda;
 use super::held_time::HeldTime;
 use super::listing::{RecordScan, ScannedRecord};
 use super::restore::{HANDED_OVER, RESUMED};
-use crate::Finding;
 use crate::base::race::unless;
 use crate::command::balance::Workload;
 use crate::jobs::saga;
@@ -20,6 +20,10 @@ use crate::jobs::schedule::ScheduleRecord;
 use crate::jobs::sends;
 use crate::jobs::sends::SendRecord;
 use crate::jobs::sends::stored::{FAILURES_PREFIX, StoredSend};
+use crate::{Finding, FindingCode};
+
+/// The name of this check in the store of findings.
+const CHECK: &str = "census";
 
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
@@ -27,10 +31,10 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_PER_RECORD: Duration = Duration::from_micros(50);
 
 /// The code of a finding, and the jobs that it counts.
-type Problem = (&'static str, &'static str);
+type Problem = (FindingCode, &'static str);
 
-pub(super) const HELD: Problem = (
-    "restored-jobs-held",
+const HELD: Problem = (
+    FindingCode::RestoredJobsHeld,
     "sends, schedules and sagas of an interrupted hand-over, which must be repeated, or of a restored backup that are \
      held until `resume`",
 );
@@ -74,9 +78,10 @@ pub(super) async fn run(agenda: &Agenda) -> Result<(), Fault> {
 pub(super) fn clear(agenda: &Agenda) {
     agenda.metrics.sagas.clear();
     agenda.metrics.sends.clear();
-    agenda.warnings().census = None;
-    agenda.warnings().due_schedules.clear();
-    agenda.warnings().stopped_schedules.clear();
+    agenda.holds_no_jobs.store(false, Ordering::Release);
+    agenda.commands.node.findings.replace(CHECK, Vec::new());
+    agenda.due_schedules.lock().clear();
+    agenda.commands.node.findings.clear(FindingCode::ScheduleSkipped);
     agenda.commands.node.supervisor.streaks.clear();
     agenda.commands.sends.correct(agenda.commands.sends.get(), 0);
 }
@@ -105,7 +110,7 @@ impl Census {
             } else {
                 census.note(
                     (
-                        "schedules-unknown",
+                        FindingCode::SchedulesUnknown,
                         "schedules that the leader does not have (see `schedules remove`)",
                     ),
                     &name,
@@ -132,9 +137,9 @@ impl Census {
             let is_stuck = record.state() == SagaState::Stuck;
             self.note(
                 if is_stuck {
-                    ("sagas-stuck", "stuck sagas")
+                    (FindingCode::SagasStuck, "stuck sagas")
                 } else {
-                    ("sagas-paused", "paused sagas")
+                    (FindingCode::SagasPaused, "paused sagas")
                 },
                 name,
                 &block.reason,
@@ -142,13 +147,16 @@ impl Census {
         } else if let Some(failures) = record.failures.values().find(|failures| failures.are_many())
         {
             self.note(
-                ("steps-failing", "sagas with a step that keeps failing"),
+                (FindingCode::StepsFailing, "sagas with a step that keeps failing"),
                 name,
                 &failures.last_error,
             );
         } else if record.is_half_full {
             self.note(
-                ("sagas-large", "sagas past half of the limits of a run (use `saga.again`)"),
+                (
+                    FindingCode::SagasLarge,
+                    "sagas past half of the limits of a run (use `saga.again`)",
+                ),
                 name,
                 "",
             );
@@ -158,10 +166,13 @@ impl Census {
     fn add_send(&mut self, name: &str, record: &SendRecord) {
         let problem = if record.is_dead_letter() {
             self.dead_sends += 1;
-            Some(("sends-dead", "sends that are dead letters"))
+            Some((FindingCode::SendsDead, "sends that are dead letters"))
         } else {
             self.waiting_sends += 1;
-            record.failures.are_many().then_some(("sends-failing", "sends that keep failing"))
+            record
+                .failures
+                .are_many()
+                .then_some((FindingCode::SendsFailing, "sends that keep failing"))
         };
         if let Some(problem) = problem {
             self.note(
@@ -189,9 +200,10 @@ impl Census {
         }
         let problems = self.problems.iter();
         let warnings = problems.map(|((code, jobs), (count, first))| {
-            Finding::new(code, format!("{jobs}: {count}, such as {first}"))
+            code.finding(format!("{jobs}: {count}, such as {first}"))
         });
         let findings = warnings.chain(self.of_schedules.iter().cloned()).collect();
-        agenda.warnings().census = Some(findings);
+        agenda.commands.node.findings.replace(CHECK, findings);
+        agenda.holds_no_jobs.store(!self.problems.contains_key(&HELD), Ordering::Release);
     }
 }

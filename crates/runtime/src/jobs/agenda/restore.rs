@@ -1,11 +1,11 @@
 //! The jobs of a restored backup are held until an operator resumes them, so that a test copy has no side effects,
 //! such as charging a customer.
 
+use std::sync::atomic::Ordering;
+
 use catga_core::{Fault, StreamName};
 
 use super::Agenda;
-use super::census::HELD;
-use crate::Finding;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 use crate::read::subscription::Lineage;
@@ -25,9 +25,7 @@ impl Agenda {
 
     /// True if sagas cannot run until an operator lets them, or if this node has not counted the jobs yet.
     pub(crate) fn may_hold_jobs(&self) -> bool {
-        let is_held = |census: &Vec<Finding>| census.iter().any(|finding| finding.code == HELD.0);
-        self.commands.node.supervisor.is_held()
-            || self.warnings().census.as_ref().is_none_or(is_held)
+        self.commands.node.supervisor.is_held() || !self.holds_no_jobs.load(Ordering::Acquire)
     }
 
     pub(crate) async fn resume_restored(&self) -> Result<(), Fault> {

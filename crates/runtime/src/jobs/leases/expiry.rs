@@ -9,8 +9,6 @@ use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
 
 use super::holder::{self, HolderRecord};
-use crate::Finding;
-use crate::base::incidents;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::commit::Writes;
@@ -18,6 +16,7 @@ use crate::command::leases::{self, LeaseRecord};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
 use crate::jobs::agenda::restore::RESUMED;
+use crate::{Finding, FindingCode};
 
 /// The pause between two scans, since a holder may write thousands of times a second.
 const SCAN_PAUSE: Duration = Duration::from_millis(100);
@@ -74,7 +73,7 @@ async fn round(agenda: &Agenda, started_at: Offset, holders: &mut Holders) -> Re
         let has_ended = node.peers.is_none() && offset <= started_at && !is_of_backup;
         let time = Duration::from_millis(if has_ended { 0 } else { record.lease_time_ms });
         if time > USUAL_TIME_MAX {
-            incidents::warn(node, too_long(time));
+            node.findings.warn(too_long(time));
         }
         let known = holders.get(&record.id).copied().filter(|(seen, _)| *seen == offset);
         found.insert(record.id, known.unwrap_or((offset, node.host.now().saturating_add(time))));
@@ -94,7 +93,7 @@ fn too_long(time: Duration) -> Finding {
          long; `leases` lists the holders. Lower the setting, and stop that node in order",
         time.as_secs() / 60
     );
-    Finding::new("lease-time-long", message)
+    FindingCode::LeaseTimeLong.finding(message)
 }
 
 /// Deletes the holder and its leases, unless it has renewed them. They do not change without its record.

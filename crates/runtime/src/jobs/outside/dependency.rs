@@ -9,12 +9,12 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::breaker::{Breaker, Circuit, Ticket, Transition};
 use super::metrics::DependencyMetrics;
-use crate::Finding;
 use crate::Rate;
 use crate::base::context::NodeContext;
 use crate::base::error_marks::{AT_CONCURRENCY, AT_RATE};
 use crate::base::error_texts::{ErrorWatch, shortened};
 use crate::jobs::outside::rate::TokenBucket;
+use crate::{Finding, FindingCode};
 
 /// The default limits for running and for waiting attempts.
 const CONCURRENCY: (u32, u32) = (100, 1000);
@@ -199,13 +199,13 @@ impl Dependency {
                 "the circuit breaker of `{name}` is open after {} failures in a row; last error: {}",
                 state.circuit.failures, state.last_error
             );
-            warnings.push(Finding::new("breaker-open", message).with("system", name));
+            warnings.push(FindingCode::BreakerOpen.finding(message).with("system", name));
         }
         let (waiting, limit) =
             (self.metrics.waiting.get(), state.concurrency.unwrap_or(CONCURRENCY).1);
         if waiting > 0 && waiting * 5 >= i64::from(limit) * 4 {
             let message = format!("{waiting} calls of `{name}` are waiting; the limit is {limit}");
-            warnings.push(Finding::new("calls-waiting", message).with("system", name));
+            warnings.push(FindingCode::CallsWaiting.finding(message).with("system", name));
         }
         warnings
     }

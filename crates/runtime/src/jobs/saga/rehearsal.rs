@@ -17,7 +17,7 @@ use super::replay_guard::ReplayGuard;
 use super::run_history::RunOutcome;
 use super::upcast::{current_result, fields_in_doubt, result_in_doubt};
 use super::{PREFIX, SagaId, SagaRecord};
-use crate::base::incidents;
+use crate::FindingCode;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::command::catalog::Catalog;
@@ -139,7 +139,8 @@ pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
 
 /// Ends the health warning without delay if its jobs are gone, as after a hand-over.
 pub(crate) async fn rehearse_again(agenda: &Agenda) {
-    if agenda.warnings().rehearsal.is_some() {
+    let findings = agenda.commands.node.findings.current();
+    if findings.iter().any(|it| it.code == FindingCode::RehearsalFailed.as_str()) {
         update_warning(agenda).await;
     }
 }
@@ -156,9 +157,13 @@ async fn update_warning(agenda: &Agenda) -> Option<Vec<String>> {
         }
         Err(fault) => (1, vec![fault.to_string()]),
     };
-    let warning =
-        |first| format!("sagas and sends that this build cannot run: {failed}, such as {first}");
-    agenda.warnings().rehearsal = findings.first().map(warning);
+    let (store, code) = (&agenda.commands.node.findings, FindingCode::RehearsalFailed);
+    if let Some(first) = findings.first() {
+        let text = format!("sagas and sends that this build cannot run: {failed}, such as {first}");
+        store.raise(code.finding(text));
+    } else {
+        store.clear(code);
+    }
     (failed > 0).then_some(findings)
 }
 
@@ -212,7 +217,7 @@ impl Rehearsal {
     fn report(&mut self, doubts: VecMap<String, crate::Finding>, commands: Option<&Commands>) {
         for (text, finding) in doubts {
             match commands {
-                Some(commands) => incidents::warn(&commands.node, finding),
+                Some(commands) => commands.node.findings.warn(finding),
                 None => self.warnings.push(text),
             }
         }

@@ -6,7 +6,7 @@ use super::event::{ResultKind, SagaChange, SagaEvent, StepKind};
 use super::id::SagaId;
 use super::instance::Instance;
 use super::run_history::RunHistory;
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::error_marks::cancel_reason;
 use crate::command::admission::job_keys;
@@ -75,8 +75,9 @@ pub(super) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
             format!("saga {id}, which a send has begun, has failed {how}; see `sagas status`");
         // The finding names only the last saga of each command.
         tracing::warn!("{message}");
-        let finding = Finding::new("sent-saga-failed", message).with("command", &began.input.name);
-        node.incidents.report(finding, node.host.now());
+        let finding =
+            FindingCode::SentSagaFailed.finding(message).with("command", &began.input.name);
+        node.findings.raise(finding);
     }
     Ok(())
 }

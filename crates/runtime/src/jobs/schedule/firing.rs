@@ -5,7 +5,7 @@ use catga_core::{Fault, NO_CONTEXT, Timestamp, panic_message};
 
 use super::cron::Cron;
 use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord, key};
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::Feature;
 use crate::base::error_texts::shortened;
 use crate::base::supervisor::{Interrupted, WorkKind};
@@ -68,11 +68,11 @@ impl CheckedSchedule {
                 let next = Time::new(Clock::Wall, next.map_or(u64::MAX, Timestamp::as_millis));
                 if !now.has_reached(next) {
                     work.set_waiting(false);
-                    agenda.warnings().due_schedules.remove(&self.name);
+                    agenda.due_schedules.lock().remove(&self.name);
                     next.wait(commands).await;
                     continue;
                 }
-                agenda.warnings().due_schedules.insert(self.name.clone(), next.ms);
+                agenda.due_schedules.lock().insert(self.name.clone(), next.ms);
                 work.set_waiting(true);
                 self.wait_for_former(agenda, &record).await?;
                 commands.clock.confirm_wall().await;
@@ -88,7 +88,7 @@ impl CheckedSchedule {
             writes.put(key.clone(), encode(&record));
             commands.committer.commit_writes(writes, &NO_CONTEXT).await?;
             work.advanced();
-            agenda.warnings().due_schedules.remove(&self.name);
+            agenda.due_schedules.lock().remove(&self.name);
         }
     }
 
@@ -98,8 +98,8 @@ impl CheckedSchedule {
         let message =
             format!("schedule {name} skips all occurrences: its command cannot be made: {why}");
         tracing::error!(schedule = name, %why, "a schedule is stopped");
-        let finding = Finding::new("schedule-skipped", message).with("schedule", name);
-        agenda.warnings().stopped_schedules.insert(name.clone(), finding);
+        let finding = FindingCode::ScheduleSkipped.finding(message).with("schedule", name);
+        agenda.commands.node.findings.raise(finding);
         pending().await
     }
 

@@ -15,9 +15,8 @@ use super::cursor::{Cursor, EventPosition};
 use super::event_names::EventNames;
 use super::records::RecordKeys;
 use super::{PAGE, Subscription};
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::base::race::yield_now;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -114,8 +113,8 @@ impl Watcher<'_> {
                  without that event; if these are needed, deliver them under a new name that begins at the start"
             );
             let finding =
-                Finding::new("events-passed-over", message).with("subscriber", subscriber);
-            incidents::warn(self.node, finding.with("event", event));
+                FindingCode::EventsPassedOver.finding(message).with("subscriber", subscriber);
+            self.node.findings.warn(finding.with("event", event));
         }
     }
 }

@@ -4,7 +4,7 @@ use catga_core::sorted::VecSet;
 use catga_core::{Offset, Position, RecordedEvent, StreamName, Tag, Timestamp, payload_hash};
 use prost::Message;
 
-use crate::{DeadLetter, Finding};
+use crate::{DeadLetter, Finding, FindingCode};
 
 /// The effects that the rows of a table lack: those that have failed, and those that are parked behind them because
 /// they share a stream. The table's database stores them with the rows, so the nodes that share it agree on them.
@@ -246,7 +246,7 @@ impl DeadLetters {
              ({parked}{more}); retry or discard them with `letters table:{table}`. The first error: {}",
             first.error
         );
-        Some(Finding::new("table-dead-letters", message).with("table", table))
+        Some(FindingCode::TableDeadLetters.finding(message).with("table", table))
     }
 }
 

@@ -5,7 +5,7 @@ use catga_core::{payload_hash, varying_sql};
 use parking_lot::Mutex;
 
 use super::connection_use::{ConnectionUse, Known, unknown_in_schema};
-use crate::Finding;
+use crate::{Finding, FindingCode};
 
 /// The SQL of one table that was checked.
 pub(super) struct VaryingSql {
@@ -80,6 +80,6 @@ impl VaryingSql {
                 ids.join(" ")
             )
         })?;
-        Some(Finding::new("view-unproven", message).with("table", table))
+        Some(FindingCode::ViewUnproven.finding(message).with("table", table))
     }
 }

@@ -10,6 +10,7 @@ use catga_journal::{Journal, KeptFrom};
 use super::Retention;
 use super::progress::{REPORTS, ReaderProgress, report_key};
 use super::queue::{RetentionEntry, RetentionQueues};
+use crate::FindingCode;
 use crate::base::context::Feature;
 use crate::command::Commands;
 use crate::command::commit::Writes;
@@ -89,11 +90,13 @@ impl Retention {
         }
         holds.remove_former_reports(&*commands.node.journal, &mut batch.writes).await?;
         batch.commit(commands, &holds).await?;
-        self.agenda.warnings().retention = example.map(|example| {
-            format!(
+        if let Some(example) = example {
+            commands.node.findings.raise(FindingCode::ForgettingOverdue.finding(format!(
                 "streams that should have been forgotten a week ago: {overdue}, such as {example}"
-            )
-        });
+            )));
+        } else {
+            commands.node.findings.clear(FindingCode::ForgettingOverdue);
+        }
         Ok(held)
     }
 }

@@ -10,15 +10,12 @@ use catga_core::{Fault, NO_CONTEXT};
 use catga_host::timeout;
 
 use super::{DOWNTIMES, Downtimes, LastReading, Now, record_clocks};
-use crate::Finding;
+use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::incidents;
 use crate::base::supervisor::WorkKind::Task;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::jobs::agenda::Agenda;
-
-const CODE: &str = "downtime-not-counted";
 
 /// A shorter downtime is not reported, since the clocks of two machines may differ so much.
 const REPORTED_MIN_MS: u64 = 30_000;
@@ -30,7 +27,7 @@ const SHOWN_FOR: Duration = Duration::from_hours(24);
 
 pub(super) fn report_unread(node: &NodeContext, fault: &Fault) {
     let message = format!("timers may be late by the time in which no node ran: {fault}");
-    incidents::warn(node, Finding::new(CODE, message));
+    node.findings.warn(FindingCode::DowntimeNotCounted.finding(message));
 }
 
 /// Replaces the reading before a downtime of `ms` that has delayed nothing, so that no peer reports it later.
@@ -66,11 +63,11 @@ pub(crate) async fn report_if_uncounted(agenda: Arc<Agenda>, reading: LastReadin
                 "timers from before this start fire {seconds} s late, unless this clock is ahead or was set: no \
                  leader has recorded that time as a downtime; compare the clocks, and see `sends list`"
             );
-            agenda.warnings().downtime = Some(Finding::new(CODE, message));
+            node.findings.raise(FindingCode::DowntimeNotCounted.finding(message));
             watch.changed().await;
         }
     };
     let supervised = agenda.supervise((Task, "check of the downtime"), until_counted);
     let _ = timeout(&*node.host, SHOWN_FOR, supervised).await;
-    agenda.warnings().downtime = None;
+    node.findings.clear(FindingCode::DowntimeNotCounted);
 }
