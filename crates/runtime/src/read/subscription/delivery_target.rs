@@ -2,8 +2,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{
-    CallSite, Delivery, Fault, FaultCode, Layer, RecordedEvent, Scope, Subscriber, SubscriberError,
-    Tx, deliver_recorded,
+    CallSite, Context, Delivery, Fault, FaultCode, Layer, RecordedEvent, Scope, Subscriber,
+    SubscriberError, Tx, deliver_recorded,
 };
 use catga_host::BoxFuture;
 use futures_util::TryFutureExt;
@@ -39,14 +39,52 @@ pub(super) trait DeliveryTarget: Send + Sync {
     /// True if the subscriber takes a [`Tx`].
     fn records(&self) -> bool;
 
-    /// Makes one attempt at `event`. Its key derives from `origin`: a name of the subscriber, and an incarnation.
-    fn deliver<'a>(
+    fn name(&self) -> &'static str;
+
+    /// True if `event` has the type of the subscriber's event.
+    fn takes(&self, event: &RecordedEvent) -> bool;
+
+    /// Decodes `event`. The future runs the layers and the subscriber.
+    fn call<'a>(
+        &'a self,
+        event: &RecordedEvent,
+        delivery: &'a Delivery,
+        context: &'a Context,
+        tx: Option<&'a mut Tx>,
+    ) -> Result<BoxFuture<'a, Result<(), SubscriberError>>, DeliveryError>;
+}
+
+impl dyn DeliveryTarget + '_ {
+    /// Makes one attempt at `event`. Its key derives from a name of the subscriber, and an incarnation.
+    pub(super) fn deliver<'a>(
         &'a self,
         event: &'a RecordedEvent,
-        origin: (&'static str, u64),
+        (name, incarnation): (&'static str, u64),
         attempt: u32,
         tx: Option<&'a mut Tx>,
-    ) -> BoxFuture<'a, Result<(), DeliveryError>>;
+    ) -> BoxFuture<'a, Result<(), DeliveryError>> {
+        Box::pin(async move {
+            // A former name of the event may be in use for another event.
+            if !self.takes(event) {
+                return Ok(());
+            }
+            let delivery =
+                Delivery::new(name, Some(event.meta.clone()), attempt).recorded_in(incarnation);
+            let context = event.meta.context();
+            let delivered = self.call(event, &delivery, &context, tx)?;
+            let delivered = CurrentJob::of_delivery(self.name(), event).handle().scope(delivered);
+            let delivered = delivered.map_err(|error| (error, CallSite::has_called()));
+            let (delivered, postponed) = CallSite::Attempt.scope(delivered).await;
+            delivered.map_err(|(error, has_called)| match postponed {
+                Some(wait) => {
+                    let wait = wait.max(Marks::of(error.reason()).wait);
+                    DeliveryError::Postponed { error, wait, has_called }
+                }
+                None if is_permanent_fault(&error) => DeliveryError::Permanent(error),
+                None => DeliveryError::Failed(error),
+            })
+        })
+    }
 }
 
 /// Why an event was not delivered.
@@ -96,40 +134,29 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
         H::Scope::RECORDS
     }
 
-    fn deliver<'a>(
+    fn name(&self) -> &'static str {
+        H::NAME
+    }
+
+    fn takes(&self, event: &RecordedEvent) -> bool {
+        event.is::<H::Event>()
+    }
+
+    fn call<'a>(
         &'a self,
-        recorded: &'a RecordedEvent,
-        (name, origin): (&'static str, u64),
-        attempt: u32,
+        event: &RecordedEvent,
+        delivery: &'a Delivery,
+        context: &'a Context,
         tx: Option<&'a mut Tx>,
-    ) -> BoxFuture<'a, Result<(), DeliveryError>> {
-        Box::pin(async move {
-            // A former name of the event may be in use for another event.
-            if !recorded.is::<H::Event>() {
-                return Ok(());
-            }
-            let event = recorded
-                .decode::<H::Event>()
-                .map_err(|error| DeliveryError::Unreadable(error.to_string()))?;
-            let delivery =
-                Delivery::new(name, Some(recorded.meta.clone()), attempt).recorded_in(origin);
-            let context = recorded.meta.context();
+    ) -> Result<BoxFuture<'a, Result<(), SubscriberError>>, DeliveryError> {
+        let event = event
+            .decode::<H::Event>()
+            .map_err(|error| DeliveryError::Unreadable(error.to_string()))?;
+        Ok(Box::pin(async move {
             let scope = H::Scope::argument(tx).expect("a subscriber that takes a `Tx` gets one");
             let (subscriber, layers) = (&self.subscriber, &*self.layers);
-            let delivered =
-                deliver_recorded(subscriber, layers, &event, &delivery, &context, scope);
-            let delivered = CurrentJob::of_delivery(H::NAME, recorded).handle().scope(delivered);
-            let delivered = delivered.map_err(|error| (error, CallSite::has_called()));
-            let (delivered, postponed) = CallSite::Attempt.scope(delivered).await;
-            delivered.map_err(|(error, has_called)| match postponed {
-                Some(wait) => {
-                    let wait = wait.max(Marks::of(error.reason()).wait);
-                    DeliveryError::Postponed { error, wait, has_called }
-                }
-                None if is_permanent_fault(&error) => DeliveryError::Permanent(error),
-                None => DeliveryError::Failed(error),
-            })
-        })
+            deliver_recorded(subscriber, layers, &event, delivery, context, scope).await
+        }))
     }
 }
 
