@@ -2,6 +2,7 @@
 
 pub(crate) mod context;
 pub(crate) mod copied_streams;
+pub(crate) mod error_cause;
 pub(crate) mod error_marks;
 pub(crate) mod error_texts;
 pub(crate) mod findings;

@@ -24,6 +24,7 @@ pub(crate) mod handled;
 pub(crate) mod ids;
 pub(crate) mod indexes;
 pub(crate) mod leases;
+pub(crate) mod lineage;
 pub(crate) mod payload_order;
 pub(crate) mod peer_effects;
 pub(crate) mod people;

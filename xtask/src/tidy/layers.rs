@@ -13,6 +13,9 @@ use super::{
 const RUNTIME: &str = "crates/runtime/src/";
 const RUNTIME_LAYERS: &[&str] = &["base", "command", "read", "jobs", "upkeep", "node"];
 
+/// Layers that do not import an earlier one either, so that each can change without the other.
+const INDEPENDENT: &[(&str, &str)] = &[("jobs", "read")];
+
 const HTTP: &str = "crates/http/src/";
 const HTTP_LAYERS: &[&str] = &[
     "base",
@@ -49,9 +52,11 @@ fn check_crate(rust: &[RustFile<'_>], source: &str, order: &[&str]) -> Vec<Findi
             findings.push(Finding::error(path, 1, "the file belongs to no layer", remedy));
             continue;
         };
+        let is_barred =
+            |layer: usize| layer > own || INDEPENDENT.contains(&(order[own], order[layer]));
         let code = items(rust.tokens.clone()).into_iter().filter(|item| !item.is_test_module());
         for name in names_in_root(code.flat_map(|item| item.tokens).collect()) {
-            if let Some(&layer) = layers.get(&name.to_string()).filter(|layer| **layer > own) {
+            if let Some(&layer) = layers.get(&name.to_string()).filter(|layer| is_barred(**layer)) {
                 let what = format!("`{}` imports `{name}` of `{}`", order[own], order[layer]);
                 let remedy = "move it to an earlier layer, or let the later layer pass it in";
                 findings.push(Finding::error(path, name.span().start().line, what, remedy));
@@ -114,6 +119,12 @@ mod tests {
         assert_eq!(errors("read/a.rs", "use crate::jobs::Agenda;"), 1);
         assert_eq!(errors("read.rs", "use crate::{Limits, Node, upkeep::a};"), 2);
         assert_eq!(errors("jobs/a/b.rs", "fn f() { g(crate::NodeHandle::new()) }"), 1);
+    }
+
+    #[test]
+    fn jobs_do_not_import_read() {
+        assert_eq!(errors("jobs/a.rs", "use crate::{command::a, read::b};"), 1);
+        assert_eq!(errors("upkeep/a.rs", "use crate::{jobs::a, read::b};"), 0);
     }
 
     #[test]

@@ -5,13 +5,14 @@ use catga_engine::RecordWrite;
 use catga_journal::{EffectOutline, EffectSearch, Journal};
 
 use crate::command::admission::job_keys::OWNER;
+use crate::command::lineage::Lineage;
 use crate::command::stored::decode;
 use crate::jobs::agenda::pointer;
 use crate::jobs::calls::ImportRecord;
 use crate::jobs::saga::{self, OpenSaga};
 use crate::jobs::sends::stored::StoredSend;
 use crate::jobs::sends::{self, SendRecord};
-use crate::read::subscription::{Delivered, EventReader, Lineage, Subscriptions};
+use crate::read::subscription::{Delivered, EventReader, Subscriptions};
 use crate::upkeep::copies::cursor::copied_from;
 use crate::{APPLICATION_PREFIX, Node};
 

@@ -7,8 +7,8 @@ use catga_core::{Fault, StreamName};
 
 use super::Agenda;
 use crate::command::commit::Writes;
+use crate::command::lineage::Lineage;
 use crate::command::stored::{encode, read};
-use crate::read::subscription::Lineage;
 
 /// The key of the record that stores the incarnation in which an operator resumed the restored jobs.
 pub(crate) const RESUMED: &str = "catga.agenda/resumed";

@@ -10,9 +10,9 @@ use super::{HandOverRecord, ImportRecord, Link};
 use crate::command::catalog::Handler;
 use crate::command::commit::Writes;
 use crate::command::handled;
+use crate::command::lineage::Lineage;
 use crate::command::stored::{encode, read};
 use crate::jobs::agenda::Agenda;
-use crate::read::subscription::Lineage;
 
 fn taken_back_key() -> StreamName {
     StreamName::from_stored("catga.agenda/taken-back")

@@ -5,10 +5,10 @@ use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{FailedAttempts, PREFIX, SagaId, SagaRecord, SagaState};
+use crate::base::error_cause::cause;
 use crate::base::error_marks;
 use crate::base::error_texts::ErrorTexts;
 use crate::command::sends::ids::saga_parts;
-use crate::read::subscription::cause::cause;
 
 /// The command, the key and the principal that identify a saga.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -6,13 +6,13 @@ use serde::Serialize;
 use super::stored::StoredSend;
 use super::{PREFIX, SendRecord};
 use crate::Listing;
+use crate::base::error_cause::cause;
 use crate::command::balance::Workload;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::agenda::time::{Now, Time};
-use crate::read::subscription::cause::cause;
 
 /// A send counts as running this long before it is due, since a commit takes time.
 const MARGIN: Duration = Duration::from_secs(1);

@@ -1,11 +1,11 @@
 use catga_core::{Fault, FaultCode, Offset, Position, StreamName, Timestamp};
 
 use super::Subscriptions;
-use super::cause::cause;
 use super::cursor::EventPosition;
 use super::progress::read_progress;
 use super::requests::{DeadLetterRequest, latest_discards, requests_after, unchanged_requests};
 use crate::base::context::check_incarnation;
+use crate::base::error_cause::cause;
 use crate::command::Commands;
 
 /// How often a request is checked anew, if requests for other dead letters of the subscriber are recorded first.

@@ -10,7 +10,6 @@ use super::SIGNALLED;
 use super::cursor::EventPosition;
 use super::dead_letter_queue::{FailedEvent, QueueChange};
 use super::event_names::EventNames;
-use super::lineage::Lineage;
 use super::outcome::StopReason;
 use super::owner::Owner;
 use super::progress::{SubscriberProgress, read_progress};
@@ -18,6 +17,7 @@ use super::records::RecordKeys;
 use crate::SubscriberState;
 use crate::command::commit::{InternalEffect, Writes};
 use crate::command::faults::invalid_effect;
+use crate::command::lineage::Lineage;
 use crate::command::sends::Cause;
 
 /// The maximum number of processed events before the cursor is recorded. A failover redelivers up to this many.

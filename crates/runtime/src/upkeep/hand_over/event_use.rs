@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use crate::base::race::yield_now;
+use crate::command::lineage::Lineage;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::calls::{HandOverRecord, Link, Repeat, request};
-use crate::read::subscription::Lineage;
 use crate::{Finding, FindingCode};
 
 /// The name of the query whose reply is an [`EventUse`].
