@@ -10,7 +10,6 @@ pub(crate) mod followers;
 pub(crate) mod guarded_tags;
 pub(crate) mod hex;
 pub(crate) mod history_cursor;
-pub(crate) mod incidents;
 pub(crate) mod job_error;
 pub(crate) mod late;
 pub(crate) mod lifecycle;

@@ -1,4 +1,4 @@
-//! Reports unfinished code, ignored tests and examples, and tests that sleep.
+//! Reports unfinished code, ignored tests and examples, tests that sleep, and findings that are not declared.
 
 use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
 
@@ -57,6 +57,15 @@ impl Scan<'_> {
                 {
                     self.sleep(tree);
                 }
+                [of, colon, _, function, ..]
+                    if is_ident(of, "Finding")
+                        && is_punct(colon, ':')
+                        && is_ident(function, "new")
+                        && self.path.starts_with("crates/")
+                        && !context.in_test =>
+                {
+                    self.undeclared_finding(tree);
+                }
                 _ => {}
             }
             match tree {
@@ -98,6 +107,14 @@ impl Scan<'_> {
             tree.span().start().line,
             "test that sleeps",
             "wait for the condition itself (`wait_until`), or use virtual time",
+        );
+    }
+
+    fn undeclared_finding(&mut self, tree: &TokenTree) {
+        self.error(
+            tree.span().start().line,
+            "finding with a literal code",
+            "declare it in crates/runtime/src/base/findings/table.rs, and use `FindingCode::NAME.finding(…)`",
         );
     }
 
@@ -147,6 +164,14 @@ mod tests {
         ] {
             assert_eq!(found("a.rs", text), ["a.rs:2"], "{text}");
         }
+    }
+
+    #[test]
+    fn only_tests_and_programs_may_make_findings_with_literal_codes() {
+        let text = "fn f() {\n    Finding::new(\"a-b\", why);\n}\n";
+        assert_eq!(found("crates/a/src/b.rs", text), ["crates/a/src/b.rs:2"]);
+        assert_eq!(found("crates/a/tests/b.rs", text), [""; 0]);
+        assert_eq!(found("examples/a/src/b.rs", text), [""; 0]);
     }
 
     #[test]

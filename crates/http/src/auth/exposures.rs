@@ -47,7 +47,8 @@ impl Exposure {
                 );
                 FindingCode::KeyShared.finding(message).with("path", path)
             }
-            Self::LostCookie => FindingCode::CookieLost.finding("a layer has given a cookie a new value at the recheck of an open stream, and no client gets that \
+            Self::LostCookie => FindingCode::CookieLost.finding(
+                "a layer has given a cookie a new value at the recheck of an open stream, and no client gets that \
                  value; let the layer set no cookie for a request with the extension `Recheck`",
             ),
         }

@@ -20,7 +20,6 @@ use crate::base::error_texts::ErrorTexts;
 use crate::base::findings::FindingStore;
 use crate::base::followers::Followers;
 use crate::base::guarded_tags::GuardedTags;
-use crate::base::incidents::Incidents;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::misses::Misses;
 use crate::base::supervisor::Supervisor;
@@ -44,7 +43,6 @@ pub(crate) struct NodeContext {
     pub(crate) supervisor: Arc<Supervisor>,
     pub(crate) misses: Misses,
     pub(crate) copied: CopiedStreams,
-    pub(crate) incidents: Incidents,
     pub(crate) findings: FindingStore,
     pub(crate) guarded_tags: GuardedTags,
     pub(crate) followers: Followers,

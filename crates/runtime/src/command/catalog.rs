@@ -19,11 +19,10 @@ use catga_host::BoxFuture;
 
 use super::schemas::{CommandSchemas, reply_since};
 use super::stored::StoredCommand;
-use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::error_marks::{COMPENSATION, QUOTE};
 use crate::base::message_type::without_path;
-use crate::base::{incidents, typed_json};
+use crate::base::typed_json;
 use crate::command::Commands;
 use crate::command::admission::PayloadHashes;
 use crate::command::commit::JoinedJob;
@@ -31,6 +30,7 @@ use crate::command::releases::peer_fields::check_input;
 use crate::command::releases::renamed_fields::{Reader, field_in_doubt};
 use crate::command::sends::CurrentJob;
 use crate::command::views::Views;
+use crate::{Finding, FindingCode};
 
 /// The result of one attempt at a send or a step.
 pub(crate) type AttemptResult = Result<StepResult, AttemptError>;
@@ -114,10 +114,8 @@ impl CatalogEntry {
                 "`{sent}` is sent as `{name}`, so the handler of `{handled}` runs it; give each its own `name`, or if \
                  they are one command, give both types the same name"
             );
-            incidents::warn(
-                node,
-                Finding::new("command-name-shared", message).with("command", name),
-            );
+            node.findings
+                .warn(FindingCode::CommandNameShared.finding(message).with("command", name));
         }
     }
 }

@@ -163,7 +163,6 @@ fn degradations(node: &Node) -> Vec<Finding> {
     let held = commands.releases.warnings(inner.context.journal.term()).into_iter();
     findings.extend(held.map(|why| FindingCode::EventSchemaHeld.finding(why)));
     findings.extend(inner.context.findings.current());
-    findings.extend(inner.context.incidents.findings(inner.context.host.now()));
     findings.extend(balance_warnings(node));
     let untraced = inner.context.tracer.as_deref().and_then(NodeTracer::export_failure);
     findings.extend(

@@ -241,7 +241,6 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             peers,
             lifecycle: Lifecycle::running(),
             supervisor,
-            incidents: Default::default(),
             findings: FindingStore::new(host.clone()),
             guarded_tags: Default::default(),
             misses: Misses::default(),
