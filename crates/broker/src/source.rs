@@ -176,8 +176,4 @@ impl fmt::Debug for Source {
     }
 }
 
-impl fmt::Debug for Delivery {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Delivery").field("message", &self.message).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Delivery { message, .. });

@@ -1,9 +1,9 @@
 //! Opens the connections of a [`Host`] to the server of a URL.
 
 use std::future::ready;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, io};
 
 use catga_host::{BoxFuture, Connection, Host, timeout};
 use futures_util::StreamExt;
@@ -227,8 +227,4 @@ fn failure_of(proxy: &Proxy, why: &str) -> String {
     format!("through {proxy}: {why}; to connect directly, add the host to NO_PROXY")
 }
 
-impl fmt::Debug for Connector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Connector").field("proxies", &self.proxies).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Connector { proxies, .. });

@@ -217,8 +217,4 @@ fn of_process() -> Variables {
     std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value)).collect()
 }
 
-impl fmt::Debug for Loader {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Loader").field("file", &self.file).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Loader { file, .. });

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -233,11 +232,7 @@ fn count_lost(text: &[u8]) -> u64 {
     lines
 }
 
-impl fmt::Debug for BackgroundWriter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("BackgroundWriter").finish_non_exhaustive()
-    }
-}
+crate::debug_fields!(BackgroundWriter { .. });
 
 #[cfg(test)]
 mod tests {

@@ -10,6 +10,7 @@ mod backoff;
 mod box_future;
 mod build_id;
 mod deadlines;
+mod debug_fields;
 mod disk;
 mod environment;
 mod file_size_limit;

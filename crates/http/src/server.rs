@@ -10,7 +10,6 @@ mod shutdown_signal;
 pub(crate) mod startup_listener;
 mod unread_settings;
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -295,12 +294,4 @@ impl Server {
     }
 }
 
-impl fmt::Debug for Server {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Server")
-            .field("node", &self.node)
-            .field("routes", &self.routes)
-            .field("address", &self.address)
-            .finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Server { node, routes, address, .. });

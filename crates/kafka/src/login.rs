@@ -1,5 +1,4 @@
 use std::error::Error;
-use std::fmt;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -68,9 +67,5 @@ impl Login {
     }
 }
 
-/// Without the token.
-impl fmt::Debug for KafkaToken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("KafkaToken").field("lifetime", &self.lifetime).finish_non_exhaustive()
-    }
-}
+// Without the token.
+catga_host::debug_fields!(KafkaToken { lifetime, .. });

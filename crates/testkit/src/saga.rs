@@ -7,7 +7,6 @@ mod panics;
 mod report;
 mod scenario;
 
-use std::fmt;
 use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -252,8 +251,4 @@ impl<S: Service, C: Command> SagaTest<S, C> {
     }
 }
 
-impl<S, C> fmt::Debug for SagaTest<S, C> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SagaTest").field("scenario", &self.scenario).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(SagaTest<S, C> { scenario, .. });

@@ -1,5 +1,4 @@
 use std::collections::VecDeque;
-use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -256,11 +255,7 @@ impl InboundConnection {
     }
 }
 
-impl fmt::Debug for InboundConnection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("InboundConnection").field("peer", &self.peer).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(InboundConnection { peer, .. });
 
 /// Discards the queued responses, however the connection ends.
 struct CloseOnDrop<'a>(&'a InboundConnection);

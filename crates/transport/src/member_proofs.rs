@@ -1,7 +1,6 @@
 //! Recognizes the members, which may prove the [local secret](crate::LocalSecret) in place of a configured one.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 
 use catga_core::Fault;
@@ -36,8 +35,4 @@ impl MemberProofs {
     }
 }
 
-impl fmt::Debug for MemberProofs {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("MemberProofs").finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(MemberProofs { .. });

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::time::Duration;
 
 use rcgen::{KeyPair, PKCS_ED25519};
@@ -114,16 +113,6 @@ impl JoinRequest {
     }
 }
 
-impl fmt::Debug for JoinRequest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("JoinRequest").field("request", &self.request).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(JoinRequest { request, .. });
 
-impl fmt::Debug for NodeCertificate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("NodeCertificate")
-            .field("certificate_pem", &self.certificate_pem)
-            .finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(NodeCertificate { certificate_pem, .. });

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -161,11 +160,4 @@ impl Enrolment {
     }
 }
 
-impl fmt::Debug for Enrolment {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Enrolment")
-            .field("cluster", &self.cluster)
-            .field("authority", &self.authority)
-            .finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Enrolment { cluster, authority, .. });

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::io;
 use std::sync::Arc;
 
@@ -129,11 +128,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-impl fmt::Debug for StateMachine {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StateMachine").field("applied", &self.applied).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(StateMachine { applied, .. });
 
 /// The metadata of a snapshot, and its captured state.
 type PendingBuild = (SnapshotMetaOf<TypeConfig>, io::Result<PendingSnapshot>);
@@ -159,8 +154,4 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     }
 }
 
-impl fmt::Debug for SnapshotBuilder {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SnapshotBuilder").finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(SnapshotBuilder { .. });

@@ -1,7 +1,7 @@
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use std::{fmt, io};
 
 use bytes::Bytes;
 use catga_core::Fault;
@@ -227,10 +227,4 @@ impl Drop for SingleNodeLog {
     }
 }
 
-impl fmt::Debug for SingleNodeLog {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SingleNodeLog")
-            .field("leadership", &self.leadership)
-            .finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(SingleNodeLog { leadership, .. });

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -115,8 +114,4 @@ impl dyn StorageContext {
     }
 }
 
-impl<S> fmt::Debug for Store<S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Store").finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Store<S> { .. });

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::Arc;
 
 use crate::StorageContext;
@@ -18,8 +17,4 @@ impl DiskSpace {
     }
 }
 
-impl fmt::Debug for DiskSpace {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DiskSpace").field("full_peers", &self.full_peers).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(DiskSpace { full_peers, .. });

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -27,8 +26,4 @@ impl<T> Renewed<T> {
     }
 }
 
-impl<T> fmt::Debug for Renewed<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Renewed").finish_non_exhaustive()
-    }
-}
+crate::debug_fields!(Renewed<T> { .. });

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -114,11 +113,7 @@ impl OpenListener for StartupListener {
     }
 }
 
-impl fmt::Debug for StartupListener {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StartupListener").field("address", &self.address).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(StartupListener { address, .. });
 
 fn router(host: &Arc<dyn Host>, peers: upgrade::AcceptPeer) -> Router {
     let (unmatched, other_method) = (host.clone(), host.clone());

@@ -1,5 +1,4 @@
 use std::collections::BTreeMap;
-use std::fmt;
 use std::future::ready;
 use std::sync::Arc;
 
@@ -164,11 +163,7 @@ impl RecordingApplier {
     }
 }
 
-impl fmt::Debug for RecordingApplier {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RecordingApplier").field("run", &self.run).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(RecordingApplier { run, .. });
 
 impl State {
     /// `(term, index, length, entry)*`.

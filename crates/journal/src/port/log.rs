@@ -1,4 +1,3 @@
-use std::fmt;
 use std::future::{pending, ready};
 use std::sync::Arc;
 
@@ -238,11 +237,7 @@ impl From<LogSnapshot> for PendingSnapshot {
     }
 }
 
-impl fmt::Debug for PendingSnapshot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PendingSnapshot").field("upto", &self.upto).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(PendingSnapshot { upto, .. });
 
 /// The reason why an entry was not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -71,11 +70,7 @@ impl Future for Pending {
     }
 }
 
-impl fmt::Debug for Pending {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Pending").finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Pending { .. });
 
 /// The fault of a commit whose verdict sender was dropped.
 #[cold]
@@ -107,8 +102,4 @@ impl Future for Counted {
     }
 }
 
-impl fmt::Debug for Counted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Counted").finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Counted { .. });

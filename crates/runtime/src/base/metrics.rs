@@ -1,6 +1,5 @@
 //! The registry of a node's metrics, and the metrics of its handlers.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -121,11 +120,7 @@ impl Metrics {
     }
 }
 
-impl fmt::Debug for Metrics {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Metrics").finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Metrics { .. });
 
 impl HandlerMetrics {
     /// A saga may take any time.

@@ -9,7 +9,6 @@ mod live;
 mod past_state;
 mod selection;
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -311,13 +310,4 @@ impl Events {
     }
 }
 
-impl fmt::Debug for Events {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Events")
-            .field("selection", &self.selection)
-            .field("after", &self.after)
-            .field("before", &self.before)
-            .field("is_back", &self.is_back)
-            .finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Events { selection, after, before, is_back, .. });

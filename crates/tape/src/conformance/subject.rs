@@ -91,13 +91,7 @@ impl Subject {
     }
 }
 
-impl fmt::Debug for Subject {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Subject")
-            .field("backlog_bytes", &self.backlog_bytes)
-            .finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Subject { backlog_bytes, .. });
 
 /// The default test record for `place`.
 pub fn record(place: u64) -> Bytes {

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -95,14 +94,7 @@ impl Fault {
     }
 }
 
-impl fmt::Debug for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Fault")
-            .field("call", &self.call)
-            .field("trigger", &self.trigger)
-            .finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Fault { call, trigger, .. });
 
 /// The active faults.
 #[derive(Debug, Default)]

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -126,8 +125,4 @@ impl Serve for RequestAdapter {
     }
 }
 
-impl fmt::Debug for ClusterPeers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClusterPeers").field("member", &self.member).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(ClusterPeers { member, .. });

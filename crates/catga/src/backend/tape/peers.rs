@@ -1,4 +1,3 @@
-use std::fmt;
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
@@ -164,8 +163,4 @@ impl RequestHandler for RequestAdapter {
     }
 }
 
-impl fmt::Debug for TapePeers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TapePeers").field("courier", &self.courier).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(TapePeers { courier, .. });

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::Arc;
 
 use catga_host::Host;
@@ -49,8 +48,4 @@ impl<A: Authenticator> From<A> for Authentication {
     }
 }
 
-impl fmt::Debug for Authentication {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Authentication").field("prefix", &self.prefix).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Authentication { prefix, .. });

@@ -5,8 +5,6 @@
 //! over the blocks, all 64-bit little-endian; the number of blocks; for each block its position, in
 //! units of the frame alignment, and the end of its first key in the keys, both 32-bit; the keys.
 
-use std::fmt;
-
 use bytes::{Buf, BufMut, Bytes};
 
 /// The frame alignment, in which positions are counted.
@@ -131,11 +129,4 @@ impl Footer {
     }
 }
 
-impl fmt::Debug for Footer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Footer")
-            .field("count", &self.count)
-            .field("blocks", &self.blocks)
-            .finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Footer { count, blocks, .. });
