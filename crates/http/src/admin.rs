@@ -170,14 +170,11 @@ const REMOVE: BuiltIn = BuiltIn {
     path: "/cluster/members/{name}",
     name: "RemoveMember",
     summary: "Removes a member from the cluster, whether it is running or not",
-    for_operators: true,
     role: None,
     params: &[("name", "The name of the member")],
-    query: &[],
-    takes_body: false,
     status: "204",
     answer: "Done",
-    reply: None,
+    ..BuiltIn::FOR_OPERATORS
 };
 
 const PROMOTE: BuiltIn = BuiltIn {

@@ -32,14 +32,11 @@ const LOST: BuiltIn = BuiltIn {
     path: "/cluster/imports/{application}/lost",
     name: "ShowImportLosses",
     summary: "Shows what an imported application has lost, such as by a restore",
-    for_operators: true,
     role: Some(Role::Reader),
     params: &[("application", "The name of the import")],
-    query: &[],
-    takes_body: false,
-    status: "200",
     answer: "The lost `steps`, and the number of lost `copiedEffects`",
     reply: Some(object),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 const RESUME: BuiltIn = BuiltIn {

@@ -22,14 +22,11 @@ pub(super) const OPERATION: BuiltIn = BuiltIn {
     path: "/cluster/backup",
     name: "MakeBackup",
     summary: "Makes a backup in the backup directory of the node",
-    for_operators: true,
     role: None,
-    params: &[],
-    query: &[],
-    takes_body: false,
     status: "201",
     answer: "The backup is complete",
     reply: Some(named::<BackupMade>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 /// A complete backup.

@@ -133,14 +133,10 @@ const SHOW: BuiltIn = BuiltIn {
     path: "/cluster/catalog",
     name: "ShowCatalog",
     summary: "Lists the messages, handlers, routes, readers, imports and exports of this node",
-    for_operators: true,
     role: Some(Role::Viewer),
-    params: &[],
-    query: &[],
-    takes_body: false,
-    status: "200",
     answer: "The catalog",
     reply: Some(named::<Catalog>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 async fn show(State(state): State<AdminState>, request: AdminRequest) -> Response {

@@ -46,14 +46,12 @@ const LIST: BuiltIn = BuiltIn {
     path: "/cluster/subscribers/{subscriber}/dead-letters",
     name: "ListDeadLetters",
     summary: "Lists the events that a subscriber could not process",
-    for_operators: true,
     role: Some(Role::Viewer),
     params: &[SUBSCRIBER],
     query: &[DISCARDED],
-    takes_body: false,
-    status: "200",
     answer: "The dead letters, oldest first",
     reply: Some(named::<DeadLetters>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 const RETRY: BuiltIn = BuiltIn {

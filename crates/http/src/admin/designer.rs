@@ -23,14 +23,10 @@ const LIST: BuiltIn = BuiltIn {
     path: "/cluster/designer/outlines",
     name: "ListOutlines",
     summary: "Lists the sagas of this node, with the outlines and the text of their functions",
-    for_operators: true,
     role: Some(Role::Reader),
-    params: &[],
-    query: &[],
-    takes_body: false,
-    status: "200",
     answer: "The sagas. Only a build with `debug_assertions` has outlines",
     reply: Some(named::<Outlines>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 #[derive(Serialize, ToSchema)]

@@ -101,9 +101,7 @@ const EVENTS: BuiltIn = BuiltIn {
     path: "/events",
     name: "HistoryOfAll",
     summary: "Reads recorded events; with `Accept: text/event-stream` live",
-    for_operators: true,
     role: Some(Role::Reader),
-    params: &[],
     query: &[
         param("stream", ParamType::Text, "Events of this stream, such as `order/17`"),
         NAME,
@@ -115,10 +113,9 @@ const EVENTS: BuiltIn = BuiltIn {
         BACKWARDS,
         MOST,
     ],
-    takes_body: false,
-    status: "200",
     answer: "The events, and where the next ones are",
     reply: Some(named::<EventList>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 const STREAM: BuiltIn = BuiltIn {

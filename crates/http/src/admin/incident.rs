@@ -36,9 +36,7 @@ const EXPORT: BuiltIn = BuiltIn {
     path: "/cluster/incident",
     name: "ExportIncident",
     summary: "Exports the current run of a saga, or streams up to a position, as a file for tests",
-    for_operators: true,
     role: Some(Role::Reader),
-    params: &[],
     query: &[
         param("command", "The name of the saga's command"),
         param("key", "The key of the saga"),
@@ -47,10 +45,9 @@ const EXPORT: BuiltIn = BuiltIn {
         param("position", "The streams end with this position; by default with the latest"),
         param("before", "The streams end before this position"),
     ],
-    takes_body: false,
-    status: "200",
     answer: "The incident file, of at most 32 MiB. Only `catga-testkit` reads it",
     reply: Some(object),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 /// What a request asks for.

@@ -24,14 +24,11 @@ const LIST: BuiltIn = BuiltIn {
     path: "/cluster/leases",
     name: "ListLeases",
     summary: "Lists the leases of all nodes",
-    for_operators: true,
     role: Some(Role::Reader),
-    params: &[],
     query: &[FROM, LIMIT],
-    takes_body: false,
-    status: "200",
     answer: "A page: `items`, each with `name`, `node`, `token` and `since`, and `next` unless it is the last",
     reply: Some(named::<Leases>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 /// A page of leases.

@@ -24,14 +24,10 @@ const NODES: BuiltIn = BuiltIn {
     path: "/cluster/nodes",
     name: "ListClusterNodes",
     summary: "Asks each member for its state and its findings",
-    for_operators: true,
     role: Some(Role::Viewer),
-    params: &[],
-    query: &[],
-    takes_body: false,
-    status: "200",
     answer: "The members, at most 2 s ago",
     reply: Some(named::<ClusterNodes>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 const SECONDS: QueryParam = QueryParam {

@@ -39,14 +39,10 @@ const LIST: BuiltIn = BuiltIn {
     path: "/cluster/passes",
     name: "ListDashboardPasses",
     summary: "Lists the passes of the dashboard that work at this node",
-    for_operators: true,
     role: None,
-    params: &[],
-    query: &[],
-    takes_body: false,
-    status: "200",
     answer: "The passes, by their expiry",
     reply: Some(named::<PassList>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 const CREATE: BuiltIn = BuiltIn {

@@ -24,7 +24,6 @@ const ERASE: BuiltIn = BuiltIn {
     path: "/cluster/people/{person}/erase",
     name: "ErasePerson",
     summary: "Erases a person: the personal data cannot be decrypted any more",
-    for_operators: true,
     role: None,
     params: &[("person", "The id of the person")],
     query: &[QueryParam {
@@ -32,10 +31,9 @@ const ERASE: BuiltIn = BuiltIn {
         kind: ParamType::Text,
         description: "The reason, which the journal keeps. It must have no personal data",
     }],
-    takes_body: false,
     status: "204",
     answer: "The person is erased",
-    reply: None,
+    ..BuiltIn::FOR_OPERATORS
 };
 
 const ROTATE: BuiltIn = BuiltIn {

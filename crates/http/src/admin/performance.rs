@@ -31,14 +31,10 @@ const ADVICE: BuiltIn = BuiltIn {
     path: "/cluster/advice",
     name: "ListAdvice",
     summary: "Says what slows the cluster down, and what to do about it",
-    for_operators: true,
     role: Some(Role::Viewer),
-    params: &[],
-    query: &[],
-    takes_body: false,
-    status: "200",
     answer: "The advice; none for a healthy cluster",
     reply: Some(named::<AdviceList>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 const MESSAGE: QueryParam = QueryParam {

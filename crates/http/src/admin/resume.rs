@@ -18,14 +18,10 @@ const RESUME: BuiltIn = BuiltIn {
     path: "/cluster/resume",
     name: "ResumeRestored",
     summary: "Lets the sagas, sends and schedules of a restored backup run",
-    for_operators: true,
     role: None,
-    params: &[],
-    query: &[],
-    takes_body: false,
     status: "204",
     answer: "The request is recorded",
-    reply: None,
+    ..BuiltIn::FOR_OPERATORS
 };
 
 async fn resume(request: AdminRequest) -> Response {

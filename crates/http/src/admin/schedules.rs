@@ -25,14 +25,10 @@ const LIST: BuiltIn = BuiltIn {
     path: "/cluster/schedules",
     name: "ListSchedules",
     summary: "Lists the schedules",
-    for_operators: true,
     role: Some(Role::Viewer),
-    params: &[],
-    query: &[],
-    takes_body: false,
-    status: "200",
     answer: "`items`, each with `name`, `cron`, `last` and `next`",
     reply: Some(named_object::<Schedules>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 const REMOVE: BuiltIn = BuiltIn {

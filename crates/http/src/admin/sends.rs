@@ -55,14 +55,11 @@ const LIST: BuiltIn = BuiltIn {
     path: "/cluster/sends",
     name: "ListSends",
     summary: "Lists the sends that have not run",
-    for_operators: true,
     role: Some(Role::Viewer),
-    params: &[],
     query: &[DEAD_LETTERS, FROM, LIMIT],
-    takes_body: false,
-    status: "200",
     answer: "A page: `items`, and `next` unless it is the last",
     reply: Some(named_object::<Sends>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 const SHOW: BuiltIn = BuiltIn {

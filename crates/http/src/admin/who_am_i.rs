@@ -33,14 +33,10 @@ const WHO_AM_I: BuiltIn = BuiltIn {
     path: "/cluster/whoami",
     name: "DashboardWhoAmI",
     summary: "Shows the name and the role of the sender, and what the dashboard needs to know about this node",
-    for_operators: true,
     role: Some(Role::Viewer),
-    params: &[],
-    query: &[],
-    takes_body: false,
-    status: "200",
     answer: "The sender and the node",
     reply: Some(named::<WhoAmI>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 /// What does not change while a server runs. It is an extension of each request to an unreserved route.

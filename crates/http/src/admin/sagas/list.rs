@@ -50,14 +50,11 @@ pub(super) const OPERATION: BuiltIn = BuiltIn {
     path: "/cluster/sagas",
     name: "ListSagas",
     summary: "Lists sagas, by default those that have not ended",
-    for_operators: true,
     role: Some(Role::Viewer),
-    params: &[],
     query: &[STATE, COMMAND, KEY, CAUSE, SEEN, GROUP, FROM, LIMIT],
-    takes_body: false,
-    status: "200",
     answer: "A page, or with `group` the groups. A viewer always gets counts",
     reply: Some(named_object::<schemas::Found>),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 /// The open sagas as a viewer sees them.

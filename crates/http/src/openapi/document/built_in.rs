@@ -61,6 +61,22 @@ impl ParamType {
 }
 
 impl BuiltIn {
+    /// The defaults of a route for operators. Each route sets its method, its texts and its role.
+    pub(crate) const FOR_OPERATORS: Self = Self {
+        method: Method::GET,
+        path: "",
+        name: "",
+        summary: "",
+        for_operators: true,
+        role: None,
+        params: &[],
+        query: &[],
+        takes_body: false,
+        status: "200",
+        answer: "",
+        reply: None,
+    };
+
     pub(super) fn add_to(&self, document: &mut Document<'_>) {
         let mut parameters = parameters::of_path(self.path, |_| text());
         for parameter in &mut parameters {
