@@ -1,6 +1,7 @@
 //! The errors of the framework. It owns their codes, and what each says about a retry.
 
 mod for_callers;
+pub(crate) mod quote;
 
 use std::fmt;
 use std::time::Duration;

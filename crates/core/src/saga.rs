@@ -25,6 +25,8 @@ pub use self::link::SagaInfo;
 pub use self::request::{Action, EventMatcher, RequestId, StepRequest};
 pub use self::result::{AttemptError, StepResult};
 pub use self::step::Step;
+#[doc(hidden)]
+pub use crate::fault::quote::QUOTE;
 use crate::{
     Answer, Command, Context, DomainError, Due, Fault, Format, Reread, StreamEvent, StreamKey,
     StreamName, Timestamp, Wire,

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::fault::quote::QUOTE;
 use crate::format::encoded::with_buffer;
 use crate::format::value_hash::{changed_field, value_hash};
 use crate::{DecodeError, EncodeError, Fault, FaultCode, Format};
@@ -128,16 +129,16 @@ impl ReadBackError {
 impl fmt::Display for ReadBackError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unencodable(error) => write!(f, "cannot be encoded: {error}"),
+            Self::Unencodable(error) => write!(f, "cannot be encoded{QUOTE}{error}"),
             Self::Unreadable(error) => write!(
                 f,
-                "cannot be read back: {error}. Within `tag`, `flatten` and `untagged` write \
+                "cannot be read back{QUOTE}{error}. Within `tag`, `flatten` and `untagged` write \
                  `#[serde(with = \"catga::text\")]`"
             ),
             Self::Changed { field } => {
                 f.write_str("is read back as another value")?;
                 if let Some(field) = field {
-                    write!(f, ": `{field}` differs")?;
+                    write!(f, "{QUOTE}`{field}` differs")?;
                 }
                 f.write_str(
                     ". `Some(None)` and `Some(())` are read as `None`, and a variant of an \

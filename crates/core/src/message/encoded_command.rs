@@ -3,6 +3,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
+use crate::fault::quote::quoting;
 use crate::{Fault, Message, check, read_back};
 
 /// A command as the journal stores it until it runs.
@@ -26,7 +27,7 @@ impl EncodedCommand {
     pub fn of<C: Message>(command: &C) -> Result<Self, Fault> {
         // Not `invalid-message`, which would blame the caller of the handler.
         check(command).map_err(|fault| {
-            Fault::internal(format!("command `{}` is invalid: {}", C::NAME, fault.message()))
+            Fault::internal(quoting(&format!("command `{}` is invalid", C::NAME), &fault.message()))
         })?;
         let read = read_back::<C::Format, C>(command);
         let read = read.map_err(|error| error.fault(format_args!("command `{}`", C::NAME)))?;

@@ -6,6 +6,7 @@ use std::task::{Context, Poll, Waker};
 
 use super::link::{Link, LinkState, OpenStep};
 use super::{AttemptError, RequestId, Saga, SagaInfo, StepRequest, StepResult};
+use crate::fault::quote::quoting;
 use crate::{CatchPanic, CurrentCall, JobHandle, StreamName, Timestamp};
 
 /// How often a function may wake itself between two results. Combinators do so a few times.
@@ -69,7 +70,7 @@ impl Driver {
                 let polled =
                     call.enter(|| Pin::new(&mut function).poll(&mut Context::from_waker(waker)));
                 polled.map(|end| {
-                    end.unwrap_or_else(|panic| Err(format!("the function panicked: {panic}")))
+                    end.unwrap_or_else(|panic| Err(quoting("the function panicked", &panic)))
                 })
             });
             state.is_driving = false;

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use crate::fault::quote::quoting;
 use crate::{
     Command, Due, EncodedCommand, Event, EventShape, Format, RecordedEvent, Reread, Retry,
     StreamName, Timestamp, payload_hash,
@@ -101,7 +102,8 @@ impl StepRequest {
         now: Timestamp,
         action: fn(Due) -> Action,
     ) -> Result<Self, String> {
-        let due = due.checked(now).map_err(|why| format!("invalid `{operation}`: {why}"))?;
+        let due =
+            due.checked(now).map_err(|why| quoting(&format!("invalid `{operation}`"), &why))?;
         let digest = match due {
             Due::After(duration) => duration.as_millis() as u64,
             Due::At(time) => time.as_millis(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::call::ExternalCall;
 use super::link::Link;
 use super::{RequestId, StepRequest, StepResult};
+use crate::fault::quote::quoting;
 use crate::stream::checked_name;
 use crate::{Answer, Command, Due, EncodedCommand, Retry, StreamKey};
 
@@ -96,7 +97,7 @@ impl<'s, T> Step<'s, T> {
             None => (Err("its options change after it was polled".to_owned()), label.as_str()),
         };
         if let Err(why) = changed {
-            link.lock().violate(format!("invalid step `{label}`: {why}"));
+            link.lock().violate(quoting(&format!("invalid step `{label}`"), &why));
         }
         self
     }
@@ -153,7 +154,8 @@ impl<T> Future for Step<'_, T> {
                 Poll::Ready(value)
             }
             Err(why) => {
-                state.violate(format!("cannot decode the recorded result of `{label}`: {why}"));
+                let own = format!("cannot decode the recorded result of `{label}`");
+                state.violate(quoting(&own, &why));
                 Poll::Pending
             }
         }

@@ -13,7 +13,8 @@ mod tests;
 
 use std::time::Duration;
 
-use catga_core::FaultCode;
+pub(crate) use catga_core::saga::QUOTE;
+use catga_core::{Fault, FaultCode, FaultReason};
 
 /// Begins the error of an attempt that has reached its time limit.
 pub(crate) const TIMED_OUT: &str = "the attempt timed out after";
@@ -26,12 +27,12 @@ pub(crate) const AT_WORK: &str =
 /// The error of an inbox's message with the id of another one. In every build it begins with [`FOREIGN_ID`].
 pub(crate) const OTHER_CONTENT: &str =
     "an earlier message had its id and another body, type or key, or other headers";
-/// In the reason of a blocked saga, ends Catga's own words. What follows may quote the program.
-pub(crate) const QUOTE: &str = ": ";
-/// In such a reason, precedes the name of a compensation.
+/// In the reason of a blocked saga, precedes the name of a compensation.
 pub(crate) const COMPENSATION: &str = "compensation ";
 
 const FOREIGN_ID: &str = "an earlier message had its id";
+/// The standard library writes it before the number of an error.
+const OS_ERROR: &str = "(os error ";
 const WAIT: &str = " (retry after ";
 
 /// The longest wait, so that a wrong header of another system does not stop the work for days.
@@ -132,6 +133,12 @@ pub(crate) fn without_wait(error: &str) -> String {
 /// True for the node's own error about a time limit. An error of the program begins with its code.
 pub(crate) fn is_own_timeout(error: &str) -> bool {
     error.starts_with(TIMED_OUT)
+}
+
+/// True for an error of the operating system. The journal of a program may only quote it, and give no reason.
+pub(crate) fn is_io(fault: &Fault) -> bool {
+    fault.reason() == Some(FaultReason::Io)
+        || (fault.code() == FaultCode::Internal && fault.message().contains(OS_ERROR))
 }
 
 /// Catga's own words in the reason of a blocked saga, and what they quote.

@@ -18,8 +18,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{
-    Fault, FaultCode, FaultReason, Offset, Position, Projection, Quarantined, RecordedEvent,
-    ViewCell, panic_message,
+    Fault, FaultCode, Offset, Position, Projection, Quarantined, RecordedEvent, ViewCell,
+    panic_message,
 };
 use catga_host::{BoxFuture, Host, Task, timeout};
 use catga_journal::{Journal, Watermark};
@@ -28,6 +28,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use self::checkpointer::Checkpointer;
 use self::erased::ErasedProjection;
 use crate::base::context::NodeContext;
+use crate::base::error_marks;
 use crate::base::race::yield_now;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::command::Commands;
@@ -55,7 +56,7 @@ pub(crate) fn is_retried_read(fault: &Fault) -> bool {
 /// True if background work waits after such a `fault`. That includes an error of the operating system, such as that of
 /// a volume which is not mounted yet.
 pub(crate) fn is_outage_of_reads(fault: &Fault) -> bool {
-    is_retried_read(fault) || fault.reason() == Some(FaultReason::Io)
+    is_retried_read(fault) || error_marks::is_io(fault)
 }
 
 #[derive(Debug, Default)]

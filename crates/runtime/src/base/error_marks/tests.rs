@@ -1,7 +1,5 @@
 //! Texts as earlier builds store, send and read them. They are never changed.
 
-use catga_core::Fault;
-
 use super::*;
 use crate::base::supervisor::Interrupted;
 
@@ -93,4 +91,13 @@ fn the_answer_of_a_cancelled_saga_has_its_reason() {
     let stored = "saga trip/k was cancelled: fraud [not shown to its caller]";
     assert_eq!(message(&"trip/k", &private("fraud"), true), stored);
     assert_eq!(public_part(stored), "saga trip/k was cancelled");
+}
+
+#[test]
+fn an_internal_fault_may_quote_the_operating_system() {
+    let text = format!("cannot read: {}", std::io::Error::from_raw_os_error(5));
+    assert!(is_io(&Fault::internal(text.clone())));
+    assert!(!is_io(&Fault::new(FaultCode::Unreadable, text)));
+    assert!(is_io(&Fault::internal("no volume").with_reason(FaultReason::Io)));
+    assert!(!is_io(&Fault::internal("no volume")));
 }
