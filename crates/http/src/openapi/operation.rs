@@ -1,3 +1,4 @@
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -91,29 +92,54 @@ pub(crate) struct Operation {
     pub(crate) handler: Handler,
 }
 
+/// What an operation takes from the type of its message.
+struct MessageType {
+    name: &'static str,
+    schema: fn(Usage) -> TypeSchema,
+    schema_name: fn() -> Cow<'static, str>,
+    has_reply: bool,
+    reply: fn(Usage) -> TypeSchema,
+    reply_name: fn() -> Cow<'static, str>,
+    is_handled_by: fn(&Node) -> bool,
+    annotated_fields: &'static [&'static str],
+    rejections: Rejections,
+}
+
 impl Operation {
     pub(crate) fn of<M>(path: &str, route: &RouteOptions) -> Self
     where
         M: catga_core::Request + ToSchema,
         M::Reply: ToSchema,
     {
+        let message = MessageType {
+            name: M::NAME,
+            schema: TypeSchema::of::<M>,
+            schema_name: M::name,
+            has_reply: !reply::is_empty::<M::Reply>(),
+            reply: TypeSchema::of::<M::Reply>,
+            reply_name: <M::Reply as ToSchema>::name,
+            is_handled_by: Node::handles::<M>,
+            annotated_fields: M::ANNOTATED_FIELDS,
+            rejections: <M::Error as DomainError>::REJECTIONS,
+        };
+        Self::new(path, route, &message)
+    }
+
+    fn new(path: &str, route: &RouteOptions, message: &MessageType) -> Self {
         let is_command = route.method != Method::GET;
-        let schema = TypeSchema::of::<M>(match is_command {
+        let schema = (message.schema)(match is_command {
             true if route.ignores_unknown_fields => Usage::OpenBody,
             true => Usage::Body,
             false => Usage::Other,
         });
         let description = schema.root["description"].as_str();
         let summary = description.and_then(|text| text.lines().next()).map(ToOwned::to_owned);
-        let is_paged = <M::Reply as ToSchema>::name() == PAGED;
-        let has_reply = !reply::is_empty::<M::Reply>();
-        let reply = has_reply.then(|| TypeSchema::of::<M::Reply>(Usage::Other));
         Self {
             is_live: route.is_live,
-            is_paged,
+            is_paged: (message.reply_name)() == PAGED,
             method: route.method.clone(),
             path: path.to_owned(),
-            name: route.operation.clone().unwrap_or_else(|| M::name().into_owned()),
+            name: route.operation.clone().unwrap_or_else(|| (message.schema_name)().into_owned()),
             summary: route.summary.clone().or(summary),
             is_command,
             creates: route.creates,
@@ -122,13 +148,13 @@ impl Operation {
             ignores_unknown_fields: route.ignores_unknown_fields,
             version_field: route.version_field.clone(),
             answer_path: None,
-            message: M::NAME,
-            is_handled_by: Node::handles::<M>,
+            message: message.name,
+            is_handled_by: message.is_handled_by,
             fields: Arc::new(Fields::of(&schema)),
-            annotated_fields: M::ANNOTATED_FIELDS,
+            annotated_fields: message.annotated_fields,
             schema,
-            reply,
-            rejections: <M::Error as DomainError>::REJECTIONS,
+            reply: message.has_reply.then(|| (message.reply)(Usage::Other)),
+            rejections: message.rejections,
             handler: Handler::Elsewhere,
         }
     }

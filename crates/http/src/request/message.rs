@@ -2,20 +2,21 @@
 
 pub(crate) mod draft;
 pub(crate) mod json_with_params;
+mod watch;
+mod watched;
 mod whole_numbers;
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 
 use catga_core::{Decryption, FieldFaults};
 use catga_host::{NotUtf8, without_mark};
 use serde::de::IgnoredAny;
-use serde_ignored::Path;
 use serde_json::Error;
-use serde_path_to_error::Track;
 
-use self::draft::{Draft, Source, Watch};
+use self::draft::{Draft, Source};
 use self::json_with_params::JsonWithParams;
+use self::watch::{Watch, unknown_field};
 use crate::base::invalid::Invalid;
 use crate::request::fields::Fields;
 use crate::request::params::Params;
@@ -34,7 +35,7 @@ pub(crate) fn from_path<'p>(
     path: impl Iterator<Item = (&'p str, &'p str)>,
 ) -> bool {
     let mut values = path.map(|(name, text)| (name, ParamValue::one(fields, name, text)));
-    decode(draft, Source::Path(&mut values), None, None).is_ok()
+    decode(draft, Source::Params(&mut values), &Watch::default()).is_ok()
 }
 
 /// Reads a message from a body and the parameters of the path or the query string. True if it is valid.
@@ -93,7 +94,7 @@ fn misspelt_param(draft: &mut dyn Draft, params: &Params<'_>) -> Option<Invalid>
     params.unknown().take(UNKNOWN_MAX).find_map(|(name, value)| {
         let field = params.fields.meant_by(name).filter(|it| params.get(it) != params.get(name))?;
         let mut twice = params.iter().chain([(name, value)]);
-        let read = decode(draft, Source::Params(&mut twice), None, None);
+        let read = decode(draft, Source::Params(&mut twice), &Watch::default());
         read.is_ok().then(|| Invalid::misspelt(name, field))
     })
 }
@@ -156,16 +157,16 @@ fn attempt(
     body: &[u8],
     params: &Params<'_>,
     found: &RefCell<Vec<Invalid>>,
-    track: Option<&mut Track>,
+    place: Option<&OnceCell<String>>,
 ) -> Result<(), Error> {
-    let unknown = (!params.ignores_unknown_fields).then_some(found);
+    let watch = Watch { unknown: (!params.ignores_unknown_fields).then_some(found), place };
     // serde reads no unit struct from an object.
     let is_ignored = params.ignores_all_fields() && begins_an_object(body);
     if is_ignored {
         serde_json::from_slice::<IgnoredAny>(body)?;
     }
     if body.is_empty() || is_ignored {
-        return decode(draft, Source::Params(&mut params.iter()), unknown, track);
+        return decode(draft, Source::Params(&mut params.iter()), &watch);
     }
     let mut json = serde_json::Deserializer::from_slice(body);
     let source = if params.given.is_empty() {
@@ -173,23 +174,11 @@ fn attempt(
     } else {
         Source::BodyAndPath(JsonWithParams { json: &mut json, params, contradictions: found })
     };
-    decode(draft, source, unknown, track)?;
+    decode(draft, source, &watch)?;
     json.end()
 }
 
-/// Adds the unknown fields to `found`, if that is given.
-fn decode(
-    draft: &mut dyn Draft,
-    source: Source<'_, '_>,
-    found: Option<&RefCell<Vec<Invalid>>>,
-    track: Option<&mut Track>,
-) -> Result<(), Error> {
-    let mut unknown = |path: Path<'_>| {
-        if let Some(found) = found {
-            found.borrow_mut().push(unknown_field(path_text(&path)));
-        }
-    };
-    let watch = Watch { unknown: &mut unknown, track };
+fn decode(draft: &mut dyn Draft, source: Source<'_, '_>, watch: &Watch<'_>) -> Result<(), Error> {
     Decryption::refuse_in(|| draft.decode(source, watch))
 }
 
@@ -203,8 +192,8 @@ fn diagnose(
     invalid: &mut Vec<Invalid>,
 ) {
     let found = RefCell::default();
-    let mut track = Track::new();
-    let Err(error) = attempt(draft, body, params, &found, Some(&mut track)) else { return };
+    let place = OnceCell::new();
+    let Err(error) = attempt(draft, body, params, &found, Some(&place)) else { return };
     if !params.is_query {
         invalid.append(&mut found.into_inner());
     }
@@ -217,11 +206,11 @@ fn diagnose(
     let object: BTreeMap<String, IgnoredAny> = body.unwrap_or_default();
     let is_given = |field: &String| object.contains_key(field) || params.get(field).is_some();
     let missing: Vec<_> = required.iter().filter(|field| !is_given(field)).collect();
-    let (path, reason) = (track.path().to_string(), error.to_string());
+    let (path, reason) = (place.get().map_or(".", String::as_str), error.to_string());
     if params.is_query && (!missing.is_empty() || missing_field(&reason).is_some()) {
         report_unknown(draft, params, invalid);
     }
-    match (missing_field(&reason), path.as_str()) {
+    match (missing_field(&reason), path) {
         (Some(field), ".") if missing.iter().any(|missing| *missing == field) => {}
         (Some(field), ".") => invalid.push(Invalid::field(field, "is required")),
         (Some(field), _) => invalid.push(Invalid::field(format!("{path}.{field}"), "is required")),
@@ -240,33 +229,15 @@ fn report_unknown(draft: &mut dyn Draft, params: &Params<'_>, invalid: &mut Vec<
     }
     // Only serde knows the aliases of a field.
     let found = RefCell::default();
-    drop(decode(draft, Source::Params(&mut params.unknown()), Some(&found), None));
+    let watch = Watch { unknown: Some(&found), place: None };
+    drop(decode(draft, Source::Params(&mut params.unknown()), &watch));
     invalid.append(&mut found.into_inner());
-}
-
-fn unknown_field(name: String) -> Invalid {
-    Invalid::field(name, "is not a field of this message")
 }
 
 /// The missing field that an error of serde names, if it names one.
 fn missing_field(reason: &str) -> Option<&str> {
     let (field, _) = reason.strip_prefix("missing field `")?.split_once('`')?;
     Some(field)
-}
-
-/// The path in the notation of `serde_path_to_error`: `items[2].unitPrice`.
-fn path_text(path: &Path<'_>) -> String {
-    match path {
-        Path::Root => String::new(),
-        Path::Seq { parent, index } => format!("{}[{index}]", path_text(parent)),
-        Path::Map { parent, key } => match path_text(parent) {
-            parent if parent.is_empty() => key.clone(),
-            parent => format!("{parent}.{key}"),
-        },
-        Path::Some { parent }
-        | Path::NewtypeStruct { parent }
-        | Path::NewtypeVariant { parent } => path_text(parent),
-    }
 }
 
 #[cfg(test)]
@@ -373,6 +344,8 @@ mod tests {
         let mut draft = DraftOf::<Order>::command();
         assert!(read(&mut draft, br#"["7",[],null]"#, &nothing, None, &mut invalid));
         assert_eq!(draft.message, Some(order("7")));
+        assert!(!read(&mut draft, br#"["7",[{}],null]"#, &nothing, None, &mut invalid));
+        assert_eq!(invalid[0].sentence(), "[1][0].unitPrice: is required");
     }
 
     #[test]
@@ -403,6 +376,11 @@ mod tests {
                 ],
             ),
             ("", &[], &["orderId: is required"]),
+            (
+                r#"{"n\u006fte":true}"#,
+                &[("orderId", "7")],
+                &["note: invalid type: boolean `true`, expected a string at line 1 column 17"],
+            ),
             (r#"{"items":[{}]}"#, &[("orderId", "7")], &["items[0].unitPrice: is required"]),
             ("{", &[], &["the body is not JSON: EOF while parsing an object at line 1 column 1"]),
             (

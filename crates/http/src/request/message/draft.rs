@@ -4,19 +4,18 @@
 //! closure, and all messages share the code for the types of their fields.
 
 use catga_core::{FieldFaults, Message};
-use serde::Deserializer;
-use serde_ignored::Path;
 use serde_json::Error;
 use serde_json::de::SliceRead;
-use serde_path_to_error::Track;
 
 use super::json_with_params::JsonWithParams;
+use super::watch::Watch;
+use super::watched::Watched;
 use crate::request::params::param_value::{ParamValue, ParamsDeserializer};
 
 /// A message of any type, while it is read.
 pub(crate) trait Draft: Send {
     /// Keeps the first message that is decoded. Later calls only tell whether `source` has one.
-    fn decode(&mut self, source: Source<'_, '_>, watch: Watch<'_>) -> Result<(), Error>;
+    fn decode(&mut self, source: Source<'_, '_>, watch: &Watch<'_>) -> Result<(), Error>;
 
     fn check(&self, faults: &mut FieldFaults);
 
@@ -26,8 +25,6 @@ pub(crate) trait Draft: Send {
 
 /// Where the fields of a message are.
 pub(crate) enum Source<'a, 'de> {
-    /// Parameters that are all fields, and need no [`Watch`].
-    Path(Values<'a, 'de>),
     Params(Values<'a, 'de>),
     Body(Json<'a, 'de>),
     BodyAndPath(JsonWithParams<'de, Json<'a, 'de>>),
@@ -37,17 +34,10 @@ type Values<'a, 'de> = &'a mut dyn Iterator<Item = (&'de str, ParamValue<'de>)>;
 
 type Json<'a, 'de> = &'a mut serde_json::Deserializer<SliceRead<'de>>;
 
-/// What is noted while a message is decoded.
-pub(crate) struct Watch<'a> {
-    pub(super) unknown: &'a mut dyn FnMut(Path<'_>),
-    /// Gets the place of an error.
-    pub(super) track: Option<&'a mut Track>,
-}
-
 /// The draft of an `M`.
 pub(crate) struct DraftOf<M> {
     pub(crate) message: Option<M>,
-    decode: fn(Source<'_, '_>, Watch<'_>) -> Result<M, Error>,
+    decode: fn(Source<'_, '_>, &Watch<'_>) -> Result<M, Error>,
 }
 
 impl<M: Message> DraftOf<M> {
@@ -66,7 +56,7 @@ impl<M: Message> DraftOf<M> {
 }
 
 impl<M: Message> Draft for DraftOf<M> {
-    fn decode(&mut self, source: Source<'_, '_>, watch: Watch<'_>) -> Result<(), Error> {
+    fn decode(&mut self, source: Source<'_, '_>, watch: &Watch<'_>) -> Result<(), Error> {
         let message = (self.decode)(source, watch)?;
         if self.message.is_none() {
             self.message = Some(message);
@@ -85,31 +75,17 @@ impl<M: Message> Draft for DraftOf<M> {
     }
 }
 
-fn with_body<M: Message>(source: Source<'_, '_>, watch: Watch<'_>) -> Result<M, Error> {
+fn with_body<M: Message>(source: Source<'_, '_>, watch: &Watch<'_>) -> Result<M, Error> {
     match source {
-        Source::Body(json) => watched(json, watch),
-        Source::BodyAndPath(merged) => watched(merged, watch),
+        Source::Body(json) => M::deserialize(Watched(json, watch)),
+        Source::BodyAndPath(merged) => M::deserialize(Watched(merged, watch)),
         params => without_body(params, watch),
     }
 }
 
-fn without_body<M: Message>(source: Source<'_, '_>, watch: Watch<'_>) -> Result<M, Error> {
+fn without_body<M: Message>(source: Source<'_, '_>, watch: &Watch<'_>) -> Result<M, Error> {
     match source {
-        Source::Path(values) => M::deserialize(ParamsDeserializer(values)),
-        Source::Params(values) => watched(ParamsDeserializer(values), watch),
+        Source::Params(values) => M::deserialize(Watched(ParamsDeserializer(values), watch)),
         Source::Body(_) | Source::BodyAndPath(_) => unreachable!("the body of a query is not read"),
-    }
-}
-
-fn watched<'de, M: Message, D: Deserializer<'de, Error = Error>>(
-    source: D,
-    Watch { mut unknown, track }: Watch<'_>,
-) -> Result<M, Error> {
-    match track {
-        None => M::deserialize(serde_ignored::Deserializer::new(source, &mut unknown)),
-        Some(track) => {
-            let source = serde_path_to_error::Deserializer::new(source, track);
-            M::deserialize(serde_ignored::Deserializer::new(source, &mut unknown))
-        }
     }
 }

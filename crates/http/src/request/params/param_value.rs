@@ -1,6 +1,6 @@
 use std::borrow::Cow;
 
-use serde::de::value::{MapDeserializer, SeqDeserializer};
+use serde::de::value::{BorrowedStrDeserializer, MapDeserializer, SeqDeserializer};
 use serde::de::{self, IntoDeserializer, Unexpected, Visitor};
 use serde::{Deserializer, forward_to_deserialize_any};
 use serde_json::Error;
@@ -101,7 +101,7 @@ where
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_map(MapDeserializer::new(self.0))
+        visitor.visit_map(MapDeserializer::new(self.0.map(lend_name)))
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(
@@ -124,6 +124,11 @@ where
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option
         unit seq tuple tuple_struct map struct enum identifier ignored_any
     }
+}
+
+/// Saves a copy of the name. A closure would be another type for each visitor.
+fn lend_name<T>((name, value): (&str, T)) -> (BorrowedStrDeserializer<'_, Error>, T) {
+    (BorrowedStrDeserializer::new(name), value)
 }
 
 impl<'de> IntoDeserializer<'de, Error> for ParamValue<'de> {
