@@ -15,4 +15,6 @@ mod port;
 pub use memory::{CallFaults, MemoryCalls, MemoryTransport};
 pub use message::{CallRequest, CallResponse, Headers};
 pub use names::{check_application, check_message};
+#[doc(hidden)]
+pub use port::TRUST_ADVICE;
 pub use port::{CallError, CallHandler, CallTransport, Serving};

@@ -6,6 +6,9 @@ use catga_host::{BoxFuture, Host};
 
 use crate::{CallRequest, CallResponse};
 
+/// Ends an error about an unprotected NATS server. The command line names its own option in place of it.
+pub const TRUST_ADVICE: &str = "call `NatsCalls::trust_network`";
+
 /// Carries calls between applications. It is displayed as the medium and this application's name there, without
 /// credentials.
 ///

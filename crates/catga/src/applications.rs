@@ -5,6 +5,8 @@
 
 mod nats_by_variables;
 
+#[doc(hidden)]
+pub use catga_calls::TRUST_ADVICE;
 pub use catga_calls::{CallFaults, MemoryCalls, MemoryTransport};
 #[cfg(feature = "http")]
 pub use catga_http::HttpCalls;

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use async_nats::StatusCode;
 use bytes::Bytes;
 use catga_calls::{
-    CallError, CallHandler, CallRequest, CallResponse, CallTransport, Serving, check_application,
-    check_message,
+    CallError, CallHandler, CallRequest, CallResponse, CallTransport, Serving, TRUST_ADVICE,
+    check_application, check_message,
 };
 use catga_host::{BoxFuture, Host};
 use tokio::sync::watch;
@@ -130,8 +130,7 @@ impl CallTransport for NatsCalls {
         }
         Err(format!(
             "NATS at {options} is on other machines, and each of its clients could call as any application: log in \
-             (Nats__User and Nats__Password, Nats__Credentials, or Nats__TlsCert and Nats__TlsKey), or call \
-             `NatsCalls::trust_network`"
+             (Nats__User and Nats__Password, Nats__Credentials, or Nats__TlsCert and Nats__TlsKey), or {TRUST_ADVICE}"
         ))
     }
 
@@ -182,7 +181,7 @@ impl CallTransport for NatsCalls {
             (!is_checked).then(|| {
                 format!(
                     "NATS at {options} asks for no login, so each of its clients can call as any application: give it \
-                     users with permissions, or call `NatsCalls::trust_network`"
+                     users with permissions, or {TRUST_ADVICE}"
                 )
             })
         })

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga::applications::transport::{CallError, CallRequest, CallResponse, CallTransport, header};
-use catga::applications::{HttpCalls, nats_by_variables};
+use catga::applications::{HttpCalls, TRUST_ADVICE, nats_by_variables};
 use catga_host::{Host, TokioHost};
 use clap::Args;
 use serde::Deserialize;
@@ -76,8 +76,7 @@ impl CalleeOptions {
                 nats_by_variables(&crate::config::variables(), caller.trim(), trust_network)?
             }
         };
-        let advice =
-            |why: String| why.replace("call `NatsCalls::trust_network`", "add --trust-network");
+        let advice = |why: String| why.replace(TRUST_ADVICE, "add --trust-network");
         transport.check().map_err(|why| invalid(advice(why)))?;
         let (application, host) = (application.trim().to_owned(), Arc::new(TokioHost::current()));
         Ok(Callee { application, transport, host, wait: Duration::from_secs(wait) })

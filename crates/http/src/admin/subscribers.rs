@@ -29,6 +29,9 @@ pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 5] {
     ]
 }
 
+/// By these words the dashboard tells an ended pause from other conflicts. Never change them.
+const PAUSE_ENDED: &str = "an earlier request";
+
 const SUBSCRIBER: (&str, &str) = ("subscriber", "The name of the subscriber");
 
 const EVENT: QueryParam = QueryParam {
@@ -279,7 +282,7 @@ impl SeenPause {
 fn check_paused_at(was_paused: bool, name: &str, event: HistoryCursor) -> Result<(), Fault> {
     was_paused.then_some(()).ok_or_else(|| {
         let message = format!(
-            "no subscriber `{name}` is paused at the event {event} on this node; an earlier request may have ended the pause"
+            "no subscriber `{name}` is paused at the event {event} on this node; {PAUSE_ENDED} may have ended the pause"
         );
         Fault::new(FaultCode::WrongState, message)
     })
@@ -292,4 +295,16 @@ fn check_paused(was_paused: bool, name: &str, paused: &str) -> Result<(), Fault>
         );
         Fault::new(FaultCode::WrongState, message)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::PAUSE_ENDED;
+
+    #[test]
+    fn the_dashboard_looks_for_the_mark_of_an_ended_pause() {
+        let page =
+            include_str!("../../../../dashboard/src/views/deliveries/SubscriberActions.svelte");
+        assert!(page.contains(&format!("includes('{PAUSE_ENDED}')")));
+    }
 }
