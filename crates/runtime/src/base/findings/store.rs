@@ -29,10 +29,13 @@ impl FindingStore {
     /// Adds `finding`, in place of one with the same code and parameters. Returns true if it is new.
     pub(crate) fn raise(&self, finding: Finding) -> bool {
         let (now, mut raised) = (self.host.now(), self.raised.lock());
-        let count = raised.len();
-        raised.retain(|(it, _)| (it.code, &it.parameters) != (finding.code, &finding.parameters));
-        raised.push((finding, now));
-        raised.len() > count
+        let subject = (finding.code, &finding.parameters);
+        let index = raised.iter().position(|(it, _)| (it.code, &it.parameters) == subject);
+        match index {
+            Some(index) => raised[index] = (finding, now),
+            None => raised.push((finding, now)),
+        }
+        index.is_none()
     }
 
     /// Raises `finding`, and logs it if it is new.
@@ -52,7 +55,7 @@ impl FindingStore {
         self.checked.lock().insert(check.to_owned(), findings);
     }
 
-    /// The findings that have not ended.
+    /// The findings that have not ended. Raised ones keep the order of their first cases.
     pub fn current(&self) -> Vec<Finding> {
         let checked = Vec::from_iter(self.checked.lock().values().flatten().cloned());
         let expires = |code| Declaration::of(code).is_some_and(|it| it.lifetime == Lifetime::Day);
@@ -81,6 +84,7 @@ mod tests {
         assert!(store.raise(FindingCode::KeyEmpty.finding("b").with("command", "b")));
         advance(DAY / 2).await;
         assert!(!store.raise(FindingCode::KeyEmpty.finding("a again").with("command", "a")));
+        assert_eq!(messages(&store), ["cause", "a again", "b"]);
         advance(DAY / 2).await;
         assert_eq!(messages(&store), ["cause", "a again"]);
         store.clear(FindingCode::RehearsalFailed);
