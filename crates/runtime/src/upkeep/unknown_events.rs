@@ -5,11 +5,13 @@
 
 mod bookmark;
 
+use std::mem;
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_core::sorted::VecSet;
 use catga_core::{Offset, RecordedEvent};
-use catga_host::{BoxFuture, Task};
+use catga_host::{Backoff, BoxFuture, Task};
 use catga_journal::Filter;
 
 use self::bookmark::Bookmark;
@@ -26,14 +28,17 @@ const PAGE: usize = 256;
 /// The reads that a start waits for, so that a short history has its findings at once.
 const START_READS: usize = 16;
 
-/// The number of effects between two bookmarks, each of which costs a sync.
-const BOOKMARK_INTERVAL: u64 = 100_000;
+/// The number of reads between two bookmarks, each of which costs a sync.
+const BOOKMARK_INTERVAL: u64 = 400;
 
 /// The most findings. Further ones show once these are corrected.
 const FOUND_MAX: usize = 16;
 
-/// The most reads that fail: each skips such a share of the history.
-const FAILURES_MAX: u64 = 16;
+/// The most gaps: a failed read postpones such a share of the history.
+const GAPS_MAX: u64 = 16;
+
+/// The wait before the gaps are read again. It grows, since damage may last.
+const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_hours(1));
 
 struct Search {
     commands: Arc<Commands>,
@@ -42,7 +47,9 @@ struct Search {
     end: Offset,
     /// The category and the name of each reported event.
     found: VecSet<(String, Arc<str>)>,
-    has_skipped: bool,
+    /// The start and the end of each postponed part before `upto`, in order.
+    gaps: Vec<(Offset, Offset)>,
+    gap_length: u64,
 }
 
 /// Searches the beginning of the history, and returns the task that searches the rest, if there is one.
@@ -52,18 +59,23 @@ pub(crate) fn search(
 ) -> BoxFuture<'static, Option<Task>> {
     Box::pin(async move {
         let types = commands.releases.namesakes.get().filter(|it| it.has_aggregates())?;
+        let end = commands.node.journal.applied().get();
         let mut search = Search {
             commands: commands.clone(),
             upto: Offset::ZERO,
-            end: commands.node.journal.applied().get(),
+            end,
             found: VecSet::new(),
-            has_skipped: false,
+            gaps: Vec::new(),
+            gap_length: end.0.div_ceil(GAPS_MAX),
         };
         for _ in 0..START_READS {
             search.read_page(types).await;
             if search.upto >= search.end {
-                return None;
+                break;
             }
+        }
+        if search.upto >= end && search.gaps.is_empty() {
+            return None;
         }
         Some(commands.node.host.spawn_behind("unknown-events", Box::pin(search.finish(bookmarks))))
     })
@@ -85,20 +97,32 @@ impl Search {
         {
             self.upto = self.upto.max(offset);
         }
-        let mut marked = self.upto;
+        self.read_to_end(types, bookmark.as_ref()).await;
+        let mut retries = 0;
+        while !self.gaps.is_empty() {
+            host.sleep(RETRY.longest(retries)).await;
+            retries += 1;
+            for gap in mem::take(&mut self.gaps) {
+                (self.upto, self.end) = gap;
+                self.read_to_end(types, bookmark.as_ref()).await;
+            }
+        }
+    }
+
+    async fn read_to_end(&mut self, types: &Namesakes, bookmark: Option<&Bookmark>) {
+        let mut reads = 0_u64;
         while self.upto < self.end {
             self.read_page(types).await;
-            // The next start must find the same events again, and read what this one has skipped.
-            let is_clean = self.found.is_empty() && !self.has_skipped;
+            reads += 1;
+            // The next start must find the same events again, and read what this one has postponed.
+            let is_clean = self.found.is_empty() && self.gaps.is_empty();
             if is_clean
-                && self.upto.0 - marked.0 >= BOOKMARK_INTERVAL
-                && let Some(bookmark) = &bookmark
-                && let Some(stamp) = stamp(journal, self.upto).await
+                && reads.is_multiple_of(BOOKMARK_INTERVAL)
+                && let Some(bookmark) = bookmark
+                && let Some(stamp) = stamp(&*self.commands.node.journal, self.upto).await
+                && let Err(error) = bookmark.write(self.upto, stamp).await
             {
-                marked = self.upto;
-                if let Err(error) = bookmark.write(marked, stamp).await {
-                    tracing::debug!(%error, "cannot store how far the history is searched");
-                }
+                tracing::debug!(%error, "cannot store how far the history is searched");
             }
             yield_now().await;
         }
@@ -110,9 +134,10 @@ impl Search {
             Ok(page) => page,
             // Damage has a finding of its own, and must not hide the later events.
             Err(fault) => {
-                tracing::warn!(%fault, at = %self.upto, "cannot search this part of the history for unknown events");
-                self.upto.0 += self.end.0.div_ceil(FAILURES_MAX);
-                self.has_skipped = true;
+                tracing::warn!(%fault, at = %self.upto, "cannot search this part of the history for unknown events; trying again later");
+                let gap_end = self.end.min(Offset(self.upto.0 + self.gap_length));
+                self.gaps.push((self.upto, gap_end));
+                self.upto = gap_end;
                 return;
             }
         };

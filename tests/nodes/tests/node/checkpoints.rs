@@ -1,6 +1,6 @@
 //! Checkpoints of projections: resuming from them, and rebuilding without them.
 
-mod persistent_journal;
+pub(crate) mod persistent_journal;
 
 use std::path::Path;
 use std::sync::Arc;

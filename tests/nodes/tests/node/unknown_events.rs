@@ -1,5 +1,7 @@
 //! A release renames an event, with and without a past schema.
 
+mod resuming;
+
 use std::path::Path;
 
 use catga::prelude::*;

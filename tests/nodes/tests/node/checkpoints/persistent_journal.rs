@@ -1,13 +1,30 @@
 //! A journal that outlives its nodes, so that a test can restart a node on it.
 
+use std::sync::{Mutex, MutexGuard};
+
 use super::*;
 
 /// A journal in memory that survives its nodes, like one on disk.
 #[derive(Clone, Debug)]
-pub(super) struct PersistentJournal(pub(super) Arc<dyn Journal>);
+pub(crate) struct PersistentJournal(pub(super) Arc<dyn Journal>, Arc<Mutex<Pages>>);
+
+/// How the journal answers reads of pages.
+#[derive(Debug, Default)]
+pub(crate) struct Pages {
+    /// Replaces the limit of each read.
+    pub(crate) limit: Option<usize>,
+    /// Reads of all events fail if they begin before this offset.
+    pub(crate) damaged_upto: u64,
+    /// Where each read has begun.
+    pub(crate) starts: Vec<u64>,
+}
 
 impl PersistentJournal {
-    pub(super) async fn new() -> Self {
+    pub(crate) fn pages(&self) -> MutexGuard<'_, Pages> {
+        self.1.lock().expect("no panic")
+    }
+
+    pub(crate) async fn new() -> Self {
         Self::of(None).await
     }
 
@@ -20,7 +37,7 @@ impl PersistentJournal {
         let opened = Replica::open(host, options, async move |applier| {
             Ok(MemoryLog::open(node, applier, LogLimits::default()))
         });
-        Self(opened.await.expect("a journal in memory opens"))
+        Self(opened.await.expect("a journal in memory opens"), Arc::default())
     }
 }
 
@@ -78,7 +95,12 @@ impl Journal for PersistentJournal {
         filter: &'a Filter,
         limit: usize,
     ) -> BoxFuture<'a, Result<Page, Fault>> {
-        self.0.page(after, filter, limit)
+        let mut pages = self.pages();
+        pages.starts.push(after.0);
+        if after.0 < pages.damaged_upto && matches!(filter, Filter::All) {
+            return Box::pin(async { Err(Fault::internal("damaged")) });
+        }
+        self.0.page(after, filter, pages.limit.unwrap_or(limit))
     }
 
     fn guarantees(&self) -> Guarantees {

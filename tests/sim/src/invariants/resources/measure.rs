@@ -93,6 +93,8 @@ impl MeasuredNode<'_> {
             "checkpoint" | "snapshot" => 2,
             // A checkpoint, its proof, and the temporary file of an interrupted write.
             "view" => 3 * PROJECTIONS,
+            // That of the search for unknown events, and the temporary file of an interrupted write.
+            "bookmark" => 2,
             "cursor" | "known" => NODE_SUBSCRIBERS,
             "reserve" => RESERVED_PIECES,
             // The identity, the initial membership, the lock and the notes of attempts.
@@ -132,6 +134,7 @@ fn kind(path: &Path) -> String {
     let dir = path.parent().and_then(Path::file_name).and_then(|dir| dir.to_str());
     match dir {
         Some("views") => "view".to_owned(),
+        Some("bookmarks") => "bookmark".to_owned(),
         Some("reserve") => "reserve".to_owned(),
         _ => path.extension().unwrap_or_default().to_string_lossy().into_owned(),
     }
