@@ -1,6 +1,13 @@
+//! The formats of payloads. A value goes in and bytes come out, or the reverse.
+
+mod payload;
+mod scalar;
+
 use catga_core::{DecodeError, Decryption, EncodeError, Format};
-use serde::de::{DeserializeOwned, IgnoredAny};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use self::payload::Payload;
 
 /// MessagePack with field names, the default format: compact, self-describing and extensible.
 ///
@@ -8,9 +15,6 @@ use serde::{Deserialize, Serialize};
 /// `flatten`, `tag` or `untagged`.
 #[derive(Clone, Copy, Debug)]
 pub struct MessagePack;
-
-/// The maximum nesting of a payload. The decoder is recursive, and payloads may be malicious.
-const DEPTH_MAX: usize = 128;
 
 impl Format for MessagePack {
     const NAME: &'static str = "msgpack";
@@ -20,7 +24,19 @@ impl Format for MessagePack {
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-        Decryption::allow_stored_in(|| decode_either(bytes))
+        let _stored = Decryption::allow_stored();
+        if is_json(bytes) {
+            return serde_json::from_slice(bytes).map_err(DecodeError::new);
+        }
+        let mut payload = Payload::new(bytes);
+        let value = T::deserialize(&mut payload).map_err(DecodeError::new)?;
+        payload.end()?;
+        Ok(value)
+    }
+
+    #[inline]
+    fn decode_stored<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+        Self::decode(bytes)
     }
 
     /// Uses JSON, a human-readable format: serde's buffer for `flatten`, `tag` and `untagged` expects human-readable
@@ -34,23 +50,9 @@ impl Format for MessagePack {
     }
 }
 
-#[inline]
-fn decode_either<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-    if is_json(bytes) {
-        return serde_json::from_slice(bytes).map_err(DecodeError::new);
-    }
-    let mut reader = rmp_serde::Deserializer::from_read_ref(bytes);
-    reader.set_max_depth(DEPTH_MAX);
-    let value = T::deserialize(&mut reader).map_err(DecodeError::new)?;
-    // The decoder has no position, but it fails to read another marker at the end of the payload.
-    match IgnoredAny::deserialize(&mut reader) {
-        Err(rmp_serde::decode::Error::InvalidMarkerRead(_)) => Ok(value),
-        _ => Err(DecodeError::new("unexpected bytes after the value")),
-    }
-}
-
 /// Returns true for a JSON object, array or string. In MessagePack, each of these first bytes is a complete
 /// value, a small integer.
+#[inline]
 fn is_json(bytes: &[u8]) -> bool {
     bytes.len() > 1 && matches!(bytes[0], b'{' | b'[' | b'"')
 }
@@ -69,12 +71,16 @@ impl Format for Json {
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-        Decryption::allow_stored_in(|| serde_json::from_slice(bytes)).map_err(DecodeError::new)
+        let _stored = Decryption::allow_stored();
+        serde_json::from_slice(bytes).map_err(DecodeError::new)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde::Deserialize;
+    use serde::de::IgnoredAny;
+
     use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]

@@ -56,7 +56,8 @@ pub trait Format: Send + Sync + 'static {
     #[doc(hidden)]
     #[inline]
     fn decode_stored<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-        Decryption::allow_stored_in(|| Self::decode(bytes))
+        let _stored = Decryption::allow_stored();
+        Self::decode(bytes)
     }
 
     /// Appends `value` in an alternative form, which [`decode`](Self::decode) accepts too. Returns false if

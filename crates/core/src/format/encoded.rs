@@ -22,12 +22,26 @@ pub fn encoded<F: Format, T: Serialize + ?Sized>(value: &T) -> Result<Bytes, Enc
 
 /// Calls `write` with an empty buffer that is reused.
 pub(crate) fn with_buffer<T>(write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
-    // Taken, so that a nested call gets another buffer.
-    let mut buffer = BUFFER.take();
-    buffer.clear();
-    let written = write(&mut buffer);
-    if buffer.capacity() <= BUFFER_MAX {
-        BUFFER.set(buffer);
+    write(&mut Buffer::take().0)
+}
+
+/// Taken from the thread until it is dropped, so that a nested call gets another buffer.
+struct Buffer(Vec<u8>);
+
+impl Buffer {
+    #[inline]
+    fn take() -> Self {
+        let mut buffer = BUFFER.take();
+        buffer.clear();
+        Self(buffer)
     }
-    written
+}
+
+impl Drop for Buffer {
+    #[inline]
+    fn drop(&mut self) {
+        if self.0.capacity() <= BUFFER_MAX {
+            BUFFER.set(std::mem::take(&mut self.0));
+        }
+    }
 }

@@ -26,10 +26,7 @@ pub(crate) fn value_hash<T: Serialize + ?Sized>(value: &T) -> Option<u64> {
 /// Names the innermost field of `value` that is missing in `other` or has another value there.
 #[cold]
 pub(crate) fn changed_field<T: Serialize + ?Sized>(value: &T, other: &T) -> Option<String> {
-    let (own, others) = (Inspection::of_fields(), Inspection::of_fields());
-    hash(other, Some(&others)).ok()?;
-    hash(value, Some(&own)).ok()?;
-    own.field_missing_in(others)
+    Inspection::changed_field(&inspect(value), &inspect(other))
 }
 
 /// True if equal values may be encoded differently: `value` contains a sequence or a map of several
@@ -43,9 +40,7 @@ pub fn has_unordered_data<T: Serialize + ?Sized>(value: &T) -> bool {
 /// The names of the fields that `skip_serializing_if` leaves out of `value`.
 #[cold]
 pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<BTreeSet<&'static str>> {
-    let inspection = Inspection::default();
-    hash(value, Some(&inspection)).ok()?;
-    Some(inspection.omitted.into_inner())
+    Inspection::omitted_fields(&inspect(value))
 }
 
 /// The number of single values that a function of `serialize_with` or `with` has written, by the Rust name of serde's
@@ -54,6 +49,13 @@ pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<BTreeSe
 pub(crate) fn converted_fields<T: Serialize + ?Sized>(value: &T) -> VecMap<&'static str, usize> {
     let inspection = Inspection::default();
     hash(value, Some(&inspection)).map(|_| inspection.converted.take()).unwrap_or_default()
+}
+
+/// Serializes a value of any type. Returns false if that fails.
+type Inspect<'a> = &'a dyn Fn(&Inspection) -> bool;
+
+fn inspect<T: Serialize + ?Sized>(value: &T) -> impl Fn(&Inspection) -> bool {
+    move |inspection| hash(value, Some(inspection)).is_ok()
 }
 
 /// The details that the serializer collects besides the hash.
@@ -75,8 +77,17 @@ impl Inspection {
         Self { fields: Some(RefCell::default()), ..Self::default() }
     }
 
-    fn field_missing_in(self, other: Self) -> Option<String> {
-        let (own, others) = (self.fields?.into_inner(), other.fields?.into_inner());
+    fn run(self, value: Inspect<'_>) -> Option<Self> {
+        value(&self).then_some(self)
+    }
+
+    fn omitted_fields(value: Inspect<'_>) -> Option<BTreeSet<&'static str>> {
+        Some(Self::default().run(value)?.omitted.into_inner())
+    }
+
+    fn changed_field(value: Inspect<'_>, other: Inspect<'_>) -> Option<String> {
+        let others = Self::of_fields().run(other)?.fields?.into_inner();
+        let own = Self::of_fields().run(value)?.fields?.into_inner();
         own.into_iter().find(|field| !others.contains(field)).map(|(name, _)| name)
     }
 

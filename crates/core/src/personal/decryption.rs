@@ -124,9 +124,17 @@ impl Decryption {
     #[doc(hidden)]
     #[inline]
     pub fn allow_stored_in<R>(read: impl FnOnce() -> R) -> R {
-        let is_open = matches!(ORIGIN.get(), Origin::Unknown | Origin::Mixed);
-        let _former = FormerOrigin::replace_if(is_open, Origin::Stored);
+        let _stored = Self::allow_stored();
         read()
+    }
+
+    /// As [`allow_stored_in`](Self::allow_stored_in), until the result is dropped. Do not hold it across an `await`.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn allow_stored() -> impl Sized {
+        let is_open = matches!(ORIGIN.get(), Origin::Unknown | Origin::Mixed);
+        FormerOrigin::replace_if(is_open, Origin::Stored)
     }
 
     /// Calls `read`, which deserializes a message from outside. The flag is true if it has read personal data.

@@ -192,15 +192,9 @@ impl Catalog {
             reread: Reread::of::<M::Format, M>,
             reread_reply: Reread::of::<M::Format, M::Reply>,
             reread_rejection: Reread::of::<M::Format, M::Error>,
-            rejection: |error| match error.decode::<M::Format, M::Error>() {
-                Ok(rejection) => rejection.to_string(),
-                Err(error) => error.to_string(),
-            },
-            rejection_code: |error| Some(error.decode::<M::Format, M::Error>().ok()?.code()),
-            is_forbidden: |error| {
-                let rejection = error.decode::<M::Format, M::Error>();
-                rejection.is_ok_and(|it| it.kind() == RejectionKind::Forbidden)
-            },
+            rejection: rejection_text::<M::Format, M::Error>,
+            rejection_code: rejection_code::<M::Format, M::Error>,
+            is_forbidden: is_forbidden::<M::Format, M::Error>,
             from_json: |json| match typed_json::decode::<M>(json.as_bytes()) {
                 Ok(command) => EncodedCommand::of(&command),
                 Err(error) => {
@@ -309,6 +303,18 @@ impl Catalog {
 fn decode<M: Request>(payload: &[u8]) -> Result<M, String> {
     M::Format::decode_stored(payload)
         .map_err(|error| format!("cannot decode the stored command `{}`{QUOTE}{error}", M::NAME))
+}
+
+fn rejection_text<F: Format, E: DomainError>(error: &EncodedRejection) -> String {
+    error.decode::<F, E>().map_or_else(|error| error.to_string(), |it| it.to_string())
+}
+
+fn rejection_code<F: Format, E: DomainError>(error: &EncodedRejection) -> Option<&'static str> {
+    Some(error.decode::<F, E>().ok()?.code())
+}
+
+fn is_forbidden<F: Format, E: DomainError>(error: &EncodedRejection) -> bool {
+    error.decode::<F, E>().is_ok_and(|it| it.kind() == RejectionKind::Forbidden)
 }
 
 /// Runs the commands that come from the journal or from a broker.

@@ -9,7 +9,8 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use catga_core::{
-    Answer, DecodeError, Failure, Fault, FaultCode, Format, Offset, Outcome, Request,
+    Answer, DecodeError, DomainError, Failure, Fault, FaultCode, Format, Offset, Outcome, Request,
+    Wire,
 };
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{AnswerVersion, RecordedOutcome};
@@ -143,15 +144,25 @@ impl CommandVersions {
         outcome: &RecordedOutcome,
         recorded_at: Option<Offset>,
     ) -> Answer<M::Reply, M::Error> {
+        self.decode_as::<M::Format, _, _>(command, outcome, recorded_at)
+    }
+
+    /// Shared by the commands with the same types of answer.
+    fn decode_as<F: Format, R: Wire, E: DomainError>(
+        &self,
+        command: &[u8],
+        outcome: &RecordedOutcome,
+        recorded_at: Option<Offset>,
+    ) -> Answer<R, E> {
         let payload = self.current_answer(command, outcome, recorded_at)?;
         let undecodable = |error: DecodeError| {
             unreadable_outcome(self.name, outcome, recorded_at, &error.to_string())
         };
         match outcome.refused {
-            true => Err(Failure::Domain(
-                outcome.rejection().decode::<M::Format, _>().map_err(undecodable)?,
-            )),
-            false => Ok(M::Format::decode_stored(&payload).map_err(undecodable)?),
+            true => {
+                Err(Failure::Domain(outcome.rejection().decode::<F, _>().map_err(undecodable)?))
+            }
+            false => Ok(F::decode_stored(&payload).map_err(undecodable)?),
         }
     }
 

@@ -12,6 +12,7 @@ use catga_journal::RecordedOutcome;
 use super::field_probe::{Reader, ignored_and_missing};
 use crate::FindingCode;
 use crate::base::context::NodeContext;
+use crate::command::schemas::CommandSchemas;
 
 /// Equal on nodes that run one executable with the same type `M`, which need no comparison. Zero if unknown.
 pub(crate) fn build_of<M: Request>(node: &NodeContext) -> u64 {
@@ -50,15 +51,23 @@ pub(crate) fn check_answer<M: Request>(node: &NodeContext, outcome: &RecordedOut
         true => ("rejection", Reread::of::<M::Format, M::Error>),
         false => ("reply", Reread::of::<M::Format, M::Reply>),
     };
-    let is_direct = match outcome.version {
-        Some(it) => it.reply_since <= M::VERSION && M::past_reply(it.handler).is_none(),
-        None => M::past_reply(1).is_none(),
-    };
-    if is_direct
+    check_part(node, (M::NAME, part), &CommandSchemas::of::<M>(), reader, outcome);
+}
+
+fn check_part(
+    node: &NodeContext,
+    part: (&str, &str),
+    schemas: &CommandSchemas,
+    reader: Reader,
+    outcome: &RecordedOutcome,
+) {
+    let (since, handler) = outcome.version.map_or((0, 1), |it| (it.reply_since, it.handler));
+    if since <= schemas.version
+        && !(schemas.reply.has_past)(handler)
         && let Some((ignored, Some(missing))) =
-            ignored_and_missing(reader, M::Format::digest, &outcome.payload)
+            ignored_and_missing(reader, schemas.digest, &outcome.payload)
     {
-        report_renamed(node, (M::NAME, part), &ignored, &missing);
+        report_renamed(node, part, &ignored, &missing);
     }
 }
 

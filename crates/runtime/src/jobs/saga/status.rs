@@ -123,17 +123,18 @@ impl SagaStatus {
     /// # Errors
     /// `unreadable` if it does not decode as `C`, and `forgotten` if it is not kept any more.
     pub fn input_of<C: Request>(&self) -> Result<C, Fault> {
+        let input = self.current_input(C::NAME, &CommandSchemas::of::<C>())?;
+        C::Format::decode_stored(&input).map_err(|error| unreadable_input(C::NAME, &error))
+    }
+
+    fn current_input(&self, name: &str, schemas: &CommandSchemas) -> Result<Bytes, Fault> {
         if self.forgotten {
-            let message =
-                format!("the input of saga `{}` is forgotten (`limits.ended_sagas`)", C::NAME);
+            let message = format!("the input of saga `{name}` is forgotten (`limits.ended_sagas`)");
             return Err(Fault::new(FaultCode::Forgotten, message));
         }
-        let message = |error| format!("cannot decode the input of saga `{}`: {error}", C::NAME);
         let (payload, schema) = self.encoded_input.clone();
-        CommandSchemas::of::<C>()
-            .payload_of(&StoredCommand { name: C::NAME.to_owned(), schema, payload })
-            .and_then(|input| C::Format::decode_stored(&input).map_err(|error| error.to_string()))
-            .map_err(|error| Fault::new(FaultCode::Unreadable, message(error)))
+        let input = StoredCommand { name: name.to_owned(), schema, payload };
+        schemas.payload_of(&input).map_err(|error| unreadable_input(name, &error))
     }
 
     /// The answer as the caller of the command `C` gets it; none until there is one.
@@ -147,6 +148,10 @@ impl SagaStatus {
     pub fn answer_of<C: Request>(&self) -> Option<Answer<C::Reply, C::Error>> {
         self.encoded_answer.as_ref().map(decode_answer::<C>)
     }
+}
+
+fn unreadable_input(name: &str, why: &dyn std::fmt::Display) -> Fault {
+    Fault::new(FaultCode::Unreadable, format!("cannot decode the input of saga `{name}`: {why}"))
 }
 
 impl SagaAnswer {

@@ -3,7 +3,9 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use catga_core::saga::{Action, StepRequest, StepResult};
-use catga_core::{Answer, EncodedCommand, Fault, FaultCode, Outcome, Request};
+use catga_core::{
+    Answer, DomainError, EncodedCommand, Fault, FaultCode, Format, Outcome, Request, Wire,
+};
 
 use super::event::{Plan, StoredResult};
 use super::run_history::{RecordedStep, RunHistory};
@@ -123,20 +125,28 @@ pub(super) fn may_be_same(
 
 /// Decodes the answer of a saga, whose leader may have a newer release than the caller.
 pub(super) fn decode_answer<M: Request>(answer: &StoredResult) -> Answer<M::Reply, M::Error> {
+    decode_as::<M::Format, _, _>(M::NAME, &CommandSchemas::of::<M>(), answer)
+}
+
+/// Shared by the sagas with the same types of answer.
+fn decode_as<F: Format, R: Wire, E: DomainError>(
+    name: &str,
+    schemas: &CommandSchemas,
+    answer: &StoredResult,
+) -> Answer<R, E> {
     let current = match answer.to_result("") {
-        StepResult::Reply(_) if answer.schema_since > M::VERSION => Err(format!(
+        StepResult::Reply(_) if answer.schema_since > schemas.version => Err(format!(
             "its reply has another schema since version {}, and this release has version {}",
-            answer.schema_since,
-            M::VERSION
+            answer.schema_since, schemas.version
         )),
         StepResult::Reply(reply) => {
-            let version = answer.version().map(|version| version.min(M::VERSION));
-            CommandSchemas::of::<M>().reply_of(M::NAME, version, &reply).map(StepResult::Reply)
+            let version = answer.version().map(|version| version.min(schemas.version));
+            schemas.reply_of(name, version, &reply).map(StepResult::Reply)
         }
         other => Ok(other),
     };
-    current.and_then(StepResult::answer::<M::Format, _, _>).map_err(|why| {
-        let message = format!("cannot decode the recorded answer of saga `{}`: {why}", M::NAME);
+    current.and_then(StepResult::answer::<F, _, _>).map_err(|why| {
+        let message = format!("cannot decode the recorded answer of saga `{name}`: {why}");
         Fault::new(FaultCode::Unreadable, message).with_outcome(Outcome::Unknown)
     })?
 }
