@@ -65,6 +65,16 @@ impl<'a, M: Request> CallFuture<'a, M> {
         if matches!(level, Some(ReadLevel::Local)) && !self.context().is_some_and(is_limited) {
             return self.poll(cx);
         }
+        self.poll_waiting(cx, level)
+    }
+
+    /// Polls a call that waits for its `level` first. Apart from `poll`, which is inlined only with a single caller.
+    #[inline]
+    fn poll_waiting(
+        self: Pin<&mut Self>,
+        cx: &mut task::Context<'_>,
+        level: &mut Option<ReadLevel>,
+    ) -> Poll<Answer<M::Reply, M::Error>> {
         let this = self.project();
         match this.message.take().zip(level.take()) {
             Some((message, level)) => {
@@ -100,7 +110,7 @@ impl<'a, M: Request> CallFuture<'a, M> {
         mut self: Pin<&mut Self>,
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
-        let polled = self.as_mut().poll_at(cx, &mut Some(ReadLevel::Session));
+        let polled = self.as_mut().poll_waiting(cx, &mut Some(ReadLevel::Session));
         self.project().envelope.get_or_insert_default();
         polled
     }
