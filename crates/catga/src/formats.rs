@@ -1,5 +1,6 @@
 //! The formats of payloads. A value goes in and bytes come out, or the reverse.
 
+mod field_names;
 mod payload;
 mod scalar;
 

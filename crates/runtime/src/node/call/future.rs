@@ -68,7 +68,7 @@ impl<'a, M: Request> CallFuture<'a, M> {
         self.poll_waiting(cx, level)
     }
 
-    /// Polls a call that waits for its `level` first. Apart from `poll`, which is inlined only with a single caller.
+    /// Polls a call that waits for its `level` first.
     #[inline]
     fn poll_waiting(
         self: Pin<&mut Self>,
@@ -119,7 +119,8 @@ impl<'a, M: Request> CallFuture<'a, M> {
 impl<M: Request> Future for CallFuture<'_, M> {
     type Output = Answer<M::Reply, M::Error>;
 
-    #[inline]
+    // As a function of its own, it adds a tenth to a local call.
+    #[inline(always)]
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         let is_first_poll = this.message.is_some();
