@@ -96,6 +96,7 @@ impl Search {
             && stamp(journal, offset).await == Some(stored)
         {
             self.upto = self.upto.max(offset);
+            self.gaps.retain(|(_, end)| *end > offset);
         }
         self.read_to_end(types, bookmark.as_ref()).await;
         let mut retries = 0;
