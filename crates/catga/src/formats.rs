@@ -1,6 +1,5 @@
 //! The formats of payloads. A value goes in and bytes come out, or the reverse.
 
-mod field_names;
 mod payload;
 mod scalar;
 

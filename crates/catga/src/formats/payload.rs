@@ -9,7 +9,6 @@ use serde::de::value::SeqDeserializer;
 use serde::de::{DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::field_names::FieldNames;
 use super::scalar::{Decoder, Scalar};
 
 /// The maximum nesting of a payload. The decoder is recursive, and payloads may be malicious.
@@ -22,7 +21,6 @@ pub(super) struct Payload<'de> {
     /// The number of fields of the outer struct.
     length: u32,
     unread: u32,
-    fields: FieldNames<'de>,
 }
 
 /// How a struct is encoded.
@@ -36,31 +34,12 @@ enum Layout {
 /// The name of a field of the outer struct.
 struct Key<'a, 'de> {
     decoder: &'a mut Decoder<'de>,
-    fields: FieldNames<'de>,
-    /// Stays empty unless this name is the expected one.
-    later: &'a mut FieldNames<'de>,
-}
-
-impl Key<'_, '_> {
-    /// Moves the decoder past the name, if it is the expected one.
-    #[inline]
-    fn skip_expected(&mut self) -> Option<&'static str> {
-        let (name, value, later) = self.fields.split_first()?;
-        (*self.decoder, *self.later) = (decoder(value, DEPTH_MAX - 1), later);
-        Some(name)
-    }
 }
 
 impl<'de> Payload<'de> {
     #[inline]
     pub(super) fn new(bytes: &'de [u8]) -> Self {
-        Self {
-            bytes,
-            decoder: decoder(bytes, DEPTH_MAX),
-            length: 0,
-            unread: 0,
-            fields: FieldNames::default(),
-        }
+        Self { bytes, decoder: decoder(bytes, DEPTH_MAX), length: 0, unread: 0 }
     }
 
     /// Fails unless all bytes are read.
@@ -75,7 +54,7 @@ impl<'de> Payload<'de> {
 
     /// Moves the decoder past the header of a map or an array.
     #[inline]
-    fn open(&mut self, names: &'static [&'static str]) -> Layout {
+    fn open(&mut self) -> Layout {
         let (layout, length, fields) = match *self.bytes {
             [marker @ 0x80..=0x8f, ref rest @ ..] => (Layout::Map, [0, 0, 0, marker & 0xf], rest),
             [0xde, a, b, ref rest @ ..] => (Layout::Map, [0, 0, a, b], rest),
@@ -87,7 +66,6 @@ impl<'de> Payload<'de> {
             _ => return Layout::Other,
         };
         self.decoder = decoder(fields, DEPTH_MAX - 1);
-        self.fields = FieldNames { names, bytes: fields };
         self.length = u32::from_be_bytes(length);
         self.unread = self.length;
         layout
@@ -131,10 +109,10 @@ impl<'de> Deserializer<'de> for &mut Payload<'de> {
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         _: &'static str,
-        names: &'static [&'static str],
+        _: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        let value = match self.open(names) {
+        let value = match self.open() {
             Layout::Map => visitor.visit_map(&mut *self),
             Layout::Array => visitor.visit_seq(&mut *self),
             layout => match Scalar::read(&mut self.decoder, &visitor)? {
@@ -158,11 +136,8 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
     forward! { deserialize_struct(name: &'static str, fields: &'static [&'static str]) }
 
     #[inline]
-    fn deserialize_identifier<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
-        match self.skip_expected() {
-            Some(name) => visitor.visit_borrowed_str(name),
-            None => Scalar::read(self.decoder, &visitor)?.visit(visitor),
-        }
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        Scalar::read(self.decoder, &visitor)?.visit(visitor)
     }
 }
 
@@ -176,9 +151,7 @@ impl<'de> MapAccess<'de> for Payload<'de> {
     ) -> Result<Option<S::Value>, Error> {
         let Some(unread) = self.unread.checked_sub(1) else { return Ok(None) };
         self.unread = unread;
-        let fields = std::mem::take(&mut self.fields);
-        seed.deserialize(Key { decoder: &mut self.decoder, fields, later: &mut self.fields })
-            .map(Some)
+        seed.deserialize(Key { decoder: &mut self.decoder }).map(Some)
     }
 
     #[inline]
@@ -245,18 +218,6 @@ mod tests {
                         check(&bytes[..end]);
                         check(&bytes[1..end]);
                     }
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn fields_in_their_order_are_read_as_by_rmp_serde_with_any_first_value() {
-        for marker in 0..=u8::MAX {
-            for value in [&[][..], &[2], &[0, 2], &[0, 0, 0, 2], &[0; 8]] {
-                for rest in [b"\xa1b\x07\xa1c\x08", b"\xa1c\x07\xa1b\x08", b"\xa1b\x07\xa1b\x08"] {
-                    let bytes = [&[0x83, 0xa1, b'a', marker][..], value, rest].concat();
-                    (1..=bytes.len()).for_each(|end| check(&bytes[..end]));
                 }
             }
         }
