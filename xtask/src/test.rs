@@ -106,10 +106,10 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     done
 }
 
-/// Returns a `cargo build` that shares its libraries with a run without options.
+/// Returns a `cargo build` with clippy, as in CI. Clippy simplifies less than rustc, so a budget of its code holds for both.
 pub(crate) fn build() -> Command {
     let tools = catga_servers::install_build_tools();
-    build_as(Linter::OwnStep, if tools.is_ok() { Scope::Workspace } else { Scope::WithoutKafka })
+    build_as(Linter::InBuild, if tools.is_ok() { Scope::Workspace } else { Scope::WithoutKafka })
 }
 
 fn build_as(linter: Linter, scope: Scope) -> Command {
