@@ -4,6 +4,8 @@
 //! steps, and [`tidy`], which checks the project's own rules.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "prints to the terminal")]
 
+#[cfg(test)]
+mod adoption_tests;
 mod bench;
 mod budget;
 mod chaos;
