@@ -19,6 +19,7 @@ use crate::command::catalog::{Catalog, Handler};
 use crate::command::commit::Writes;
 use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::conflicts::Conflicts;
 use crate::jobs::agenda::restore::HANDED_OVER;
 use crate::jobs::calls::{HandOverRecord, ImportRecord, Link, origin, request};
 use crate::jobs::saga::rehearse_again;
@@ -159,6 +160,12 @@ fn backup_name(number: u64) -> String {
 /// Runs before `resume`. If this journal is the backup of a hand-over, it keeps only the jobs that were handed over. A
 /// program that has the module and the rest again takes them back.
 pub(crate) async fn adopt(agenda: &Agenda) -> Result<(), Fault> {
+    let mut conflicts = Conflicts::default();
+    while conflicts.must_repeat(try_adopt(agenda).await)? {}
+    Ok(())
+}
+
+async fn try_adopt(agenda: &Agenda) -> Result<(), Fault> {
     let commands = &*agenda.commands;
     let journal = commands.node.current_journal().await?;
     let all = ImportRecord::all(journal).await?;

@@ -288,6 +288,25 @@ fn an_expired_step_pauses_its_saga_until_an_operator_settles_it() {
 }
 
 #[test]
+fn a_settlement_is_repeated_after_a_conflict_unless_its_step_has_changed() {
+    run(1, async |host| {
+        let function = function!(|saga| {
+            let all = join_all((1..=3).map(|cents| charge(saga, cents).into_future())).await;
+            all.into_iter().sum()
+        });
+        let mut shop = Shop::start(&host, function).await;
+        shop.power_cut(PAYMENTS).await;
+        shop.assert_running_for(SECOND).await;
+        // The requests load the saga at the same time, so only one of their first writes counts.
+        let saga = shop.saga();
+        let settled = join_all([0, 1, 2, 2].map(|step| saga.settle(step, Some("3")))).await;
+        let faults: Vec<_> = settled.into_iter().filter_map(|it| Some(it.err()?.code())).collect();
+        assert_eq!(faults, [FaultCode::WrongState]);
+        assert_eq!(shop.flow(MINUTE).await, Ok(9));
+    });
+}
+
+#[test]
 fn a_saga_of_the_callee_is_joined_or_cancelled() {
     run(1, async |host| {
         let shop = Shop::start(&host, function!(|saga| saga.send(Transfer(100)).await)).await;

@@ -9,6 +9,7 @@ use crate::base::error_marks::cancel_reason;
 use crate::base::error_texts::shortened;
 use crate::command::commit::Writes;
 use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::conflicts::Conflicts;
 use crate::jobs::agenda::time::Now;
 
 /// All sagas, from [`Node::sagas`](crate::Node::sagas). It works on any node, and its reads are linearizable.
@@ -164,39 +165,44 @@ impl SagaHandle<'_> {
     }
 
     async fn request_cancel(&self, reason: &str) -> Result<(), Fault> {
-        let (commands, saga) = (&self.agenda.commands, self.load_for("cancel").await?);
-        if saga.history.answer().is_some() {
-            // An axum handler may show this text to any caller, so it does not quote the answer.
-            return Err(self.wrong_state("cancel", "it has answered; see its status"));
-        }
-        let mut writes = Writes::default();
-        saga.id.cancel(reason, commands, &mut writes);
-        if self.version.is_some() {
-            saga.require_unchanged(&mut writes);
-        }
-        self.record("cancel", writes).await
-    }
-
-    /// Loads the saga for a `request`, if it has the expected version.
-    pub(super) async fn load_for(&self, request: &str) -> Result<Instance, Fault> {
-        let saga = self.load().await?;
-        match (self.version, saga.record.version_for_repairs()) {
-            (Some(seen), now) if seen != now => Err(self.wrong_state(
-                request,
-                &format!("it has version {now}, not {seen}; look at its status again"),
-            )),
-            _ => Ok(saga),
-        }
-    }
-
-    /// Commits the `writes` of a request, whose condition is that the saga is as it was loaded.
-    pub(super) async fn record(&self, request: &str, writes: Writes) -> Result<(), Fault> {
-        self.agenda.commands.request_side_effect(writes).await.map_err(|fault| match fault.code() {
-            FaultCode::Contention if self.version.is_some() => {
-                self.wrong_state(request, "it has just changed; look at its status again")
+        let mut decide = |saga: &mut Instance| {
+            if saga.history.answer().is_some() {
+                // An axum handler may show this text to any caller, so it does not quote the answer.
+                return Err(self.wrong_state("cancel", "it has answered; see its status"));
             }
-            _ => fault,
-        })
+            let mut writes = Writes::default();
+            saga.id.cancel(reason, &self.agenda.commands, &mut writes);
+            if self.version.is_some() {
+                saga.require_unchanged(&mut writes);
+            }
+            Ok(writes)
+        };
+        self.change("cancel", &mut decide).await
+    }
+
+    /// Commits what `decide` makes of the saga, if that has the expected version. Both are repeated after a conflict.
+    pub(super) async fn change(
+        &self,
+        request: &str,
+        decide: &mut (dyn FnMut(&mut Instance) -> Result<Writes, Fault> + Send),
+    ) -> Result<(), Fault> {
+        let (commands, mut conflicts) = (&self.agenda.commands, Conflicts::default());
+        loop {
+            let mut saga = self.load().await?;
+            let now = saga.record.version_for_repairs();
+            if let Some(seen) = self.version.filter(|seen| *seen != now) {
+                let why = format!("it has version {now}, not {seen}; look at its status again");
+                return Err(self.wrong_state(request, &why));
+            }
+            if !conflicts.must_repeat(commands.request_side_effect(decide(&mut saga)?).await)? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// The fault of a request that would hit something else after a conflict than before.
+    pub(super) fn just_changed(&self, request: &str) -> Fault {
+        self.wrong_state(request, "it has just changed; look at its status again")
     }
 
     /// The note of a repair, with the failures of `step`, which the repair removes.

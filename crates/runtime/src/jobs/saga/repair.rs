@@ -23,7 +23,7 @@ impl SagaHandle<'_> {
     /// # Errors
     /// `wrong-state` if it is neither.
     pub async fn retry(&self) -> Result<(), Fault> {
-        self.repair("retry", |_, _| Ok(SagaChange::Retried(()))).await
+        self.repair("retry", &|_, _| Ok(SagaChange::Retried(()))).await
     }
 
     /// Skips the step or the compensation that blocks the saga.
@@ -48,7 +48,7 @@ impl SagaHandle<'_> {
                 ))
             }
         };
-        self.repair("skip", change).await
+        self.repair("skip", &change).await
     }
 
     /// Accepts a new release's changed input, name or command as a match for the recorded step.
@@ -57,7 +57,7 @@ impl SagaHandle<'_> {
     /// `wrong-state` if the saga is not paused for that reason.
     pub async fn accept(&self) -> Result<(), Fault> {
         let change = |block: &Blocker, _| block.acceptance().ok_or("no changed input blocks it");
-        self.repair("accept", change).await
+        self.repair("accept", &change).await
     }
 
     /// Runs `command` in place of the compensation at which the saga is stuck.
@@ -83,40 +83,48 @@ impl SagaHandle<'_> {
         let command = to_stored(&agenda.commands, &command).map_err(Fault::invalid)?;
         agenda.catalog.check_compensation(&command).map_err(Fault::invalid)?;
         let change = |_: &Blocker, is_stuck: bool| {
-            is_stuck.then_some(SagaChange::CompensationReplaced(command)).ok_or("it is not stuck")
+            let change = SagaChange::CompensationReplaced(command.clone());
+            is_stuck.then_some(change).ok_or("it is not stuck")
         };
-        self.repair("replace", change).await
+        self.repair("replace", &change).await
     }
 
     /// Records a `change`, which gets the blocker and whether the saga is stuck.
     async fn repair(
         &self,
         request: &str,
-        change: impl FnOnce(&Blocker, bool) -> Result<SagaChange, &'static str>,
+        change: &(dyn Fn(&Blocker, bool) -> Result<SagaChange, &'static str> + Sync),
     ) -> Result<(), Fault> {
-        let (commands, mut saga) = (&self.agenda.commands, self.load_for(request).await?);
-        let block = saga.record.block.take();
-        let block =
-            block.ok_or_else(|| self.wrong_state(request, "it is neither paused nor stuck"))?;
-        let change = change(&block, saga.record.is_compensating)
-            .map_err(|why| self.wrong_state(request, why))?;
-        let now = Now::of(commands);
-        let step = block.step.unwrap_or_default();
-        if let (SagaChange::InputAccepted(_), Some(asked)) = (&change, &block.asked) {
-            let Plan { kind, operation, .. } = (**asked).clone();
-            let plan = Plan {
-                kind,
-                operation,
-                name: block.name.clone(),
-                ..saga.history.step(step).plan.clone()
-            };
-            saga.push(now.wall, step, SagaChange::Planned(Box::new(plan)));
-        }
-        saga.push_noted(now.wall, step, change, Some(self.note(&saga, block.step, now)));
-        saga.unblock(now);
-        // The operator accepts that the function asks for other steps than it has recorded.
-        saga.record.build.take_if(|_| block.is_by_code);
-        self.record(request, saga.take_writes()).await?;
+        let (commands, mut meant) = (&self.agenda.commands, None);
+        let mut decide = |saga: &mut Instance| {
+            let version = saga.record.version_for_repairs();
+            if *meant.get_or_insert(version) != version {
+                return Err(self.just_changed(request));
+            }
+            let block = saga.record.block.take();
+            let block =
+                block.ok_or_else(|| self.wrong_state(request, "it is neither paused nor stuck"))?;
+            let change = change(&block, saga.record.is_compensating)
+                .map_err(|why| self.wrong_state(request, why))?;
+            let now = Now::of(commands);
+            let step = block.step.unwrap_or_default();
+            if let (SagaChange::InputAccepted(_), Some(asked)) = (&change, &block.asked) {
+                let Plan { kind, operation, .. } = (**asked).clone();
+                let plan = Plan {
+                    kind,
+                    operation,
+                    name: block.name.clone(),
+                    ..saga.history.step(step).plan.clone()
+                };
+                saga.push(now.wall, step, SagaChange::Planned(Box::new(plan)));
+            }
+            saga.push_noted(now.wall, step, change, Some(self.note(saga, block.step, now)));
+            saga.unblock(now);
+            // The operator accepts that the function asks for other steps than it has recorded.
+            saga.record.build.take_if(|_| block.is_by_code);
+            Ok(saga.take_writes())
+        };
+        self.change(request, &mut decide).await?;
         tracing::info!(saga = %self.id, request, "an operator has unblocked a saga");
         Ok(())
     }

@@ -5,10 +5,12 @@ use catga_core::{Fault, FaultCode};
 
 use super::SagaHandle;
 use super::event::SagaChange;
+use super::instance::Instance;
 use super::remote_step::Settlement;
 use super::run_history::RecordedStep;
 use super::upcast::stored_result;
 use crate::command::catalog::Handler;
+use crate::command::commit::Writes;
 use crate::jobs::agenda::time::Now;
 
 impl SagaHandle<'_> {
@@ -21,7 +23,30 @@ impl SagaHandle<'_> {
     /// # Errors
     /// `wrong-state` if the step waits for no other application, and `invalid-message` if the reply does not fit.
     pub async fn settle(&self, step: usize, reply: Option<&str>) -> Result<(), Fault> {
-        let (agenda, mut saga) = (self.agenda, self.load_for("settle").await?);
+        let mut meant = None;
+        let mut decide = |saga: &mut Instance| {
+            // The number of the step may come to mean its compensation, or a step of the next run.
+            let remote = saga.history.steps.get(step).and_then(|it| it.remote.as_ref());
+            let job = remote.map(|it| {
+                (saga.record.run_start, it.is_unsettled, it.undo_rounds, it.is_undo_replaced)
+            });
+            if *meant.get_or_insert(job) != job {
+                return Err(self.just_changed("settle"));
+            }
+            self.settlement(saga, step, reply)
+        };
+        self.change("settle", &mut decide).await?;
+        tracing::info!(saga = %self.id, step, has_run = reply.is_some(), "an operator has settled a step");
+        Ok(())
+    }
+
+    fn settlement(
+        &self,
+        saga: &mut Instance,
+        step: usize,
+        reply: Option<&str>,
+    ) -> Result<Writes, Fault> {
+        let agenda = self.agenda;
         let (now, history) = (Now::of(&agenda.commands), &saga.history);
         let recorded = history.steps.get(step).filter(|_| !saga.has_ended());
         let is_waiting = |it: &&RecordedStep| {
@@ -59,14 +84,12 @@ impl SagaHandle<'_> {
             }
         };
         let settled = SagaChange::Settled(Settlement::new(reply.is_some(), is_compensation));
-        let note = self.note(&saga, Some(step as u32), now);
+        let note = self.note(saga, Some(step as u32), now);
         saga.push_noted(now.wall, step as u32, settled, Some(note));
         result.into_iter().for_each(|change| saga.push(now.wall, step as u32, change));
         saga.unblock(now);
         // A worker may be calling.
         saga.id.wake(&agenda.commands, &mut saga.pending);
-        self.record("settle", saga.take_writes()).await?;
-        tracing::info!(saga = %self.id, step, has_run = reply.is_some(), "an operator has settled a step");
-        Ok(())
+        Ok(saga.take_writes())
     }
 }

@@ -9,6 +9,7 @@ use crate::Listing;
 use crate::base::error_cause::cause;
 use crate::command::balance::Workload;
 use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::conflicts::Conflicts;
 use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::failures::Failures;
 use crate::jobs::agenda::listing::RecordScan;
@@ -52,6 +53,13 @@ pub struct SendStatus {
     /// True if an attempt may be running: the send is due within a second, and is not held.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub running: bool,
+}
+
+/// What an operator does to a send.
+enum Change {
+    Retry,
+    Discard,
+    DiscardIdle,
 }
 
 impl SendStatus {
@@ -107,7 +115,7 @@ impl Sends<'_> {
     /// # Errors
     /// `not-found`, or `wrong-state` if no attempt has failed or the next one is due already.
     pub async fn retry(self, name: &str) -> Result<(), Fault> {
-        self.retry_stored(name, self.read(name).await?).await
+        self.change(name, None, Change::Retry).await
     }
 
     /// As [`retry`](Self::retry), but only if the send still has this [`version`](SendStatus::version).
@@ -115,7 +123,7 @@ impl Sends<'_> {
     /// # Errors
     /// Also `wrong-state` if it has another one.
     pub async fn retry_version(self, name: &str, version: u64) -> Result<(), Fault> {
-        self.retry_stored(name, self.read_version(name, version).await?).await
+        self.change(name, Some(version), Change::Retry).await
     }
 
     /// Removes a send. An attempt that is running may still complete; see [`discard_idle`](Self::discard_idle).
@@ -123,7 +131,7 @@ impl Sends<'_> {
     /// # Errors
     /// `not-found` if it has run or never existed.
     pub async fn discard(self, name: &str) -> Result<(), Fault> {
-        self.discard_stored(name, self.read(name).await?).await
+        self.change(name, None, Change::Discard).await
     }
 
     /// As [`discard`](Self::discard), but only if the send still has this [`version`](SendStatus::version).
@@ -131,7 +139,7 @@ impl Sends<'_> {
     /// # Errors
     /// Also `wrong-state` if it has another one.
     pub async fn discard_version(self, name: &str, version: u64) -> Result<(), Fault> {
-        self.discard_stored(name, self.read_version(name, version).await?).await
+        self.change(name, Some(version), Change::Discard).await
     }
 
     /// As [`discard`](Self::discard), but only if no attempt may be [`running`](SendStatus::running), and the send
@@ -140,10 +148,37 @@ impl Sends<'_> {
     /// # Errors
     /// Also `wrong-state` if either does not hold, and `deadline-in-doubt` if the send became due during its removal.
     pub async fn discard_idle(self, name: &str, version: Option<u64>) -> Result<(), Fault> {
-        let send = match version {
-            Some(version) => self.read_version(name, version).await?,
-            None => self.read(name).await?,
-        };
+        self.change(name, version, Change::DiscardIdle).await
+    }
+
+    /// Reads the send and changes it. Both are repeated after a conflict, unless another send has taken the name.
+    async fn change(self, name: &str, version: Option<u64>, change: Change) -> Result<(), Fault> {
+        let (mut meant, mut conflicts) = (None, Conflicts::default());
+        loop {
+            let send = self.read(name).await?;
+            if let Some(version) = version.filter(|it| *it != send.record.version(send.offset)) {
+                let message = format!(
+                    "send {name} does not have version {version}: it was replaced or retried, or has become a dead letter"
+                );
+                return Err(Fault::new(FaultCode::WrongState, message).of_call());
+            }
+            let sent_at = send.record.sent_at.unwrap_or(send.offset.0);
+            if *meant.get_or_insert(sent_at) != sent_at {
+                let message = format!("send {name} has just been replaced; look at it again");
+                return Err(Fault::new(FaultCode::WrongState, message).of_call());
+            }
+            let changed = match change {
+                Change::Retry => self.retry_stored(name, send).await,
+                Change::Discard => self.discard_stored(name, send).await,
+                Change::DiscardIdle => self.discard_if_idle(name, send).await,
+            };
+            if !conflicts.must_repeat(changed)? {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn discard_if_idle(self, name: &str, send: StoredSend) -> Result<(), Fault> {
         let began = self.0.commands.node.host.now();
         let now = Box::pin(Now::at_least_the_leaders(&self.0.commands)).await?;
         if self.may_run(&send, now, MARGIN).await? {
@@ -236,18 +271,6 @@ impl Sends<'_> {
             let message = format!("there is no send {name}; it may have run or been discarded");
             Fault::new(FaultCode::NotFound, message).of_call()
         })
-    }
-
-    /// The writes of a change require the record that this has read, so the version holds for their effect.
-    async fn read_version(self, name: &str, version: u64) -> Result<StoredSend, Fault> {
-        let send = self.read(name).await?;
-        if send.record.version(send.offset) == version {
-            return Ok(send);
-        }
-        let message = format!(
-            "send {name} does not have version {version}: it was replaced or retried, or has become a dead letter"
-        );
-        Err(Fault::new(FaultCode::WrongState, message).of_call())
     }
 
     fn status(

@@ -9,6 +9,7 @@ use crate::base::context::NodeContext;
 use crate::base::late::Late;
 use crate::command::commit::Writes;
 use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::conflicts::Conflicts;
 use crate::jobs::calls::{ImportRecord, Repeat, decryption, origin, request};
 use crate::jobs::saga::{LostStep, lost_steps};
 use crate::node::NodeInner;
@@ -185,8 +186,13 @@ impl Comparison {
 }
 
 pub(super) async fn resume(import: &CheckedImport, agenda: &Agenda) -> Result<Lost, Fault> {
-    let Comparison { lost, writes } = Comparison::of(import, agenda).await?;
-    agenda.commands.request_writes(writes).await?;
+    let mut conflicts = Conflicts::default();
+    let lost = loop {
+        let Comparison { lost, writes } = Comparison::of(import, agenda).await?;
+        if !conflicts.must_repeat(agenda.commands.request_writes(writes).await)? {
+            break lost;
+        }
+    };
     let (application, steps) = (&import.link.application, lost.steps.len());
     tracing::info!(application, steps, lost.copied_effects, "resumed an import");
     Ok(lost)

@@ -5,6 +5,7 @@ use futures_util::future::try_join_all;
 
 use crate::command::catalog::Handler;
 use crate::jobs::agenda::Agenda;
+use crate::jobs::agenda::conflicts::Conflicts;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
 use crate::jobs::agenda::restore::HANDED_OVER;
 use crate::jobs::saga::{self, SagaRecord};
@@ -12,9 +13,6 @@ use crate::jobs::sends::{self, SendRecord};
 
 /// The jobs that are changed at once.
 const BATCH: usize = 64;
-
-/// How often a change is repeated because a worker has changed the job first.
-const CONFLICTS_MAX: usize = 16;
 
 /// The most names that a report lists.
 const LISTED_MAX: usize = 100;
@@ -155,7 +153,7 @@ enum Change<'a> {
 
 impl Change<'_> {
     async fn apply(&self, agenda: &Agenda, job: &Job) -> Result<(), Fault> {
-        let (commands, name, mut conflicts) = (&*agenda.commands, &job.name, 0);
+        let (commands, name, mut conflicts) = (&*agenda.commands, &job.name, Conflicts::default());
         loop {
             let applied = match (self, job.is_saga) {
                 (Self::Incarnation(it), true) => {
@@ -169,15 +167,10 @@ impl Change<'_> {
                 }
                 (Self::End(_), false) => sends::moving::remove(commands, name).await,
             };
-            match applied {
-                Err(fault)
-                    if fault.code() == FaultCode::Contention && conflicts < CONFLICTS_MAX =>
-                {
-                    conflicts += 1;
-                    commands.node.current_journal().await?;
-                }
-                applied => return applied,
+            if !conflicts.must_repeat(applied)? {
+                return Ok(());
             }
+            commands.node.current_journal().await?;
         }
     }
 }
