@@ -211,6 +211,22 @@ impl Catalog {
             .ok_or_else(|| format!("no service of this node handles the command `{name}`"))
     }
 
+    pub(crate) fn handler(&self, command: &str) -> Option<&Handler> {
+        Some(&self.0.get(command)?.handler)
+    }
+
+    pub(crate) fn is_saga(&self, command: &str) -> bool {
+        matches!(self.handler(command), Some(Handler::Saga(_)))
+    }
+
+    pub(crate) fn is_plain(&self, command: &str) -> bool {
+        matches!(self.handler(command), Some(Handler::Plain(_)))
+    }
+
+    pub(crate) fn imported(&self, command: &str) -> Option<&ImportedHandler> {
+        if let Handler::Imported(it) = self.handler(command)? { Some(it) } else { None }
+    }
+
     /// The name of the format of `command` and its answers, if this build has it.
     pub(crate) fn format_of(&self, command: &str) -> Option<&'static str> {
         self.0.get(command).map(|entry| entry.format)

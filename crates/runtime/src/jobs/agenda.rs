@@ -30,16 +30,22 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use catga_core::sorted::VecMap;
-use catga_core::{Offset, Timestamp};
+use catga_core::{Fault, NO_CONTEXT, Offset, Timestamp};
+use catga_host::BoxFuture;
+use catga_journal::Journal;
+use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 
 use self::downtime::LastReading;
 use self::drain::Drain;
 use self::metrics::AgendaMetrics;
 pub(crate) use self::supervision::NO_TIME_LIMIT;
+use self::time::Now;
+use crate::base::context::NodeContext;
 use crate::base::metrics::Metrics;
 use crate::command::Commands;
 use crate::command::catalog::{Catalog, Handlers, JoinedHandlers};
+use crate::command::commit::Writes;
 use crate::jobs::calls::Links;
 use crate::jobs::saga::{CrashedReplays, Handovers, LongChecks};
 use crate::jobs::schedule::{CheckedSchedule, LATE_MAX_MS};
@@ -48,8 +54,12 @@ use crate::{Finding, FindingCode, SagaHook};
 /// The value of a watermark that serves as a signal.
 pub(crate) const SIGNALLED: Offset = Offset(1);
 
+/// Futures that run side by side. They are boxed, since each further type compiles the whole set again.
+pub(crate) type Tasks<'a> = FuturesUnordered<BoxFuture<'a, Result<(), Fault>>>;
+
 /// The shared state with which a node runs sends, schedules and sagas.
 pub(crate) struct Agenda {
+    pub(crate) node: Arc<NodeContext>,
     pub(crate) commands: Arc<Commands>,
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) joined_handlers: Arc<JoinedHandlers>,
@@ -83,6 +93,7 @@ impl Agenda {
         metrics: &Metrics,
     ) -> Arc<Self> {
         Arc::new(Self {
+            node: commands.node.clone(),
             commands,
             catalog: Arc::new(catalog),
             joined_handlers: Arc::new(joined_handlers),
@@ -102,6 +113,19 @@ impl Agenda {
         })
     }
 
+    pub(crate) fn journal(&self) -> &dyn Journal {
+        &*self.node.journal
+    }
+
+    pub(crate) fn now(&self) -> Now {
+        Now::of(&self.commands)
+    }
+
+    /// Commits `writes` as the owner of jobs. Returns the offset; none if a condition does not hold.
+    pub(crate) fn commit(&self, writes: Writes) -> BoxFuture<'_, Result<Option<Offset>, Fault>> {
+        Box::pin(self.commands.committer.commit_writes(writes, &NO_CONTEXT))
+    }
+
     /// The handlers, for others that run commands by their names.
     pub(crate) fn handlers(&self) -> Arc<Handlers> {
         let (catalog, joined) = (self.catalog.clone(), self.joined_handlers.clone());
@@ -110,7 +134,7 @@ impl Agenda {
 
     pub(crate) fn health_warnings(&self) -> Vec<Finding> {
         let due = self.due_schedules.lock();
-        let now_ms = self.commands.node.host.wall_ms();
+        let now_ms = self.node.host.wall_ms();
         let overdue = due.iter().filter(|(_, due_ms)| now_ms > **due_ms + LATE_MAX_MS);
         let overdue = overdue.map(|(name, due_ms)| {
             let message = format!(
@@ -126,6 +150,6 @@ impl Agenda {
 
 impl fmt::Debug for Agenda {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Agenda").field("node", &self.commands.node.name).finish_non_exhaustive()
+        f.debug_struct("Agenda").field("node", &self.node.name).finish_non_exhaustive()
     }
 }

@@ -36,7 +36,7 @@ pub struct IncidentRun {
     pub events: Vec<Bytes>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 struct Header {
     format: String,
     version: u64,
@@ -104,6 +104,8 @@ impl Incident {
     ///
     /// # Errors
     /// When it is no incident file, has another version, or is damaged.
+    // Only tests read incidents. With `inline`, only they compile the readers of JSON.
+    #[inline]
     pub fn decode(file: &[u8]) -> Result<Self, String> {
         let file = catga_host::without_mark(file);
         let header: Header = serde_json::from_slice(file)
@@ -121,6 +123,7 @@ impl Incident {
         Self::decode_current(file).map_err(|why| format!("it is damaged: {why}"))
     }
 
+    #[inline]
     fn decode_current(file: &[u8]) -> Result<Self, String> {
         let File { saga, events, .. } =
             serde_json::from_slice(file).map_err(|error| error.to_string())?;
@@ -134,6 +137,7 @@ impl Incident {
     }
 }
 
+#[inline]
 fn check_order(events: &[RecordedEvent]) -> Result<(), String> {
     let (mut versions, mut last) = (HashMap::new(), None);
     for RecordedEvent { meta, .. } in events {
@@ -168,6 +172,7 @@ impl StoredEvent {
         }
     }
 
+    #[inline]
     fn decode(self) -> Result<RecordedEvent, String> {
         let stream = StreamName::from_stored(self.stream);
         let mut meta = EventMeta::new(self.position, stream, self.version, self.at);

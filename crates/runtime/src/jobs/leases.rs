@@ -17,7 +17,7 @@ use std::time::Duration;
 use catga_core::Fault;
 use catga_host::timeout;
 use catga_journal::FillLevel;
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 
 pub use self::lease::Lease;
 pub use self::status::LeaseStatus;
@@ -46,14 +46,14 @@ struct CloseOnDrop(Arc<Table>);
 
 impl Leases {
     pub(crate) fn new(agenda: Arc<Agenda>) -> Self {
-        let table = Arc::new(Table::new(&agenda.commands.node));
+        let table = Arc::new(Table::new(&agenda.node));
         Self { agenda, table }
     }
 
     /// Renews the leases of this process, and ends those of silent ones.
     pub(crate) fn run(self) -> impl Future<Output = ()> + Send {
         let guard = CloseOnDrop(self.table);
-        let started_at = self.agenda.commands.node.journal.applied().get();
+        let started_at = self.agenda.node.journal.applied().get();
         async move {
             join(holder::run(&self.agenda, &guard.0), expiry::run(&self.agenda, started_at)).await;
         }
@@ -65,7 +65,7 @@ impl Leases {
         name: &str,
         is_patient: bool,
     ) -> Result<Option<Lease>, Fault> {
-        let (name, node) = (checked_name(name)?, &self.agenda.commands.node);
+        let (name, node) = (checked_name(name)?, &self.agenda.node);
         node.lifecycle.check_call()?;
         if !is_patient {
             node.confirmed_head(node.limits.deadline).await?;
@@ -78,7 +78,11 @@ impl Leases {
     /// Ends all leases, and waits a bounded time until they are released.
     pub(crate) async fn close(&self) {
         let grants = self.table.close();
-        let released = join_all(grants.iter().map(|grant| grant.released()));
+        let released = async {
+            for grant in &grants {
+                grant.released().await;
+            }
+        };
         let wait = self.table.margin().min(STOP_WAIT_MAX) + RELEASE_WAIT;
         let _ = timeout(&*self.table.host, wait, released).await;
     }

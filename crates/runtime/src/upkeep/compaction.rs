@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Condition, Context, Fault, Offset, Timestamp};
-use catga_engine::{RecordWrite, Verdict};
+use catga_core::Offset;
+use catga_engine::Verdict;
 use catga_journal::Compaction;
 
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
-use crate::command::commit::InternalEffect;
+use crate::command::commit::Writes;
+use crate::upkeep::own_effect;
 
 /// The time before the first pass over the history, and between two checks of the leadership.
 const FIRST_PASS: Duration = Duration::from_secs(60);
@@ -66,7 +67,8 @@ impl Compactions {
         if records.is_empty() {
             return self.pause(SAMPLE_PAUSE);
         }
-        match self.commit_records(records, conditions).await {
+        let writes = Writes { records, conditions, ..Writes::default() };
+        match own_effect::commit(&self.0, writes, None).await {
             Ok(Verdict::Counted { .. }) => {
                 tracing::info!(%first, %last, "requested the compaction of a history segment");
             }
@@ -90,26 +92,7 @@ impl Compactions {
         for _ in 0..2 {
             self.0.node.host.sleep(self.pause(CHECKPOINT_PAUSE)).await;
             // A failure is harmless, since any later effect advances the offset too.
-            let _ = self.commit_records(Vec::new(), Vec::new()).await;
+            let _ = own_effect::commit(&self.0, Writes::default(), None).await;
         }
-    }
-
-    async fn commit_records(
-        &self,
-        records: Vec<RecordWrite>,
-        conditions: Vec<Condition>,
-    ) -> Result<Verdict, Fault> {
-        let at = Timestamp::from_millis(self.0.node.host.wall_ms());
-        let (context, events) = (&Context::default(), Vec::new());
-        let effect = InternalEffect {
-            at,
-            context,
-            events,
-            records,
-            conditions,
-            directive: None,
-            cause: None,
-        };
-        self.0.committer.commit_internal(effect).await.1
     }
 }

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::sorted::VecMap;
-use catga_core::{Context, Fault, FaultCode, Timestamp};
+use catga_core::{Fault, FaultCode};
 use catga_engine::{Directive, Verdict};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{EngineVersions, RestorePoint};
@@ -11,7 +11,8 @@ use catga_journal::{EngineVersions, RestorePoint};
 use super::new_journal::first_writes;
 use crate::base::named_files::may_pass;
 use crate::command::Commands;
-use crate::command::commit::{InternalEffect, Writes};
+use crate::command::commit::Writes;
+use crate::upkeep::own_effect;
 use crate::{MemberState, MemberStatus};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -85,23 +86,14 @@ impl EngineUpgrade {
 
     /// Commits `directive` once; the next check tries again if that fails.
     async fn commit(&self, directive: Directive) {
-        let Writes { events, records, conditions } = match directive {
+        let writes = match directive {
             Directive::RaiseEngine { to } => first_writes(&self.0, to).await,
             _ => Writes::default(),
         };
-        let effect = InternalEffect {
-            at: Timestamp::from_millis(self.0.node.host.wall_ms()),
-            context: &Context::default(),
-            events,
-            records,
-            conditions,
-            directive: Some(directive),
-            cause: None,
-        };
-        match self.0.committer.commit_internal(effect).await {
-            (_, Ok(Verdict::Counted { .. })) => {}
-            (_, Ok(verdict)) => tracing::warn!(?verdict, "the engine rejected a directive"),
-            (_, Err(fault)) => tracing::debug!(%fault, "cannot commit a directive; trying again"),
+        match own_effect::commit(&self.0, writes, Some(directive)).await {
+            Ok(Verdict::Counted { .. }) => {}
+            Ok(verdict) => tracing::warn!(?verdict, "the engine rejected a directive"),
+            Err(fault) => tracing::debug!(%fault, "cannot commit a directive; trying again"),
         }
     }
 }

@@ -12,7 +12,7 @@ use catga_core::{Fault, FaultCode};
 use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
-use self::jobs::{Job, Jobs};
+use self::jobs::{Change, Job, Jobs};
 use super::backup::BackupMaker;
 use crate::command::Commands;
 use crate::command::catalog::{Catalog, Handler};
@@ -69,7 +69,7 @@ pub(crate) async fn hand_over(
     let jobs = Jobs::read(agenda).await?;
     let is_moved = |job: &Job| job.is_foreign(agenda) || job.has_name_in(send_prefixes);
     jobs.check_children(agenda).await?;
-    jobs.set_incarnation(agenda, is_moved, (HANDED_OVER, application)).await?;
+    jobs.change(agenda, &is_moved, Change::Incarnation((HANDED_OVER, application))).await?;
 
     let (incarnation, marked_at) = (journal.incarnation(), journal.applied().get().0);
     let hand_over = record.hand_over.insert(HandOverRecord {
@@ -98,7 +98,7 @@ pub(crate) async fn hand_over(
 
     let jobs = Jobs::read(agenda).await?;
     let (sagas, sends) =
-        jobs.end(agenda, |job| job.incarnation == HANDED_OVER, application).await?;
+        jobs.change(agenda, &Job::is_handed_over, Change::End(application)).await?;
     rehearse_again(agenda).await;
     tracing::info!(application, sagas, sends, backup = backup.number, "handed a module over");
     Ok(HandedOver {
@@ -133,9 +133,7 @@ pub(crate) async fn check_named_sends(
 pub(crate) async fn finish_answered(agenda: &Agenda, link: &Link) -> Result<(), Fault> {
     for other in &agenda.links.0 {
         // The jobs of another module may be marked for its hand-over.
-        if ImportRecord::has_never_answered(&*agenda.commands.node.journal, &other.application)
-            .await?
-        {
+        if ImportRecord::has_never_answered(agenda.journal(), &other.application).await? {
             return Ok(());
         }
     }
@@ -145,7 +143,7 @@ pub(crate) async fn finish_answered(agenda: &Agenda, link: &Link) -> Result<(), 
 /// Ends the jobs that an interrupted hand-over has left.
 async fn end_marked(agenda: &Agenda, application: &str) -> Result<(), Fault> {
     let jobs = Jobs::read(agenda).await?;
-    jobs.end(agenda, |job| job.incarnation == HANDED_OVER, application).await?;
+    jobs.change(agenda, &Job::is_handed_over, Change::End(application)).await?;
     rehearse_again(agenda).await;
     Ok(())
 }
@@ -188,15 +186,10 @@ async fn try_adopt(agenda: &Agenda) -> Result<(), Fault> {
         }
         let (jobs, own) = (Jobs::read(agenda).await?, journal.incarnation());
         if !is_monolith && !Failpoint::JobOnBothSides.is_active() {
-            jobs.end(
-                agenda,
-                |job| ![HANDED_OVER, own].contains(&job.incarnation),
-                "the former application",
-            )
-            .await?;
+            let has_stayed = |job: &Job| ![HANDED_OVER, own].contains(&job.incarnation);
+            jobs.change(agenda, &has_stayed, Change::End("the former application")).await?;
         }
-        jobs.set_incarnation(agenda, |job| job.incarnation == HANDED_OVER, (own, &application))
-            .await?;
+        jobs.change(agenda, &Job::is_handed_over, Change::Incarnation((own, &application))).await?;
         let mut writes = ImportRecord::removal(&application, offset);
         if is_monolith && hand_over.incarnation != own {
             origin::take_back(&hand_over, &mut writes);
@@ -278,7 +271,7 @@ fn commands_left_in(catalog: &Catalog, hand_over: &HandOverRecord) -> usize {
 }
 
 fn handles(catalog: &Catalog, command: &str) -> bool {
-    catalog.get(command).is_ok_and(|it| !matches!(it.handler, Handler::Imported(_)))
+    catalog.handler(command).is_some_and(|it| !matches!(it, Handler::Imported(_)))
 }
 
 /// Whether this program is the monolith with the module again, or the new application; none if the hand-over is over.
@@ -290,7 +283,7 @@ fn is_monolith(
 ) -> Result<Option<bool>, Fault> {
     let (left, own_left) =
         (hand_over.commands_left.len(), commands_left_in(&agenda.catalog, hand_over));
-    let is_restored = hand_over.incarnation != agenda.commands.node.journal.incarnation();
+    let is_restored = hand_over.incarnation != agenda.node.journal.incarnation();
     let is_new = is_restored && 2 * own_left <= left;
     let message = match hand_over.backup {
         Some(_) => return Ok(None),
@@ -327,7 +320,7 @@ async fn check_other_imports(agenda: &Agenda, link: &Link) -> Result<(), BackupE
 
 /// Fails unless each member has the commands of this node. One that has the module would go on recording its events.
 async fn check_members(agenda: &Agenda) -> Result<(), BackupError> {
-    let (node, own) = (&agenda.commands.node, &agenda.commands.releases.own);
+    let (node, own) = (&agenda.node, &agenda.commands.releases.own);
     let Some(peers) = &node.peers else { return Ok(()) };
     for member in peers.members().into_iter().filter(|it| it.name != node.name) {
         let why = match release_of(&**peers, &member.name).await {

@@ -59,7 +59,7 @@ impl Retention {
     /// Runs until the node drains.
     pub(crate) async fn run(self) {
         let agenda = &self.agenda;
-        if agenda.commands.node.journal.time_ms().is_some() {
+        if agenda.node.journal.time_ms().is_some() {
             let task = (WorkKind::Task, "retention");
             unless(agenda.draining(), agenda.supervise(task, || self.run_rounds())).await;
         }

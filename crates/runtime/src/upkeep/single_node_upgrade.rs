@@ -2,14 +2,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Context, Fault, StreamName, Timestamp};
+use catga_core::{Fault, StreamName};
 use catga_engine::{Directive, Verdict};
 use prost::Message;
 
 use super::new_journal::{first_writes, is_new};
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
-use crate::command::commit::{InternalEffect, Writes};
+use crate::command::commit::Writes;
+use crate::upkeep::own_effect;
 
 /// The rollback window after the upgrade of a single node, in which the former build can still open the data.
 const TRIAL: Duration = Duration::from_secs(24 * 3600);
@@ -112,21 +113,8 @@ impl SingleNodeUpgrade {
         Ok(())
     }
 
-    async fn commit(
-        &self,
-        Writes { events, records, conditions }: Writes,
-        directive: Option<Directive>,
-    ) -> Result<(), Fault> {
-        let effect = InternalEffect {
-            at: Timestamp::from_millis(self.0.node.host.wall_ms()),
-            context: &Context::default(),
-            events,
-            records,
-            conditions,
-            directive,
-            cause: None,
-        };
-        match self.0.committer.commit_internal(effect).await.1? {
+    async fn commit(&self, writes: Writes, directive: Option<Directive>) -> Result<(), Fault> {
+        match own_effect::commit(&self.0, writes, directive).await? {
             Verdict::Counted { .. } => Ok(()),
             verdict => Err(Fault::internal(format!("the engine rejected the effect: {verdict:?}"))),
         }

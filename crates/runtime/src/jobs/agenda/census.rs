@@ -30,14 +30,7 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The pause per counted record, so that counting takes a few percent of a core at most.
 const PAUSE_PER_RECORD: Duration = Duration::from_micros(50);
 
-/// The code of a finding, and the jobs that it counts.
-type Problem = (FindingCode, &'static str);
-
-const HELD: Problem = (
-    FindingCode::RestoredJobsHeld,
-    "sends, schedules and sagas of an interrupted hand-over, which must be repeated, or of a restored backup that are \
-     held until `resume`",
-);
+const HELD: FindingCode = FindingCode::RestoredJobsHeld;
 
 #[derive(Default)]
 struct Census {
@@ -47,7 +40,7 @@ struct Census {
     dead_sends: usize,
     of_schedules: Vec<Finding>,
     /// The number of jobs with each problem, and the first of them.
-    problems: VecMap<Problem, (usize, String)>,
+    problems: VecMap<FindingCode, (usize, String)>,
 }
 
 /// Recounts the jobs after each change, until a read fails.
@@ -79,16 +72,16 @@ pub(super) fn clear(agenda: &Agenda) {
     agenda.metrics.sagas.clear();
     agenda.metrics.sends.clear();
     agenda.holds_no_jobs.store(false, Ordering::Release);
-    agenda.commands.node.findings.replace(CHECK, Vec::new());
+    agenda.node.findings.replace(CHECK, Vec::new());
     agenda.due_schedules.lock().clear();
-    agenda.commands.node.findings.clear(FindingCode::ScheduleSkipped);
-    agenda.commands.node.supervisor.streaks.clear();
+    agenda.node.findings.clear(FindingCode::ScheduleSkipped);
+    agenda.node.supervisor.streaks.clear();
     agenda.commands.sends.correct(agenda.commands.sends.get(), 0);
 }
 
 impl Census {
     async fn take(agenda: &Agenda) -> Result<Self, Fault> {
-        let (journal, mut census) = (&*agenda.commands.node.journal, Self::default());
+        let (journal, mut census) = (agenda.journal(), Self::default());
         let is_resumed = agenda.is_resumed().await?;
         let is_held = |it| it == HANDED_OVER || (!is_resumed && it != journal.incarnation());
         let mut scan = RecordScan::new(journal, saga::PREFIX, "");
@@ -108,14 +101,7 @@ impl Census {
             if agenda.schedules.iter().any(|schedule| schedule.name == name) {
                 census.of_schedules.extend(record.into_findings(&name));
             } else {
-                census.note(
-                    (
-                        FindingCode::SchedulesUnknown,
-                        "schedules that the leader does not have (see `schedules remove`)",
-                    ),
-                    &name,
-                    &record.cron,
-                );
+                census.note(FindingCode::SchedulesUnknown, &name, &record.cron);
             }
         }
         Ok(census)
@@ -134,45 +120,26 @@ impl Census {
         if let Some(block) = &record.block
             && !Failpoint::PausedSagaUnreported.is_active()
         {
-            let is_stuck = record.state() == SagaState::Stuck;
-            self.note(
-                if is_stuck {
-                    (FindingCode::SagasStuck, "stuck sagas")
-                } else {
-                    (FindingCode::SagasPaused, "paused sagas")
-                },
-                name,
-                &block.reason,
-            );
-        } else if let Some(failures) = record.failures.values().find(|failures| failures.are_many())
-        {
-            self.note(
-                (FindingCode::StepsFailing, "sagas with a step that keeps failing"),
-                name,
-                &failures.last_error,
-            );
+            let code = if record.state() == SagaState::Stuck {
+                FindingCode::SagasStuck
+            } else {
+                FindingCode::SagasPaused
+            };
+            self.note(code, name, &block.reason);
+        } else if let Some(step) = record.failures.iter().find(|it| it.failures.are_many()) {
+            self.note(FindingCode::StepsFailing, name, &step.failures.last_error);
         } else if record.is_half_full {
-            self.note(
-                (
-                    FindingCode::SagasLarge,
-                    "sagas past half of the limits of a run (use `saga.again`)",
-                ),
-                name,
-                "",
-            );
+            self.note(FindingCode::SagasLarge, name, "");
         }
     }
 
     fn add_send(&mut self, name: &str, record: &SendRecord) {
         let problem = if record.is_dead_letter() {
             self.dead_sends += 1;
-            Some((FindingCode::SendsDead, "sends that are dead letters"))
+            Some(FindingCode::SendsDead)
         } else {
             self.waiting_sends += 1;
-            record
-                .failures
-                .are_many()
-                .then_some((FindingCode::SendsFailing, "sends that keep failing"))
+            record.failures.are_many().then_some(FindingCode::SendsFailing)
         };
         if let Some(problem) = problem {
             self.note(
@@ -183,7 +150,7 @@ impl Census {
         }
     }
 
-    fn note(&mut self, problem: Problem, job: &str, detail: &str) {
+    fn note(&mut self, problem: FindingCode, job: &str, detail: &str) {
         let first = || if detail.is_empty() { job.to_owned() } else { format!("{job}: {detail}") };
         self.problems.entry(problem).or_insert_with(|| (0, first())).0 += 1;
     }
@@ -198,12 +165,29 @@ impl Census {
         for (state, count) in [("waiting", self.waiting_sends), ("dead-letter", self.dead_sends)] {
             metrics.sends.get_or_create(&[("state", state)]).set(count as i64);
         }
-        let problems = self.problems.iter();
-        let warnings = problems.map(|((code, jobs), (count, first))| {
-            code.finding(format!("{jobs}: {count}, such as {first}"))
+        let warnings = self.problems.iter().map(|(code, (count, first))| {
+            code.finding(format!("{}: {count}, such as {first}", counted_jobs(*code)))
         });
         let findings = warnings.chain(self.of_schedules.iter().cloned()).collect();
-        agenda.commands.node.findings.replace(CHECK, findings);
+        agenda.node.findings.replace(CHECK, findings);
         agenda.holds_no_jobs.store(!self.problems.contains_key(&HELD), Ordering::Release);
+    }
+}
+
+fn counted_jobs(problem: FindingCode) -> &'static str {
+    match problem {
+        FindingCode::SagasStuck => "stuck sagas",
+        FindingCode::SagasPaused => "paused sagas",
+        FindingCode::SchedulesUnknown => {
+            "schedules that the leader does not have (see `schedules remove`)"
+        }
+        FindingCode::StepsFailing => "sagas with a step that keeps failing",
+        FindingCode::SagasLarge => "sagas past half of the limits of a run (use `saga.again`)",
+        FindingCode::SendsDead => "sends that are dead letters",
+        FindingCode::SendsFailing => "sends that keep failing",
+        _ => {
+            "sends, schedules and sagas of an interrupted hand-over, which must be repeated, or of a restored backup \
+             that are held until `resume`"
+        }
     }
 }

@@ -39,7 +39,7 @@ impl Drain {
 impl Agenda {
     /// Stops starting attempts, and waits for `deliveries` and until the results of running attempts are recorded.
     pub(crate) async fn stop(&self, deliveries: impl Future<Output = ()>) {
-        let (drain, node) = (&self.drain, &self.commands.node);
+        let (drain, node) = (&self.drain, &self.node);
         self.release_callers();
         drain.begun.advance(SIGNALLED);
         let mut ended = pin!(async {
@@ -60,7 +60,7 @@ impl Agenda {
     pub(crate) fn admit_caller(&self) -> Result<Option<AwaitedCall<'_>>, Fault> {
         let drain = &self.drain;
         if CallSite::current() != CallSite::Attempt || drain.attempts_released.get() >= SIGNALLED {
-            return self.commands.node.lifecycle.check().map(|()| None);
+            return self.node.lifecycle.check().map(|()| None);
         }
         if drain.calls.fetch_add(1, Ordering::SeqCst) == 0 {
             drain.calls_changed.notify_one();

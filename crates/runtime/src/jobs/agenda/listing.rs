@@ -51,16 +51,15 @@ impl<'a> RecordScan<'a> {
     pub(crate) async fn next<T: Message + Default>(
         &mut self,
     ) -> Result<Option<ScannedRecord<T>>, Fault> {
-        loop {
-            if let Some((key, head)) = self.page.next() {
-                let name = key.as_str()[self.prefix.len()..].to_owned();
-                return Ok(Some(ScannedRecord {
-                    name,
-                    offset: head.offset,
-                    record: decode(&key, &head.value)?,
-                }));
-            }
-            let Some(from) = &self.next else { return Ok(None) };
+        let Some((key, head)) = self.next_head().await? else { return Ok(None) };
+        let (name, offset) = (key.as_str()[self.prefix.len()..].to_owned(), head.offset);
+        Ok(Some(ScannedRecord { name, offset, record: decode(&key, &head.value)? }))
+    }
+
+    async fn next_head(&mut self) -> Result<Option<(StreamName, RecordHead)>, Fault> {
+        while self.page.as_slice().is_empty()
+            && let Some(from) = &self.next
+        {
             let limit = if self.is_first { FIRST_PAGE } else { PAGE };
             if !std::mem::take(&mut self.is_first) {
                 yield_now().await;
@@ -68,19 +67,11 @@ impl<'a> RecordScan<'a> {
             let page = self.journal.records(self.prefix, from, limit).await?;
             (self.page, self.next) = (page.records.into_iter(), page.next);
         }
+        Ok(self.page.next())
     }
 
     /// Lists the first `limit` records for which `item` returns `Some`.
     pub(crate) async fn list<T: Message + Default, I>(
-        self,
-        limit: usize,
-        item: impl Fn(&str, T) -> Option<I>,
-    ) -> Result<Listing<I>, Fault> {
-        self.list_at(limit, move |name, _, record| item(name, record)).await
-    }
-
-    /// As [`list`](Self::list), with the offset of each record.
-    pub(crate) async fn list_at<T: Message + Default, I>(
         mut self,
         limit: usize,
         item: impl Fn(&str, Offset, T) -> Option<I>,

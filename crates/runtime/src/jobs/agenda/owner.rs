@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::{Fault, NO_CONTEXT};
+use catga_core::Fault;
 use catga_host::BoxFuture;
 use catga_journal::{Survives, Watermark};
 use futures_util::StreamExt;
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
 
 use super::downtime::{DOWNTIMES, Downtimes, record_clocks};
 use super::pointer::JobKind;
 use super::scanner::Scanner;
-use super::time::{Clock, Now};
+use super::time::Clock;
 use super::workers::{Mailbox, Workers};
-use super::{Agenda, SIGNALLED, census};
+use super::{Agenda, SIGNALLED, Tasks, census};
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::base::supervisor::WorkKind::Task;
@@ -75,7 +75,7 @@ impl Agenda {
 
 impl Owner {
     fn new(agenda: &Arc<Agenda>) -> Arc<Self> {
-        let (limits, supervisor) = (&agenda.commands.node.limits, &agenda.commands.node.supervisor);
+        let (limits, supervisor) = (&agenda.node.limits, &agenda.node.supervisor);
         Arc::new(Self {
             agenda: Arc::clone(agenda),
             event_waits: EventWaits::default(),
@@ -93,7 +93,8 @@ impl Owner {
         let commands = &agenda.commands;
         if !commands.node.runs_here() {
             // Catch up first, so that jobs completed by the former owner do not run again.
-            agenda.supervise((Task, "catching up"), || commands.node.linearizable_head()).await;
+            let catch_up = || async { agenda.node.linearizable_head().await.map(drop) };
+            agenda.supervise((Task, "catching up"), catch_up).await;
         }
         // The entries just applied may make this node outdated. It must start no job then.
         agenda.supervise((Task, "registrations"), || commands.releases.confirm_release()).await;
@@ -110,35 +111,35 @@ impl Owner {
         let on_each_clock =
             |kind: &JobKind| Clock::ALL.map(|clock| Scanner::new(owner, *kind, clock));
         let scanners: Vec<_> = kinds.iter().flat_map(on_each_clock).collect();
-        let tasks = FuturesUnordered::<BoxFuture<'_, Option<()>>>::new();
+        let tasks = FuturesUnordered::new();
         for scanner in &scanners {
-            tasks.push(Box::pin(agenda.supervise((Task, &scanner.name), || scanner.run())));
+            tasks.push(agenda.supervise((Task, &scanner.name), || scanner.run()));
         }
         let run = || owner.scan_cohorts(&kinds);
-        tasks.push(Box::pin(agenda.supervise((Task, "timers after a downtime"), run)));
+        tasks.push(agenda.supervise((Task, "timers after a downtime"), run));
         for schedule in &agenda.schedules {
             if runs_jobs && commands.balancer.owns(Workload::Schedule(&schedule.name)) {
                 let work = (WorkKind::Schedule, schedule.name.as_str());
-                tasks.push(Box::pin(agenda.supervise(work, || schedule.run(agenda))));
+                tasks.push(agenda.supervise(work, || schedule.run(agenda)));
             }
         }
         if owns_sagas {
             let run = || owner.event_waits.run(agenda);
-            tasks.push(Box::pin(agenda.supervise((Task, "waits for events"), run)));
+            tasks.push(agenda.supervise((Task, "waits for events"), run));
         }
         if owns_sagas && agenda.catalog.sagas().next().is_some() {
             let run = || saga::wake_stranded(agenda);
-            tasks.push(Box::pin(agenda.supervise((Task, "changed waits"), run)));
+            tasks.push(agenda.supervise((Task, "changed waits"), run));
         }
         if commands.node.runs_here() {
-            tasks.push(Box::pin(agenda.supervise((Task, "count of jobs"), || census::run(agenda))));
+            tasks.push(agenda.supervise((Task, "count of jobs"), || census::run(agenda)));
         } else if owns_sagas {
             let run = || saga::retry_blocked_by_code(agenda);
-            tasks.push(Box::pin(agenda.supervise((Task, "blocked sagas"), run)));
+            tasks.push(agenda.supervise((Task, "blocked sagas"), run));
         }
         let clock = async {
-            while agenda.commands.node.journal.guarantees().survives != Survives::Nothing {
-                agenda.commands.node.host.sleep(RECORD_TIME_INTERVAL).await;
+            while agenda.node.journal.guarantees().survives != Survives::Nothing {
+                agenda.node.host.sleep(RECORD_TIME_INTERVAL).await;
                 self.record_time(&scanners).await;
             }
         };
@@ -159,8 +160,9 @@ impl Owner {
             let run = async {
                 if owns_sagas && !self.agenda.is_draining() {
                     // After a fault, the next owner goes on.
-                    let scans = join_all(scanners.iter().map(Scanner::run));
-                    let _ = join(scans, self.event_waits.run(&self.agenda)).await;
+                    let scans = Tasks::new();
+                    scanners.iter().for_each(|scanner| scans.push(Box::pin(scanner.run())));
+                    let _ = join(scans.count(), self.event_waits.run(&self.agenda)).await;
                 }
                 pending::<()>().await;
             };
@@ -170,12 +172,12 @@ impl Owner {
 
     /// Dispatches the timers that a downtime has brought forward, until a read fails.
     async fn scan_cohorts(self: &Arc<Self>, kinds: &[JobKind]) -> Result<(), Fault> {
-        let journal = &*self.agenda.commands.node.journal;
+        let journal = self.agenda.journal();
         let watch = journal.watch_records(DOWNTIMES);
         loop {
             // Only a saga that is loaded counts a new downtime.
             self.resting.clear();
-            let mut scans = FuturesUnordered::<BoxFuture<'_, Result<(), Fault>>>::new();
+            let mut scans = Tasks::new();
             for cohort in Downtimes::read(journal).await?.cohorts() {
                 for kind in kinds {
                     let scanner = Scanner::of_cohort(self, *kind, cohort.clone());
@@ -195,11 +197,11 @@ impl Owner {
     async fn record_time(&self, scanners: &[Scanner<'_>]) {
         let (agenda, mut writes) = (&self.agenda, Writes::default());
         if scanners.iter().any(Scanner::has_timers) || !self.sagas.are_idle() {
-            record_clocks(Now::of(&agenda.commands), &mut writes);
+            record_clocks(agenda.now(), &mut writes);
         } else if !(agenda.drain.has_begun() && agenda.waits_to_forget.load(Ordering::Relaxed)) {
             return;
         }
-        if let Err(fault) = agenda.commands.committer.commit_writes(writes, &NO_CONTEXT).await {
+        if let Err(fault) = agenda.commit(writes).await {
             tracing::debug!(%fault, "cannot record the journal time");
         }
     }
@@ -209,7 +211,7 @@ impl Owner {
         let worker = async move {
             unless(owner.ended.reach(SIGNALLED), owner.work(kind, &mailbox)).await;
         };
-        drop(self.agenda.commands.node.host.spawn(kind.name(), Box::pin(worker)));
+        drop(self.agenda.node.host.spawn(kind.name(), Box::pin(worker)));
     }
 
     async fn work(&self, kind: JobKind, mailbox: &Mailbox) {

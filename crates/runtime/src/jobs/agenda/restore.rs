@@ -19,32 +19,29 @@ pub(crate) const HANDED_OVER: u64 = u64::MAX;
 impl Agenda {
     /// True if a job that was created in `incarnation` must not run.
     pub(crate) async fn holds(&self, incarnation: u64) -> Result<bool, Fault> {
-        Ok(incarnation != self.commands.node.journal.incarnation()
+        Ok(incarnation != self.node.journal.incarnation()
             && (incarnation == HANDED_OVER || !self.is_resumed().await?))
     }
 
     /// True if sagas cannot run until an operator lets them, or if this node has not counted the jobs yet.
     pub(crate) fn may_hold_jobs(&self) -> bool {
-        self.commands.node.supervisor.is_held() || !self.holds_no_jobs.load(Ordering::Acquire)
+        self.node.supervisor.is_held() || !self.holds_no_jobs.load(Ordering::Acquire)
     }
 
     pub(crate) async fn resume_restored(&self) -> Result<(), Fault> {
         let mut writes = Writes::default();
-        writes.put(
-            StreamName::from_stored(RESUMED),
-            encode(&self.commands.node.journal.incarnation()),
-        );
+        writes.put(StreamName::from_stored(RESUMED), encode(&self.node.journal.incarnation()));
         self.commands.request_writes(writes).await
     }
 
     /// True if the journal is a restored one that no operator has resumed. It may be a copy for tests.
     pub(crate) async fn awaits_resume(&self) -> Result<bool, Fault> {
-        let is_restored = !Lineage::read(&*self.commands.node.journal).await?.restores().is_empty();
+        let is_restored = !Lineage::read(self.journal()).await?.restores().is_empty();
         Ok(is_restored && !self.is_resumed().await?)
     }
 
     pub(crate) async fn is_resumed(&self) -> Result<bool, Fault> {
-        let journal = &*self.commands.node.journal;
+        let journal = self.journal();
         let resumed = read::<u64>(journal, &StreamName::from_stored(RESUMED)).await?;
         Ok(resumed.is_some_and(|(_, incarnation)| incarnation == journal.incarnation()))
     }

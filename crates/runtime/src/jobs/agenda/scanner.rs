@@ -5,11 +5,10 @@ use std::task::{Poll, ready};
 use std::time::Duration;
 
 use catga_core::{Fault, StreamName};
-use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
 
+use super::Tasks;
 use super::backlogs::Backlogs;
 use super::downtime::Cohort;
 use super::owner::Owner;
@@ -55,7 +54,7 @@ impl<'o> Scanner<'o> {
     /// Runs until a read fails.
     pub(super) async fn run(&self) -> Result<(), Fault> {
         let (backlogs, mut commands) = Backlogs::new();
-        let mut tasks = FuturesUnordered::<BoxFuture<'_, Result<(), Fault>>>::new();
+        let mut tasks = Tasks::new();
         let backlogs = &backlogs;
         tasks.push(Box::pin(self.scan(backlogs)));
         let run = poll_fn(move |cx| {
@@ -182,7 +181,7 @@ impl<'o> Scanner<'o> {
             self.owner.spawn_worker(self.kind, mailbox);
         }
         if self.clock != Clock::Ready {
-            agenda.metrics.late.observe(Now::of(&agenda.commands).since(time).as_secs_f64());
+            agenda.metrics.late.observe(agenda.now().since(time).as_secs_f64());
         }
     }
 
@@ -199,7 +198,7 @@ impl<'o> Scanner<'o> {
         match self.kind {
             JobKind::Saga => job.split('/').next().unwrap_or_default().to_owned(),
             JobKind::Send if value.command.is_empty() => {
-                let journal = &*self.owner.agenda.commands.node.journal;
+                let journal = self.owner.agenda.journal();
                 let send = read::<SendRecord>(journal, &sends::key(job)).await.ok().flatten();
                 send.map(|(_, send)| send.command.name).unwrap_or_default()
             }

@@ -4,6 +4,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use catga_core::{CatchPanic, Fault};
+use catga_host::BoxFuture;
 
 use super::Agenda;
 use crate::base::race::unless;
@@ -15,6 +16,8 @@ pub(crate) const NO_TIME_LIMIT: Duration = Duration::from_hours(365 * 24);
 /// The time without a fault after which the outage of a task is over.
 const RECOVERED: Duration = Duration::from_secs(5);
 
+type Task<'a> = Box<dyn Fn() -> BoxFuture<'a, Result<(), Fault>> + Send + Sync + 'a>;
+
 impl Agenda {
     /// Repeats `operation` until it succeeds or the node drains. Its faults and panics are an outage of `work`.
     pub(crate) async fn retrying<T, F: Future<Output = Result<T, Fault>>>(
@@ -22,7 +25,7 @@ impl Agenda {
         work: &Work,
         mut operation: impl FnMut() -> F,
     ) -> Option<T> {
-        let (host, mut has_failed) = (&self.commands.node.host, false);
+        let (host, mut has_failed) = (&self.node.host, false);
         loop {
             let error = match CatchPanic::new(operation()).await {
                 Ok(Ok(output)) => {
@@ -44,16 +47,20 @@ impl Agenda {
     }
 
     /// As [`retrying`](Self::retrying), for a task that may never end.
-    pub(crate) async fn supervise<T, F: Future<Output = Result<T, Fault>>>(
-        &self,
-        (kind, name): (WorkKind, &str),
-        mut task: impl FnMut() -> F,
-    ) -> Option<T> {
-        let work = &self.commands.node.supervisor.work(kind, name);
+    pub(crate) fn supervise<'a, F: Future<Output = Result<(), Fault>> + Send + 'a>(
+        &'a self,
+        work: (WorkKind, &'a str),
+        task: impl Fn() -> F + Send + Sync + 'a,
+    ) -> BoxFuture<'a, Option<()>> {
+        Box::pin(self.supervise_boxed(work, Box::new(move || Box::pin(task()))))
+    }
+
+    async fn supervise_boxed(&self, (kind, name): (WorkKind, &str), task: Task<'_>) -> Option<()> {
+        let work = &self.node.supervisor.work(kind, name);
         let recovering = || {
             let recovery = async move {
                 if work.outage().is_some() {
-                    self.commands.node.host.sleep(RECOVERED).await;
+                    self.node.host.sleep(RECOVERED).await;
                     work.recovered();
                 }
                 pending::<()>().await;

@@ -150,7 +150,7 @@ impl ImportRecord {
         agenda: &Agenda,
         within: Duration,
     ) -> Result<Option<u64>, Fault> {
-        let node = &agenda.commands.node;
+        let node = &agenda.node;
         if node.journal.guarantees().survives == Survives::Nothing
             || node.journal.time_ms().is_none()
         {
@@ -178,7 +178,7 @@ impl ImportRecord {
     pub(crate) async fn of_former_imports(
         agenda: &Agenda,
     ) -> Result<Vec<(String, Offset, Self)>, Fault> {
-        let mut all = Self::all(&*agenda.commands.node.journal).await?;
+        let mut all = Self::all(agenda.journal()).await?;
         all.retain(|(application, ..)| agenda.links.get(application).is_err());
         Ok(all)
     }

@@ -89,7 +89,7 @@ pub(crate) fn pause_before_timeout(wait: Duration, left: Duration) -> Duration {
 impl RemoteJob {
     /// True if this release lacks the import, and no release has sent the job, as when the move of a module is undone.
     pub(crate) async fn is_void(&self, agenda: &Agenda) -> Result<bool, Fault> {
-        let journal = &*agenda.commands.node.journal;
+        let journal = agenda.journal();
         Ok(agenda.links.get(&self.application).is_err()
             && ImportRecord::has_never_answered(journal, &self.application).await?)
     }
@@ -107,10 +107,10 @@ impl JobCall {
             return Ok(JobAnswer::Withdrawn(GotEvents::default()));
         }
         let link = agenda.links.get(&self.job.application).map_err(AttemptError::Transient)?;
-        let age_ms = agenda.commands.node.host.wall_ms().saturating_sub(self.job.since_ms);
+        let age_ms = agenda.node.host.wall_ms().saturating_sub(self.job.since_ms);
         let wait = (Duration::from_millis(age_ms) / 10).min(WAIT_MAX);
         let waits_for_saga = self.waits_for_saga;
-        let texts = &agenda.commands.node.error_texts;
+        let texts = &agenda.node.error_texts;
         let watch = texts.watch();
         let answer = self.send(link, agenda).await.unwrap_or_else(CallAnswer::from);
         let is_unrecorded_final = Failpoint::UnrecordedRejectionEndsJob.is_active();
@@ -132,15 +132,10 @@ impl JobCall {
             (Said::Fault(fault), None) if fault.code() == FaultCode::Expired => {
                 return Ok(JobAnswer::Expired);
             }
-            (Said::Fault(fault), None) if fault.is_retryable() => {
-                return Err(setback(link, &fault, (wait, answer.postponed)));
-            }
             (Said::Fault(fault), None) => {
-                return Err(setback(
-                    link,
-                    &texts.clean_fault(watch, fault),
-                    (wait, answer.postponed),
-                ));
+                let fault =
+                    if fault.is_retryable() { fault } else { texts.clean_fault(watch, fault) };
+                return Err(setback(link, &fault, (wait, answer.postponed)));
             }
             _ => {
                 let error = format!("`{}` has rejected the command for now", link.application);
@@ -154,10 +149,10 @@ impl JobCall {
         let Self { job, origin, command, context, cause, is_withdrawal, waits_for_saga } = self;
         let (_, record) = ImportRecord::bound(link, agenda).await?;
         if record.begins_after == 0 {
-            link.wait_for_first_read(&agenda.commands.node, ATTEMPT_TIME).await?;
+            link.wait_for_first_read(&agenda.node, ATTEMPT_TIME).await?;
         }
         let round = match Failpoint::JobKeyOfAttempt.is_active() {
-            true => agenda.commands.node.host.random() as u32,
+            true => agenda.node.host.random() as u32,
             false => job.round,
         };
         let key = request::key_of(&[&record.secret, origin.as_bytes(), &round.to_le_bytes()]);
@@ -167,10 +162,7 @@ impl JobCall {
         let incarnation = record.incarnation.unwrap_or_default();
         request.headers.set(header::INCARNATION, format_args!("{incarnation:x}"));
         if let Some(cause) = cause {
-            request::set_cause(
-                &mut request,
-                &cause.to_remote(&*agenda.commands.node.journal).await?,
-            );
+            request::set_cause(&mut request, &cause.to_remote(agenda.journal()).await?);
         }
         if is_withdrawal {
             request.headers.set(header::WITHDRAW, true);

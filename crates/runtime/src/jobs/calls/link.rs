@@ -237,7 +237,7 @@ impl Link {
             return Fault::new(FaultCode::Overloaded, message).into();
         };
         let (mut attempts, is_counted) = (Attempts::default(), !request.name.starts_with("catga."));
-        let node = &agenda.commands.node;
+        let node = &agenda.node;
         let span = is_counted.then(|| CallSpan::of_caller(node, &self.application, &mut request));
         let answer = self.attempt(node, request, (repeat, within), &mut attempts).await;
         if let Some((span, answer)) = span.flatten().zip(answer.as_ref()) {
@@ -256,7 +256,7 @@ impl Link {
         let is_in_doubt = attempts.is_in_doubt && repeat == Repeat::Command;
         match answer {
             Some(answer @ CallAnswer { recorded_at: Some(position), .. }) => {
-                self.seen.lock().note(position, &self.application, &agenda.commands.node);
+                self.seen.lock().note(position, &self.application, &agenda.node);
                 answer
             }
             Some(CallAnswer { said: Said::Fault(fault), postponed, .. }) if is_in_doubt => {

@@ -35,7 +35,7 @@ pub(crate) async fn handed_over(journal: &dyn Journal) -> Result<Vec<Position>, 
 
 /// The incarnation that this journal knows of `caller`, or zero; none unless it has the earlier events of `caller`.
 pub(crate) async fn parted_from(agenda: &Agenda, caller: &str) -> Result<Option<u64>, Fault> {
-    let (Ok(link), journal) = (agenda.links.get(caller), &*agenda.commands.node.journal) else {
+    let (Ok(link), journal) = (agenda.links.get(caller), agenda.journal()) else {
         return Ok(None);
     };
     let record = read::<ImportRecord>(journal, &ImportRecord::key(link)).await?;
@@ -57,7 +57,7 @@ pub(super) async fn check(
     hand_over: Option<&HandOverRecord>,
     callee: &Description,
 ) -> Result<Offset, Fault> {
-    let (journal, application) = (&*agenda.commands.node.journal, &link.application);
+    let (journal, application) = (agenda.journal(), &link.application);
     let (own, restores) = (journal.incarnation(), Lineage::read(journal).await?.restores());
     let backup = restores.iter().find(|it| it.incarnation == callee.position.incarnation);
     let is_undone = |incarnation, taken_back| taken_back == Some(incarnation);
@@ -127,7 +127,7 @@ async fn handled_here(agenda: &Agenda, link: &Link) -> Result<Vec<&'static str>,
     let mut found = Vec::new();
     for (name, handler) in agenda.catalog.handlers() {
         if matches!(handler, Handler::Imported(it) if it.application == link.application)
-            && agenda.commands.node.journal.record(&handled::key(name)).await?.is_some()
+            && agenda.node.journal.record(&handled::key(name)).await?.is_some()
         {
             found.push(name);
         }
@@ -150,8 +150,7 @@ pub(crate) async fn abandon_handled(agenda: &Agenda, link: &Link) -> Result<(), 
 /// The application of an import whose module has run in this journal, and is not handed over yet.
 pub(crate) async fn awaiting_hand_over(agenda: &Agenda) -> Result<Option<&str>, Fault> {
     for link in &agenda.links.0 {
-        let record =
-            read::<ImportRecord>(&*agenda.commands.node.journal, &ImportRecord::key(link)).await?;
+        let record = read::<ImportRecord>(agenda.journal(), &ImportRecord::key(link)).await?;
         let record = record.map(|(_, it)| it).unwrap_or_default();
         if record.incarnation.is_none()
             && record.awaited_hand_over().is_none()

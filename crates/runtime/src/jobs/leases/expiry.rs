@@ -29,7 +29,7 @@ type Holders = VecMap<u64, (Offset, Duration)>;
 
 /// Never ends. This node had applied `started_at` before it could hold a lease.
 pub(super) async fn run(agenda: &Agenda, started_at: Offset) {
-    let node = &agenda.commands.node;
+    let node = &agenda.node;
     if node.journal.time_ms().is_none() {
         return;
     }
@@ -61,7 +61,7 @@ pub(super) async fn run(agenda: &Agenda, started_at: Offset) {
 }
 
 async fn round(agenda: &Agenda, started_at: Offset, holders: &mut Holders) -> Result<(), Fault> {
-    let node = &agenda.commands.node;
+    let node = &agenda.node;
     let (mut scan, mut found) =
         (RecordScan::new(&*node.journal, holder::PREFIX, ""), Holders::new());
     while let Some(ScannedRecord { offset, record, .. }) = scan.next::<HolderRecord>().await? {
@@ -102,7 +102,7 @@ async fn expire(agenda: &Agenda, holder: u64, offset: Offset) -> Result<(), Faul
     if !Failpoint::ExpiryWithoutCondition.is_active() {
         writes.require(HolderRecord::key(holder), Some(offset));
     }
-    let mut scan = RecordScan::new(&*agenda.commands.node.journal, leases::PREFIX, "");
+    let mut scan = RecordScan::new(agenda.journal(), leases::PREFIX, "");
     while let Some(ScannedRecord { name, record, .. }) = scan.next::<LeaseRecord>().await? {
         if record.holder == holder {
             writes.delete(LeaseRecord::key(&name));

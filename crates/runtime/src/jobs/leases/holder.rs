@@ -3,11 +3,11 @@
 //! Each of its effects rewrites its holder record, on condition that the record is unchanged. So each is a renewal, and
 //! an effect that counts voids all earlier ones that are still in doubt.
 
-use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_core::sorted::VecSet;
 use catga_core::{Fault, FaultCode, Offset, Outcome, StreamName};
 use catga_host::timeout;
 use catga_journal::RecordWatch;
@@ -64,7 +64,7 @@ struct Holder<'a> {
     /// When the last effect that has counted was sent.
     renewed_at: Duration,
     /// The names that an effect in doubt may have taken.
-    in_doubt: BTreeSet<Arc<str>>,
+    in_doubt: VecSet<Arc<str>>,
     /// True if an effect that creates the record is in doubt. It could count whenever the record is absent.
     needs_new_id: bool,
     /// The conflicts since the last effect that has counted.
@@ -84,7 +84,7 @@ enum Step {
 /// Never ends.
 pub(super) async fn run(agenda: &Agenda, table: &Arc<Table>) {
     table.changed.notified().await;
-    let node = &*agenda.commands.node;
+    let node = &*agenda.node;
     let work = node.supervisor.work(WorkKind::Task, "leases");
     let records = node.journal.watch_records(leases::PREFIX);
     let mut holder = Holder {
@@ -95,7 +95,7 @@ pub(super) async fn run(agenda: &Agenda, table: &Arc<Table>) {
         began_at: node.journal.applied().get(),
         recorded: None,
         renewed_at: Duration::ZERO,
-        in_doubt: BTreeSet::new(),
+        in_doubt: VecSet::new(),
         needs_new_id: false,
         conflicts: 0,
         is_resumed: false,

@@ -26,7 +26,7 @@ pub(crate) async fn list(
     limit: usize,
 ) -> Result<Listing<LeaseStatus>, Fault> {
     let scan = RecordScan::new(journal, leases::PREFIX, from);
-    scan.list_at(limit, |name, offset, record: LeaseRecord| {
+    scan.list(limit, |name, offset, record: LeaseRecord| {
         Some(LeaseStatus {
             name: name.to_owned(),
             token: record.token(offset),

@@ -36,7 +36,7 @@ pub(super) async fn base(
     patience: Duration,
     writes: &mut Writes,
 ) -> Result<u64, Fault> {
-    let (node, clock) = (&agenda.commands.node, &agenda.commands.clock);
+    let (node, clock) = (&agenda.node, &agenda.commands.clock);
     let (key, incarnation) = (StreamName::from_stored(KEY), node.journal.incarnation());
     let recorded = read::<BaseRecord>(&*node.journal, &key).await?;
     writes.require(key.clone(), recorded.map(|(offset, _)| offset));

@@ -2,10 +2,10 @@
 //!
 //! So a process that has used a name for a while pauses before it asks again, and the others ask after random delays.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use catga_host::Host;
 
 /// How long a process may take one lease again and again without a pause.
@@ -17,7 +17,7 @@ const DELAY_MAX: Duration = Duration::from_millis(40);
 
 /// The names that this process has used lately.
 #[derive(Default)]
-pub(super) struct Turns(BTreeMap<Arc<str>, Turn>);
+pub(super) struct Turns(VecMap<Arc<str>, Turn>);
 
 #[derive(Default)]
 struct Turn {

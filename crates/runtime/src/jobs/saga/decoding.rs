@@ -1,7 +1,7 @@
 //! Shows the events in the stream of a saga as JSON.
 
 use catga_core::{Fault, RecordedEvent};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::event::{PLANNED, Plan, SagaChange, SagaEvent, StepKind, StoredResult};
 use super::{Callee, FailedAttempts, SagaAnswer, SagaName, Sagas};
@@ -70,7 +70,7 @@ impl Sagas<'_> {
             plan: None,
             parent: None,
             callee: None,
-            json: Value::Null,
+            json: json!({}),
         };
         match change {
             SagaChange::Began(began) => {
@@ -91,9 +91,7 @@ impl Sagas<'_> {
         }
         let note = event.note.as_deref();
         let mut failures = note.and_then(FailedAttempts::of);
-        failures
-            .iter_mut()
-            .for_each(|it| self.0.commands.node.error_texts.show(&mut it.last_error));
+        failures.iter_mut().for_each(|it| self.0.node.error_texts.show(&mut it.last_error));
         let shared = json!({
             "step": decoded.step,
             "parent": decoded.parent,
@@ -102,11 +100,12 @@ impl Sagas<'_> {
             "operator": note.and_then(|it| it.operator.as_ref()).filter(|name| !name.is_empty()),
         });
         let own = self.fields(&decoded.saga.command, change);
-        let fields = [shared, own].into_iter().flat_map(|fields| match fields {
-            Value::Object(fields) => fields,
-            _ => Map::new(),
-        });
-        decoded.json = fields.filter(|(_, value)| !value.is_null()).collect();
+        for fields in [shared, own] {
+            let Value::Object(fields) = fields else { continue };
+            for (name, value) in fields.into_iter().filter(|(_, value)| !value.is_null()) {
+                decoded.json[name] = value;
+            }
+        }
         Some(decoded)
     }
 
@@ -121,7 +120,7 @@ impl Sagas<'_> {
                 Ok(&*it.name == PLANNED
                     && decode::<SagaEvent>(&it.meta.stream, &it.payload)?.step == step)
             };
-            let planned = self.last_before(event, is_plan).await?;
+            let planned = self.last_before(event, &is_plan).await?;
             decoded.plan = planned.and_then(|it| self.decode(&it)?.plan);
         }
         Ok(Some(decoded))
@@ -131,9 +130,9 @@ impl Sagas<'_> {
     pub(super) async fn last_before(
         self,
         event: &RecordedEvent,
-        is_wanted: impl Fn(&RecordedEvent) -> Result<bool, Fault>,
+        is_wanted: &(dyn Fn(&RecordedEvent) -> Result<bool, Fault> + Sync),
     ) -> Result<Option<RecordedEvent>, Fault> {
-        let (journal, meta) = (&*self.0.commands.node.journal, &event.meta);
+        let (journal, meta) = (self.0.journal(), &event.meta);
         let (mut before, mut read) = (meta.position.offset.next(), 0);
         while before.0 > 1 && read < EVENTS_BACK_MAX {
             let page = journal.stream_page_before(&meta.stream, before, read.max(8)).await?;
@@ -154,7 +153,7 @@ impl Sagas<'_> {
         let result = |result: &StoredResult, format: Option<&str>| {
             let mut result = SagaAnswer::of(result, format);
             if let SagaAnswer::Fault(text) = &mut result {
-                self.0.commands.node.error_texts.show(text);
+                self.0.node.error_texts.show(text);
             }
             // A reply may be null.
             json!({ "result": result })

@@ -58,7 +58,7 @@ impl<M: Request, L: Layer> Dispatch<M> for SagaDispatch<L> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let node = &*self.agenda.commands.node;
+            let node = &*self.agenda.node;
             let observed = ObservedCall::begin(&self.metrics, node, &mut envelope);
             observed.stopwatch.iter().for_each(|stopwatch| stopwatch.set_saga());
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
@@ -209,7 +209,7 @@ impl<'a> Caller<'a> {
     }
 
     async fn saga_id(&self, name: &str, call: MessageId) -> Result<SagaId, Fault> {
-        let (journal, context) = (&*self.agenda.commands.node.journal, self.context);
+        let (journal, context) = (self.agenda.journal(), self.context);
         let generated = || SagaId::key_of_call(journal.incarnation(), call).into();
         let key = context.key.clone().unwrap_or_else(generated);
         if SagaId::has_empty_principal(context) {
@@ -219,11 +219,11 @@ impl<'a> Caller<'a> {
     }
 
     async fn check_tenant(&self, id: &SagaId) -> Result<(), Fault> {
-        let saga = Instance::load(&*self.agenda.commands.node.journal, id).await;
+        let saga = Instance::load(self.agenda.journal(), id).await;
         let saga = saga.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
         let Some(saga) = saga else { return Ok(()) };
         let tenant = saga.history.began.context.tenant.as_deref();
-        check_tenant(&self.agenda.commands.node, &id.parts().0, self.context, tenant)
+        check_tenant(&self.agenda.node, &id.parts().0, self.context, tenant)
     }
 
     /// True unless the call repeats a saga that runs or has finished.
@@ -245,7 +245,7 @@ impl<'a> Caller<'a> {
                 "the key and the principal of a saga have {bytes} bytes, and the limit is {KEY_BYTES_MAX}"
             )));
         }
-        after.map_or(Ok(()), |seen| check_incarnation(&*self.agenda.commands.node.journal, seen))
+        after.map_or(Ok(()), |seen| check_incarnation(self.agenda.journal(), seen))
     }
 
     async fn begin<'i>(
@@ -349,7 +349,7 @@ impl<'a> Caller<'a> {
     }
 
     async fn progress(&self, id: &SagaId, input: Input<'_>) -> Result<Progress, Fault> {
-        let journal = &*self.agenda.commands.node.journal;
+        let journal = self.agenda.journal();
         let unknown = |fault: Fault| fault.with_outcome(Outcome::Unknown);
         let record = read::<SagaRecord>(journal, id.stream()).await.map_err(unknown)?;
         // Earlier builds have recorded the order of tuples alone.

@@ -51,7 +51,7 @@ pub(super) async fn check_inherited(
     (plan, names): (&Plan, &[&str]),
     event: EventCursor,
 ) -> Result<(), Fault> {
-    let (node, mut dropped_by) = (&agenda.commands.node, None);
+    let (node, mut dropped_by) = (&agenda.node, None);
     let journal = &*node.journal;
     for name in names {
         let prefix = saga.prefix_of_event(&plan.cursor_name(name), event);
@@ -89,7 +89,7 @@ pub(super) async fn check_inherited(
 pub(super) async fn answer_holds_event(agenda: &Agenda, job: &str) -> Result<bool, Fault> {
     let mut next = Some(SagaId::of_job(job));
     while let Some(id) = next.take() {
-        let Some(saga) = Instance::load(&*agenda.commands.node.journal, &id).await? else {
+        let Some(saga) = Instance::load(agenda.journal(), &id).await? else {
             break;
         };
         // Each check may be a replay, so only the last wait gets one.
@@ -114,7 +114,7 @@ async fn is_lost(
     job: &str,
     (stream, event): (&str, EventCursor),
 ) -> Result<bool, Fault> {
-    let journal = &*agenda.commands.node.journal;
+    let journal = agenda.journal();
     let own = [Some(heir.id.job()), heir.history.began.parent.as_deref(), Some(heir.family())];
     let (mut path, mut next) = (Vec::<(Instance, u32)>::new(), Some(job.to_owned()));
     while let Some(job) = next.take().filter(|job| !own.contains(&Some(job.as_str()))) {

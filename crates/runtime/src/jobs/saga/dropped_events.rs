@@ -4,9 +4,8 @@
 //! step has outlasted it, and the function has dropped a step afterwards. That holds for each wait in a future that has
 //! lost, and spares most sagas the trial which decides. A child that has replied counts as a wait, by its command and input.
 
-use std::collections::BTreeMap;
-
 use catga_core::payload_hash;
+use catga_core::sorted::VecMap;
 
 use super::event::Plan;
 
@@ -14,7 +13,7 @@ use super::event::Plan;
 #[derive(Debug, Default)]
 pub(super) struct DroppedEvents {
     /// For each type and stream, the wait that has got the last event and its time, until another wait begins.
-    latest: BTreeMap<u64, (u32, u32)>,
+    latest: VecMap<u64, (u32, u32)>,
     /// The times of the events that no step is known to have outlasted, ascending.
     not_outlasted: Vec<u32>,
     /// The result upon which the function has last dropped a step.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use catga_core::{NewEvent, StreamName, Timestamp, payload_hash};
+use catga_core::{EventMeta, NewEvent, StreamName, Timestamp, payload_hash};
 use prost::{Enumeration, Message, Oneof};
 
 use super::note::Note;
@@ -179,6 +179,12 @@ pub(super) enum StepKind {
     Compensation = 6,
     Keep = 7,
     Deadline = 8,
+}
+
+impl EventCursor {
+    pub(super) fn of(meta: &EventMeta) -> Self {
+        Self { offset: meta.position.offset.0, version: meta.version }
+    }
 }
 
 impl StepKind {

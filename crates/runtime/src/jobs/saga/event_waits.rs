@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use catga_core::saga::EventMatcher;
-use catga_core::sorted::VecMap;
-use catga_core::{Fault, NO_CONTEXT, Offset, RecordedEvent, StreamName};
+use catga_core::sorted::{VecMap, VecSet};
+use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::SetOnce;
 
@@ -88,7 +88,7 @@ pub(super) fn wait_key(stream: &str, step: u32, saga: &SagaId) -> StreamName {
 
 /// The build in this node's waits. On a host that knows none, each start counts as another build.
 pub(super) fn build_of_waits(agenda: &Agenda) -> u64 {
-    let node = &agenda.commands.node;
+    let node = &agenda.node;
     // With the offset, since a simulated machine may draw the numbers of an earlier one.
     let of_start = || node.host.random() ^ node.journal.applied().get().0;
     *agenda.build_of_waits.get_or_init(|| node.host.build_id().unwrap_or_else(of_start))
@@ -107,7 +107,7 @@ fn names_of(matcher: &EventMatcher) -> Vec<String> {
 #[derive(Debug, Default)]
 pub(crate) struct EventWaits {
     /// The categories of the streams that may have waits.
-    categories: Mutex<BTreeSet<String>>,
+    categories: Mutex<VecSet<String>>,
     /// The applied offset at the first call of [`watch`](Self::watch).
     first_watched: SetOnce<Offset>,
     pub(super) searched: Searched,
@@ -117,7 +117,7 @@ pub(crate) struct EventWaits {
 impl EventWaits {
     /// Makes each later event of `stream` wake the sagas that wait for it.
     pub(super) fn watch(&self, stream: &StreamName, journal: &dyn Journal) {
-        let mut categories = self.categories();
+        let mut categories = self.categories.lock();
         if !categories.contains(stream.category()) {
             categories.insert(stream.category().to_owned());
             let _ = self.first_watched.set(journal.applied().get());
@@ -126,7 +126,7 @@ impl EventWaits {
 
     /// Runs until the journal fails.
     pub(crate) async fn run(&self, agenda: &Agenda) -> Result<(), Fault> {
-        let (commands, journal) = (&*agenda.commands, &*agenda.commands.node.journal);
+        let (commands, journal) = (&*agenda.commands, agenda.journal());
         let key = StreamName::from_stored(CURSOR);
         let mut recorded = read::<u64>(journal, &key).await?.unwrap_or_default().1;
         let mut cursor = match self.load_categories(journal).await? {
@@ -140,7 +140,7 @@ impl EventWaits {
             cursor = page.upto;
             if !writes.records.is_empty() || cursor.0 > recorded + SKIPPED_MAX {
                 writes.put(key.clone(), encode(&cursor.0));
-                commands.committer.commit_writes(writes, &NO_CONTEXT).await?;
+                agenda.commit(writes).await?;
                 recorded = cursor.0;
             }
             yield_now().await;
@@ -164,7 +164,7 @@ impl EventWaits {
         for saga in woken {
             SagaId::of_job(&saga).wake(commands, &mut writes);
             if writes.records.len() == BATCH {
-                commands.committer.commit_writes(std::mem::take(&mut writes), &NO_CONTEXT).await?;
+                agenda.commit(std::mem::take(&mut writes)).await?;
             }
         }
         Ok(writes)
@@ -174,7 +174,7 @@ impl EventWaits {
         &self,
         events: &'e [RecordedEvent],
     ) -> VecMap<&'e StreamName, Vec<&'e RecordedEvent>> {
-        let (categories, mut by_stream) = (self.categories(), VecMap::<_, Vec<_>>::new());
+        let (categories, mut by_stream) = (self.categories.lock(), VecMap::<_, Vec<_>>::new());
         for event in events.iter().filter(|event| categories.contains(event.meta.stream.category()))
         {
             by_stream.entry(&event.meta.stream).or_default().push(event);
@@ -189,14 +189,10 @@ impl EventWaits {
             RecordScan::new(journal, WAIT_PREFIX, &from).next::<WaitRecord>().await?
         {
             let category = wait.name.split('/').next().unwrap_or_default();
-            self.categories().insert(category.to_owned());
+            self.categories.lock().insert(category.to_owned());
             // Skips the rest of the category: `0` follows `/` in ASCII.
             from = format!("{category}0");
         }
         Ok(!from.is_empty())
-    }
-
-    fn categories(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.categories.lock()
     }
 }

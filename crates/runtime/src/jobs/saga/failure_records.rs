@@ -3,11 +3,11 @@
 //! Each effect of a saga rewrites its record. With all failures in it, one failed attempt would record the errors of
 //! all steps again.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use catga_core::sorted::{VecMap, VecSet, sort_by_key};
 use catga_core::{Fault, StreamName};
 use catga_journal::Journal;
 
+use super::record::FailingStep;
 use super::{SagaId, SagaRecord};
 use crate::command::commit::Writes;
 use crate::command::stored::{derived_key, encode};
@@ -30,12 +30,12 @@ pub(super) struct StepFailures(Option<Box<Table>>);
 
 #[derive(Debug, Default)]
 struct Table {
-    by_step: BTreeMap<u32, Failures>,
+    by_step: VecMap<u32, Box<Failures>>,
     /// By the journal time of the next attempt.
-    by_time: BTreeSet<(u64, u32)>,
-    by_attempts: BTreeSet<(u64, u32)>,
+    by_time: VecSet<(u64, u32)>,
+    by_attempts: VecSet<(u64, u32)>,
     /// The steps that the next effect must write.
-    changed: BTreeSet<u32>,
+    changed: VecSet<u32>,
 }
 
 impl StepFailures {
@@ -45,8 +45,8 @@ impl StepFailures {
         record: &SagaRecord,
     ) -> Result<Self, Fault> {
         let mut all = Self::default();
-        for (step, failures) in &record.failures {
-            all.change(*step, |it| it.clone_from(failures));
+        for FailingStep { step, failures } in &record.failures {
+            all.insert(*step, Box::new(failures.clone()));
         }
         if record.has_failure_records {
             let prefix = prefix(id);
@@ -62,12 +62,13 @@ impl StepFailures {
     }
 
     pub(super) fn get(&self, step: u32) -> Option<&Failures> {
-        self.0.as_ref()?.by_step.get(&step)
+        self.0.as_ref()?.by_step.get(&step).map(Box::as_ref)
     }
 
     /// The time of the first retry that is not due yet.
     pub(super) fn next_retry(&self, now: Now) -> Option<Time> {
-        let (_, step) = self.0.as_ref()?.by_time.range((now.journal_ms + 1, 0)..).next()?;
+        let by_time = &self.0.as_ref()?.by_time;
+        let (_, step) = by_time.get(by_time.partition_point(|(ms, _)| *ms <= now.journal_ms))?;
         Some(self.get(*step)?.next_attempt)
     }
 
@@ -81,7 +82,7 @@ impl StepFailures {
     pub(super) fn apply_downtimes(&mut self, downtimes: &Downtimes) {
         let Some(table) = self.0.as_deref_mut() else { return };
         table.by_time.clear();
-        for (step, failures) in &mut table.by_step {
+        for (step, failures) in table.by_step.iter_mut() {
             failures.next_attempt = downtimes.apply(failures.next_attempt);
             table.by_time.insert((failures.next_attempt.ms, *step));
         }
@@ -89,15 +90,20 @@ impl StepFailures {
 
     pub(super) fn change<T>(&mut self, step: u32, change: impl FnOnce(&mut Failures) -> T) -> T {
         let mut failures = self.remove(step).unwrap_or_default();
-        let (result, table) = (change(&mut failures), self.0.get_or_insert_default());
+        let result = change(&mut failures);
+        self.insert(step, failures);
+        result
+    }
+
+    fn insert(&mut self, step: u32, failures: Box<Failures>) {
+        let table = self.0.get_or_insert_default();
         table.by_time.insert((failures.next_attempt.ms, step));
         table.by_attempts.insert((u64::from(failures.attempts), step));
         table.by_step.insert(step, failures);
         table.changed.insert(step);
-        result
     }
 
-    pub(super) fn remove(&mut self, step: u32) -> Option<Failures> {
+    pub(super) fn remove(&mut self, step: u32) -> Option<Box<Failures>> {
         let table = self.0.as_mut()?;
         let failures = table.by_step.remove(&step)?;
         table.by_time.remove(&(failures.next_attempt.ms, step));
@@ -107,7 +113,7 @@ impl StepFailures {
     }
 
     pub(super) fn clear(&mut self) {
-        while let Some(&(_, step)) = self.0.as_ref().and_then(|table| table.by_time.first()) {
+        while let Some(&(_, step)) = self.0.as_ref().and_then(|table| table.by_time.last()) {
             self.remove(step);
         }
     }
@@ -122,18 +128,21 @@ impl StepFailures {
         let is_separate = table.by_step.len() > INLINE_MAX;
         let was_separate = std::mem::replace(&mut record.has_failure_records, is_separate);
         if is_separate != was_separate {
-            table.changed.extend(table.by_step.keys());
+            table.changed.extend(table.by_step.keys().copied());
         }
         for step in std::mem::take(&mut table.changed) {
             let key = || StreamName::from_stored(format!("{}{step}", prefix(id)));
             match table.by_step.get(&step) {
-                Some(failures) if is_separate => writes.put(key(), encode(failures)),
+                Some(failures) if is_separate => writes.put(key(), encode(&**failures)),
                 _ if was_separate => writes.delete(key()),
                 _ => {}
             }
         }
         let inline = table.by_attempts.iter().rev().take(if is_separate { 1 } else { INLINE_MAX });
         record.failures.clear();
-        record.failures.extend(inline.map(|(_, step)| (*step, table.by_step[step].clone())));
+        for &(_, step) in inline {
+            record.failures.push(FailingStep { step, failures: *table.by_step[&step].clone() });
+        }
+        sort_by_key(&mut record.failures, |it| it.step);
     }
 }

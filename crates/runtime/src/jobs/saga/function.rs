@@ -6,10 +6,13 @@ mod renames;
 mod shifts;
 mod suspicions;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::sync::Arc;
 
 use catga_core::StreamName;
 use catga_core::saga::{Action, Driver, RequestId, SagaInfo, StepRequest, StepResult};
+use catga_core::sorted::{VecMap, VecSet, sort};
 use catga_journal::failpoints::Failpoint;
 
 use self::drops::DropTrials;
@@ -27,9 +30,9 @@ use crate::command::sends::CurrentJob;
 /// The running function of a saga, with the recorded step of each of its requests.
 pub(super) struct Function {
     pub(super) driver: Driver,
-    pub(super) numbers: BTreeMap<RequestId, u32>,
+    pub(super) numbers: VecMap<RequestId, u32>,
     /// The planned steps that the function holds and that have no result.
-    pub(super) open: BTreeMap<u32, (RequestId, Box<StepRequest>)>,
+    pub(super) open: VecMap<u32, (RequestId, Box<StepRequest>)>,
     /// The requests that have no plan yet.
     pub(super) new: BTreeMap<RequestId, Box<StepRequest>>,
     /// The open steps that were planned before this function started, until the machine has checked them.
@@ -37,7 +40,7 @@ pub(super) struct Function {
     /// The steps that the function has dropped, until the machine has recorded that.
     pub(super) dropped: Vec<u32>,
     /// The steps whose results are not delivered to the function yet, in the order of the results.
-    undelivered: BTreeMap<u32, (RequestId, u32)>,
+    undelivered: BinaryHeap<Reverse<(u32, RequestId, u32)>>,
     /// The request of each recorded step, if a rehearsal wants them.
     pub(super) claimed: Option<Vec<(u32, StepRequest)>>,
     pub(super) ids: IdNames,
@@ -53,7 +56,7 @@ pub(super) struct Function {
     /// A step that the function has asked for with a list in another order.
     reordered: Option<u32>,
     /// The recorded steps that a trial has shown the function to ask for later.
-    asked_later: BTreeSet<u32>,
+    asked_later: VecSet<u32>,
     /// The highest order among the results that the function has got.
     latest_result: Option<u32>,
     /// The same, before the function asked for the first of the new requests.
@@ -69,7 +72,7 @@ pub(super) struct Function {
 
 impl Function {
     pub(super) fn start(
-        catalog: &Catalog,
+        catalog: &Arc<Catalog>,
         saga: &Instance,
         build: Option<u64>,
     ) -> Result<Self, Blocker> {
@@ -79,7 +82,7 @@ impl Function {
     }
 
     fn new(
-        catalog: &Catalog,
+        catalog: &Arc<Catalog>,
         stream: &StreamName,
         history: &RunHistory,
         build: Option<u64>,
@@ -98,12 +101,12 @@ impl Function {
         let input = entry.schemas.payload_of(&began.input).map_err(Blocker::by_code)?;
         Ok(Self {
             driver: start(input, info).with_id_salt(began.id_salt),
-            numbers: BTreeMap::new(),
-            open: BTreeMap::new(),
+            numbers: VecMap::new(),
+            open: VecMap::new(),
             new: BTreeMap::new(),
             resumed: Vec::new(),
             dropped: Vec::new(),
-            undelivered: BTreeMap::new(),
+            undelivered: BinaryHeap::new(),
             claimed: None,
             ids: IdNames::of(history),
             job: None,
@@ -113,7 +116,7 @@ impl Function {
             unsettled: Vec::new(),
             is_in_doubt: false,
             reordered: None,
-            asked_later: BTreeSet::new(),
+            asked_later: VecSet::new(),
             latest_result: None,
             result_before_new: None,
             withheld: None,
@@ -124,57 +127,57 @@ impl Function {
         })
     }
 
+    /// Another instance of this function, from its beginning.
+    fn trial(&self, history: &RunHistory) -> Result<Self, Blocker> {
+        Self::new(self.catalog(), &self.stream, history, self.stand_ins.build())
+    }
+
+    fn catalog(&self) -> &Arc<Catalog> {
+        &self.unclaimed.catalog
+    }
+
     /// Delivers the recorded results that the function requests, one at a time and in order. Returns its answer, if it
     /// finishes. [`new`](Self::new) holds its unplanned requests, even after an error.
-    pub(super) fn replay(
-        &mut self,
-        catalog: &Catalog,
-        history: &RunHistory,
-    ) -> Result<Option<StepResult>, Blocker> {
-        let answer = self.deliver_results(catalog, history);
+    pub(super) fn replay(&mut self, history: &RunHistory) -> Result<Option<StepResult>, Blocker> {
+        let answer = self.deliver_results(history);
         let has_ended = answer.as_ref().is_ok_and(|answer| self.has_ended(answer.as_ref()));
-        let settled = self.settle(catalog, history, has_ended);
+        let settled = self.settle(history, has_ended);
         let answer = answer?;
         settled?;
         let unproven = self.stand_ins.unproven(history).next();
         if let Some(timer) = unproven {
-            if !has_ended && !self.ends_after_timers(catalog, history) {
+            if !has_ended && !self.ends_after_timers(history) {
                 self.is_in_doubt = true;
                 return Err(self.stand_ins.doubt(timer, history));
             }
             self.stand_ins.prove_timers();
         }
         if !self.changed.is_empty() {
-            self.check_shifts(catalog, history).inspect_err(|_| self.is_in_doubt = true)?;
+            self.check_shifts(history).inspect_err(|_| self.is_in_doubt = true)?;
         }
-        self.check_unclaimed(catalog, history)?;
-        self.check_renames(catalog, history).inspect_err(|_| self.is_in_doubt = true)?;
+        self.check_unclaimed(history)?;
+        self.check_renames(history).inspect_err(|_| self.is_in_doubt = true)?;
         Ok(answer)
     }
 
-    fn deliver_results(
-        &mut self,
-        catalog: &Catalog,
-        history: &RunHistory,
-    ) -> Result<Option<StepResult>, Blocker> {
+    fn deliver_results(&mut self, history: &RunHistory) -> Result<Option<StepResult>, Blocker> {
         loop {
             let end = self.driver.poll().cloned().transpose();
             for id in self.driver.take_dropped() {
                 self.new.remove(&id);
                 let number = self.numbers.get(&id);
-                self.dropped.extend(number.filter(|number| self.open.remove(number).is_some()));
+                self.dropped.extend(number.filter(|number| self.open.remove(*number).is_some()));
             }
             self.ids.ask(self.driver.take_ids());
-            let matched = self.match_requests(catalog, history);
+            let matched = self.match_requests(history);
             let answer = end.map_err(Blocker::by_code)?;
             matched?;
-            let Some((_, (id, number))) = self.undelivered.pop_first().filter(|_| answer.is_none())
-            else {
+            let (Some(Reverse((_, id, number))), None) = (self.undelivered.pop(), &answer) else {
                 return Ok(answer);
             };
             let step = history.step(number);
             let completion = step.completion.as_ref().expect("an undelivered step has a result");
-            let result = current_result(catalog, &step.plan, &completion.result)
+            let result = current_result(self.catalog(), &step.plan, &completion.result)
                 .map_err(Blocker::by_code)?;
             self.driver.deliver(id, result, completion.at);
             self.stand_ins.delivered(number);
@@ -190,12 +193,11 @@ impl Function {
     }
 
     /// Fires the unproven timers in another replay. True if the function then ends without asking for their times.
-    fn ends_after_timers(&self, catalog: &Catalog, history: &RunHistory) -> bool {
-        let Ok(mut trial) = Self::new(catalog, &self.stream, history, self.stand_ins.build())
-        else {
+    fn ends_after_timers(&self, history: &RunHistory) -> bool {
+        let Ok(mut trial) = self.trial(history) else {
             return false;
         };
-        while let Ok(answer) = trial.deliver_results(catalog, history) {
+        while let Ok(answer) = trial.deliver_results(history) {
             if trial.has_ended(answer.as_ref()) {
                 return true;
             }
@@ -232,7 +234,7 @@ impl Function {
             && self.withheld != Some(number)
             && let Some((id, _)) = self.open.remove(&number)
         {
-            self.undelivered.insert(completion.order, (id, number));
+            self.undelivered.push(Reverse((completion.order, id, number)));
         }
     }
 
@@ -247,13 +249,13 @@ impl Function {
     }
 
     /// Matches all requests, and returns the first failure.
-    fn match_requests(&mut self, catalog: &Catalog, history: &RunHistory) -> Result<(), Blocker> {
+    fn match_requests(&mut self, history: &RunHistory) -> Result<(), Blocker> {
         let (mut others, mut matched) = (Vec::new(), Ok(()));
         let requests: Vec<_> = self.driver.take_boxed_requests().collect();
         let events = requests.iter().filter(|(_, it)| matches!(it.action, Action::Event(_)));
-        let found = events.map(|(_, it)| self.unclaimed.find(catalog, history, it));
+        let found = events.map(|(_, it)| self.unclaimed.find(history, it));
         let mut waits: Vec<_> = found.map(|it| Some(batch_of(it?.0, history))).collect();
-        waits.sort_unstable();
+        sort(&mut waits);
         for (id, request) in requests {
             if let Some(name) =
                 request.name.as_ref().filter(|name| !self.names.insert((*name).clone()))
@@ -263,7 +265,7 @@ impl Function {
                 ))));
                 continue;
             }
-            let same = match self.same_step(&request, &waits, catalog, history) {
+            let same = match self.same_step(&request, &waits, history) {
                 Ok(same) => same,
                 Err(block) => {
                     (matched, self.is_in_doubt) = (matched.and(Err(block)), true);
@@ -284,7 +286,7 @@ impl Function {
         for (id, request, place) in others {
             let stand_in = match &request.action {
                 Action::Command(_) => {
-                    let found = self.unclaimed.find(catalog, history, &request).map(|it| it.0);
+                    let found = self.unclaimed.find(history, &request).map(|it| it.0);
                     self.reordered = self.reordered.or(found);
                     found
                 }
@@ -314,32 +316,26 @@ impl Function {
         &self,
         request: &StepRequest,
         waits: &[Option<Batch>],
-        catalog: &Catalog,
         history: &RunHistory,
     ) -> Result<Option<u32>, Blocker> {
         let same = if matches!(request.action, Action::Timer(_)) && request.name.is_none() {
             self.stand_ins.same_timer(request, waits, &self.unclaimed, history)?
         } else {
-            let found = self.unclaimed.find(catalog, history, request);
+            let found = self.unclaimed.find(history, request);
             found.filter(|(_, likeness)| *likeness == Likeness::Same).map(|(number, _)| number)
         };
         same.map_or(Ok(()), |number| renames::check_message(request, number, history))?;
-        self.stand_ins.check(request, same.is_some(), (catalog, &self.unclaimed, history))?;
+        self.stand_ins.check(request, same.is_some(), (&self.unclaimed, history))?;
         Ok(same)
     }
 
     /// Matches the [unsettled](Self::unsettled) requests, and returns the first failure. A request in doubt is dropped,
     /// so that it is not recorded before the pause.
-    fn settle(
-        &mut self,
-        catalog: &Catalog,
-        history: &RunHistory,
-        has_ended: bool,
-    ) -> Result<(), Blocker> {
+    fn settle(&mut self, history: &RunHistory, has_ended: bool) -> Result<(), Blocker> {
         let mut settled = Ok(());
         for (id, place) in std::mem::take(&mut self.unsettled) {
             let Some(request) = self.new.remove(&id) else { continue };
-            let found = self.unclaimed.find(catalog, history, &request);
+            let found = self.unclaimed.find(history, &request);
             let stand_in = match (found, &request.action) {
                 (Some((number, _)), _) => Ok(Some(number)),
                 (None, Action::Keep(_)) => Ok(None),

@@ -4,7 +4,7 @@ use prost::Message;
 
 use super::event::{Plan, RunStart, SagaEvent};
 use super::receipts::Receipt;
-use super::record::Blocker;
+use super::record::{Blocker, SagaRecord};
 use crate::command::sends::Cause;
 use crate::jobs::agenda::failures::Failures;
 
@@ -16,6 +16,8 @@ fn read<T: Message + Default>(stored: &[u8]) -> T {
 
 #[test]
 fn fields_of_earlier_releases_keep_their_meaning() {
+    let failing = &read::<SagaRecord>(b"\x22\x08\x08\x03\x12\x04\x08\x02\x22\x00").failures[0];
+    assert_eq!((failing.step, failing.failures.attempts), (3, 2));
     assert!(read::<Plan>(b"\x70\x01").is_queued);
     assert!(read::<Failures>(b"\x22\x00\x28\x01").is_by_crash);
     assert!(read::<Blocker>(b"\x78\x01").is_by_crash);

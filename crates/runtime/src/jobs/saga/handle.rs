@@ -54,7 +54,7 @@ impl<'n> Sagas<'n> {
 
     /// The key of the saga that a call without a key has begun, by the id in its [report](crate::Sending::reported).
     pub fn key_of_call(self, id: MessageId) -> String {
-        SagaId::key_of_call(self.0.commands.node.journal.incarnation(), id)
+        SagaId::key_of_call(self.0.node.journal.incarnation(), id)
     }
 
     /// Makes callers fail with `saga-running` instead of waiting for an answer. A draining server calls this, and so
@@ -129,7 +129,7 @@ impl SagaHandle<'_> {
     /// # Errors
     /// When the journal cannot be read.
     pub async fn exists(&self) -> Result<bool, Fault> {
-        let journal = self.agenda.commands.node.current_journal().await?;
+        let journal = self.agenda.node.current_journal().await?;
         let id = self.id.clone().stored(journal).await?;
         Ok(!journal.stream_page_before(id.stream(), Offset(u64::MAX), 1).await?.events.is_empty())
     }
@@ -207,7 +207,7 @@ impl SagaHandle<'_> {
 
     /// The note of a repair, with the failures of `step`, which the repair removes.
     pub(super) fn note(&self, saga: &Instance, step: Option<u32>, now: Now) -> Box<Note> {
-        let texts = &self.agenda.commands.node.error_texts;
+        let texts = &self.agenda.node.error_texts;
         let mut note =
             step.and_then(|step| Note::of_step(saga, step, texts, now)).unwrap_or_default();
         (note.operator, note.retried_ms) = (Some(self.operator.clone()), now.wall.as_millis());
@@ -219,7 +219,7 @@ impl SagaHandle<'_> {
     }
 
     async fn load_into(&self, mut details: Option<&mut RunDetails>) -> Result<Instance, Fault> {
-        let journal = self.agenda.commands.node.current_journal().await?;
+        let journal = self.agenda.node.current_journal().await?;
         let own = Instance::load_into(journal, &self.id, true, details.as_deref_mut()).await?;
         let saga = match (own, self.id.former()) {
             (None, Some(former)) => Instance::load_into(journal, &former, true, details).await?,

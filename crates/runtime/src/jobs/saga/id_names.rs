@@ -1,7 +1,6 @@
 //! The names in `saga.id(…)`. Plans record their hashes, so that a rehearsal finds a name that a release has changed.
 
-use std::collections::BTreeMap;
-
+use catga_core::sorted::VecMap;
 use catga_core::{StreamName, payload_hash};
 
 use super::instance::STEPS_MAX;
@@ -11,7 +10,7 @@ use super::run_history::RunHistory;
 #[derive(Debug)]
 pub(super) struct IdNames {
     /// The hashes of the known names, and whether the function has asked for each since it started.
-    is_asked: BTreeMap<u32, bool>,
+    is_asked: VecMap<u32, bool>,
     /// The names that are not recorded in a plan yet.
     new: Vec<(u32, StreamName)>,
 }

@@ -1,5 +1,7 @@
 //! Exports the run of a saga for an incident file, and replays such a run.
 
+use std::sync::Arc;
+
 use catga_core::{Fault, FaultCode};
 
 use super::event::{SagaChange, SagaEvent};
@@ -17,7 +19,7 @@ impl SagaHandle<'_> {
     /// `forgotten` if retention has removed its steps.
     #[doc(hidden)]
     pub async fn export(&self) -> Result<IncidentRun, Fault> {
-        let (node, saga) = (&self.agenda.commands.node, self.load().await?);
+        let (node, saga) = (&self.agenda.node, self.load().await?);
         let (stream, record) = (saga.id.stream(), &saga.record);
         let mut events = node.journal.stream_after(stream, record.run_start).await?.events;
         events.retain(|event| event.meta.version <= record.version);
@@ -39,7 +41,8 @@ type Replay = Result<Vec<String>, String>;
 
 /// Replays `run` as the rehearsal does. That skips a function which has ended, so such a run is also replayed as it
 /// was before its end. Fails if the run cannot be decoded.
-pub(crate) fn replay_run(catalog: &Catalog, run: &IncidentRun) -> Result<Replay, Fault> {
+pub(crate) fn replay_run(catalog: Catalog, run: &IncidentRun) -> Result<Replay, Fault> {
+    let catalog = &Arc::new(catalog);
     let damaged = |why| Fault::new(FaultCode::Unreadable, format!("{}: {why}", run.stream));
     let job = run.stream.as_str().strip_prefix(PREFIX).ok_or_else(|| damaged("it is no saga"))?;
     let mut saga = Instance::of_record(SagaId::of_job(job), None);

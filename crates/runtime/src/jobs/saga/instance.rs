@@ -1,3 +1,6 @@
+use std::time::Duration;
+
+use catga_core::sorted::sort;
 use catga_core::{Condition, Fault, Offset, StreamName, Timestamp};
 use catga_journal::Journal;
 
@@ -11,6 +14,7 @@ use super::{SagaId, SagaRecord};
 use crate::command::Commands;
 use crate::command::commit::{Writes, changed_meanwhile};
 use crate::command::stored::{StoredCommand, decode, encode, read, unreadable};
+use crate::command::streams::retention_queue::RetentionQueue;
 use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
 use crate::jobs::agenda::time::{Clock, Now, Time};
@@ -103,16 +107,7 @@ impl Instance {
         journal: &dyn Journal,
         id: &SagaId,
     ) -> impl Future<Output = Result<Option<Self>, Fault>> + Send {
-        Self::load_with(journal, id, true)
-    }
-
-    /// The same. Without `ended_run`, it reads only the last event of a saga that has ended.
-    pub(super) fn load_with(
-        journal: &dyn Journal,
-        id: &SagaId,
-        ended_run: bool,
-    ) -> impl Future<Output = Result<Option<Self>, Fault>> + Send {
-        Self::load_into(journal, id, ended_run, None)
+        Self::load_into(journal, id, true, None)
     }
 
     /// The same. It also folds the events into `details`.
@@ -271,6 +266,15 @@ impl Instance {
         (self.record.block, self.record.alarms) = (None, vec![now.ready()]);
     }
 
+    /// Records the end, and schedules the forgetting of the steps.
+    pub(super) fn end(&mut self, commands: &Commands, now: Now) {
+        self.push(now.wall, 0, SagaChange::Ended(self.record.run_start));
+        if commands.node.limits.ended_sagas != Duration::MAX {
+            let (stream, version) = (self.id.stream(), self.record.version);
+            RetentionQueue::Sagas.push(now.journal_ms, stream, version, &mut self.pending);
+        }
+    }
+
     /// True if an effect must be committed before the saga continues or waits.
     pub(super) fn has_changes(&self) -> bool {
         let is_changed = self.stored.as_ref().is_some_and(|(_, stored)| *stored != self.record);
@@ -314,7 +318,7 @@ impl Instance {
             self.record.alarms.iter().any(|it| (it.clock(), it.ms) == (former.clock(), former.ms))
         };
         removed.extend(former.iter().filter(|alarm| !is_kept(alarm)).map(pointer));
-        removed.sort();
+        sort(&mut removed);
         removed.dedup();
         removed.into_iter().for_each(|key| writes.delete(key));
         writes

@@ -48,7 +48,7 @@ use crate::command::catalog::AttemptResult;
 use crate::command::commit::changed_meanwhile;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::Agenda;
-use crate::jobs::agenda::time::{Clock, Now, Time};
+use crate::jobs::agenda::time::{Clock, Time};
 
 /// The size of pending events above which an effect is committed before the saga continues.
 const BATCH_BYTES: usize = 1 << 20;
@@ -70,9 +70,9 @@ pub(super) struct Machine {
 impl Machine {
     /// Boxed, since it passes between a caller and workers.
     pub(super) fn new(agenda: &Arc<Agenda>, saga: Instance) -> Box<Self> {
-        let now = Now::of(&agenda.commands);
+        let now = agenda.now();
         Box::new(Self {
-            error_watch: agenda.commands.node.error_texts.watch(),
+            error_watch: agenda.node.error_texts.watch(),
             run: Run {
                 agenda: Arc::clone(agenda),
                 context: saga.history.began.context.to_context(),
@@ -93,13 +93,13 @@ impl Machine {
 
     /// Prepares for a worker, which may have missed wake-ups.
     pub(super) fn take_over(&mut self) {
-        self.error_watch = self.run.agenda.commands.node.error_texts.watch();
+        self.error_watch = self.run.agenda.node.error_texts.watch();
         self.run.signals.expect(&self.run.saga);
     }
 
     /// Takes the due pointers, and reads the cancel request. A pointer is removed only after its signal has been read.
     pub(super) async fn wake(&mut self, pointers: &[StreamName]) -> Result<(), Fault> {
-        let (journal, saga) = (&self.run.agenda.commands.node.journal, &mut self.run.saga);
+        let (journal, saga) = (&self.run.agenda.node.journal, &mut self.run.saga);
         for pointer in pointers {
             if journal.record(pointer).await?.is_some() {
                 saga.pointers.push(pointer.clone());
@@ -132,7 +132,7 @@ impl Machine {
             if Box::pin(answer_holds_event(agenda, &history.step(step).plan.target)).await?
                 && let Some(function) = &mut self.function
             {
-                function.report_dropped((&agenda.commands.node, &agenda.catalog), history, step);
+                function.report_dropped(&agenda.node, history, step);
             }
         }
         let (saga, function) = (&mut self.run.saga, self.function.as_deref_mut());
@@ -153,7 +153,7 @@ impl Machine {
     /// Applies new results, and runs the function as far as possible without an effect.
     pub(super) fn advance(&mut self) {
         (self.run.now, self.run.has_more, self.attempts.is_woken) =
-            (Now::of(&self.run.agenda.commands), false, false);
+            (self.run.agenda.now(), false, false);
         self.run.open.resume_retries(self.run.now.journal_ms, &self.run.saga.history);
         loop {
             match self.advance_once() {
@@ -214,14 +214,14 @@ impl Machine {
         let mut function = match self.function.take() {
             Some(function) => function,
             None => {
-                let (catalog, node) = (&self.run.agenda.catalog, &self.run.agenda.commands.node);
+                let (catalog, node) = (&self.run.agenda.catalog, &self.run.agenda.node);
                 if self.run.may_be_of_other_build() {
                     catalog.check_fields(node, &self.run.saga.history.began.input);
                 }
                 Box::new(Function::start(catalog, &self.run.saga, node.host.build_id())?)
             }
         };
-        let replayed = function.replay(&self.run.agenda.catalog, &self.run.saga.history);
+        let replayed = function.replay(&self.run.saga.history);
         // Plan nothing if the function failed amid recorded steps: its release can be rolled back, a `keep` cannot.
         let is_mismatch = replayed.as_ref().is_err_and(|block| block.step.is_some());
         let fits_history =
@@ -234,7 +234,7 @@ impl Machine {
         }
         let (answer, next_run) = planned?;
         if (answer.is_some() || next_run.is_some()) && !function.has_claimed_all() {
-            function.report_repeated(&self.run.agenda.commands.node, &self.run.saga.history);
+            function.report_repeated(&self.run.agenda.node, &self.run.saga.history);
         }
         self.function = Some(function);
         match (answer, next_run) {
@@ -288,7 +288,7 @@ impl Machine {
 
     fn block(&mut self, mut block: Blocker) {
         if let Some((explanation, quote)) = split_quote(&block.reason) {
-            let quote = self.run.agenda.commands.node.error_texts.clean(self.error_watch, quote);
+            let quote = self.run.agenda.node.error_texts.clean(self.error_watch, quote);
             block.reason = format!("{explanation}{QUOTE}{quote}");
         }
         block.origin.get_or_insert_default().at_ms = self.run.now.wall.as_millis();
@@ -319,7 +319,7 @@ impl Machine {
     pub(super) fn start_attempts(&mut self) -> Option<(u32, StoredCommand)> {
         let Self { run, function, attempts, remote_calls, error_watch, .. } = self;
         if attempts.is_empty() {
-            *error_watch = run.agenda.commands.node.error_texts.watch();
+            *error_watch = run.agenda.node.error_texts.watch();
         }
         if run.saga.history.has_remote_steps {
             attempts.is_woken |= remote_calls.start(run, function.as_deref_mut());

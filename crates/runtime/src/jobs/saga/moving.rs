@@ -1,9 +1,7 @@
 //! What a hand-over does to an open saga: it holds it, lets it run in another incarnation, or ends it.
 
-use std::time::Duration;
-
-use catga_core::Fault;
 use catga_core::saga::StepResult;
+use catga_core::{Fault, FaultCode};
 
 use super::SagaId;
 use super::event::{SagaChange, StepKind};
@@ -11,7 +9,6 @@ use super::event_waits::wait_key;
 use super::instance::Instance;
 use super::remote_step::Settlement;
 use crate::command::Commands;
-use crate::command::streams::retention_queue::RetentionQueue;
 use crate::jobs::agenda::time::Now;
 
 /// The command of the saga `job`.
@@ -46,7 +43,7 @@ pub(crate) async fn set_incarnation(
 }
 
 /// Ends the saga without a compensation. Its callers get `answer`, unless it has answered.
-pub(crate) async fn end(commands: &Commands, job: &str, answer: Fault) -> Result<(), Fault> {
+pub(crate) async fn end(commands: &Commands, job: &str, there: &str) -> Result<(), Fault> {
     let Some(mut saga) = open(commands, job).await? else { return Ok(()) };
     let now = Now::of(commands);
     for (step, number) in saga.history.steps.iter().zip(0..) {
@@ -56,17 +53,11 @@ pub(crate) async fn end(commands: &Commands, job: &str, answer: Fault) -> Result
     }
     saga.pending.delete(saga.id.cancel_key());
     if saga.history.answer().is_none() {
+        let answer =
+            Fault::new(FaultCode::InDoubt, format!("the saga goes on in `{there}`; ask there"));
         saga.push(now.wall, 0, SagaChange::Answered(StepResult::Fault(answer).into()));
     }
-    saga.push(now.wall, 0, SagaChange::Ended(saga.record.run_start));
-    if commands.node.limits.ended_sagas != Duration::MAX {
-        RetentionQueue::Sagas.push(
-            now.journal_ms,
-            saga.id.stream(),
-            saga.record.version,
-            &mut saga.pending,
-        );
-    }
+    saga.end(commands, now);
     commands.request_writes(saga.take_writes()).await
 }
 

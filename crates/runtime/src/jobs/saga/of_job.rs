@@ -39,7 +39,7 @@ impl<'a> SagaOfJob<'a> {
         mut must_cancel: bool,
         until: Duration,
     ) -> Result<Option<(StepResult, Offset, GotEvents)>, Fault> {
-        let (commands, journal) = (&self.agenda.commands, &*self.agenda.commands.node.journal);
+        let (commands, journal) = (&self.agenda.commands, self.agenda.journal());
         let watch = journal.watch_records(self.stream().as_str());
         while let Some((offset, record)) = read::<SagaRecord>(journal, self.stream()).await? {
             if std::mem::take(&mut must_cancel)

@@ -1,5 +1,3 @@
-use std::collections::BTreeMap;
-
 use catga_core::payload_hash;
 use prost::Message;
 use serde::{Deserialize, Serialize};
@@ -23,8 +21,8 @@ pub(crate) struct SagaRecord {
     #[prost(message, repeated, tag = "3")]
     pub(super) alarms: Vec<Time>,
     /// The failed attempts, by step, as far as they are [stored here](super::failure_records).
-    #[prost(btree_map = "uint32, message", tag = "4")]
-    pub(crate) failures: BTreeMap<u32, Failures>,
+    #[prost(message, repeated, tag = "4")]
+    pub(crate) failures: Vec<FailingStep>,
     #[prost(message, optional, tag = "5")]
     pub(crate) block: Option<Blocker>,
     #[prost(fixed64, tag = "6")]
@@ -46,6 +44,15 @@ pub(crate) struct SagaRecord {
     pub(super) has_failure_records: bool,
     #[prost(fixed64, tag = "15")]
     pub(super) tuple_order: u64,
+}
+
+/// It is encoded like an entry of a map, as earlier builds read it.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct FailingStep {
+    #[prost(uint32, tag = "1")]
+    pub(super) step: u32,
+    #[prost(message, required, tag = "2")]
+    pub(crate) failures: Failures,
 }
 
 /// Why a saga is paused or stuck.
@@ -90,6 +97,10 @@ pub(super) struct BlockOrigin {
 }
 
 impl Blocker {
+    pub(super) fn at(self, step: u32) -> Self {
+        Self { step: Some(step), ..self }
+    }
+
     pub(super) fn with_code(mut self, code: Option<&str>) -> Self {
         self.origin.get_or_insert_default().code = code.map(str::to_owned);
         self
@@ -129,7 +140,8 @@ impl SagaRecord {
 
     /// The failures of the step with the most failed attempts.
     pub(super) fn most_failures(&self) -> Option<&Failures> {
-        self.failures.values().filter(|it| it.attempts > 0).max_by_key(|it| it.attempts)
+        let all = self.failures.iter().map(|it| &it.failures);
+        all.filter(|it| it.attempts > 0).max_by_key(|it| it.attempts)
     }
 
     /// True if it is blocked, or a step is being retried.

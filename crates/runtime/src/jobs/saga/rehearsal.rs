@@ -52,13 +52,13 @@ pub struct Rehearsal {
 }
 
 /// Checks all sagas and sends.
-pub(crate) async fn rehearse(catalog: &Catalog, journal: &dyn Journal) -> Result<Rehearsal, Fault> {
-    rehearse_on(catalog, journal, None).await
+pub(crate) async fn rehearse(catalog: Catalog, journal: &dyn Journal) -> Result<Rehearsal, Fault> {
+    rehearse_on(&Arc::new(catalog), journal, None).await
 }
 
 /// On a `node`, this keeps to the limits of a start, and skips the commands that only other nodes handle.
 async fn rehearse_on(
-    catalog: &Catalog,
+    catalog: &Arc<Catalog>,
     journal: &dyn Journal,
     node: Option<&Agenda>,
 ) -> Result<Rehearsal, Fault> {
@@ -119,7 +119,7 @@ async fn rehearse_on(
 
 /// Rehearses within the startup limits. Returns the task that repeats the rehearsal while it has findings.
 pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
-    if agenda.commands.node.supervisor.is_held() {
+    if agenda.node.supervisor.is_held() {
         return None;
     }
     for finding in update_warning(agenda).await? {
@@ -134,12 +134,12 @@ pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
             }
         }
     };
-    Some(agenda.commands.node.host.spawn("rehearsal", Box::pin(task)))
+    Some(agenda.node.host.spawn("rehearsal", Box::pin(task)))
 }
 
 /// Ends the health warning without delay if its jobs are gone, as after a hand-over.
 pub(crate) async fn rehearse_again(agenda: &Agenda) {
-    let findings = agenda.commands.node.findings.current();
+    let findings = agenda.node.findings.current();
     if findings.iter().any(|it| it.code == FindingCode::RehearsalFailed.as_str()) {
         update_warning(agenda).await;
     }
@@ -147,7 +147,7 @@ pub(crate) async fn rehearse_again(agenda: &Agenda) {
 
 /// Rehearses and updates the health warning. Returns the findings, if there are any.
 async fn update_warning(agenda: &Agenda) -> Option<Vec<String>> {
-    let rehearsal = rehearse_on(&agenda.catalog, &*agenda.commands.node.journal, Some(agenda));
+    let rehearsal = rehearse_on(&agenda.catalog, agenda.journal(), Some(agenda));
     let (failed, findings) = match rehearsal.await {
         Ok(rehearsal) => {
             for warning in rehearsal.warnings {
@@ -157,7 +157,7 @@ async fn update_warning(agenda: &Agenda) -> Option<Vec<String>> {
         }
         Err(fault) => (1, vec![fault.to_string()]),
     };
-    let (store, code) = (&agenda.commands.node.findings, FindingCode::RehearsalFailed);
+    let (store, code) = (&agenda.node.findings, FindingCode::RehearsalFailed);
     if let Some(first) = findings.first() {
         let text = format!("sagas and sends that this build cannot run: {failed}, such as {first}");
         store.raise(code.finding(text));
@@ -168,7 +168,7 @@ async fn update_warning(agenda: &Agenda) -> Option<Vec<String>> {
 }
 
 pub(super) fn check(
-    catalog: &Catalog,
+    catalog: &Arc<Catalog>,
     saga: &Instance,
     build: Option<u64>,
     warnings: &mut Vec<String>,
@@ -189,7 +189,7 @@ pub(super) fn check(
     }
     let mut function = Function::start(catalog, saga, build).map_err(|block| block.reason)?;
     function.claimed = Some(Vec::new());
-    function.replay(catalog, history).map_err(|block| block.reason)?;
+    function.replay(history).map_err(|block| block.reason)?;
     let claimed = function.claimed.iter().flatten();
     claimed.filter_map(|(step, request)| result_in_doubt(history, *step, request)).for_each(doubt);
     *warnings = function.suspected_renames(history);

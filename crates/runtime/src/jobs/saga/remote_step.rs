@@ -1,7 +1,6 @@
 //! What the history of a saga says about a step or a compensation that another application runs.
 
-use std::collections::BTreeMap;
-
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, Offset, Position, Timestamp};
 use catga_journal::{Filter, Journal};
 use prost::Message;
@@ -44,7 +43,7 @@ pub(crate) struct Settlement {
 #[derive(Debug, Default)]
 pub(super) struct SettledSteps {
     /// The lowest offset of an answer, for each callee.
-    pub(super) first_answers: BTreeMap<String, u64>,
+    pub(super) first_answers: VecMap<String, u64>,
     pub(super) got: GotEvents,
     /// The wall time at which the last of them was settled that has got events.
     pub(super) got_ms: u64,

@@ -1,17 +1,17 @@
 //! Unblocks paused and stuck sagas. Workers do not change such a saga, so any node may write to it.
 
 use catga_core::saga::StepResult;
-use catga_core::{Command, EncodedCommand, Fault, FaultCode, NO_CONTEXT};
-use futures_util::future::try_join_all;
+use catga_core::{Command, EncodedCommand, Fault, FaultCode};
+use futures_util::StreamExt;
 
 use super::event::{Plan, SagaChange};
 use super::failure_records::StepFailures;
 use super::instance::Instance;
 use super::record::Blocker;
 use super::{PREFIX, SagaHandle, SagaId, SagaRecord};
-use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
 use crate::jobs::agenda::time::Now;
+use crate::jobs::agenda::{Agenda, Tasks};
 use crate::jobs::sends::to_stored;
 
 /// The sagas that a new owner unblocks at once.
@@ -134,7 +134,7 @@ impl SagaHandle<'_> {
 pub(crate) async fn retry_blocked_by_code(agenda: &Agenda) -> Result<(), Fault> {
     let commands = &agenda.commands;
     let (mut scan, mut commits) =
-        (RecordScan::new(&*commands.node.journal, PREFIX, ""), Vec::new());
+        (RecordScan::new(&*commands.node.journal, PREFIX, ""), Tasks::new());
     while let Some(ScannedRecord { name, offset, record }) = scan.next::<SagaRecord>().await? {
         if record.block.as_ref().is_some_and(|block| block.is_by_code) {
             let id = SagaId::of_job(&name);
@@ -143,11 +143,13 @@ pub(crate) async fn retry_blocked_by_code(agenda: &Agenda) -> Result<(), Fault> 
             saga.failures =
                 StepFailures::load(&*commands.node.journal, &saga.id, &saga.record).await?;
             saga.unblock(Now::of(commands));
-            commits.push(commands.committer.commit_writes(saga.take_writes(), &NO_CONTEXT));
+            let commit = agenda.commit(saga.take_writes());
+            commits.push(Box::pin(async { commit.await.map(drop) }));
         }
         if commits.len() == BATCH {
-            try_join_all(std::mem::take(&mut commits)).await?;
+            while commits.next().await.transpose()?.is_some() {}
         }
     }
-    try_join_all(commits).await.map(drop)
+    while commits.next().await.transpose()?.is_some() {}
+    Ok(())
 }

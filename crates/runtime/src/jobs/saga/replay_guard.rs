@@ -22,7 +22,7 @@ pub(super) struct ReplayGuard<'a> {
 
 impl<'a> ReplayGuard<'a> {
     pub(super) fn new(agenda: &'a Agenda) -> Self {
-        let work = |kind| agenda.commands.node.supervisor.work(kind, WORK);
+        let work = |kind| agenda.node.supervisor.work(kind, WORK);
         let crashed = &agenda.crashed_replays;
         Self { crashed, sends: work(WorkKind::Send), sagas: work(WorkKind::Saga) }
     }

@@ -2,8 +2,7 @@
 //!
 //! A replay costs as much as the run has steps. With one at each wake-up, a run would cost the square of its steps.
 
-use std::collections::BTreeMap;
-
+use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 
 use super::machine::Machine;
@@ -21,8 +20,8 @@ pub(crate) struct RestingSagas(Mutex<Table>);
 #[derive(Default)]
 struct Table {
     /// Each saga with its key in `by_age`.
-    by_job: BTreeMap<String, (u64, Box<Machine>)>,
-    by_age: BTreeMap<u64, String>,
+    by_job: VecMap<String, (u64, Box<Machine>)>,
+    by_age: VecMap<u64, String>,
     bytes: usize,
 }
 
@@ -32,7 +31,7 @@ impl RestingSagas {
         // Declared before the lock, so that the functions are dropped outside of it.
         let mut dropped = Vec::new();
         let mut table = self.0.lock();
-        let age = table.by_age.last_key_value().map_or(0, |(last, _)| last + 1);
+        let age = table.by_age.keys().next_back().map_or(0, |last| last + 1);
         let job = machine.run.saga.id.job().to_owned();
         table.bytes += bytes_of(&machine);
         table.by_age.insert(age, job.clone());

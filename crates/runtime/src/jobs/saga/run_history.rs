@@ -1,8 +1,8 @@
 //! Folds the events of a saga into the state of its current run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use catga_core::sorted::VecMap;
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Timestamp, payload_hash};
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
@@ -26,11 +26,11 @@ pub(crate) struct RunHistory {
     pub(super) outcome: Option<RunOutcome>,
     pub(super) ended_at: Option<Timestamp>,
     /// The steps whose children have not ended.
-    pub(super) children: BTreeSet<u32>,
+    pub(super) children: VecSet<u32>,
     /// True once a step has begun a child.
     pub(super) has_children: bool,
     /// The steps of which it is not known whether another application has run them, or will.
-    pub(super) unsettled: BTreeSet<u32>,
+    pub(super) unsettled: VecSet<u32>,
     /// None before the first of them is settled.
     pub(super) settled: Option<Box<SettledSteps>>,
     /// True if another application runs a step or a compensation.
@@ -53,7 +53,7 @@ pub(crate) struct RunHistory {
     pub(super) has_result_besides_timers: bool,
     pub(super) dropped_events: DroppedEvents,
     /// The number of steps with each identity.
-    identities: BTreeMap<u64, u32>,
+    identities: VecMap<u64, u32>,
     /// The last step of each command, by the hash of its name, with the [`last_event`](Self::last_event) at its plan.
     last_commands: VecMap<u64, (u32, Option<u64>)>,
     /// The step that got a result last.
@@ -125,8 +125,8 @@ impl RunHistory {
         }
         match event.change? {
             SagaChange::Began(began) => {
-                let unshared_cursors = began.cursors.keys().cloned().collect();
-                *self = Self { began: *began, began_at: at, unshared_cursors, ..Self::default() }
+                *self = Self { began: *began, began_at: at, ..Self::default() };
+                self.unshared_cursors.extend(self.began.cursors.keys().cloned());
             }
             SagaChange::Planned(plan) => self.plan(number, *plan, at)?,
             SagaChange::Completed(result) => {
@@ -360,6 +360,17 @@ impl RunHistory {
 }
 
 impl RecordedStep {
+    /// Its result, also if that is deferred.
+    pub(super) fn result(&self) -> Option<&StoredResult> {
+        self.completion.as_ref().map(|it| &it.result).or(self.deferred.as_deref())
+    }
+
+    /// True if another application must still say whether the step or its compensation has run.
+    pub(super) fn awaits_callee(&self) -> bool {
+        let Some(remote) = &self.remote else { return false };
+        remote.is_unsettled || (remote.undo.is_some() && self.compensation.is_none())
+    }
+
     pub(super) fn has_succeeded(&self) -> bool {
         self.completion.as_ref().is_some_and(|completion| completion.result.is_success())
     }

@@ -130,7 +130,7 @@ impl Sagas<'_> {
     /// # Errors
     /// When no leader confirms that.
     pub async fn catch_up(self) -> Result<(), Fault> {
-        self.0.commands.node.current_journal().await.map(drop)
+        self.0.node.current_journal().await.map(drop)
     }
 
     /// Reads a page of at most `limit` sagas as this node has them, until `is_spent` returns true. `from` is empty, or
@@ -149,28 +149,28 @@ impl Sagas<'_> {
         if filter.state == Some(SagaState::Ended) {
             return self.find_ended(filter, from, limit, is_spent).await;
         }
-        let (node, is_resumed) = (&self.0.commands.node, self.0.is_resumed().await?);
+        let (node, is_resumed) = (&self.0.node, self.0.is_resumed().await?);
         let mut found = FoundSagas { complete: true, ..FoundSagas::default() };
-        let visit = |job: &str, record: &SagaRecord| {
-            if filter.cause.is_none() || record.has_trouble() {
-                let is_held = !is_resumed && record.incarnation != node.journal.incarnation();
-                let summary =
-                    SagaSummary::of(&SagaId::of_job(job), record, is_held, &node.error_texts);
-                if filter.cause.is_none() || filter.cause == summary.cause {
-                    if found.items.len() == limit {
-                        return false;
-                    }
-                    found.items.push(FoundSaga {
-                        summary,
-                        ended: None,
-                        outcome: None,
-                        answer_code: None,
-                    });
+        let mut visit = |job: &str, record: &SagaRecord| {
+            if filter.cause.is_some() && !record.has_trouble() {
+                return true;
+            }
+            let is_held = !is_resumed && record.incarnation != node.journal.incarnation();
+            let summary = SagaSummary::of(&SagaId::of_job(job), record, is_held, &node.error_texts);
+            if filter.cause.is_none() || filter.cause == summary.cause {
+                if found.items.len() == limit {
+                    return false;
                 }
+                found.items.push(FoundSaga {
+                    summary,
+                    ended: None,
+                    outcome: None,
+                    answer_code: None,
+                });
             }
             true
         };
-        found.next = self.scan(filter, from, is_spent, visit).await?;
+        found.next = self.scan(filter, from, is_spent, &mut visit).await?;
         found.complete = found.next.is_none() || found.items.len() == limit;
         Ok(found)
     }
@@ -184,11 +184,11 @@ impl Sagas<'_> {
         filter: &SagaFilter,
         is_spent: IsSpent<'_>,
     ) -> Result<SagaGroups, Fault> {
-        let texts = &self.0.commands.node.error_texts;
+        let texts = &self.0.node.error_texts;
         let seen = SagasSeen::now(&self.0.commands);
         let (mut counts, mut is_cut) = (Vec::<SagaCount>::new(), false);
         let mut groups = BTreeMap::<String, SagaGroup>::new();
-        let visit = |job: &str, record: &SagaRecord| {
+        let mut visit = |job: &str, record: &SagaRecord| {
             let (command, state) = (job.split('/').next().unwrap_or_default(), record.state());
             // The records are ordered by command.
             let mut own = counts.iter_mut().rev().take_while(|it| it.command == command);
@@ -202,7 +202,7 @@ impl Sagas<'_> {
             }
             true
         };
-        let is_whole = self.scan(filter, "", is_spent, visit).await?.is_none();
+        let is_whole = self.scan(filter, "", is_spent, &mut visit).await?.is_none();
         let mut groups: Vec<_> = groups.into_values().collect();
         sort_by_key(&mut groups, |group| (group.state == "failing", Reverse(group.count)));
         let complete = is_whole && !is_cut && groups.len() <= GROUPS_MAX;
@@ -220,9 +220,9 @@ impl Sagas<'_> {
         filter: &SagaFilter,
         from: &str,
         is_spent: IsSpent<'_>,
-        mut visit: impl FnMut(&str, &SagaRecord) -> bool,
+        visit: &mut (dyn FnMut(&str, &SagaRecord) -> bool + Send),
     ) -> Result<Option<String>, Fault> {
-        let journal = &*self.0.commands.node.journal;
+        let journal = self.0.journal();
         filter.seen.map_or(Ok(()), |seen| seen.check(journal))?;
         let escaped = |command: &str| {
             saga_stream(command, &filter.key, None).as_str()[PREFIX.len()..].to_owned()
@@ -266,7 +266,7 @@ impl Sagas<'_> {
         limit: usize,
         is_spent: IsSpent<'_>,
     ) -> Result<FoundSagas, Fault> {
-        let journal = &*self.0.commands.node.journal;
+        let journal = self.0.journal();
         let mut before = match from {
             "" => journal.applied().get().next(),
             from => Offset(from.parse().map_err(|_| {
@@ -325,7 +325,7 @@ impl Sagas<'_> {
             began_ms: summary.map_or(at_ms, |it| it.began_ms),
             ..SagaRecord::default()
         };
-        let summary = SagaSummary::of(&id, &record, false, &self.0.commands.node.error_texts);
+        let summary = SagaSummary::of(&id, &record, false, &self.0.node.error_texts);
         let answer = self.answer_before(event).await?;
         Ok(Some(FoundSaga {
             summary: SagaSummary { state: SagaState::Ended, actions: Vec::new(), ..summary },
@@ -337,7 +337,7 @@ impl Sagas<'_> {
 
     /// Only compensations are between the answer and the `end`.
     async fn answer_before(self, end: &RecordedEvent) -> Result<Option<StoredResult>, Fault> {
-        let answered = self.last_before(end, |event| Ok(&*event.name == ANSWERED)).await?;
+        let answered = self.last_before(end, &|event| Ok(&*event.name == ANSWERED)).await?;
         let Some(answered) = answered else { return Ok(None) };
         Ok(match decode::<SagaEvent>(&end.meta.stream, &answered.payload)?.change {
             Some(SagaChange::Answered(answer)) => Some(answer),

@@ -21,12 +21,8 @@ pub struct SagasSeen {
 
 impl SagasSeen {
     pub(super) fn now(commands: &Commands) -> Self {
-        let journal = &commands.node.journal;
-        let (incarnation, offset) = (journal.incarnation(), journal.applied().get());
-        Self {
-            position: Position { incarnation, partition: 0, offset },
-            journal_ms: Now::of(commands).journal_ms,
-        }
+        let position = commands.node.position(commands.node.journal.applied().get());
+        Self { position, journal_ms: Now::of(commands).journal_ms }
     }
 
     /// Fails unless `journal` has passed this moment.

@@ -7,11 +7,8 @@ use super::SagaHandle;
 use super::event::SagaChange;
 use super::instance::Instance;
 use super::remote_step::Settlement;
-use super::run_history::RecordedStep;
 use super::upcast::stored_result;
-use crate::command::catalog::Handler;
 use crate::command::commit::Writes;
-use crate::jobs::agenda::time::Now;
 
 impl SagaHandle<'_> {
     /// Says whether a step or its compensation has run in another application that cannot say it: the job has expired,
@@ -47,14 +44,10 @@ impl SagaHandle<'_> {
         reply: Option<&str>,
     ) -> Result<Writes, Fault> {
         let agenda = self.agenda;
-        let (now, history) = (Now::of(&agenda.commands), &saga.history);
+        let (now, history) = (agenda.now(), &saga.history);
         let recorded = history.steps.get(step).filter(|_| !saga.has_ended());
-        let is_waiting = |it: &&RecordedStep| {
-            it.remote.as_ref().is_some_and(|remote| {
-                remote.is_unsettled || (remote.undo.is_some() && it.compensation.is_none())
-            })
-        };
-        let Some(recorded) = recorded.filter(is_waiting) else {
+
+        let Some(recorded) = recorded.filter(|it| it.awaits_callee()) else {
             return Err(
                 self.wrong_state("settle", &format!("step {step} waits for no other application"))
             );
@@ -65,9 +58,7 @@ impl SagaHandle<'_> {
             _ if history.outcome.is_some() || !recorded.is_open() => None,
             Some(json) => {
                 let name = &recorded.plan.operation;
-                let Ok(Handler::Imported(imported)) =
-                    agenda.catalog.get(name).map(|it| &it.handler)
-                else {
+                let Some(imported) = agenda.catalog.imported(name) else {
                     return Err(Fault::invalid(format!(
                         "this node does not import `{name}`, so it cannot read its reply"
                     )));

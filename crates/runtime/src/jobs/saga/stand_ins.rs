@@ -4,18 +4,17 @@
 //! recorded step only if the function asks for it in that step's place, and then goes on past the place without asking
 //! for the recorded input. In doubt the saga pauses.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use catga_core::Timestamp;
 use catga_core::saga::{Action, StepRequest};
+use catga_core::sorted::VecMap;
 
 use super::event::{Plan, StepKind};
 use super::record::Blocker;
 use super::run_history::RunHistory;
 use super::unclaimed::{Likeness, UnclaimedSteps, has_same_kind};
 use crate::base::error_marks::QUOTE;
-use crate::command::catalog::Catalog;
 use crate::payload_json;
 
 /// The maximum length of an input in an error message.
@@ -59,9 +58,9 @@ pub(super) struct StandIns {
     build: Option<u64>,
     pub(super) place: Place,
     /// The timers that the function has not passed, with the digests of their requests.
-    timers: BTreeMap<u32, u64>,
+    timers: VecMap<u32, u64>,
     /// The other steps, by their recorded digests. Each has the blocker for a later request with its input.
-    others: BTreeMap<(u64, u32), Blocker>,
+    others: VecMap<u64, VecMap<u32, Blocker>>,
 }
 
 impl StandIns {
@@ -94,7 +93,8 @@ impl StandIns {
             StepKind::Timer => _ = self.timers.insert(number, request.digest),
             StepKind::Deadline => {}
             _ => {
-                self.others.insert((plan.digest, number), changed_input(number, plan, request));
+                let with_digest = self.others.entry(plan.digest).or_default();
+                with_digest.insert(number, changed_input(number, plan, request));
                 self.claimed(number, history);
             }
         }
@@ -106,7 +106,7 @@ impl StandIns {
         &self,
         request: &StepRequest,
         is_recorded: bool,
-        (catalog, unclaimed, history): (&Catalog, &UnclaimedSteps, &RunHistory),
+        (unclaimed, history): (&UnclaimedSteps, &RunHistory),
     ) -> Result<(), Blocker> {
         let is_asked = |plan: &Plan| {
             plan.digest == request.digest
@@ -119,10 +119,10 @@ impl StandIns {
                 return Err(changed_time(*number, plan, *asked));
             }
         }
-        let others = self.others.range((request.digest, 0)..=(request.digest, u32::MAX));
-        for ((_, number), blocker) in others.take_while(|_| !is_recorded) {
+        let others = self.others.get(&request.digest).filter(|_| !is_recorded);
+        for (number, blocker) in others.unwrap_or(&VecMap::new()) {
             if is_asked(&history.step(*number).plan)
-                && unclaimed.likeness(catalog, history, *number, request) == Likeness::Same
+                && unclaimed.likeness(history, *number, request) == Likeness::Same
             {
                 return Err(blocker.clone());
             }
@@ -174,7 +174,7 @@ impl StandIns {
                     step.plan.operation
                 );
                 let digest = Some(request.digest);
-                return Err(Blocker { step: Some(timer), digest, ..Blocker::by_code(reason) });
+                return Err(Blocker { digest, ..Blocker::by_code(reason).at(timer) });
             }
         }
         Ok(None)
@@ -292,7 +292,7 @@ fn contrast(plan: &Plan, (recorded, asked): (String, String)) -> String {
 }
 
 fn changed(number: u32, reason: String, digest: u64) -> Blocker {
-    Blocker { step: Some(number), digest: Some(digest), ..Blocker::by_code(reason) }
+    Blocker { digest: Some(digest), ..Blocker::by_code(reason).at(number) }
 }
 
 fn input_text(input: &[u8]) -> String {

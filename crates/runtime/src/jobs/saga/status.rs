@@ -16,7 +16,6 @@ use crate::command::catalog::Catalog;
 use crate::command::schemas::CommandSchemas;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::Agenda;
-use crate::jobs::agenda::time::Now;
 use crate::payload_json_in;
 
 /// A saga with the steps of its current run, from [`SagaHandle::status`](super::SagaHandle::status).
@@ -81,9 +80,9 @@ pub enum SagaAnswer {
 impl SagaStatus {
     /// Its error texts are decrypted.
     pub(super) fn of(saga: &Instance, details: RunDetails, is_held: bool, agenda: &Agenda) -> Self {
-        let (history, texts) = (&saga.history, &agenda.commands.node.error_texts);
+        let (history, texts) = (&saga.history, &agenda.node.error_texts);
         let state = if saga.has_ended() { SagaState::Ended } else { saga.record.state() };
-        let (now, catalog) = (Now::of(&agenda.commands), &agenda.catalog);
+        let (now, catalog) = (agenda.now(), &agenda.catalog);
         let format = catalog.format_of(&history.began.input.name);
         let mut status = Self {
             summary: SagaSummary {

@@ -240,9 +240,7 @@ impl StepStatus {
                 .map(|it| it.application.clone())
                 .or(Some(plan.target.clone()))
                 .filter(|target| !target.is_empty()),
-            unsettled: step.remote.as_ref().is_some_and(|it| {
-                it.is_unsettled || (it.undo.is_some() && step.compensation.is_none())
-            }),
+            unsettled: step.awaits_callee(),
             input: (!plan.input.is_empty()).then(|| payload_json_in(format, &plan.input)),
             result: step.completion.as_ref().map(|it| SagaAnswer::of(&it.result, format)),
             code: None,

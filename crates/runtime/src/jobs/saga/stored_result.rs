@@ -124,10 +124,7 @@ impl From<StepResult> for StoredResult {
             StepResult::Event(event) => Self {
                 name: event.name.to_string(),
                 schema: event.schema,
-                event: Some(EventCursor {
-                    offset: event.meta.position.offset.0,
-                    version: event.meta.version,
-                }),
+                event: Some(EventCursor::of(&event.meta)),
                 ..of(ResultKind::Event, event.payload)
             },
         }

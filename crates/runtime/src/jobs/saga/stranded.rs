@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use catga_core::Fault;
 use catga_core::saga::Action;
-use catga_core::{Fault, NO_CONTEXT};
 
 use super::event::StepKind;
 use super::function::Function;
@@ -28,13 +28,13 @@ const TAKEOVER_WAIT: Duration = Duration::from_secs(5);
 /// Replays all waiting sagas, and wakes the stranded ones. Each new owner does so, since the one before may have been
 /// another release.
 pub(crate) async fn wake_stranded(agenda: &Agenda) -> Result<(), Fault> {
-    let (commands, node) = (&agenda.commands, &agenda.commands.node);
+    let (commands, node) = (&agenda.commands, &agenda.node);
     if node.peers.is_some() {
         node.host.sleep(TAKEOVER_WAIT).await;
         node.linearizable_head().await?;
     }
     let mut next = Some(String::new());
-    let waiting = |name: &str, record: SagaRecord| {
+    let waiting = |name: &str, _, record: SagaRecord| {
         (record.state() == SagaState::Waiting).then(|| name.to_owned())
     };
     while let Some(from) = next {
@@ -58,7 +58,7 @@ pub(crate) async fn wake_stranded(agenda: &Agenda) -> Result<(), Fault> {
         }
         let pause = node.host.now().saturating_sub(began) * PAUSE_FACTOR;
         if !writes.records.is_empty() {
-            commands.committer.commit_writes(writes, &NO_CONTEXT).await?;
+            agenda.commit(writes).await?;
         }
         node.host.sleep(pause).await;
         next = batch.next;
@@ -71,10 +71,10 @@ fn is_stranded(agenda: &Agenda, saga: &Instance) -> bool {
     if saga.record.state() != SagaState::Waiting || saga.history.outcome.is_some() {
         return false;
     }
-    let build = agenda.commands.node.host.build_id();
+    let build = agenda.node.host.build_id();
     let Ok(mut function) = Function::start(&agenda.catalog, saga, build) else { return false };
     let is_wait = |step| saga.history.step(step).plan.kind() == StepKind::Event;
-    match function.replay(&agenda.catalog, &saga.history).err() {
+    match function.replay(&saga.history).err() {
         Some(block) => block.step.is_some_and(is_wait),
         None => function.new.values().any(|it| matches!(it.action, Action::Event(_))),
     }

@@ -1,10 +1,11 @@
 //! Matches a request to its recorded step by name or input, never by number.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, OnceLock};
 
 use catga_core::payload_hash;
 use catga_core::saga::{Action, StepRequest};
+use catga_core::sorted::VecSet;
 
 use super::event::{Plan, StepKind};
 use super::run_history::{RecordedStep, RunHistory};
@@ -13,8 +14,14 @@ use crate::command::catalog::Catalog;
 use crate::command::payload_order::{PayloadOrder, tuples_differ};
 use crate::command::stored::StoredCommand;
 
-/// The kind of a step and the hash of its operation. All commands and children have the kind `Command`.
-type Operation = (StepKind, u64);
+/// The hash of the kind and the operation of a step. All commands and children have the kind `Command`.
+type Operation = u64;
+
+/// Steps by their operation, digest and rank.
+type Index = BTreeSet<(Operation, u64, u32)>;
+
+/// Added to the number of a step with a name, so that it comes after those without one.
+const NAMED: u32 = 1 << 31;
 
 /// How a request compares with a recorded step that has its digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,13 +33,13 @@ pub(super) enum Likeness {
 }
 
 /// The recorded steps that the function has not asked for since it started.
-#[derive(Debug, Default)]
 pub(super) struct UnclaimedSteps {
-    by_name: BTreeMap<String, u32>,
+    pub(super) catalog: Arc<Catalog>,
+    by_name: HashMap<String, u32>,
     /// The steps of each operation and digest, those without a name first.
-    by_input: BTreeSet<(Operation, u64, bool, u32)>,
-    /// The steps of each operation that have no name and are not skipped.
-    unnamed: BTreeSet<(Operation, u32)>,
+    by_input: Index,
+    /// The steps of each operation that have no name and are not skipped, all with the digest 0.
+    unnamed: Index,
     /// The digests of each step, with its input in the current schema.
     digests: Vec<Vec<u64>>,
     /// The order within the input of each step. It is decoded only for a request with other bytes.
@@ -40,12 +47,14 @@ pub(super) struct UnclaimedSteps {
 }
 
 impl UnclaimedSteps {
-    pub(super) fn of(catalog: &Catalog, history: &RunHistory) -> Self {
-        let mut all = Self::default();
+    pub(super) fn of(catalog: &Arc<Catalog>, history: &RunHistory) -> Self {
+        let (by_name, by_input, unnamed, digests, orders) = Default::default();
+        let mut all =
+            Self { catalog: catalog.clone(), by_name, by_input, unnamed, digests, orders };
         for (step, number) in history.steps.iter().zip(0..) {
             let (plan, operation) = (&step.plan, operation_of_plan(&step.plan));
             let digests = current_digests(catalog, step);
-            let key = |digest: &u64| (operation, *digest, plan.name.is_some(), number);
+            let key = |digest: &u64| (operation, *digest, rank(number, plan));
             all.by_input.extend(digests.iter().map(key));
             all.digests.push(digests);
             all.orders.push(OnceLock::new());
@@ -58,7 +67,7 @@ impl UnclaimedSteps {
                         all.by_name.insert(name.clone(), number);
                     }
                 }
-                None => all.unnamed.extend((!step.is_skipped).then_some((operation, number))),
+                None => all.unnamed.extend((!step.is_skipped).then_some((operation, 0, number))),
             }
         }
         all
@@ -68,7 +77,6 @@ impl UnclaimedSteps {
     /// release may add or remove a name.
     pub(super) fn find(
         &self,
-        catalog: &Catalog,
         history: &RunHistory,
         request: &StepRequest,
     ) -> Option<(u32, Likeness)> {
@@ -79,19 +87,16 @@ impl UnclaimedSteps {
             return Some((*number, Likeness::Same));
         }
         let (kind, digest, asked) = (kind_of(request)?, request.digest, OnceLock::new());
-        let with_digest = |operation: &str| {
-            let operation = (kind, payload_hash(operation.as_bytes()));
-            let range = (operation, digest, false, 0)
-                ..=(operation, digest, request.name.is_none(), u32::MAX);
-            self.by_input.range(range).map(|found| found.3)
-        };
+        let last = if request.name.is_none() { u32::MAX } else { NAMED - 1 };
+        let with_digest =
+            |name: &str| steps_in(&self.by_input, operation(kind, name), digest, last);
         if let Action::Event(matcher) = &request.action {
             let first = matcher.names.iter().filter_map(|name| with_digest(name).next()).min();
             return first.map(|number| (number, Likeness::Same));
         }
         let mut reordered = None;
         for number in with_digest(request.operation) {
-            match self.compare(catalog, history, number, (request, &asked)) {
+            match self.compare(history, number, (request, &asked)) {
                 Likeness::Same => return Some((number, Likeness::Same)),
                 Likeness::Reordered if !history.step(number).is_skipped => {
                     reordered.get_or_insert((number, Likeness::Reordered));
@@ -105,17 +110,15 @@ impl UnclaimedSteps {
     /// Compares `request` with the step `number`, which has its operation and its digest.
     pub(super) fn likeness(
         &self,
-        catalog: &Catalog,
         history: &RunHistory,
         number: u32,
         request: &StepRequest,
     ) -> Likeness {
-        self.compare(catalog, history, number, (request, &OnceLock::new()))
+        self.compare(history, number, (request, &OnceLock::new()))
     }
 
     fn compare(
         &self,
-        catalog: &Catalog,
         history: &RunHistory,
         number: u32,
         (request, asked): (&StepRequest, &OnceLock<Option<PayloadOrder>>),
@@ -128,6 +131,7 @@ impl UnclaimedSteps {
         if has_same_bytes || step.is_input_accepted {
             return Likeness::Same;
         }
+        let catalog = &*self.catalog;
         let recorded = self.orders[number as usize]
             .get_or_init(|| current_order(catalog, &step.plan, request.digest));
         let asked = asked
@@ -144,32 +148,31 @@ impl UnclaimedSteps {
     /// The steps with the operation and the digest of `request`, those without a name first.
     pub(super) fn all_same(&self, request: &StepRequest) -> impl Iterator<Item = u32> {
         let digest = request.digest;
-        let of =
-            move |it| self.by_input.range((it, digest, false, 0)..=(it, digest, true, u32::MAX));
-        operation_of(request).into_iter().flat_map(of).map(|found| found.3)
+        operation_of(request)
+            .into_iter()
+            .flat_map(move |it| steps_in(&self.by_input, it, digest, u32::MAX))
     }
 
     /// The steps without a name that have the operation of `request`.
     pub(super) fn all_similar(&self, request: &StepRequest) -> impl Iterator<Item = u32> {
-        let of = |operation| self.unnamed.range((operation, 0)..=(operation, u32::MAX));
-        operation_of(request).into_iter().flat_map(of).map(|found| found.1)
+        operation_of(request).into_iter().flat_map(|it| steps_in(&self.unnamed, it, 0, u32::MAX))
     }
 
     /// A named step with the operation and the compensation of `request`, which may have been renamed.
     pub(super) fn with_compensation(
         &self,
-        catalog: &Catalog,
         request: &StepRequest,
         history: &RunHistory,
     ) -> Option<u32> {
         let compensation = request.compensation.as_ref()?;
-        self.by_name.values().copied().find(|number| {
-            let step = history.step(*number);
-            let is_same = |other: &StoredCommand| may_be_same(catalog, other, compensation);
+        let found = self.by_name.iter().filter(|(_, number)| {
+            let step = history.step(**number);
+            let is_same = |other: &StoredCommand| may_be_same(&self.catalog, other, compensation);
             !step.is_skipped
                 && step.plan.operation == request.operation
                 && step.plan.compensation.as_ref().is_some_and(is_same)
-        })
+        });
+        found.min().map(|(_, number)| *number)
     }
 
     /// The first named step with the operation of `request` that may have had an effect.
@@ -188,7 +191,7 @@ impl UnclaimedSteps {
     /// True if the function has not asked for the step.
     pub(super) fn contains(&self, number: u32, plan: &Plan) -> bool {
         self.digests.get(number as usize).into_iter().flatten().any(|digest| {
-            self.by_input.contains(&(operation_of_plan(plan), *digest, plan.name.is_some(), number))
+            self.by_input.contains(&(operation_of_plan(plan), *digest, rank(number, plan)))
         })
     }
 
@@ -197,20 +200,20 @@ impl UnclaimedSteps {
         &self.digests[number as usize]
     }
 
-    pub(super) fn all(&self) -> BTreeSet<u32> {
-        self.by_input.iter().map(|found| found.3).collect()
+    pub(super) fn all(&self) -> VecSet<u32> {
+        self.by_input.iter().map(|found| found.2 & !NAMED).collect()
     }
 
     pub(super) fn first(&self) -> Option<u32> {
-        self.by_input.iter().map(|found| found.3).min()
+        self.by_input.iter().map(|found| found.2 & !NAMED).min()
     }
 
     pub(super) fn remove(&mut self, number: u32, plan: &Plan) {
         let operation = operation_of_plan(plan);
         for digest in &self.digests[number as usize] {
-            self.by_input.remove(&(operation, *digest, plan.name.is_some(), number));
+            self.by_input.remove(&(operation, *digest, rank(number, plan)));
         }
-        self.unnamed.remove(&(operation, number));
+        self.unnamed.remove(&(operation, 0, number));
         if let Some(name) = &plan.name {
             self.by_name.remove(name);
         }
@@ -232,7 +235,7 @@ pub(super) fn kind_of(request: &StepRequest) -> Option<StepKind> {
 }
 
 pub(super) fn has_same_kind(request: &StepRequest, plan: &Plan) -> bool {
-    kind_of(request) == Some(operation_of_plan(plan).0)
+    kind_of(request) == Some(kind_of_plan(plan))
 }
 
 /// True if `step` has sent another command than `request` does, or has waited for another event or stream.
@@ -250,13 +253,25 @@ pub(super) fn has_other_message(request: &StepRequest, step: &RecordedStep) -> b
 }
 
 fn operation_of(request: &StepRequest) -> Option<Operation> {
-    Some((kind_of(request)?, payload_hash(request.operation.as_bytes())))
+    Some(operation(kind_of(request)?, request.operation))
 }
 
 fn operation_of_plan(plan: &Plan) -> Operation {
-    let kind = match plan.kind() {
-        StepKind::PlainCommand | StepKind::Child => StepKind::Command,
-        kind => kind,
-    };
-    (kind, payload_hash(plan.operation.as_bytes()))
+    operation(kind_of_plan(plan), &plan.operation)
+}
+
+fn operation(kind: StepKind, name: &str) -> Operation {
+    payload_hash(name.as_bytes()) ^ kind as u64
+}
+
+fn kind_of_plan(plan: &Plan) -> StepKind {
+    if plan.command().is_some() { StepKind::Command } else { plan.kind() }
+}
+
+fn rank(number: u32, plan: &Plan) -> u32 {
+    if plan.name.is_some() { number | NAMED } else { number }
+}
+
+fn steps_in(all: &Index, of: Operation, digest: u64, last: u32) -> impl Iterator<Item = u32> {
+    all.range((of, digest, 0)..=(of, digest, last)).map(|found| found.2 & !NAMED)
 }

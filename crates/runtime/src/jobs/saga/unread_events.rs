@@ -1,7 +1,8 @@
 //! Finds the sagas that wait for an already recorded event, so that retention keeps the event.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::{Journal, KeptFrom};
 
@@ -22,7 +23,7 @@ pub(crate) async fn saga_needing(
     stream: &StreamName,
     kept: KeptFrom,
 ) -> Result<Option<String>, Fault> {
-    let (journal, prefix) = (&*agenda.commands.node.journal, waits_of(stream.as_str()));
+    let (journal, prefix) = (agenda.journal(), waits_of(stream.as_str()));
     let mut waits = RecordScan::new(journal, &prefix, "");
     let mut next = waits.next::<WaitRecord>().await?;
     if next.is_none() {
@@ -40,7 +41,7 @@ pub(crate) async fn saga_needing(
         if let Some(event) = event
             && let Some((step, job)) = name.split_once('/')
             && let Ok(step) = step.parse::<usize>()
-            && checked.insert((job.to_owned(), record.names.clone(), event.version))
+            && checked.insert(format!("{job:?} {:?} {}", record.names, event.version))
         {
             let id = SagaId::of_job(job);
             if is_unread(journal, &id, (step, &record), event).await? {
@@ -75,13 +76,12 @@ async fn newest_by_name(
     journal: &dyn Journal,
     stream: &StreamName,
     kept: KeptFrom,
-) -> Result<BTreeMap<String, EventCursor>, Fault> {
-    let (mut newest, mut after) = (BTreeMap::new(), Offset::ZERO);
+) -> Result<VecMap<String, EventCursor>, Fault> {
+    let (mut newest, mut after) = (VecMap::new(), Offset::ZERO);
     loop {
         let page = journal.stream_page(stream, after, PAGE).await?;
         for event in page.events.iter().filter(|event| event.meta.version < kept.version) {
-            let (offset, version) = (event.meta.position.offset.0, event.meta.version);
-            newest.insert(event.name.to_string(), EventCursor { offset, version });
+            newest.insert(event.name.to_string(), EventCursor::of(&event.meta));
         }
         if page.upto >= kept.offset || page.upto <= after {
             return Ok(newest);

@@ -48,7 +48,7 @@ pub(super) fn current_result(
 pub(super) fn fields_in_doubt(catalog: &Catalog, history: &RunHistory) -> Vec<Finding> {
     let answers = history.steps.iter().filter_map(|step| {
         let name = step.plan.command()?;
-        let result = step.completion.as_ref().map(|it| &it.result).or(step.deferred.as_deref())?;
+        let result = step.result()?;
         let entry = catalog.get(name).ok()?;
         match current_result(catalog, &step.plan, result).ok()? {
             StepResult::Reply(reply) => field_in_doubt(name, "reply", entry.reread_reply, &reply),
@@ -70,7 +70,7 @@ pub(super) fn result_in_doubt(
     request: &StepRequest,
 ) -> Option<Finding> {
     let (saga, step) = (&history.began.input.name, history.step(number));
-    let result = step.completion.as_ref().map(|it| &it.result).or(step.deferred.as_deref())?;
+    let result = step.result()?;
     match (result.to_result(&step.plan.target), &request.action) {
         (StepResult::Reply(reply), _) => field_in_doubt(saga, "result", request.reread?, &reply),
         (StepResult::Event(event), Action::Event(matcher)) => {

@@ -3,7 +3,7 @@
 //! The waits of a stream with many records, also deleted ones, are listed once. Later waits are known from the events
 //! that plan them. The index may have waits that are gone: only a record decides.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
 
 use catga_core::sorted::VecMap;
@@ -33,7 +33,7 @@ type Waits = VecMap<Vec<String>, BTreeSet<(String, u32)>>;
 /// The index of a reader that sees all events in order.
 #[derive(Default)]
 pub(super) struct WaitIndex {
-    streams: BTreeMap<String, Waits>,
+    streams: HashMap<String, Waits>,
     /// The most records that one stream had when it was listed.
     listed: usize,
     /// The number of events since the index was empty.

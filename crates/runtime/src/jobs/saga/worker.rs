@@ -1,6 +1,6 @@
 //! Runs a saga until it waits or ends: commits the machine's plans, and then starts their steps.
 
-use std::future::{pending, poll_fn};
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,8 +11,6 @@ use catga_core::saga::{AttemptError, StepResult};
 use catga_core::{CatchPanic, Context, Failure, Fault, Offset, StreamName};
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tracing::Instrument;
@@ -28,7 +26,6 @@ use crate::base::supervisor::{Attempt, Interrupted};
 use crate::command::commit::{JoinedJob, changed_meanwhile};
 use crate::command::stored::{StoredCommand, unreadable};
 use crate::jobs::agenda::Agenda;
-use crate::jobs::agenda::time::Now;
 use crate::jobs::agenda::workers::Mailbox;
 use crate::jobs::schedule::Occurrence;
 
@@ -46,7 +43,7 @@ pub(crate) async fn run(
     mailbox: &Mailbox,
 ) -> Result<(), Fault> {
     let id = SagaId::of_job(&mailbox.job);
-    let (journal, mut may_run_ahead) = (&*agenda.commands.node.journal, true);
+    let (journal, mut may_run_ahead) = (agenda.journal(), true);
     let (mut interrupted, mut occurrence) = (None, None);
     if !agenda.schedules.is_empty()
         && let Some((command, key)) = mailbox.job.split_once('/')
@@ -98,7 +95,7 @@ pub(crate) async fn run(
                 } else if let Some(failed) =
                     unawaited::Failed::of(&machine.run.saga.history, &agenda.catalog)
                 {
-                    Box::pin(unawaited::report(&agenda.commands.node, &id, failed)).await?;
+                    Box::pin(unawaited::report(&agenda.node, &id, failed)).await?;
                 }
                 if machine.run.saga.history.steps.len() >= LONG_REPLAY_STEPS && machine.is_waiting()
                 {
@@ -132,7 +129,7 @@ async fn load(
     id: &SagaId,
     mailbox: &Mailbox,
 ) -> Result<Box<Machine>, Fault> {
-    let journal = &*agenda.commands.node.journal;
+    let journal = agenda.journal();
     if let Some(machine) = resting.take(id.job())
         && machine.run.saga.is_current(journal).await?
     {
@@ -140,7 +137,7 @@ async fn load(
     }
     let missing = || unreadable(id.stream(), "it has a pointer and no record");
     // Each child may leave a wake-up for an ended saga. Only a worker that has missed its own end needs the answer.
-    let saga = Instance::load_with(journal, id, mailbox.has_failed.load(Ordering::Relaxed));
+    let saga = Instance::load_into(journal, id, mailbox.has_failed.load(Ordering::Relaxed), None);
     Ok(Machine::new(agenda, saga.await?.ok_or_else(missing)?))
 }
 
@@ -283,7 +280,7 @@ impl Worker<'_> {
         let joined = |answer: StepResult| {
             let is_rerun = last.lock().replace(answer.clone()).is_some();
             let mut machine = self.machine.lock();
-            machine.run.now = Now::of(&agenda.commands);
+            machine.run.now = agenda.now();
             if !runs_ahead {
                 let change = machine.run.change_for(step, answer).ok();
                 let event = change.map(|change| SagaEvent {
@@ -349,11 +346,12 @@ impl Worker<'_> {
             self.machine.lock().watch_attempts(&self.mailbox.work);
             attempt.set_resting(true);
             let times = self.machine.lock().next_times();
-            let mut waits: FuturesUnordered<_> =
-                times.into_iter().map(|time| time.wait(commands)).collect();
-            if waits.next().await.is_none() {
-                pending().await
-            }
+            let mut waits: Vec<_> = times.iter().map(|it| Box::pin(it.wait(commands))).collect();
+            poll_fn(|cx| match waits.iter_mut().any(|wait| wait.as_mut().poll(cx).is_ready()) {
+                true => Poll::Ready(()),
+                false => Poll::Pending,
+            })
+            .await;
         };
         let attempts = poll_fn(|cx| self.machine.lock().poll_attempts(cx));
         unless(attempts, unless(self.mailbox.filled(), timer)).await;
@@ -372,12 +370,11 @@ impl Worker<'_> {
             true if machine.run.saga.history.steps.len() < LONG_REPLAY_STEPS => return false,
             true => LINGER,
             // The function holds running steps that it may await later.
-            false => agenda.commands.node.limits.attempt_timeout,
+            false => agenda.node.limits.attempt_timeout,
         };
         self.machine.get_mut().watch_attempts(&self.mailbox.work);
         let attempts = poll_fn(|cx| self.machine.lock().poll_attempts(cx));
-        let woken =
-            timeout(&*agenda.commands.node.host, time, unless(attempts, self.mailbox.filled()));
+        let woken = timeout(&*agenda.node.host, time, unless(attempts, self.mailbox.filled()));
         unless(agenda.draining(), woken).await.is_some_and(|woken| woken.is_ok())
     }
 

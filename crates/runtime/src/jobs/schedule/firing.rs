@@ -1,7 +1,7 @@
 use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use catga_core::{Fault, NO_CONTEXT, Timestamp, panic_message};
+use catga_core::{Fault, Timestamp, panic_message};
 
 use super::cron::Cron;
 use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord, key};
@@ -27,7 +27,7 @@ const AHEAD_MAX_MS: u64 = 3_600_000;
 impl CheckedSchedule {
     /// Sends the command at each occurrence, until the journal fails. The send and the record are one effect.
     pub(crate) async fn run(&self, agenda: &Agenda) -> Result<(), Fault> {
-        let (commands, journal) = (&agenda.commands, &*agenda.commands.node.journal);
+        let (commands, journal) = (&agenda.commands, agenda.journal());
         let (key, resumed) = (key(&self.name), journal.watch_records(RESUMED));
         let (work, mut started) =
             (commands.node.supervisor.work(WorkKind::Schedule, &self.name), None);
@@ -86,7 +86,7 @@ impl CheckedSchedule {
             }
             writes.require(key.clone(), offset);
             writes.put(key.clone(), encode(&record));
-            commands.committer.commit_writes(writes, &NO_CONTEXT).await?;
+            agenda.commit(writes).await?;
             work.advanced();
             agenda.due_schedules.lock().remove(&self.name);
         }
@@ -99,14 +99,14 @@ impl CheckedSchedule {
             format!("schedule {name} skips all occurrences: its command cannot be made: {why}");
         tracing::error!(schedule = name, %why, "a schedule is stopped");
         let finding = FindingCode::ScheduleSkipped.finding(message).with("schedule", name);
-        agenda.commands.node.findings.raise(finding);
+        agenda.node.findings.raise(finding);
         pending().await
     }
 
     /// Waits until the former occurrence has run or is a dead letter, and until its saga has ended. A dead letter that
     /// has ended the process holds the schedule, since each occurrence would do so again.
     async fn wait_for_former(&self, agenda: &Agenda, record: &ScheduleRecord) -> Result<(), Fault> {
-        let journal = &*agenda.commands.node.journal;
+        let journal = agenda.journal();
         let (saga, send) =
             (SagaId::new(&record.command, &record.send, None), sends::key(&record.send));
         let watch = journal.watch_records(send.as_str());

@@ -24,8 +24,7 @@ impl<'a> Occurrence<'a> {
         id: &str,
     ) -> Result<Option<Self>, Fault> {
         for it in agenda.schedules.iter().filter(|it| it.command == command) {
-            let record =
-                read::<ScheduleRecord>(&*agenda.commands.node.journal, &key(&it.name)).await?;
+            let record = read::<ScheduleRecord>(agenda.journal(), &key(&it.name)).await?;
             if let Some((_, record)) = record.filter(|(_, record)| record.send == id) {
                 return Ok(Some(Self {
                     agenda,
@@ -44,7 +43,7 @@ impl<'a> Occurrence<'a> {
         let rejected = (!is_success).then(|| format!(
             "the last occurrence of schedule {schedule} has not succeeded: see {place} for `{command}` {id}"
         ));
-        let work = self.agenda.commands.node.supervisor.work(WorkKind::Schedule, schedule);
+        let work = self.agenda.node.supervisor.work(WorkKind::Schedule, schedule);
         self.agenda.retrying(&work, || self.record(rejected.as_ref())).await;
     }
 

@@ -25,7 +25,7 @@ pub(crate) struct Schedules<'a>(pub(crate) &'a Agenda);
 
 impl Schedules<'_> {
     pub(crate) async fn list(&self) -> Result<Vec<ScheduleStatus>, Fault> {
-        let mut scan = RecordScan::new(self.0.commands.node.current_journal().await?, PREFIX, "");
+        let mut scan = RecordScan::new(self.0.node.current_journal().await?, PREFIX, "");
         let mut all = Vec::new();
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<ScheduleRecord>().await? {
             let own = self.0.schedules.iter().find(|schedule| schedule.name == name);
@@ -42,7 +42,7 @@ impl Schedules<'_> {
                 format!("cannot remove schedule {name}: remove it from the program first");
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
-        if self.0.commands.node.current_journal().await?.record(&key(name)).await?.is_none() {
+        if self.0.node.current_journal().await?.record(&key(name)).await?.is_none() {
             return Err(
                 Fault::new(FaultCode::NotFound, format!("there is no schedule {name}")).of_call()
             );

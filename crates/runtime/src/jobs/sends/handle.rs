@@ -104,8 +104,8 @@ impl Sends<'_> {
             send => (name, send?),
         };
         let (payload, due) = (Some(self.0.catalog.json_of(&send.record.command)), send.due());
-        let downtimes = Downtimes::read(&*self.0.commands.node.journal).await?;
-        let running = self.may_run(&send, Now::of(&self.0.commands), MARGIN).await?;
+        let downtimes = Downtimes::read(self.0.journal()).await?;
+        let running = self.may_run(&send, self.0.now(), MARGIN).await?;
         let status = self.status(name, (send.offset, send.record), due, &downtimes);
         Ok(SendStatus { payload, running, ..status })
     }
@@ -179,7 +179,7 @@ impl Sends<'_> {
     }
 
     async fn discard_if_idle(self, name: &str, send: StoredSend) -> Result<(), Fault> {
-        let began = self.0.commands.node.host.now();
+        let began = self.0.node.host.now();
         let now = Box::pin(Now::at_least_the_leaders(&self.0.commands)).await?;
         if self.may_run(&send, now, MARGIN).await? {
             let message = format!(
@@ -188,8 +188,8 @@ impl Sends<'_> {
             );
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
-        let (host, due) = (&self.0.commands.node.host, send.due());
-        let downtimes = Downtimes::read(&*self.0.commands.node.journal).await?;
+        let (host, due) = (&self.0.node.host, send.due());
+        let downtimes = Downtimes::read(self.0.journal()).await?;
         let is_held = self.is_held(&send.record.command.name, send.record.incarnation).await?;
         self.discard_stored(name, send).await?;
         if !is_held && is_due(due, now, host.now().saturating_sub(began), &downtimes) {
@@ -203,7 +203,7 @@ impl Sends<'_> {
 
     /// True if an attempt may be running, or may begin `within` this time. The journal does not record attempts.
     async fn may_run(self, send: &StoredSend, now: Now, within: Duration) -> Result<bool, Fault> {
-        let downtimes = Downtimes::read(&*self.0.commands.node.journal).await?;
+        let downtimes = Downtimes::read(self.0.journal()).await?;
         let SendRecord { command, incarnation, .. } = &send.record;
         Ok(is_due(send.due(), now, within, &downtimes)
             && !self.is_held(&command.name, *incarnation).await?)
@@ -245,13 +245,13 @@ impl Sends<'_> {
         limit: usize,
         wanted: fn(&SendRecord) -> bool,
     ) -> Result<Listing<SendStatus>, Fault> {
-        let journal = self.0.commands.node.current_journal().await?;
+        let journal = self.0.node.current_journal().await?;
         let downtimes = &Downtimes::read(journal).await?;
         let item = |name: &str, offset: Offset, record: SendRecord| {
             let (stored, due) = ((record.is_large(), record.incarnation), record.due);
             wanted(&record).then(|| (self.status(name, (offset, record), due, downtimes), stored))
         };
-        let listed = RecordScan::new(journal, PREFIX, from).list_at(limit, item).await?;
+        let listed = RecordScan::new(journal, PREFIX, from).list(limit, item).await?;
         let mut items = Vec::new();
         for (mut status, (is_large, incarnation)) in listed.items {
             if is_large && let Some(send) = StoredSend::read(journal, &status.name).await? {
@@ -265,7 +265,7 @@ impl Sends<'_> {
     }
 
     async fn read(self, name: &str) -> Result<StoredSend, Fault> {
-        let journal = self.0.commands.node.current_journal().await?;
+        let journal = self.0.node.current_journal().await?;
         let found = StoredSend::read(journal, name).await?;
         found.ok_or_else(|| {
             let message = format!("there is no send {name}; it may have run or been discarded");
@@ -282,16 +282,16 @@ impl Sends<'_> {
     ) -> SendStatus {
         let version = record.version(offset);
         let Failures { attempts, mut last_error, .. } = record.failures;
-        self.0.commands.node.error_texts.show(&mut last_error);
+        self.0.node.error_texts.show(&mut last_error);
         SendStatus {
             name: name.to_owned(),
             command: record.command.name,
             payload: None,
-            due: due.map(|due| Now::of(&self.0.commands).wall_at(downtimes.apply(due))),
+            due: due.map(|due| self.0.now().wall_at(downtimes.apply(due))),
             attempts,
             last_error: (attempts > 0).then_some(last_error),
             version,
-            running: is_due(due, Now::of(&self.0.commands), MARGIN, downtimes),
+            running: is_due(due, self.0.now(), MARGIN, downtimes),
         }
     }
 }

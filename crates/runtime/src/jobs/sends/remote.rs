@@ -4,7 +4,7 @@ use catga_core::saga::StepResult;
 use catga_core::{Context, Fault, FaultCode};
 
 use super::SendRecord;
-use crate::command::catalog::{AttemptResult, Handler};
+use crate::command::catalog::AttemptResult;
 use crate::command::sends::CauseOfJob;
 use crate::command::stored::StoredCommand;
 use crate::jobs::agenda::Agenda;
@@ -17,10 +17,9 @@ pub(super) async fn rebind(agenda: &Agenda, send: &mut SendRecord) -> Result<boo
         let is_void = Box::pin(job.is_void(agenda)).await?;
         return Ok(send.job.take_if(|_| is_void).is_some());
     }
-    let handler = agenda.catalog.get(&send.command.name).map(|it| &it.handler);
-    let Ok(Handler::Imported(imported)) = handler else { return Ok(false) };
+    let Some(imported) = agenda.catalog.imported(&send.command.name) else { return Ok(false) };
     let (application, command) = (imported.application.clone(), send.command.name.clone());
-    let since_ms = agenda.commands.node.host.wall_ms();
+    let since_ms = agenda.node.host.wall_ms();
     send.job = Some(Box::new(RemoteJob { application, command, since_ms, ..RemoteJob::default() }));
     Ok(true)
 }

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::saga::{AttemptError, StepResult};
-use catga_core::{Context, Failure, Fault, FaultCode, NO_CONTEXT, StreamName};
+use catga_core::{Context, Failure, Fault, FaultCode, StreamName};
 use parking_lot::Mutex;
 use tracing::Instrument;
 
@@ -53,7 +53,7 @@ async fn handle(agenda: &Agenda, mailbox: &Mailbox, pointers: &[StreamName]) -> 
 
 /// Removes the pointers and the failures of a send that was replaced or removed.
 async fn remove_stale(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> Result<(), Fault> {
-    let (journal, mut stale) = (&*agenda.commands.node.journal, Writes::default());
+    let (journal, mut stale) = (agenda.journal(), Writes::default());
     for pointer in pointers {
         if journal.record(pointer).await?.is_some() {
             stale.delete(pointer.clone());
@@ -72,12 +72,7 @@ async fn remove_stale(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> R
         stale.delete(failures_key(name));
     }
     if !stale.records.is_empty() {
-        agenda
-            .commands
-            .committer
-            .commit_writes(stale, &NO_CONTEXT)
-            .await?
-            .ok_or_else(changed_meanwhile)?;
+        agenda.commit(stale).await?.ok_or_else(changed_meanwhile)?;
     }
     Ok(())
 }
@@ -115,7 +110,7 @@ impl DueSend<'_> {
         }
         let occurrence =
             Occurrence::find(self.agenda, &self.send.record.command.name, self.name).await?;
-        let texts = &self.agenda.commands.node.error_texts;
+        let texts = &self.agenda.node.error_texts;
         let watch = texts.watch();
         let given_name = (self.name != self.send.record.id).then_some(self.name);
         let mut is_by_crash = false;
@@ -146,10 +141,7 @@ impl DueSend<'_> {
                 agenda.metrics.count_send(if rejection.is_some() { "rejected" } else { "done" });
                 // A saga has only begun.
                 if let Some(occurrence) = occurrence
-                    && !agenda
-                        .catalog
-                        .get(&command)
-                        .is_ok_and(|it| matches!(it.handler, Handler::Saga(_)))
+                    && !agenda.catalog.is_saga(&command)
                 {
                     Box::pin(occurrence.answered(rejection.is_none(), "the log")).await;
                 }
@@ -198,8 +190,8 @@ impl DueSend<'_> {
     /// Runs the command and removes the send. Returns the rejection, if there is one.
     async fn attempt(&self, is_by_crash: &mut bool) -> Result<Option<String>, AttemptError> {
         let (agenda, record) = (self.agenda, &self.send.record);
-        let time_limit = match agenda.catalog.get(&record.command.name).map(|it| &it.handler) {
-            Ok(Handler::Plain(_)) => agenda.commands.node.limits.attempt_timeout,
+        let time_limit = match agenda.catalog.handler(&record.command.name) {
+            Some(Handler::Plain(_)) => agenda.node.limits.attempt_timeout,
             // `limits.deadline` bounds a handler with a `Tx`.
             _ => NO_TIME_LIMIT,
         };
@@ -221,7 +213,7 @@ impl DueSend<'_> {
             })??;
         // Before the commit, which fails if the send was replaced meanwhile.
         for subject in subjects(&record.command.name, Some(self.name)) {
-            agenda.commands.node.supervisor.streaks.end(subject);
+            agenda.node.supervisor.streaks.end(subject);
         }
         if let Some(writes) = uncommitted {
             // Only the commit is retried, so that a full disk does not rerun the handler.
@@ -239,8 +231,7 @@ impl DueSend<'_> {
         if commands.committer.commit_writes(writes, &self.context).await?.is_some() {
             return Ok(Some(()));
         }
-        let entry = self.agenda.catalog.get(&own.command.name);
-        let is_plain = entry.is_ok_and(|it| matches!(it.handler, Handler::Plain(_)));
+        let is_plain = self.agenda.catalog.is_plain(&own.command.name);
         let now = Box::pin(StoredSend::read(&*commands.node.journal, self.name)).await?;
         let Some(mut now) = now.filter(|it| {
             let SendRecord { id, sent_at, job, .. } = &it.record;
@@ -307,7 +298,7 @@ impl DueSend<'_> {
             Ok(StepResult::Fault(fault)) => return Err(AttemptError::Permanent(fault.to_string())),
             Ok(StepResult::Rejection(error)) => {
                 if (entry.is_forbidden)(&error) {
-                    report_forbidden(&agenda.commands.node, &command.name);
+                    report_forbidden(&agenda.node, &command.name);
                 }
                 Some((entry.rejection)(&error))
             }

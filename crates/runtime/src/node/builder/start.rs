@@ -85,7 +85,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let OpenedNode { assembly, parts: Parts { journal, .. }, .. } = self.open().await?;
         let rehearsal = async {
             journal.head(ReadLevel::Linearizable).await?;
-            rehearse(&assembly.catalog, &*journal).await
+            rehearse(assembly.catalog, &*journal).await
         };
         let rehearsal = Box::pin(rehearsal).await;
         journal.shutdown().await;
@@ -101,7 +101,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     pub async fn replay(self, run: &IncidentRun) -> Result<Result<Vec<String>, String>, String> {
         let opened = self.open().await.map_err(|error| error.to_string())?;
         opened.parts.journal.shutdown().await;
-        replay_run(&opened.assembly.catalog, run).map_err(|fault| fault.message().to_owned())
+        replay_run(opened.assembly.catalog, run).map_err(|fault| fault.message().to_owned())
     }
 
     /// The errors that a start finds in the name, the limits and the backend, with the settings applied. It opens

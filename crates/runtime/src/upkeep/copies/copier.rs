@@ -52,7 +52,7 @@ impl Copy {
 
     /// Runs until the node drains.
     pub(crate) async fn run(self: Arc<Self>, agenda: Arc<Agenda>) {
-        let node = &agenda.commands.node;
+        let node = &agenda.node;
         let work =
             node.supervisor.work(WorkKind::Task, &format!("copy of {}", self.link.application));
         let mut ahead = None;
@@ -88,7 +88,7 @@ impl Copy {
 
     /// Fails if the leader has not begun to copy the events of this release after a while.
     async fn check_leader(&self, agenda: &Agenda) -> Result<(), Fault> {
-        agenda.commands.node.host.sleep(RECORD_INTERVAL).await;
+        agenda.node.host.sleep(RECORD_INTERVAL).await;
         let (_, record) = ImportRecord::of(&self.link, &agenda.commands).await?;
         let is_missing = record.incarnation.is_some() && self.extended(&record) != record;
         match is_missing {
@@ -111,7 +111,7 @@ impl Copy {
 
     /// Reports it if the copy has passed events of the types that this release adds to `record`.
     async fn report_gap(&self, agenda: &Agenda, record: &ImportRecord) -> Result<(), Fault> {
-        let (node, application) = (&agenda.commands.node, &self.link.application);
+        let (node, application) = (&agenda.node, &self.link.application);
         let is_new = |it: &&EventType| record.events.iter().all(|names| !it.has_one_of(names));
         let events: Vec<_> =
             self.events.0.iter().filter(is_new).map(|it| it.joined_names()).collect();
@@ -164,7 +164,7 @@ impl Copy {
     }
 
     async fn copy_page(&self, agenda: &Agenda, ahead: &mut Option<Ahead>) -> Result<(), Fault> {
-        let (commands, node) = (&*agenda.commands, &agenda.commands.node);
+        let (commands, node) = (&*agenda.commands, &agenda.node);
         let (recorded_at, record) = ImportRecord::bound(&self.link, agenda).await?;
         if self.extended(&record) != record {
             *ahead = None;

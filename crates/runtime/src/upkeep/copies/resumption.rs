@@ -27,7 +27,7 @@ impl Resumption {
         incarnation: u64,
         (common, begins_after): (u64, u64),
     ) -> Result<Self, Fault> {
-        let journal = &*agenda.commands.node.journal;
+        let journal = agenda.journal();
         let (mut before, mut lost, mut has_moved) = (Offset(u64::MAX), 0, false);
         // A cursor that an earlier resumption has moved back hides those above it.
         let mut below = u64::MAX;

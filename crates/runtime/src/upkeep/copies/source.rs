@@ -120,7 +120,7 @@ impl Source {
 impl Wanted<'_> {
     /// Reads until it has an effect, has passed a full page, or has waited for [`POLL_TIME`].
     async fn page(&self, agenda: &Agenda, after: Place) -> Result<Page, Fault> {
-        let (node, releases) = (&agenda.commands.node, &agenda.commands.releases);
+        let (node, releases) = (&agenda.node, &agenda.commands.releases);
         let (mut page, mut bytes) = (Page::default(), 0);
         let (mut upto, until) = (Offset(after.offset), node.host.now() + POLL_TIME);
         loop {
@@ -223,13 +223,13 @@ fn check_connected(node: &NodeContext) -> Result<(), Fault> {
 async fn place_at(agenda: &Agenda, offset: Offset) -> Result<Place, Fault> {
     match offset {
         Offset::ZERO => Ok(Place::default()),
-        _ => Ok(Place::new(offset.0, agenda.commands.node.journal.message_id(offset).await?)),
+        _ => Ok(Place::new(offset.0, agenda.node.journal.message_id(offset).await?)),
     }
 }
 
 /// Fails unless the history has the effect that the importer has read last.
 async fn check_place(agenda: &Agenda, place: Place) -> Result<(), Fault> {
-    let (node, offset) = (&agenda.commands.node, Offset(place.offset));
+    let (node, offset) = (&agenda.node, Offset(place.offset));
     if node.journal.applied().get() < offset
         && node.confirmed_head(POLL_TIME).await?.offset < offset
     {

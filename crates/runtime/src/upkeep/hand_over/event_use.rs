@@ -2,9 +2,8 @@
 //!
 //! Both journals have the events from before the move, so a view that gets no further ones looks sound.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
+use catga_core::sorted::VecSet;
 use catga_core::{Fault, FaultCode, NO_CONTEXT, Offset};
 use catga_journal::Filter;
 use serde::{Deserialize, Serialize};
@@ -26,22 +25,22 @@ const WINDOW: u64 = 20_000;
 #[derive(Debug, Serialize, Deserialize)]
 struct EventUse {
     /// Its program reads them, and does not copy them.
-    read: BTreeSet<String>,
+    read: Vec<String>,
     /// Its journal has got them since the move.
-    recorded: BTreeSet<String>,
+    recorded: Vec<String>,
 }
 
 /// What this node has seen of the events of its own side.
 #[derive(Default)]
 pub(crate) struct EventWatch {
     /// The offset up to which it has looked, and the names that it has found.
-    recorded: Mutex<(Offset, BTreeSet<String>)>,
+    recorded: Mutex<(Offset, VecSet<String>)>,
 }
 
 impl EventWatch {
     /// The reply of the new application. The `body` is the incarnation of the journal that it has left.
     pub(crate) async fn answer(&self, agenda: &Agenda, body: &[u8]) -> Result<Bytes, Fault> {
-        let restores = Lineage::read(&*agenda.commands.node.journal).await?.restores();
+        let restores = Lineage::read(agenda.journal()).await?.restores();
         let backup = restores.iter().find(|it| body == it.incarnation.to_be_bytes());
         let backup = backup.ok_or_else(|| Fault::invalid("no backup of that journal is here"))?;
         let own = self.look(agenda, backup.offset).await?;
@@ -57,7 +56,7 @@ impl EventWatch {
     ) -> Result<Vec<Finding>, Fault> {
         let body = Bytes::copy_from_slice(&hand_over.incarnation.to_be_bytes());
         let (request, within) =
-            (request::new((NAME, 1), body, &NO_CONTEXT), agenda.commands.node.limits.deadline);
+            (request::new((NAME, 1), body, &NO_CONTEXT), agenda.node.limits.deadline);
         let other: EventUse = match link.reply(agenda, request, Repeat::Query, within).await {
             // It runs an earlier build.
             Err(fault) if fault.code() == FaultCode::NoHandler => return Ok(Vec::new()),
@@ -79,7 +78,7 @@ impl EventWatch {
     }
 
     async fn look(&self, agenda: &Agenda, moved_at: Offset) -> Result<EventUse, Fault> {
-        let journal = &*agenda.commands.node.journal;
+        let journal = agenda.journal();
         let (upto, recorded) = &mut *self.recorded.lock().await;
         let end = journal.applied().get();
         *upto = moved_at.max(*upto).max(Offset(end.0.saturating_sub(WINDOW)));
@@ -94,14 +93,14 @@ impl EventWatch {
             yield_now().await;
         }
         let read = agenda.links.uncopied_events(&agenda.commands);
-        let read = read.into_iter().map(str::to_owned).collect();
-        Ok(EventUse { read, recorded: recorded.clone() })
+        let read: VecSet<_> = read.into_iter().map(str::to_owned).collect();
+        Ok(EventUse { read: read.to_vec(), recorded: recorded.to_vec() })
     }
 }
 
 impl EventUse {
     /// The events that this side reads and that only `other` records.
     fn missed<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a String> {
-        self.read.difference(&self.recorded).filter(|name| other.recorded.contains(*name))
+        self.read.iter().filter(|it| !self.recorded.contains(it) && other.recorded.contains(it))
     }
 }

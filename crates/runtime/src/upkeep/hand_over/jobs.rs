@@ -1,13 +1,12 @@
 //! All open sagas and sends of a journal, as a hand-over sees them.
 
 use catga_core::{Fault, FaultCode};
-use futures_util::future::try_join_all;
+use futures_util::StreamExt;
 
-use crate::command::catalog::Handler;
-use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::conflicts::Conflicts;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
 use crate::jobs::agenda::restore::HANDED_OVER;
+use crate::jobs::agenda::{Agenda, Tasks};
 use crate::jobs::saga::{self, SagaRecord};
 use crate::jobs::sends::{self, SendRecord};
 
@@ -28,15 +27,15 @@ pub(super) struct Job {
 
 pub(super) struct Jobs(Vec<Job>);
 
-fn has_saga(agenda: &Agenda, command: &str) -> bool {
-    agenda.catalog.get(command).is_ok_and(|it| matches!(it.handler, Handler::Saga(_)))
-}
-
 impl Job {
+    pub(super) fn is_handed_over(&self) -> bool {
+        self.incarnation == HANDED_OVER
+    }
+
     /// True if this program can neither run it nor call another application for it.
     pub(super) fn is_foreign(&self, agenda: &Agenda) -> bool {
         if self.is_saga {
-            !has_saga(agenda, &self.command)
+            !agenda.catalog.is_saga(&self.command)
         } else {
             agenda.catalog.get(&self.command).is_err()
         }
@@ -49,7 +48,7 @@ impl Job {
 
 impl Jobs {
     pub(super) async fn read(agenda: &Agenda) -> Result<Self, Fault> {
-        let (journal, mut jobs) = (agenda.commands.node.current_journal().await?, Vec::new());
+        let (journal, mut jobs) = (agenda.node.current_journal().await?, Vec::new());
         let mut scan = RecordScan::new(journal, saga::PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
             let (command, incarnation) = (saga::moving::command_of(&name), record.incarnation);
@@ -58,13 +57,8 @@ impl Jobs {
         let mut scan = RecordScan::new(journal, sends::PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<SendRecord>().await? {
             let (is_named, incarnation) = (name != record.id, record.incarnation);
-            jobs.push(Job {
-                name,
-                command: record.command.name,
-                is_saga: false,
-                is_named,
-                incarnation,
-            });
+            let command = record.command.name;
+            jobs.push(Job { name, command, is_saga: false, is_named, incarnation });
         }
         Ok(Self(jobs))
     }
@@ -73,7 +67,8 @@ impl Jobs {
     pub(super) async fn check_children(&self, agenda: &Agenda) -> Result<(), Fault> {
         for job in self.0.iter().filter(|job| job.is_saga) {
             if let Some(parent) = saga::moving::parent_of(&agenda.commands, &job.name).await?
-                && has_saga(agenda, &saga::moving::command_of(&parent)) == job.is_foreign(agenda)
+                && agenda.catalog.is_saga(&saga::moving::command_of(&parent))
+                    == job.is_foreign(agenda)
             {
                 let message = format!(
                     "cannot hand over: saga {parent} waits for its child {}, which would be in the other journal; run \
@@ -86,85 +81,57 @@ impl Jobs {
         Ok(())
     }
 
-    pub(super) async fn set_incarnation(
-        &self,
-        agenda: &Agenda,
-        is_chosen: impl Fn(&Job) -> bool,
-        incarnation: (u64, &str),
-    ) -> Result<(), Fault> {
-        self.change(agenda, self.chosen(is_chosen), &Change::Incarnation(incarnation)).await
-    }
-
-    /// Ends the chosen jobs here, since `application` runs them. Returns the numbers of sagas and of sends.
-    pub(super) async fn end(
-        &self,
-        agenda: &Agenda,
-        is_chosen: impl Fn(&Job) -> bool,
-        application: &str,
-    ) -> Result<(usize, usize), Fault> {
-        let (jobs, message) =
-            (self.chosen(is_chosen), format!("the saga goes on in `{application}`; ask there"));
-        let (sagas, all) = (jobs.iter().filter(|job| job.is_saga).count(), jobs.len());
-        self.change(agenda, jobs, &Change::End(Fault::new(FaultCode::InDoubt, message))).await?;
-        Ok((sagas, all - sagas))
-    }
-
     pub(super) fn has_name_with(&self, prefix: &str) -> bool {
         self.0.iter().any(|job| job.has_name_in(&[prefix]))
     }
 
     pub(super) fn named_sends_to(&self, agenda: &Agenda, application: &str) -> Vec<String> {
         let is_called = |job: &Job| {
-            let handler = agenda.catalog.get(&job.command).map(|it| &it.handler);
-            matches!(handler, Ok(Handler::Imported(it)) if it.application == application)
+            agenda.catalog.imported(&job.command).is_some_and(|it| it.application == application)
         };
-        let left = self
-            .0
-            .iter()
-            .filter(|job| job.is_named && job.incarnation != HANDED_OVER && is_called(job));
+        let left =
+            self.0.iter().filter(|job| job.is_named && !job.is_handed_over() && is_called(job));
         left.take(LISTED_MAX).map(|job| job.name.clone()).collect()
     }
 
-    fn chosen(&self, is_chosen: impl Fn(&Job) -> bool) -> Vec<&Job> {
-        self.0.iter().filter(|job| is_chosen(job)).collect()
-    }
-
-    async fn change(
+    /// Changes the chosen jobs, and returns the numbers of their sagas and sends.
+    pub(super) async fn change(
         &self,
         agenda: &Agenda,
-        jobs: Vec<&Job>,
-        change: &Change<'_>,
-    ) -> Result<(), Fault> {
+        is_chosen: &(dyn Fn(&Job) -> bool + Sync),
+        change: Change<'_>,
+    ) -> Result<(usize, usize), Fault> {
+        let jobs: Vec<_> = self.0.iter().filter(|job| is_chosen(job)).collect();
         for batch in jobs.chunks(BATCH) {
-            let mut changes = Vec::new();
-            batch.iter().for_each(|job| changes.push(change.apply(agenda, job)));
-            try_join_all(changes).await?;
+            let mut changes = Tasks::new();
+            batch.iter().for_each(|job| changes.push(Box::pin(change.apply(agenda, job))));
+            while changes.next().await.transpose()?.is_some() {}
         }
-        Ok(())
+        let sagas = jobs.iter().filter(|job| job.is_saga).count();
+        Ok((sagas, jobs.len() - sagas))
     }
 }
 
-enum Change<'a> {
-    /// With the application that gets the module.
+#[derive(Clone, Copy)]
+pub(super) enum Change<'a> {
+    /// Gives a job this incarnation, and unbinds it from this application.
     Incarnation((u64, &'a str)),
-    /// With the answer of a saga.
-    End(Fault),
+    /// Removes a job that goes on in this application.
+    End(&'a str),
 }
 
 impl Change<'_> {
-    async fn apply(&self, agenda: &Agenda, job: &Job) -> Result<(), Fault> {
+    async fn apply(self, agenda: &Agenda, job: &Job) -> Result<(), Fault> {
         let (commands, name, mut conflicts) = (&*agenda.commands, &job.name, Conflicts::default());
         loop {
             let applied = match (self, job.is_saga) {
                 (Self::Incarnation(it), true) => {
-                    saga::moving::set_incarnation(commands, name, *it).await
+                    saga::moving::set_incarnation(commands, name, it).await
                 }
                 (Self::Incarnation(it), false) => {
-                    sends::moving::set_incarnation(commands, name, *it).await
+                    sends::moving::set_incarnation(commands, name, it).await
                 }
-                (Self::End(answer), true) => {
-                    saga::moving::end(commands, name, answer.clone()).await
-                }
+                (Self::End(there), true) => saga::moving::end(commands, name, there).await,
                 (Self::End(_), false) => sends::moving::remove(commands, name).await,
             };
             if !conflicts.must_repeat(applied)? {

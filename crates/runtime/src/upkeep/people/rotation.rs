@@ -1,11 +1,12 @@
-use catga_core::{Condition, Context, Fault, FaultCode, Offset, Timestamp, person_record};
+use catga_core::{Fault, FaultCode, Offset, person_record};
 use catga_engine::Verdict;
 use catga_journal::Filter;
 
 use super::root_key_check::CHECK;
 use crate::command::Commands;
-use crate::command::commit::InternalEffect;
+use crate::command::commit::Writes;
 use crate::command::people::keys::{ADDED, RecordedPerson, key_record, person_of};
+use crate::upkeep::own_effect;
 
 const PEOPLE: Filter = Filter::Names(&[ADDED]);
 
@@ -44,7 +45,7 @@ pub(crate) async fn rotate_keys(commands: &Commands) -> Result<u64, Fault> {
 async fn rotate(commands: &Commands, people: &[&str]) -> Result<u64, Fault> {
     let cipher = commands.people.person_cipher()?;
     for _ in 0..RERUNS {
-        let (mut records, mut conditions) = (Vec::new(), Vec::new());
+        let mut writes = Writes::default();
         for id in people {
             let RecordedPerson::Known { key, recorded } =
                 commands.people.recorded_person(id).await?
@@ -56,26 +57,16 @@ async fn rotate(commands: &Commands, people: &[&str]) -> Result<u64, Fault> {
                 Fault::new(FaultCode::Unreadable, message)
             })?;
             if let Some(key) = rotated {
-                records.push(key_record(id, key));
+                writes.records.push(key_record(id, key));
                 // An erasure in between must win.
-                let key = person_record(id);
-                conditions.push(Condition::RecordAt { key, offset: Some(recorded) });
+                writes.require(person_record(id), Some(recorded));
             }
         }
-        let count = records.len() as u64;
+        let count = writes.records.len() as u64;
         if count == 0 {
             return Ok(0);
         }
-        let effect = InternalEffect {
-            at: Timestamp::from_millis(commands.node.host.wall_ms()),
-            context: &Context::default(),
-            events: Vec::new(),
-            records,
-            conditions,
-            directive: None,
-            cause: None,
-        };
-        match commands.committer.commit_internal(effect).await.1? {
+        match own_effect::commit(commands, writes, None).await? {
             Verdict::Conflict { at, .. } => {
                 commands.node.wait_applied(at).await;
             }

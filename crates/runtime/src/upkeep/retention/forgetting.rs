@@ -169,7 +169,7 @@ impl Holds {
         journal: &dyn Journal,
         writes: &mut Writes,
     ) -> Result<(), Fault> {
-        let is_former = |node: &str, _: ReaderProgress| {
+        let is_former = |node: &str, _, _: ReaderProgress| {
             self.members.iter().all(|(member, _)| member != node).then(|| report_key(node))
         };
         let former = RecordScan::new(journal, REPORTS, "").list(BATCH, is_former).await?;

@@ -42,7 +42,7 @@ pub(super) async fn dismiss(commands: &Commands, ms: u64) -> Result<(), Fault> {
 
 /// Shows a finding until the downtime since `reading` is recorded, for a day at most.
 pub(crate) async fn report_if_uncounted(agenda: Arc<Agenda>, reading: LastReading) {
-    let (commands, node) = (&agenda.commands, &agenda.commands.node);
+    let (commands, node) = (&agenda.commands, &agenda.node);
     let downtime_ms = || reading.downtime_ms(commands).filter(|ms| *ms >= REPORTED_MIN_MS);
     if !reading.had_timers || downtime_ms().is_none() {
         return;

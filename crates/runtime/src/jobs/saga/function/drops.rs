@@ -3,7 +3,6 @@
 use super::Function;
 use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::command::catalog::Catalog;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::saga::event::StepKind;
 use crate::jobs::saga::instance::{Instance, STEPS_MAX};
@@ -60,20 +59,21 @@ impl Function {
         steps: &[u32],
     ) -> bool {
         let (catalog, history) = (&agenda.catalog, &saga.history);
-        let build = agenda.commands.node.host.build_id();
+        let build = agenda.node.host.build_id();
         let Ok(mut trial) = Self::new(catalog, saga.id.stream(), history, build) else {
             return true;
         };
         trial.withheld = Some(wait);
-        _ = trial.deliver_results(catalog, history);
+        _ = trial.deliver_results(history);
         steps.iter().any(|step| trial.unclaimed.contains(*step, &history.step(*step).plan))
     }
 
     /// Replays the function without the event of the wait `number`. It is a finding if the function then drops that
     /// wait and still asks for all its calls and commands. A `join` that has won would go on waiting.
+    #[cold]
     pub(in crate::jobs::saga) fn report_dropped(
         &mut self,
-        (node, catalog): (&NodeContext, &Catalog),
+        node: &NodeContext,
         history: &RunHistory,
         number: u32,
     ) {
@@ -96,13 +96,12 @@ impl Function {
             let finding = FindingCode::SagaEventsUnchecked.finding(message);
             return node.findings.warn(finding.with("command", &history.began.input.name));
         }
-        let Ok(mut trial) = Self::new(catalog, &self.stream, history, self.stand_ins.build())
-        else {
+        let Ok(mut trial) = self.trial(history) else {
             return;
         };
         trial.withheld = Some(number);
         // After the drop, the function may take another path, on which it fails.
-        _ = trial.deliver_results(catalog, history);
+        _ = trial.deliver_results(history);
         let needs_event = |step: &u32| {
             let plan = &history.step(*step).plan;
             plan.has_effect() && trial.unclaimed.contains(*step, plan)

@@ -14,11 +14,7 @@ impl Function {
             return Ok(());
         }
         let reason = format!("{warning}, or run `sagas accept` to go on with the new one");
-        Err(Blocker {
-            step: Some(number),
-            digest: Some(step.plan.digest),
-            ..Blocker::by_code(reason)
-        })
+        Err(Blocker { digest: Some(step.plan.digest), ..Blocker::by_code(reason).at(number) })
     }
 
     /// The first step with an id that the function has replaced by another, and a description.

@@ -9,7 +9,7 @@ use catga_core::saga::{Action, StepRequest, StepResult};
 use catga_core::sorted::{VecSet, sort_by_key};
 
 use super::Function;
-use crate::command::catalog::{Catalog, Handler};
+use crate::command::catalog::Catalog;
 use crate::jobs::saga::event::{Plan, StepKind};
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::run_history::{RecordedStep, RunHistory};
@@ -33,13 +33,9 @@ struct Trial {
 
 impl Function {
     /// Rejects a function that would repeat a recorded step with another input or name, or that is not deterministic.
-    pub(super) fn check_unclaimed(
-        &self,
-        catalog: &Catalog,
-        history: &RunHistory,
-    ) -> Result<(), Blocker> {
+    pub(super) fn check_unclaimed(&self, history: &RunHistory) -> Result<(), Blocker> {
         for request in self.new.values() {
-            self.check_compensation(catalog, request, history)?;
+            self.check_compensation(request, history)?;
             if matches!(request.action, Action::Command(_))
                 && let Some(number) = self.unclaimed.all_similar(request).next()
             {
@@ -62,14 +58,10 @@ impl Function {
     }
 
     /// Fails if a new request may be a recorded step, or if an open step may get another id.
-    pub(super) fn check_renames(
-        &mut self,
-        catalog: &Catalog,
-        history: &RunHistory,
-    ) -> Result<(), Blocker> {
+    pub(super) fn check_renames(&mut self, history: &RunHistory) -> Result<(), Blocker> {
         if !self.resumed.is_empty() {
             self.check_ids(history)?;
-            self.check_passed_over(catalog, history)?;
+            self.check_passed_over(history)?;
         }
         if self.new.is_empty() || self.unclaimed.first().is_none() {
             return Ok(());
@@ -94,12 +86,9 @@ impl Function {
                 if asked_later.contains(&number) || trials == TRIALS_MAX {
                     continue;
                 }
-                let Some(mut result) = result_of(catalog, step) else {
-                    let is_child = |name| {
-                        catalog.get(name).is_ok_and(|it| matches!(it.handler, Handler::Saga(_)))
-                    };
-                    let is_open_child =
-                        step.plan.kind() == StepKind::Child && is_child(request.operation);
+                let Some(mut result) = result_of(self.catalog(), step) else {
+                    let is_open_child = step.plan.kind() == StepKind::Child
+                        && self.catalog().is_saga(request.operation);
                     // The external system could not tell that the new step repeats the open one.
                     let has_other_id = step.plan.kind().is_external()
                         && self.ids.in_place_of(&step.plan.ids).is_some();
@@ -116,17 +105,17 @@ impl Function {
                     rename_event(&mut result, request);
                 }
                 trials += 1;
-                let Some(trial) = self.try_result(request, &result, catalog, history) else {
+                let Some(trial) = self.try_result(request, &result, history) else {
                     continue;
                 };
-                trial.function.check_shift(request, catalog, history)?;
+                trial.function.check_shift(request, history)?;
                 let is_asked =
                     |it: &&u32| !trial.function.unclaimed.contains(**it, &history.step(**it).plan);
-                asked_later.extend(unasked.iter().filter(is_asked));
+                asked_later.extend(unasked.iter().filter(is_asked).copied());
                 in_doubt.retain(|step| !asked_later.contains(step));
                 // The function asks for other recorded steps first, so the request is not in this step's place.
-                let is_moved =
-                    unasked.range(..number).any(|it| asked_later.contains(it) && is_candidate(it));
+                let mut earlier = unasked.iter().take_while(|it| **it < number);
+                let is_moved = earlier.any(|it| asked_later.contains(it) && is_candidate(it));
                 let is_other =
                     is_moved && (trial.has_later_steps || !has_same_input(request, &step.plan));
                 if !asked_later.contains(&number) && !is_other {
@@ -143,7 +132,7 @@ impl Function {
 
     /// Fails if another release has run a step in the place of an open one that this function asks for again, as after
     /// the downgrade of a release that renamed it. Later steps were made from the other step's result.
-    fn check_passed_over(&self, catalog: &Catalog, history: &RunHistory) -> Result<(), Blocker> {
+    fn check_passed_over(&self, history: &RunHistory) -> Result<(), Blocker> {
         let unasked = self.unclaimed.all();
         for open in &self.resumed {
             let Some((_, request)) = self.open.get(open) else { continue };
@@ -157,8 +146,8 @@ impl Function {
             };
             for number in unasked.iter().filter(is_in_place).take(CANDIDATES_MAX) {
                 let step = history.step(*number);
-                let trial = result_of(catalog, step)
-                    .and_then(|result| self.try_result(request, &result, catalog, history));
+                let trial = result_of(self.catalog(), step)
+                    .and_then(|result| self.try_result(request, &result, history));
                 if trial.is_some_and(|it| it.function.unclaimed.contains(*number, &step.plan)) {
                     return Err(renamed(*number, &step.plan, request));
                 }
@@ -229,17 +218,17 @@ impl Function {
         &self,
         request: &StepRequest,
         result: &StepResult,
-        catalog: &Catalog,
         history: &RunHistory,
     ) -> Option<Trial> {
-        let mut trial = Self::new(catalog, &self.stream, history, self.stand_ins.build()).ok()?;
-        trial.deliver_results(catalog, history).ok()?;
+        let mut trial = self.trial(history).ok()?;
+        trial.deliver_results(history).ok()?;
         let is_request = |it: &StepRequest| {
             (it.operation, it.digest, &it.name)
                 == (request.operation, request.digest, &request.name)
         };
-        let open = trial.open.extract_if(.., |_, (_, it)| request.name.is_some() && is_request(it));
-        trial.new.extend(open.map(|(_, request)| request));
+        // Names are unique.
+        let open = trial.open.iter().find(|(_, (_, it))| request.name.is_some() && is_request(it));
+        trial.new.extend(open.map(|(step, _)| *step).and_then(|step| trial.open.remove(&step)));
         let last = *trial.new.last_key_value()?.0;
         let id = *trial.new.iter().find(|(_, it)| is_request(it))?.0;
         trial.new.remove(&id);
@@ -252,7 +241,7 @@ impl Function {
         let is_event = matches!(result, StepResult::Event(_));
         let (reply, mut waits) = (if is_event { unit_reply() } else { result.clone() }, Vec::new());
         for _ in 0..TRIAL_STEPS_MAX {
-            if !matches!(trial.deliver_results(catalog, history), Ok(None)) {
+            if !matches!(trial.deliver_results(history), Ok(None)) {
                 break;
             }
             let mut timers =
@@ -285,12 +274,11 @@ impl Function {
     /// Fails if the compensation of a recorded step could also revert the new step `request`.
     fn check_compensation(
         &self,
-        catalog: &Catalog,
         request: &StepRequest,
         history: &RunHistory,
     ) -> Result<(), Blocker> {
         if let Some(name) = &request.name
-            && let Some(number) = self.unclaimed.with_compensation(catalog, request, history)
+            && let Some(number) = self.unclaimed.with_compensation(request, history)
         {
             let reason = format!(
                 "the new step `{name}` has the same compensation as the recorded step `{}`, so compensating \
@@ -299,9 +287,8 @@ impl Function {
                 history.step(number).plan.label()
             );
             return Err(Blocker {
-                step: Some(number),
                 name: Some(name.clone()),
-                ..Blocker::by_code(reason)
+                ..Blocker::by_code(reason).at(number)
             });
         }
         Ok(())
@@ -371,7 +358,7 @@ fn unlikeness(request: &StepRequest, plan: &Plan) -> [bool; 3] {
 
 /// The result that a step has, or that a timer will have.
 fn result_of(catalog: &Catalog, step: &RecordedStep) -> Option<StepResult> {
-    match step.completion.as_ref().map(|it| &it.result).or(step.deferred.as_deref()) {
+    match step.result() {
         Some(result) => current_result(catalog, &step.plan, result).ok(),
         None => {
             (step.plan.kind() == StepKind::Timer).then(|| StepResult::Reply(Default::default()))
@@ -387,8 +374,7 @@ fn renamed(number: u32, plan: &Plan, request: &StepRequest) -> Blocker {
         request.label(),
         plan.label()
     );
-    let blocker =
-        Blocker { step: Some(number), name: request.name.clone(), ..Blocker::by_code(reason) };
+    let blocker = Blocker { name: request.name.clone(), ..Blocker::by_code(reason).at(number) };
     let kind = match kind_of(request) {
         _ if has_same_input(request, plan) && request.name.is_some() => return blocker,
         _ if has_same_kind(request, plan) => plan.kind(),
@@ -409,9 +395,8 @@ fn renamed_event(number: u32, plan: &Plan, request: &StepRequest) -> Blocker {
         request.operation, plan.operation, plan.target
     );
     Blocker {
-        step: Some(number),
         name: Some(request.label().to_owned()),
         asked: Some(Box::default()),
-        ..Blocker::by_code(reason)
+        ..Blocker::by_code(reason).at(number)
     }
 }

@@ -3,10 +3,9 @@
 //! A command is known by its input, a timer by its time, and a call by its compensation. A closure alone has nothing to
 //! compare. A wait pauses at [any change](super::renames::check_message).
 
-use std::collections::BTreeSet;
-
 use catga_core::payload_hash;
 use catga_core::saga::{Action, StepRequest};
+use catga_core::sorted::VecSet;
 
 use super::Function;
 use crate::command::catalog::Catalog;
@@ -21,7 +20,7 @@ use crate::jobs::saga::upcast::may_be_same;
 #[derive(Default)]
 pub(super) struct ChangedInputs {
     /// Their recorded digests and their steps.
-    recorded: BTreeSet<(u64, u32)>,
+    recorded: VecSet<(u64, u32)>,
     asked: Vec<StepRequest>,
 }
 
@@ -76,20 +75,15 @@ fn may_have_moved(request: &StepRequest, timer: &Plan, build: Option<u64>) -> bo
 
 impl Function {
     /// Fails if a new or changed step is recorded under a name that now has another input.
-    pub(super) fn check_shifts(
-        &self,
-        catalog: &Catalog,
-        history: &RunHistory,
-    ) -> Result<(), Blocker> {
+    pub(super) fn check_shifts(&self, history: &RunHistory) -> Result<(), Blocker> {
         let mut requests = self.changed.asked.iter().chain(self.new.values().map(|it| &**it));
-        requests.try_for_each(|request| self.check_shift(request, catalog, history))
+        requests.try_for_each(|request| self.check_shift(request, history))
     }
 
     /// The same for one request.
     pub(super) fn check_shift(
         &self,
         request: &StepRequest,
-        catalog: &Catalog,
         history: &RunHistory,
     ) -> Result<(), Blocker> {
         let (digest, what) = match (&request.action, &request.compensation) {
@@ -98,15 +92,16 @@ impl Function {
             (Action::Timer(_), _) => (request.digest, "the time"),
             _ => return Ok(()),
         };
-        let same = self.changed.recorded.range((digest, 0)..=(digest, u32::MAX));
+        let first = self.changed.recorded.partition_point(|it| it.0 < digest);
+        let same = self.changed.recorded[first..].iter().take_while(|it| it.0 == digest);
         let found = same.map(|it| it.1).find(|number| {
             let step = history.step(*number);
             !step.is_skipped
                 && step.plan.operation == request.operation
                 && (step.plan.kind() != StepKind::Timer
                     || may_have_moved(request, &step.plan, self.stand_ins.build()))
-                && self.unclaimed.likeness(catalog, history, *number, request) != Likeness::Other
-                && !self.changed.has_kept_compensation(catalog, &step.plan)
+                && self.unclaimed.likeness(history, *number, request) != Likeness::Other
+                && !self.changed.has_kept_compensation(self.catalog(), &step.plan)
         });
         let Some(number) = found else { return Ok(()) };
         let plan = &history.step(number).plan;
@@ -118,6 +113,6 @@ impl Function {
         );
         // With `asked` and no digest, `accept` is refused: the recorded step cannot serve both names.
         let (name, asked) = (plan.name.clone(), Some(Box::default()));
-        Err(Blocker { step: Some(number), name, asked, ..Blocker::by_code(reason) })
+        Err(Blocker { name, asked, ..Blocker::by_code(reason).at(number) })
     }
 }

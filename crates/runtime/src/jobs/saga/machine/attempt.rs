@@ -13,7 +13,7 @@ use crate::base::supervisor::{self, Interrupted};
 use crate::base::telemetry::job_span;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::jobs::agenda::Agenda;
-use crate::jobs::agenda::time::{Now, Time};
+use crate::jobs::agenda::time::Time;
 use crate::jobs::saga::instance::Instance;
 
 pub(super) struct Attempt {
@@ -37,8 +37,8 @@ impl Attempt {
         if self.views.take_if(|views| views.as_mut().poll(cx).is_ready()).is_none() {
             return Poll::Pending;
         }
-        let limit = agenda.commands.node.limits.attempt_timeout;
-        self.timeout = self.timeout.map(|_| Now::of(&agenda.commands).after(limit));
+        let limit = agenda.node.limits.attempt_timeout;
+        self.timeout = self.timeout.map(|_| agenda.now().after(limit));
         Poll::Ready(())
     }
 
@@ -50,7 +50,7 @@ impl Attempt {
                     "the step waits for a projection or a table of its service; see `/health`";
                 Fault::new(FaultCode::PositionNotReached, why).to_string()
             }
-            None => Interrupted::TimedOut(agenda.commands.node.limits.attempt_timeout).to_string(),
+            None => Interrupted::TimedOut(agenda.node.limits.attempt_timeout).to_string(),
         }
     }
 
@@ -61,7 +61,7 @@ impl Attempt {
         (saga, step): (&Instance, u32),
         attempted: &Result<StepResult, JobError>,
     ) {
-        let (Some(tracer), Some(started)) = (&agenda.commands.node.tracer, self.started) else {
+        let (Some(tracer), Some(started)) = (&agenda.node.tracer, self.started) else {
             return;
         };
         let error = match attempted {
@@ -86,7 +86,7 @@ impl Attempt {
 /// Waits until the views of the saga's service have all that the node has applied, and so the earlier steps of `saga`.
 /// None if they have it already.
 pub(super) fn lagging_views(agenda: &Agenda, saga: &Instance) -> Option<BoxFuture<'static, ()>> {
-    let applied = agenda.commands.node.journal.applied().get();
+    let applied = agenda.node.journal.applied().get();
     match &agenda.catalog.get(&saga.history.began.input.name).ok()?.handler {
         Handler::Saga(handler) if !handler.views.are_at(applied) => {
             let views = handler.views.clone();

@@ -95,24 +95,22 @@ impl Attempts {
             let (agenda, command) = (&*run.agenda, run.command_of(step, function.as_deref()));
             let inject = |hook| injected((agenda, hook), (&run.saga, step), command.as_ref());
             let injected = agenda.hook.as_deref().and_then(inject);
-            let journal = &*agenda.commands.node.journal;
+            let journal = agenda.journal();
             let mut views = None;
             let handler = match command {
                 _ if injected.is_some() => injected,
-                Some(command) => {
-                    match agenda.catalog.get(&command.name).map(|entry| &entry.handler) {
-                        Ok(Handler::Plain(handle)) => Some(handle(
-                            command.payload,
-                            run.context.clone(),
-                            journal.applied().get(),
-                            CurrentJob::of_handler(journal, run.saga.cause_of_step(step)),
-                        )),
-                        _ => {
-                            durable.get_or_insert((step, command));
-                            continue;
-                        }
+                Some(command) => match agenda.catalog.handler(&command.name) {
+                    Some(Handler::Plain(handle)) => Some(handle(
+                        command.payload,
+                        run.context.clone(),
+                        journal.applied().get(),
+                        CurrentJob::of_handler(journal, run.saga.cause_of_step(step)),
+                    )),
+                    _ => {
+                        durable.get_or_insert((step, command));
+                        continue;
                     }
-                }
+                },
                 None => {
                     let function = function.as_deref_mut().expect("a call has a function");
                     run.saga.pass_cause(journal, function);
@@ -124,8 +122,8 @@ impl Attempts {
                 }
             };
             let timeout = (!run.has_own_time(step, function.as_deref()))
-                .then(|| run.now.after(agenda.commands.node.limits.attempt_timeout));
-            let started = agenda.commands.node.tracer.as_ref().map(|tracer| tracer.host().now());
+                .then(|| run.now.after(agenda.node.limits.attempt_timeout));
+            let started = agenda.node.tracer.as_ref().map(|tracer| tracer.host().now());
             let span = run.span(step);
             let attempt = Attempt { timeout, handler, views, span, started, watched: None };
             self.running.insert(step, attempt);
@@ -171,7 +169,7 @@ impl Attempts {
 
     /// Lets the supervisor watch each awaited attempt. One with a `within` stalls only when another would time out.
     pub(super) fn watch(&mut self, run: &Run, function: Option<&Function>, work: &Work) {
-        let patience = run.agenda.commands.node.limits.attempt_timeout;
+        let patience = run.agenda.node.limits.attempt_timeout;
         for (step, attempt) in self.running.iter_mut() {
             if function.is_some_and(|function| !function.awaits(*step)) {
                 attempt.watched = None;

@@ -12,8 +12,6 @@ use super::run::Run;
 use super::signals::Signals;
 use crate::base::error_marks::cancel_reason;
 use crate::base::error_texts::{ErrorWatch, shortened};
-use crate::command::catalog::Handler;
-use crate::command::streams::retention_queue::RetentionQueue;
 use crate::jobs::saga::SagaId;
 use crate::jobs::saga::cursors::CursorRecords;
 use crate::jobs::saga::event::{RunStart, SagaChange, StepKind};
@@ -33,7 +31,7 @@ impl Run {
         watch: ErrorWatch,
     ) -> Result<SagaChange, Blocker> {
         if let StepResult::Fault(fault) = &mut answer {
-            let text = self.agenda.commands.node.error_texts.clean(watch, &*fault);
+            let text = self.agenda.node.error_texts.clean(watch, &*fault);
             // The original code could wrongly claim that nothing was executed, or that a retry helps.
             *fault = Fault::new(
                 FaultCode::SagaFailed,
@@ -80,7 +78,7 @@ impl Run {
         let history = &self.saga.history;
         if let Some((step, command)) = history.next_compensation() {
             let checked = self.agenda.catalog.check_compensation(command);
-            checked.map_err(|why| Blocker { step: Some(step), ..Blocker::by_code(why) })?;
+            checked.map_err(|why| Blocker::by_code(why).at(step))?;
             let is_bound =
                 self.agenda.links.0.is_empty() || history.step(step).has_remote_compensation();
             return Ok(!is_bound && self.bind_if_imported(step, &command.name.clone(), false));
@@ -112,16 +110,7 @@ impl Run {
         if self.cancel.is_some() {
             self.saga.pending.delete(self.saga.id.cancel_key());
         }
-        self.push(0, SagaChange::Ended(self.saga.record.run_start));
-        if self.agenda.commands.node.limits.ended_sagas != Duration::MAX {
-            let saga = &mut self.saga;
-            RetentionQueue::Sagas.push(
-                self.now.journal_ms,
-                saga.id.stream(),
-                saga.record.version,
-                &mut saga.pending,
-            );
-        }
+        self.saga.end(&self.agenda.commands, self.now);
         Ok(true)
     }
 
@@ -140,15 +129,14 @@ impl Run {
             let name = send.id.clone();
             send.write(commands, &name, Some(self.now.ready()), &mut self.saga.pending);
         }
-        let is_plain = |name| {
-            self.agenda.catalog.get(name).is_ok_and(|it| matches!(it.handler, Handler::Plain(_)))
-        };
+
         let remote = step.remote.as_deref();
         if (step.plan.kind().is_external() || remote.is_some_and(|it| it.is_external))
             && !step.has_succeeded()
             && let Some(command) = &step.plan.compensation
             && step.planned_compensation.as_ref().is_none_or(|name| *name == command.name)
-            && (is_plain(&command.name) || remote.is_some_and(|it| it.is_undo_external))
+            && (self.agenda.catalog.is_plain(&command.name)
+                || remote.is_some_and(|it| it.is_undo_external))
         {
             let send =
                 SendRecord::new(commands, &origin, command.clone(), history.began.context.clone());

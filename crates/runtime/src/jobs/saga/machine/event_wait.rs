@@ -91,7 +91,7 @@ impl EventWait {
             if let Some((first, last)) = first.zip(others.last().map(|event| &event.meta))
                 && last.version + 1 >= first + READ_MIN as u64
             {
-                let last = EventCursor { offset: last.position.offset.0, version: last.version };
+                let last = EventCursor::of(last);
                 let known = searched.add((self.stream.clone(), self.matches as usize), first, last);
                 if known.version > last.version {
                     (scan.at, scan.index) = (Offset(known.offset - 1), None);

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::saga::StepResult;
-use catga_core::{Fault, FaultCode};
 use catga_journal::failpoints::Failpoint;
 
 use super::remote_calls::{Attempted, Purpose};
+use super::retry_policy::is_timeout;
 use super::{Machine, retry_policy, streaks};
 use crate::base::error_marks::{self, Reason};
 use crate::base::job_error::{JobError, JobErrorKind};
@@ -20,7 +20,7 @@ use crate::jobs::saga::remote_step::Settlement;
 impl Machine {
     /// Records how an attempt has ended, unless the function has dropped its step.
     pub(in crate::jobs::saga) fn finish(&mut self, step: u32, attempted: AttemptResult) {
-        let (texts, watch) = (&self.run.agenda.commands.node.error_texts, self.error_watch);
+        let (texts, watch) = (&self.run.agenda.node.error_texts, self.error_watch);
         let attempted = match attempted {
             // Other faults are recorded already, or have been cleaned.
             Ok(StepResult::Fault(fault)) if self.attempts.get(step).is_some() => {
@@ -103,13 +103,11 @@ impl Machine {
     /// Withholds the result of a step that the function does not await: an unseen success must be compensated, and an
     /// event must not be consumed. Only the answer of an attempt is recorded; other results are read again later.
     fn defer(&mut self, step: u32, result: StepResult) {
-        self.run.signals.is_unread |= self.run.saga.history.step(step).plan.kind().is_wait();
-        let is_timeout =
-            matches!(&result, StepResult::Fault(it) if it.code() == FaultCode::StepTimedOut);
-        if !is_timeout && self.attempts.remove(step).is_some() {
+        self.run.signals.is_unread |= self.run.step(step).plan.kind().is_wait();
+        if !is_timeout(&result) && self.attempts.remove(step).is_some() {
             let note = self.run.note_of(step);
             self.run.saga.failures.remove(step);
-            match self.run.checked(self.run.saga.history.step(step).plan.command(), result) {
+            match self.run.checked(self.run.step(step).plan.command(), result) {
                 Ok(result) => self.run.push_noted(step, SagaChange::Deferred(result), note),
                 Err(why) => self.block(self.run.unrecordable(step, &why)),
             }
@@ -169,22 +167,18 @@ impl Machine {
         result: Option<StepResult>,
         settlement: Settlement,
     ) -> Result<(), Blocker> {
-        let is_open = self.run.saga.history.step(step).is_open() && self.function.is_some();
+        let is_open = self.run.step(step).is_open() && self.function.is_some();
         // A cancel that has withdrawn the step gives the function no result.
         let times_out = self.run.cancel.is_none() || self.run.is_late(step);
         // The callee says so if a handler without a `Tx` had begun.
-        let is_timeout = |it: &StepResult| matches!(it, StepResult::Fault(fault) if fault.code() == FaultCode::StepTimedOut);
         let result = result.filter(|it| times_out || !is_timeout(it)).or_else(|| {
-            let mut message = format!(
+            let message = format!(
                 "`{}` {}, and was withdrawn: `{}` never runs it, or has cancelled its saga",
                 job.command,
                 retry_policy::why_given_up(&self.run, self.function.as_deref(), step),
                 job.application
             );
-            if let Some(failures) = self.run.saga.failures.get(step) {
-                message = format!("{message}; the last error was: {}", failures.last_error);
-            }
-            times_out.then(|| StepResult::Fault(Fault::new(FaultCode::StepTimedOut, message)))
+            times_out.then(|| retry_policy::timeout(&self.run, step, message))
         });
         let change = result
             .filter(|_| is_open)
@@ -226,7 +220,7 @@ impl Machine {
         if Purpose::of(&self.run, step) != Some(purpose) {
             return;
         }
-        if let Some(due) = self.run.saga.history.step(step).plan.due
+        if let Some(due) = self.run.step(step).plan.due
             && !(purpose.is_compensation || purpose.is_withdrawal)
         {
             let left =

@@ -18,9 +18,8 @@ pub(super) fn injected(
     (saga, step): (&Instance, u32),
     command: Option<&StoredCommand>,
 ) -> Option<AttemptFuture> {
-    let (history, entry) =
-        (&saga.history, command.and_then(|it| agenda.catalog.get(&it.name).ok()));
-    let (handler, plan) = (entry.map(|entry| &entry.handler), &history.step(step).plan);
+    let (history, plan) = (&saga.history, &saga.history.step(step).plan);
+    let handler = command.and_then(|it| agenda.catalog.handler(&it.name));
     let attempt = DueAttempt {
         saga: saga.id.job(),
         run: history.began.run,
@@ -34,7 +33,7 @@ pub(super) fn injected(
     hook.attempt(&attempt, &|| match (command, handler) {
         (None, _) => detached_call(agenda, saga, step),
         (Some(command), Some(Handler::Plain(run))) => {
-            let journal = &*agenda.commands.node.journal;
+            let journal = agenda.journal();
             let job = CurrentJob::of_handler(journal, saga.cause_of_step(step));
             let context = history.began.context.to_context();
             Some(run(command.payload.clone(), context, journal.applied().get(), job))
@@ -45,10 +44,10 @@ pub(super) fn injected(
 
 /// Runs a call in another replay of the function, as a deposed leader does.
 fn detached_call(agenda: &Agenda, saga: &Instance, step: u32) -> Option<AttemptFuture> {
-    let build = agenda.commands.node.host.build_id();
+    let build = agenda.node.host.build_id();
     let mut function = Function::start(&agenda.catalog, saga, build).ok()?;
-    function.replay(&agenda.catalog, &saga.history).ok()?;
-    saga.pass_cause(&*agenda.commands.node.journal, &mut function);
+    function.replay(&saga.history).ok()?;
+    saga.pass_cause(agenda.journal(), &mut function);
     let mut driver = function.driver;
     driver.start_call(function.open.get(&step)?.0);
     Some(Box::pin(poll_fn(move |cx| {

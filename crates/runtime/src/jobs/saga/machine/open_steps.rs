@@ -1,6 +1,6 @@
 //! An index of the steps without a result, so that no decision walks all steps of a saga.
 
-use std::collections::BTreeSet;
+use catga_core::sorted::VecSet;
 
 use crate::jobs::agenda::time::Clock;
 use crate::jobs::saga::event::StepKind;
@@ -12,15 +12,15 @@ use crate::jobs::saga::run_history::{RecordedStep, RunHistory};
 #[derive(Debug, Default)]
 pub(super) struct OpenSteps {
     /// The steps that need an attempt at a call, or at a command without a `Tx`.
-    pub(super) external: BTreeSet<u32>,
+    pub(super) external: VecSet<u32>,
     /// The steps that need an attempt at a command with a `Tx`.
-    pub(super) commands: BTreeSet<u32>,
+    pub(super) commands: VecSet<u32>,
     /// The steps that are in neither group until the journal time of their retry.
-    pub(super) retries: BTreeSet<(u64, u32)>,
+    pub(super) retries: VecSet<(u64, u32)>,
     /// The steps with a recorded result, which the function must await.
-    pub(super) deferred: BTreeSet<u32>,
+    pub(super) deferred: VecSet<u32>,
     /// The time and the step of each timer and each running `within`, for each [`Clock`].
-    pub(super) timers: [BTreeSet<(i128, u32)>; Clock::ALL.len()],
+    pub(super) timers: [VecSet<(i128, u32)>; Clock::ALL.len()],
 }
 
 impl OpenSteps {
@@ -65,15 +65,15 @@ impl OpenSteps {
 
     /// Puts the steps whose retries are due at `now_ms` back.
     pub(super) fn resume_retries(&mut self, now_ms: u64, history: &RunHistory) {
-        while let Some(&(_, number)) = self.retries.first().filter(|(ms, _)| *ms <= now_ms) {
-            self.retries.pop_first();
+        while let Some(&(ms, number)) = self.retries.first().filter(|(ms, _)| *ms <= now_ms) {
+            self.retries.remove(&(ms, number));
             if history.step(number).is_open() {
                 self.insert(number, history.step(number));
             }
         }
     }
 
-    fn group_of(&mut self, step: &RecordedStep) -> Option<&mut BTreeSet<u32>> {
+    fn group_of(&mut self, step: &RecordedStep) -> Option<&mut VecSet<u32>> {
         match step.plan.kind() {
             _ if step.deferred.is_some() => Some(&mut self.deferred),
             _ if step.is_remote() => None,
@@ -85,7 +85,7 @@ impl OpenSteps {
 
 /// The open steps of a group that the function awaits.
 pub(super) fn awaited_in(
-    group: &BTreeSet<u32>,
+    group: &VecSet<u32>,
     function: Option<&Function>,
 ) -> impl Iterator<Item = u32> {
     let steps = group.iter().copied().take_while(move |_| function.is_some());

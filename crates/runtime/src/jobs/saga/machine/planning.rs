@@ -70,7 +70,7 @@ impl Run {
             if let Action::Again(input) = &request.action {
                 for wait in self.saga.history.dropped_events.in_doubt() {
                     if self.saga.history.step(wait).plan.kind() == StepKind::Event {
-                        self.report_dropped(function, wait);
+                        function.report_dropped(&self.agenda.node, &self.saga.history, wait);
                     }
                 }
                 return self.next_input(input).map(Some).map_err(Blocker::by_code);
@@ -109,25 +109,19 @@ impl Run {
             && let Some(wait) = self.saga.history.dropped_events.repeated_by(&plan)
         {
             if plan.kind() == StepKind::Event {
-                self.report_dropped(function, wait);
+                function.report_dropped(&self.agenda.node, &self.saga.history, wait);
             } else {
                 self.signals.doubted_children.push(wait);
                 self.signals.is_unread = true;
             }
         }
         let step = self.saga.history.steps.len() as u32;
-        let build = self.agenda.commands.node.host.build_id();
+        let build = self.agenda.node.host.build_id();
         self.saga.record.build = build.filter(|_| step == 0 || self.is_same_build());
         self.record_plan(step, plan, &request);
         self.bind_step(step, &request);
         function.bind(id, request, step, &self.saga.history);
         Ok(())
-    }
-
-    #[cold]
-    fn report_dropped(&self, function: &mut Function, wait: u32) {
-        let (node, catalog) = (&self.agenda.commands.node, &self.agenda.catalog);
-        function.report_dropped((node, catalog), &self.saga.history, wait);
     }
 
     /// Drops the attempt and the wait of an open step, and cancels its child.
@@ -187,13 +181,13 @@ impl Run {
             Action::Call | Action::Again(_) => {}
         }
         if matches!(plan.kind(), StepKind::Timer | StepKind::Deadline | StepKind::Compensation) {
-            plan.build = Some(self.agenda.commands.node.host.build_id().unwrap_or_default());
+            plan.build = Some(self.agenda.node.host.build_id().unwrap_or_default());
         }
         if let Some(command) = compensation {
             let stored = plan.compensation.insert(command.into());
             // Checked before the step runs, since it could not be compensated otherwise.
             let entry = self.agenda.catalog.entry_of_compensation(stored)?;
-            entry.check_type(&self.agenda.commands.node, command);
+            entry.check_type(&self.agenda.node, command);
             check_size(&self.agenda.commands, command)?;
         }
         Ok(plan)
@@ -201,12 +195,7 @@ impl Run {
 
     /// True if a new step may have to wait for its first attempt: behind other steps, or for the next owner.
     fn may_be_queued(&self, kind: StepKind, operation: &str) -> bool {
-        let is_imported = || {
-            self.agenda
-                .catalog
-                .get(operation)
-                .is_ok_and(|it| matches!(it.handler, Handler::Imported(_)))
-        };
+        let is_imported = || self.agenda.catalog.imported(operation).is_some();
         let is_crowded = match kind {
             StepKind::Command if is_imported() => self.saga.history.unsettled.len() >= PARALLEL_MAX,
             StepKind::Command => !self.open.commands.is_empty() || !self.open.retries.is_empty(),
@@ -257,9 +246,7 @@ impl Run {
 
     /// Binds `step`, or its compensation once the function has ended, if another application has the `command`.
     pub(super) fn bind_if_imported(&mut self, step: u32, command: &str, is_detached: bool) -> bool {
-        let Ok(Handler::Imported(imported)) =
-            self.agenda.catalog.get(command).map(|it| &it.handler)
-        else {
+        let Some(imported) = self.agenda.catalog.imported(command) else {
             return false;
         };
         let round = self.saga.history.step(step).remote.as_ref().map_or(0, |it| it.undo_rounds);
@@ -312,7 +299,7 @@ impl Run {
         };
         check_size(&self.agenda.commands, command)?;
         let entry = self.agenda.catalog.get(&command.name)?;
-        entry.check_type(&self.agenda.commands.node, command);
+        entry.check_type(&self.agenda.node, command);
         Ok(match entry.handler {
             Handler::Durable | Handler::Imported(_) => StepKind::Command,
             Handler::Plain(_) => StepKind::PlainCommand,

@@ -3,7 +3,6 @@
 //! A step is bound to its callee in the effect of its plan, and is unsettled until the callee has recorded an answer.
 //! Once the function no longer waits for it, each attempt is a withdrawal.
 
-use std::collections::BTreeSet;
 use std::future::ready;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -11,7 +10,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use catga_core::Position;
 use catga_core::saga::{AttemptError, StepResult};
-use catga_core::sorted::VecMap;
+use catga_core::sorted::{VecMap, VecSet};
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 
@@ -36,7 +35,7 @@ pub(super) struct RemoteCalls {
     running: VecMap<u32, (Purpose, BoxFuture<'static, Attempted>)>,
     ended: VecMap<u32, (Purpose, Attempted)>,
     /// The steps whose withdrawal this machine has tried. Until then, a recorded pause may be that of the call.
-    withdrawn: BTreeSet<u32>,
+    withdrawn: VecSet<u32>,
 }
 
 impl RemoteCalls {
@@ -169,7 +168,7 @@ fn attempt_at(
         }
         false => run.command_of(step, function)?,
     };
-    let origin = run.saga.origin_as(step, run.saga.history.step(step).identity, is_compensation);
+    let origin = run.saga.origin_as(step, run.step(step).identity, is_compensation);
     let call = JobCall {
         cause: (!is_withdrawal && !is_compensation).then(|| run.saga.cause_of_job(step, &job)),
         job,

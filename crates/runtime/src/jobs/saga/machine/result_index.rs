@@ -1,9 +1,8 @@
 //! Remembers which recorded results of steps have which events, so that each round of a chain does not read the results
 //! of all rounds before it.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use catga_core::Offset;
+use catga_core::sorted::VecSet;
 
 use crate::jobs::saga::event::EventCursor;
 
@@ -14,7 +13,7 @@ const ENTRIES_MAX: usize = 65_536;
 #[derive(Debug, Default)]
 pub(super) struct ResultIndex {
     /// The offset and the version of an event, and the offset of a result that has it.
-    results: BTreeSet<(u64, u64, Offset)>,
+    results: VecSet<(u64, u64, Offset)>,
     /// The parts that were read.
     pub(super) read: Parts,
     /// Those of them in which no result was forgotten before it was read.
@@ -23,7 +22,7 @@ pub(super) struct ResultIndex {
 
 /// Ranges `(after, upto]` that do not touch.
 #[derive(Debug, Default)]
-pub(super) struct Parts(BTreeMap<Offset, Offset>);
+pub(super) struct Parts(VecSet<(Offset, Offset)>);
 
 impl ResultIndex {
     pub(super) fn is_full(&self) -> bool {
@@ -45,22 +44,28 @@ impl ResultIndex {
     }
 
     fn skip(&self, parts: &Parts, event: EventCursor, after: Offset) -> Offset {
-        let upto = parts.0.range(..=after).next_back().map_or(after, |(_, it)| after.max(*it));
+        let upto = parts.last_from(after).map_or(after, |(_, it)| after.max(it));
         let key = |result: Offset| (event.offset, event.version, result.next());
-        self.results.range(key(after)..key(upto)).next().map_or(upto, |(.., it)| Offset(it.0 - 1))
+        let next = self.results.get(self.results.partition_point(|it| *it < key(after)));
+        next.filter(|it| **it < key(upto)).map_or(upto, |(.., it)| Offset(it.0 - 1))
     }
 }
 
 impl Parts {
     pub(super) fn add(&mut self, mut after: Offset, mut upto: Offset) {
-        while let Some((&start, &end)) = self.0.range(..=upto).next_back()
+        while let Some((start, end)) = self.last_from(upto)
             && end >= after
         {
-            self.0.remove(&start);
+            self.0.remove(&(start, end));
             (after, upto) = (after.min(start), upto.max(end));
         }
         if after < upto {
-            self.0.insert(after, upto);
+            self.0.insert((after, upto));
         }
+    }
+
+    /// The last range that begins at `offset` or before it.
+    fn last_from(&self, offset: Offset) -> Option<(Offset, Offset)> {
+        self.0[..self.0.partition_point(|(start, _)| *start <= offset)].last().copied()
     }
 }

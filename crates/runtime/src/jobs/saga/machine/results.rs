@@ -61,7 +61,7 @@ impl Run {
         result: StepResult,
     ) -> Result<StoredResult, String> {
         let result = stored_result(&self.agenda.catalog, command, result);
-        let (bytes, limit) = (result.payload.len(), self.agenda.commands.node.limits.answer_bytes);
+        let (bytes, limit) = (result.payload.len(), self.agenda.node.limits.answer_bytes);
         if bytes <= limit {
             return Ok(result);
         }
@@ -116,10 +116,7 @@ impl Run {
     }
 
     pub(super) fn unrecordable(&self, step: u32, why: &str) -> Blocker {
-        Blocker {
-            step: Some(step),
-            ..Blocker::by_code(format!("cannot record {}{QUOTE}{why}", self.describe(step)))
-        }
+        Blocker::by_code(format!("cannot record {}{QUOTE}{why}", self.describe(step))).at(step)
     }
 
     fn describe(&self, step: u32) -> String {

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Due, Retry};
+use catga_core::saga::StepResult;
+use catga_core::{Due, Fault, FaultCode, Retry};
 use catga_host::Backoff;
 
 use super::run::Run;
@@ -91,7 +92,7 @@ fn count(run: &mut Run, (step, retry): (u32, Retry), error: &JobError, postponed
     record_clocks(now, &mut run.saga.pending);
     run.agenda.metrics.count_step("failed");
     streaks::note_failure(run, step, None);
-    let plan = &run.saga.history.step(step).plan;
+    let plan = &run.step(step).plan;
     let (saga, what, error) = (&run.saga.id, plan.label(), error.to_string());
     if delay.is_some() {
         tracing::warn!(%saga, what, attempts, error, "a step of a saga failed; trying again");
@@ -100,4 +101,16 @@ fn count(run: &mut Run, (step, retry): (u32, Retry), error: &JobError, postponed
         let plan = Plan { due: Some(now.time_of(Due::NOW)), is_queued: false, ..plan.clone() };
         run.push(step, SagaChange::Planned(Box::new(plan)));
     }
+}
+
+/// The result of a step that is given up.
+pub(super) fn timeout(run: &Run, step: u32, mut message: String) -> StepResult {
+    if let Some(failures) = run.saga.failures.get(step) {
+        message = format!("{message}; the last error was: {}", failures.last_error);
+    }
+    StepResult::Fault(Fault::new(FaultCode::StepTimedOut, message))
+}
+
+pub(super) fn is_timeout(result: &StepResult) -> bool {
+    matches!(result, StepResult::Fault(fault) if fault.code() == FaultCode::StepTimedOut)
 }

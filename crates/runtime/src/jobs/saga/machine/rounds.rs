@@ -6,9 +6,9 @@
 //! The sagas of a series are one round. Reminders must all see a payment, and instalments must not, so an event that
 //! two of them get is a finding.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Fault, Offset, RecordedEvent, payload_hash};
 use catga_journal::{Filter, Journal, KeptFrom};
 use parking_lot::Mutex;
@@ -37,7 +37,7 @@ const KEPT_MAX: usize = 16_384;
 /// An event of a chain, by its offset and index.
 type Claimed = (Chain, Offset, u32);
 
-type Offers = BTreeMap<Claimed, (u64, bool)>;
+type Offers = VecMap<Claimed, (u64, bool)>;
 
 /// What this node has offered to the sagas of chains.
 #[derive(Debug, Default)]
@@ -46,13 +46,21 @@ pub(in crate::jobs::saga) struct Claims {
     /// The second map has the older claims, so that none is dropped just after it was made.
     offered: Mutex<[Offers; 2]>,
     /// The last event that a chain is known to have got, so that a round does not check those of all rounds before.
-    taken: Mutex<BTreeMap<(Chain, Search), EventCursor>>,
+    taken: Mutex<VecMap<(Chain, Search), EventCursor>>,
     /// Results up to this offset may have no claim here: they are those of a former leader, or their claims were dropped.
     unclaimed_upto: Mutex<Option<Offset>>,
     results: Mutex<Arc<Mutex<ResultIndex>>>,
 }
 
 impl Claims {
+    fn note_taken(&self, key: (Chain, Search), event: EventCursor) {
+        let mut taken = self.taken.lock();
+        if taken.len() >= KEPT_MAX && !taken.contains_key(&key) {
+            taken.pop_first();
+        }
+        taken.insert(key, event);
+    }
+
     /// The index for one search. A full one is replaced, so that it loses no entry under a search that still uses it.
     fn results(&self) -> Arc<Mutex<ResultIndex>> {
         let mut index = self.results.lock();
@@ -117,8 +125,7 @@ impl EventWait {
         claims.unclaimed_upto.lock().get_or_insert(journal.applied().get());
         while let Some(event) = wait.find(journal, &watcher.searched, end).await? {
             let Some(chain) = chain else { return Ok(Some(event)) };
-            wait.cursor =
-                EventCursor { offset: event.meta.position.offset.0, version: event.meta.version };
+            wait.cursor = EventCursor::of(&event.meta);
             if let Some(cause) = remote
                 && Box::pin(cause.got.has(journal, &event)).await?
             {
@@ -153,9 +160,7 @@ impl EventWait {
                     }
                     return Ok(Some(event));
                 }
-                Some(true) if is_early => {
-                    *entry(&mut claims.taken.lock(), search(chain), wait.cursor) = wait.cursor
-                }
+                Some(true) if is_early => claims.note_taken(search(chain), wait.cursor),
                 Some(_) => {
                     self.report(node, saga, "another saga of its chain has asked for it first")
                 }
@@ -289,11 +294,4 @@ async fn may_have_forgotten_saga(
         yield_now().await;
     }
     Ok(true)
-}
-
-fn entry<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, new: V) -> &mut V {
-    if map.len() >= KEPT_MAX && !map.contains_key(&key) {
-        map.pop_first();
-    }
-    map.entry(key).or_insert(new)
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use catga_core::saga::{Action, StepResult};
-use catga_core::{Context, Due, Fault, FaultCode, Timestamp};
+use catga_core::{Context, Due, Timestamp};
 use tracing::Span;
 
 use super::open_steps::{OpenSteps, awaited_in};
@@ -18,6 +18,7 @@ use crate::jobs::saga::event::{Plan, SagaChange, StepKind, StoredResult};
 use crate::jobs::saga::function::Function;
 use crate::jobs::saga::instance::Instance;
 use crate::jobs::saga::note::Note;
+use crate::jobs::saga::run_history::RecordedStep;
 
 /// The current run of a saga. It holds no future, so the next owner can rebuild it from the journal.
 pub(in crate::jobs::saga) struct Run {
@@ -35,6 +36,10 @@ pub(in crate::jobs::saga) struct Run {
 }
 
 impl Run {
+    pub(super) fn step(&self, number: u32) -> &RecordedStep {
+        self.saga.history.step(number)
+    }
+
     #[inline]
     pub(super) fn push(&mut self, step: u32, change: SagaChange) {
         self.push_noted(step, change, None);
@@ -64,7 +69,7 @@ impl Run {
     /// The failures of `step`, for the event that ends them.
     #[inline]
     pub(in crate::jobs::saga) fn note_of(&self, step: u32) -> Option<Box<Note>> {
-        Note::of_step(&self.saga, step, &self.agenda.commands.node.error_texts, self.now)
+        Note::of_step(&self.saga, step, &self.agenda.node.error_texts, self.now)
     }
 
     /// Lets the `within` of a queued step run from now.
@@ -87,13 +92,13 @@ impl Run {
 
     pub(super) fn is_same_build(&self) -> bool {
         self.saga.record.build.is_some()
-            && self.saga.record.build == self.agenda.commands.node.host.build_id()
+            && self.saga.record.build == self.agenda.node.host.build_id()
     }
 
     /// Reports a value that this build ignores in the recorded command of an open step, or in its compensation.
     pub(super) fn check_fields(&self, step: u32, function: Option<&Function>) {
         let (agenda, plan) = (&*self.agenda, &self.saga.history.step(step).plan);
-        let check = |command: &_| agenda.catalog.check_fields(&agenda.commands.node, command);
+        let check = |command: &_| agenda.catalog.check_fields(&agenda.node, command);
         if function.is_none() {
             plan.compensation.iter().for_each(check);
         } else if let Some((schema, payload)) = plan.kept_input() {
@@ -160,12 +165,9 @@ impl Run {
         if plan.kind() == StepKind::Timer {
             return Some((step, Ok(StepResult::Reply(Default::default()))));
         }
-        let mut message =
+        let message =
             format!("step `{}` {}", plan.label(), retry_policy::why_given_up(self, function, step));
-        if let Some(failures) = self.saga.failures.get(step) {
-            message = format!("{message}; the last error was: {}", failures.last_error);
-        }
-        Some((step, Ok(StepResult::Fault(Fault::new(FaultCode::StepTimedOut, message)))))
+        Some((step, Ok(retry_policy::timeout(self, step, message))))
     }
 
     /// On each clock, the awaited step that is due first.

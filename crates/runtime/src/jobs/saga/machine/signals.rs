@@ -1,7 +1,6 @@
 //! The events and the ends of children that a saga waits for.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use catga_core::saga::{Action, AttemptError, EventMatcher, StepResult};
 use catga_core::sorted::{VecMap, sort_by_key};
@@ -54,7 +53,7 @@ pub(in crate::jobs::saga) struct Signals {
     /// True if steps have waited for one event under two of its names.
     has_aliases: bool,
     /// The time at which the stream ended, for each wait that has failed for that reason.
-    pub(super) stream_ends: BTreeMap<u32, Timestamp>,
+    pub(super) stream_ends: VecMap<u32, Timestamp>,
     /// The children that are sent again, and whose former answers the function may have dropped.
     pub(super) doubted_children: Vec<u32>,
 }
@@ -68,15 +67,17 @@ impl Signals {
                 || (step.plan.kind() == StepKind::Event && step.completion.is_none())
         };
         let steps = (0..history.steps.len() as u32).filter(is_waiting);
+        let mut waits = BTreeSet::new();
+        waits.extend(steps.map(|step| key_of(step, &history.step(step).plan)));
         Self {
             is_unread: false,
-            waits: steps.map(|step| key_of(step, &history.step(step).plan)).collect(),
+            waits,
             stale: BTreeSet::new(),
             read_upto: None,
             read_at: now,
             held: Vec::new(),
             has_aliases: false,
-            stream_ends: BTreeMap::new(),
+            stream_ends: VecMap::new(),
             doubted_children: Vec::new(),
         }
     }
@@ -128,8 +129,8 @@ impl Signals {
         saga: &mut Instance,
         mut function: Option<&mut Function>,
     ) -> Result<impl Iterator<Item = (u32, AttemptResult)> + use<>, Fault> {
-        let journal = &*agenda.commands.node.journal;
-        let (now, end) = (Now::of(&agenda.commands), journal.applied().get());
+        let journal = agenda.journal();
+        let (now, end) = (agenda.now(), journal.applied().get());
         let has_renewed_waits = renew_waits(agenda, saga, function.as_deref_mut()).await?;
         if saga.record.state() == SagaState::Paused {
             // It takes no result now, and reads all waits when it goes on.
@@ -165,14 +166,12 @@ impl Signals {
         }
         saga.tidy_cursors(journal).await?;
         for wait in waits {
-            if let Some(event) =
-                wait.next((&agenda.commands.node, watcher), saga, watched_from).await?
-            {
+            if let Some(event) = wait.next((&agenda.node, watcher), saga, watched_from).await? {
                 if let Some(types) = agenda.commands.releases.namesakes.get() {
                     types.check_fields(std::slice::from_ref(&event));
                 }
-                if agenda.commands.node.copied.has_any() {
-                    early_events::check(&agenda.commands.node, saga, &event);
+                if agenda.node.copied.has_any() {
+                    early_events::check(&agenda.node, saga, &event);
                 }
                 let place = (event.meta.position.offset, event.meta.index);
                 let result = self.result_of(agenda, saga, wait.step, event).await?;
@@ -184,7 +183,7 @@ impl Signals {
                 continue;
             }
             if wait.began_too_late(journal, &saga.id).await? {
-                let node = &agenda.commands.node;
+                let node = &agenda.node;
                 node.misses.report_saga(node, &saga.id.to_string(), &wait.stream);
             }
         }
@@ -241,7 +240,7 @@ impl Signals {
         &mut self,
         history: &RunHistory,
         mut function: Option<&mut Function>,
-    ) -> (Vec<u32>, VecMap<u32, EventMatcher>) {
+    ) -> (Vec<u32>, Vec<(u32, EventMatcher)>) {
         let (mut children, mut awaited) = (Vec::new(), Vec::new());
         self.held.clear();
         for stream in std::mem::take(&mut self.stale) {
@@ -258,7 +257,8 @@ impl Signals {
                 }
             }
         }
-        (children, VecMap::from_iter(awaited))
+        sort_by_key(&mut awaited, |(step, it)| (it.names, &history.step(*step).plan.target, *step));
+        (children, awaited)
     }
 
     /// True if the function awaits an open wait. Otherwise the wait is noted as held.
@@ -272,40 +272,38 @@ impl Signals {
         &mut self,
         agenda: &Agenda,
         saga: &Instance,
-        awaited: VecMap<u32, EventMatcher>,
+        awaited: Vec<(u32, EventMatcher)>,
     ) -> Result<Vec<EventWait>, Fault> {
         let (commands, began) = (&agenda.commands, &saga.history.began);
         let (journal, types) = (&*commands.node.journal, commands.releases.namesakes.get());
-        let mut waits = BTreeMap::new();
+        let (mut waits, mut former) = (Vec::new(), None);
         for (step, matcher) in awaited {
             let plan = &saga.history.step(step).plan;
-            match waits.entry((matcher.names, &plan.target)) {
-                Entry::Occupied(_) => self.has_aliases = true,
-                Entry::Vacant(entry) => {
-                    let cursor = saga.event_cursor(journal, plan, matcher.names).await?;
-                    if began.family.is_some()
-                        && cursor.version > 0
-                        && Some(cursor.offset) < began.events_from
-                        && !began.cursors.contains_key(&plan.cursor_name(&plan.operation))
-                    {
-                        // Damage in other sagas must not stop this one.
-                        _ = Box::pin(check_inherited(agenda, saga, (plan, matcher.names), cursor))
-                            .await;
-                    }
-                    let stream = StreamName::from_stored(plan.target.as_str());
-                    let id = (matcher.shape)().id;
-                    if let Some(check) =
-                        types.and_then(|it| it.move_check(id, || vec![(matcher.shape)()]))
-                    {
-                        let after = Offset(cursor.offset.saturating_sub(1));
-                        // Damage in other streams must not stop this saga.
-                        _ = Box::pin(check.wait(&commands.node, &stream, after)).await;
-                    }
-                    entry.insert(EventWait { step, stream, matches: matcher.matches, cursor });
-                }
+            let key = (matcher.names, &plan.target);
+            if former.replace(key) == Some(key) {
+                self.has_aliases = true;
+                continue;
             }
+            let cursor = saga.event_cursor(journal, plan, matcher.names).await?;
+            if began.family.is_some()
+                && cursor.version > 0
+                && Some(cursor.offset) < began.events_from
+                && !began.cursors.contains_key(&plan.cursor_name(&plan.operation))
+            {
+                // Damage in other sagas must not stop this one.
+                _ = Box::pin(check_inherited(agenda, saga, (plan, matcher.names), cursor)).await;
+            }
+            let stream = StreamName::from_stored(plan.target.as_str());
+            let id = (matcher.shape)().id;
+            if let Some(check) = types.and_then(|it| it.move_check(id, || vec![(matcher.shape)()]))
+            {
+                let after = Offset(cursor.offset.saturating_sub(1));
+                // Damage in other streams must not stop this saga.
+                _ = Box::pin(check.wait(&commands.node, &stream, after)).await;
+            }
+            waits.push(EventWait { step, stream, matches: matcher.matches, cursor });
         }
-        Ok(waits.into_values().collect())
+        Ok(waits)
     }
 }
 
@@ -331,7 +329,7 @@ async fn renew_waits(
     if !std::mem::take(has_former_waits) || history.outcome.is_some() {
         return Ok(false);
     }
-    let (journal, mut is_held) = (&*agenda.commands.node.journal, false);
+    let (journal, mut is_held) = (agenda.journal(), false);
     for (step, number) in history.steps.iter().zip(0..) {
         if step.plan.kind() != StepKind::Event || !step.is_open() {
             continue;

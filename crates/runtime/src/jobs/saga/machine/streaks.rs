@@ -5,6 +5,7 @@ use std::time::Duration;
 use catga_core::saga::StepResult;
 use catga_core::{Fault, FaultCode};
 
+use super::retry_policy::is_timeout;
 use super::run::Run;
 use crate::base::supervisor::{Setback, Subject};
 
@@ -29,16 +30,14 @@ pub(super) fn note_if_timeout(run: &Run, step: u32, fault: &Fault) {
 
 #[inline]
 pub(super) fn note_result(run: &Run, step: u32, result: &StepResult) {
-    let streaks = &run.agenda.commands.node.supervisor.streaks;
-    if streaks.has_any()
-        && !matches!(result, StepResult::Fault(it) if it.code() == FaultCode::StepTimedOut)
-    {
+    let streaks = &run.agenda.node.supervisor.streaks;
+    if streaks.has_any() && !is_timeout(result) {
         streaks.end(subject(run, step));
     }
 }
 
 fn extend_streak(run: &Run, step: u32, setback: Setback<'_>) {
-    let node = &run.agenda.commands.node;
+    let node = &run.agenda.node;
     node.supervisor.streaks.extend(subject(run, step), setback, node.host.now());
 }
 
