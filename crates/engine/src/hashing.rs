@@ -1,10 +1,14 @@
+use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+/// A map for lookups, which compiles to a fraction of a B-tree's code. Nothing may depend on its order.
+pub type FixedMap<K, V> = HashMap<K, V, FixedState>;
+
 /// Hashes the keys of the engine's maps without a random seed, which a deterministic engine cannot have.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct FixedState;
+pub struct FixedState;
 
 impl BuildHasher for FixedState {
     type Hasher = FixedHasher;
@@ -14,7 +18,9 @@ impl BuildHasher for FixedState {
     }
 }
 
-pub(crate) struct FixedHasher(u64);
+/// The hasher of [`FixedState`].
+#[derive(Debug)]
+pub struct FixedHasher(u64);
 
 impl Hasher for FixedHasher {
     fn write(&mut self, bytes: &[u8]) {

@@ -43,8 +43,13 @@ impl Keys {
     /// Removes some expired keys.
     pub(crate) fn purge(&mut self, time_ms: u64, limits: &Limits) {
         for _ in 0..PURGED_PER_ENTRY {
-            if !self.purge_one(time_ms, limits) {
+            if !self.queue.front().is_some_and(|(since, _)| is_expired(*since, time_ms, limits)) {
                 break;
+            }
+            if let Some((since_ms, key)) = self.queue.pop_front()
+                && self.aliases.get(&*key).is_some_and(|alias| alias.since_ms == since_ms)
+            {
+                self.aliases.remove(&*key);
             }
         }
     }
@@ -79,20 +84,6 @@ impl Keys {
             let alias = self.find(key, time_ms, limits)?;
             (alias.since_ms == *since_ms).then_some((&**key, alias))
         })
-    }
-
-    /// Removes the oldest key if it has expired.
-    fn purge_one(&mut self, time_ms: u64, limits: &Limits) -> bool {
-        match self.queue.front() {
-            Some((since_ms, _)) if is_expired(*since_ms, time_ms, limits) => {}
-            _ => return false,
-        }
-        if let Some((since_ms, key)) = self.queue.pop_front()
-            && self.aliases.get(&*key).is_some_and(|alias| alias.since_ms == since_ms)
-        {
-            self.aliases.remove(&*key);
-        }
-        true
     }
 }
 

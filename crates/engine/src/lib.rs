@@ -42,3 +42,7 @@ pub use remembered::{Remembered, RememberedKeys};
 pub use sessions::SessionInfo;
 pub use state::{KeyHead, RecordHead, State, StreamHead};
 pub use verdict::{Applied, InvalidEffect, Lookup, Verdict};
+
+// For the journal.
+#[doc(hidden)]
+pub use hashing::{FixedHasher, FixedMap, FixedState};

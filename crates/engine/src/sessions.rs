@@ -1,6 +1,7 @@
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Offset, SessionId};
 
 use crate::Limits;
@@ -36,9 +37,9 @@ pub(crate) struct NodeStart {
 /// The open sessions, at most one for each node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sessions {
-    open: BTreeMap<SessionId, Session>,
+    open: VecMap<SessionId, Session>,
     /// The starts of each node, oldest first. The last one opened its session.
-    starts: BTreeMap<Arc<str>, VecDeque<NodeStart>>,
+    starts: VecMap<Arc<str>, VecDeque<NodeStart>>,
 }
 
 impl Sessions {
@@ -88,7 +89,7 @@ impl Sessions {
     }
 
     /// The starts and the session of each node, sorted by name.
-    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&VecDeque<NodeStart>, &Session)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&VecDeque<NodeStart>, &Session)> {
         self.starts.values().map(|starts| {
             let last = starts.back().expect("each node has a start");
             let session = self.open.get(&SessionId(last.offset.0));

@@ -2,6 +2,7 @@ use std::borrow::Borrow;
 use std::hash::{BuildHasher, Hash};
 use std::sync::Arc;
 
+use catga_core::sorted;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 
@@ -116,9 +117,11 @@ impl<K: Hash + Eq + Clone, V: Clone> ShardedMap<K, V> {
     where
         K: Ord,
     {
-        let buckets = self.shards.iter().flat_map(|shard| shard.iter());
-        let mut all: Vec<_> = buckets.map(|bucket| (&bucket.key, &bucket.value)).collect();
-        all.sort_unstable_by_key(|(key, _)| *key);
+        let mut all = Vec::with_capacity(self.len);
+        for entry in self.iter() {
+            all.push(entry);
+        }
+        sorted::sort_by_key(&mut all, |(key, _)| *key);
         all
     }
 

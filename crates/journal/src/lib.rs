@@ -8,6 +8,7 @@
 
 pub mod failpoints;
 mod former_names;
+mod gather;
 mod memory_log;
 pub mod observed;
 pub mod planted;

@@ -16,7 +16,6 @@ mod clock;
 mod commands;
 mod compaction_plan;
 mod compactor;
-mod compactor_status;
 mod disk;
 mod dyn_log;
 mod effect_search;

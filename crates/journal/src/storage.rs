@@ -9,6 +9,8 @@ pub(crate) mod heads;
 pub(crate) mod history;
 pub(crate) mod index;
 pub(crate) mod locked_files;
+pub(crate) mod numbers;
+mod partition;
 pub(crate) mod plural;
 pub(crate) mod record;
 pub(crate) mod rolling_hash;

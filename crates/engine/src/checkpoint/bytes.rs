@@ -5,6 +5,7 @@ use super::RestoreError;
 pub(super) struct ByteWriter(pub(super) Vec<u8>);
 
 impl ByteWriter {
+    #[inline(never)]
     pub(super) fn number(&mut self, number: u64) {
         self.0.extend_from_slice(&number.to_le_bytes());
     }

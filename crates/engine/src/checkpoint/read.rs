@@ -107,8 +107,8 @@ impl Engine<MemoryState> {
         for _ in 0..from.count(32, "kept ids")? {
             let sequence = from.number("kept id")?;
             let since_ms = from.number_to(self.time_ms, "kept id")?;
-            let last = session.kept.last_key_value();
-            if sequence >= session.low_water || last.is_some_and(|(last, _)| *last >= sequence) {
+            let last = session.kept.keys().next_back();
+            if sequence >= session.low_water || last.is_some_and(|last| *last >= sequence) {
                 return Err(corrupt("kept id"));
             }
             let recorded = self.read_recorded(from)?;

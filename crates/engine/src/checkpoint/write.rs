@@ -36,9 +36,8 @@ impl<S: State> Engine<S> {
     }
 
     fn write_sessions(&self, out: &mut ByteWriter) {
-        let nodes = self.sessions.iter();
-        out.count(nodes.len());
-        for (starts, session) in nodes {
+        out.count(self.sessions.nodes().count());
+        for (starts, session) in self.sessions.iter() {
             out.bytes(session.node.as_bytes());
             out.count(starts.len());
             for start in starts {

@@ -265,11 +265,12 @@ fn idempotency_key(field: &Field<'_>) -> Result<IdempotencyKey> {
     Ok(key)
 }
 
+#[cold]
 fn directive(field: &Field<'_>) -> Result<Directive> {
     use layout::directive::*;
     let mut directive = None;
     let mut fields = field.fields()?;
-    while let Some(field) = fields.next()? {
+    while let Some(field) = fields.next_rare()? {
         match field.number {
             OPEN_SESSION => directive = Some(open_session(&field)?),
             RAISE_ENGINE => directive = Some(Directive::RaiseEngine { to: field.number_32()? }),
@@ -284,7 +285,7 @@ fn open_session(field: &Field<'_>) -> Result<Directive> {
     use layout::open_session::*;
     let (mut node, mut nonce) = (String::new(), 0);
     let mut fields = field.fields()?;
-    while let Some(field) = fields.next()? {
+    while let Some(field) = fields.next_rare()? {
         match field.number {
             NODE => node = field.text("node")?.to_owned(),
             NONCE => nonce = field.number()?,
@@ -297,7 +298,7 @@ fn open_session(field: &Field<'_>) -> Result<Directive> {
 fn close_session(field: &Field<'_>) -> Result<Directive> {
     let mut node = String::new();
     let mut fields = field.fields()?;
-    while let Some(field) = fields.next()? {
+    while let Some(field) = fields.next_rare()? {
         if field.number == layout::close_session::NODE {
             node = field.text("node")?.to_owned();
         }

@@ -20,10 +20,6 @@ pub(crate) fn encode(entry: &Entry, before: Vec<u8>) -> Vec<u8> {
 
 /// Estimates the encoded size, rarely too low, so that the buffer seldom grows.
 fn estimated_bytes(effect: &Effect) -> usize {
-    let answer = match &effect.answer {
-        RecordedAnswer::None => 0,
-        RecordedAnswer::Reply(bytes) | RecordedAnswer::Rejection(bytes) => bytes.len(),
-    };
     let events = effect.events.iter().map(|event| {
         let names = event.stream.as_str().len() + event.name.len() + 48 * event.tags.len();
         24 + names + event.payload.len()
@@ -34,7 +30,7 @@ fn estimated_bytes(effect: &Effect) -> usize {
         .map(|write| 16 + write.key.as_str().len() + write.value.as_ref().map_or(0, Bytes::len));
     let lists = 72 * effect.conditions.len() + 6 * effect.kept.len();
     let rest = if effect.metadata == Metadata::default() { 64 } else { 256 };
-    answer + events.sum::<usize>() + records.sum::<usize>() + lists + rest
+    effect.answer.bytes().len() + events.sum::<usize>() + records.sum::<usize>() + lists + rest
 }
 
 fn effect(effect: &Effect, out: &mut MessageWriter) {

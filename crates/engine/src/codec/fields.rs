@@ -36,8 +36,8 @@ impl<'a> Fields<'a> {
         if self.0.is_empty() {
             return Ok(None);
         }
-        let key =
-            u32::try_from(self.varint()?).map_err(|_| malformed("an invalid field number"))?;
+        let key = u32::try_from(self.short_varint()?)
+            .map_err(|_| malformed("an invalid field number"))?;
         let value = match key & 7 {
             VARINT => Value::Varint(self.varint()?),
             FIXED64 => Value::Fixed(u64::from_le_bytes(self.chunk()?)),
@@ -54,6 +54,12 @@ impl<'a> Fields<'a> {
         }
     }
 
+    /// Like [`next`](Self::next), in one copy for all rare messages.
+    #[inline(never)]
+    pub(super) fn next_rare(&mut self) -> Result<Option<Field<'a>>> {
+        self.next()
+    }
+
     #[inline(always)]
     fn varint(&mut self) -> Result<u64> {
         match self.0 {
@@ -63,6 +69,25 @@ impl<'a> Fields<'a> {
             }
             _ => self.long_varint(),
         }
+    }
+
+    /// Reads a key or a length. They seldom exceed two bytes, so only that much is inlined.
+    #[inline(always)]
+    fn short_varint(&mut self) -> Result<u64> {
+        let (number, rest) = match self.0 {
+            [byte @ ..0x80, rest @ ..] => (u64::from(*byte), rest),
+            [low, high @ ..0x80, rest @ ..] => {
+                (u64::from(low & 0x7F) | u64::from(*high) << 7, rest)
+            }
+            _ => self.split_varint()?,
+        };
+        self.0 = rest;
+        Ok(number)
+    }
+
+    #[inline(never)]
+    fn split_varint(mut self) -> Result<(u64, &'a [u8])> {
+        Ok((self.long_varint()?, self.0))
     }
 
     #[inline]
@@ -90,7 +115,7 @@ impl<'a> Fields<'a> {
 
     #[inline(always)]
     fn bytes(&mut self) -> Result<&'a [u8]> {
-        let length = usize::try_from(self.varint()?).unwrap_or(usize::MAX);
+        let length = usize::try_from(self.short_varint()?).unwrap_or(usize::MAX);
         let (bytes, rest) =
             self.0.split_at_checked(length).ok_or_else(|| malformed("a truncated field"))?;
         self.0 = rest;

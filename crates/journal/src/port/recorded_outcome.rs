@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::{EncodedRejection, MessageId, StreamName};
-use catga_engine::RecordWrite;
+use catga_engine::{RecordWrite, RecordedAnswer};
 
 /// An effect carries the code of its rejection as the deletion of a record that never exists, like an
 /// [`AnswerVersion`](crate::AnswerVersion). A leader accepts only the records of the agenda from a follower.
@@ -37,7 +37,20 @@ impl RecordedOutcome {
         RecordWrite { key: StreamName::from_stored([CODE_PREFIX, code].concat()), value: None }
     }
 
-    pub(crate) fn code_in(writes: &[RecordWrite]) -> Option<Arc<str>> {
-        writes.iter().find_map(|write| write.key.as_str().strip_prefix(CODE_PREFIX)).map(Arc::from)
+    /// The outcome of the effect with these parts.
+    pub(crate) fn of(
+        message_id: MessageId,
+        answer: &RecordedAnswer,
+        writes: &[RecordWrite],
+        tenant: Option<Arc<str>>,
+    ) -> Self {
+        let (refused, payload) = match answer {
+            RecordedAnswer::None => (false, Bytes::new()),
+            RecordedAnswer::Reply(payload) => (false, payload.clone()),
+            RecordedAnswer::Rejection(payload) => (true, payload.clone()),
+        };
+        let code = writes.iter().find_map(|write| write.key.as_str().strip_prefix(CODE_PREFIX));
+        let version = crate::AnswerVersion::of(writes);
+        Self { message_id, refused, payload, code: code.map(Arc::from), version, tenant }
     }
 }

@@ -1,6 +1,6 @@
 use catga_core::StreamName;
 use catga_engine::RecordHead;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// A page of records, in the order of the bytes of their keys.
@@ -38,12 +38,12 @@ impl RecordWatch {
 
     /// A lower bound of the keys that were written since the last call; none if none was written.
     pub fn take_lowest(&self) -> Option<String> {
-        self.lowest().take()
+        self.lowest.lock().take()
     }
 
     /// Reports that records from `key` on may have been written.
     pub fn written(&self, key: &str) {
-        let mut lowest = self.lowest();
+        let mut lowest = self.lowest.lock();
         if lowest.as_deref().is_none_or(|lowest| key < lowest) {
             *lowest = Some(key.to_owned());
         }
@@ -54,9 +54,5 @@ impl RecordWatch {
     /// Reports that a record was deleted.
     pub fn deleted(&self) {
         self.changed.notify_one();
-    }
-
-    fn lowest(&self) -> MutexGuard<'_, Option<String>> {
-        self.lowest.lock()
     }
 }

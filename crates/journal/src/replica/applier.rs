@@ -38,7 +38,7 @@ pub struct ReplicaApplier {
 impl ReplicaApplier {
     pub(super) fn new(shared: Arc<ReplicaShared>) -> Self {
         let skip_next = Failpoint::EntrySkippedAtStart.is_active()
-            && shared.read(|state| state.index.is_some()).unwrap_or_default();
+            && shared.state().is_ok_and(|state| state.index.is_some());
         Self {
             shared,
             outcome: Applied::default(),
@@ -125,27 +125,13 @@ impl ReplicaApplier {
                 self.changed_records.extend_from_slice(&effect.records);
                 effect.strip_metadata(entry.engine);
                 let expires_ms = archives_keys.then(|| state.engine.key_expiry_ms(&effect));
-                state.history.push_with_key(effect, own, expires_ms);
+                state.history.push(effect, own, expires_ms);
                 versions = rest;
             }
         }
         state.index = Some(delivered.index);
         self.shared.set_engine_version(state.engine.version());
         Ok(state.engine.offset())
-    }
-
-    /// Runs `step` and stops the replica if it fails.
-    fn stop_on_error<T>(
-        &mut self,
-        step: impl FnOnce(&mut Self) -> Result<T, Fault>,
-    ) -> Result<T, Fault> {
-        // Unwind safe: the state's lock is poisoned, and nothing else is used afterwards.
-        let done = catch_unwind(AssertUnwindSafe(|| step(self)));
-        let done = done.unwrap_or_else(|panic| {
-            let message = format!("panic while applying an entry: {}", panic_message(&*panic));
-            Err(Fault::internal(message))
-        });
-        done.inspect_err(|fault| self.shared.fail(fault))
     }
 }
 
@@ -158,11 +144,17 @@ fn decode(delivered: &Delivered) -> Result<Entry, Fault> {
 
 impl Applier for ReplicaApplier {
     fn applied(&self) -> Option<LogIndex> {
-        self.shared.read(|state| state.index).ok().flatten()
+        self.shared.state().ok()?.index
     }
 
     fn apply(&mut self, entries: &[Delivered]) -> Result<(), Fault> {
-        self.stop_on_error(|this| entries.iter().try_for_each(|entry| this.apply_one(entry)))?;
+        // Unwind safe: the state's lock is poisoned, and nothing else is used afterwards.
+        let apply = AssertUnwindSafe(|| entries.iter().try_for_each(|entry| self.apply_one(entry)));
+        let applied = catch_unwind(apply).unwrap_or_else(|panic| {
+            let message = format!("panic while applying an entry: {}", panic_message(&*panic));
+            Err(Fault::internal(message))
+        });
+        applied.inspect_err(|fault| self.shared.fail(fault))?;
         if let Some(disk) = &self.shared.disk {
             disk.applied(entries);
         }
@@ -205,27 +197,19 @@ impl Applier for ReplicaApplier {
 impl ReplicaApplier {
     fn install_in_memory(&self, snapshot: &LogSnapshot) -> Result<(), Fault> {
         // Decoded first, so that a corrupt snapshot leaves the state unchanged.
-        let limits = self.shared.read(|state| state.engine.limits())?;
+        let limits = self.shared.state()?.engine.limits();
         let (engine, history) = snapshot::read(&snapshot.data, limits, self.shared.incarnation)?;
         self.shared.check_engine_version(engine.version())?;
         let offset = engine.offset();
-        let have = self.shared.read(|state| state.engine.offset())?;
+        let have = self.shared.state()?.engine.offset();
         if offset < have {
             let message = format!(
                 "cannot install the snapshot at offset {offset}: the state is at {have} already"
             );
             return Err(Fault::internal(message));
         }
-        let (frozen, frozen_memtables, durable) = (Vec::new(), Vec::new(), None);
-        let index = snapshot.upto;
-        self.shared.replace(ReplicaState {
-            engine,
-            history,
-            frozen,
-            frozen_memtables,
-            durable,
-            index,
-        })
+        let (frozen, index) = (Vec::new(), snapshot.upto);
+        self.shared.replace(ReplicaState { engine, history, frozen, durable: None, index })
     }
 }
 

@@ -1,5 +1,6 @@
 //! Runs blocking work on the history until the replica shuts down.
 
+use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -10,7 +11,6 @@ use tokio::sync::{Mutex, MutexGuard, oneshot};
 use super::checkpoint::RETRY_INTERVAL;
 use super::disk::ReplicaDisk;
 use super::faults;
-use super::pieces::disk;
 use super::shared::ReplicaShared;
 
 /// Runs `work` on a low-priority thread, where it may block. `work` must call [`ReplicaDisk::check_open`] often.
@@ -21,11 +21,23 @@ pub(super) async fn behind<T: Send + 'static>(
     + Send
     + 'static,
 ) -> Result<T, Fault> {
+    let work: Work = Box::new(move |shared, disk| {
+        let work = work(shared, disk);
+        Box::pin(async move { Ok(Box::new(work.await?) as Output) })
+    });
+    Ok(*run(shared, name, work).await?.downcast().expect("the work has returned this type"))
+}
+
+type Output = Box<dyn Any + Send>;
+type Working<'a> = BoxFuture<'a, Result<Output, Fault>>;
+type Work = Box<dyn for<'a> FnOnce(&'a ReplicaShared, &'a ReplicaDisk) -> Working<'a> + Send>;
+
+async fn run(shared: &Arc<ReplicaShared>, name: &'static str, work: Work) -> Result<Output, Fault> {
     let (done, result) = oneshot::channel();
-    let (host, shared) = (Arc::clone(&disk(shared)?.host), Arc::clone(shared));
+    let (host, shared) = (Arc::clone(&shared.disk()?.host), Arc::clone(shared));
     let task = async move {
         let worked = async {
-            let disk = disk(&shared)?;
+            let disk = shared.disk()?;
             let _running = disk.maintenance.read().await;
             disk.check_open()?;
             work(&shared, disk).await

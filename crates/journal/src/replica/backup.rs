@@ -10,10 +10,9 @@ use tokio::sync::oneshot;
 use super::checkpoint::RETRY_INTERVAL;
 use super::checkpointer::LOG_DELAY;
 use super::dyn_log::DynLog;
-use super::pieces::disk;
-use super::shared::{ReplicaShared, durable_state};
+use super::shared::ReplicaShared;
 use super::{faults, index_repair};
-use crate::storage::checkpoint::backups::BackupOrigin;
+use crate::storage::checkpoint::backups::{BackupOrigin, BackupStore};
 use crate::storage::checkpoint::{Manifest, OutgoingPieces};
 use crate::{Backup, BackupError, Backups};
 
@@ -54,7 +53,7 @@ struct BackupSource {
 
 impl BackupSource {
     async fn back_up(&self, into: &Backups, from: Offset) -> Result<Backup, BackupError> {
-        let store = into.store(&self.host.files()).await?;
+        let store = BackupStore::make(&self.host.files(), into).await?;
         let _lock = store.lock()?;
         let at = Timestamp::from_millis(self.host.wall_ms());
         let weak = self.shared.clone();
@@ -96,7 +95,7 @@ impl BackupSource {
             if let Ok(made) = timeout(&*self.host, RETRY_INTERVAL, &mut snapshot).await {
                 return Ok(made?);
             }
-            if let Some(fault) = disk(&*upgrade(&self.shared)?)?.checkpoint_fault() {
+            if let Some(fault) = upgrade(&self.shared)?.disk()?.checkpoint_fault() {
                 return Err(fault.into());
             }
         }
@@ -110,7 +109,7 @@ impl BackupSource {
     ) -> Result<(Manifest, OutgoingPieces, BackupOrigin), BackupError> {
         loop {
             let shared = upgrade(&self.shared)?;
-            let disk = disk(&shared)?;
+            let disk = shared.disk()?;
             if index_repair::is_due(&shared) {
                 if let Some(fault) = disk.index_repair.fault() {
                     return Err(fault.into());
@@ -129,7 +128,7 @@ impl BackupSource {
                     }
                 };
                 if let Some(newest) = disk.newest().filter(|newest| newest.offset() >= from) {
-                    let index = durable_state(&shared)?.index;
+                    let index = shared.durable()?.index;
                     let opened =
                         match OutgoingPieces::open(disk.checkpoints.clone(), &newest, index) {
                             Err(_) if index_repair::is_due(&shared) => continue,

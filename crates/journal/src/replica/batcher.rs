@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use catga_core::{Fault, Offset};
-use catga_engine::{Directive, Effect, Entry, MAX_ENTRY_BYTES, RecordedAnswer};
+use catga_engine::{Directive, Effect, Entry, MAX_ENTRY_BYTES};
 use catga_host::{BoxFuture, Host};
 use tokio::sync::{mpsc, oneshot};
 
@@ -289,7 +289,7 @@ impl Batcher {
         if bytes.len() > MAX_ENTRY_BYTES {
             self.shared.clock.entry_rejected(stamp);
             let fault = faults::too_large(MAX_ENTRY_BYTES);
-            return proposals::reject_all(senders.into_iter(), &fault);
+            return proposals::reject_all(senders, &fault);
         }
         // Registered before the append, which may apply the entry before it returns.
         let appended = self.shared.clock.now_if_timing();
@@ -350,16 +350,12 @@ fn activated_version(effect: &Effect, supported: u32) -> u32 {
 
 fn encoded_size(effect: &Effect) -> usize {
     const FRAME: usize = 64;
-    let answer = match &effect.answer {
-        RecordedAnswer::None => 0,
-        RecordedAnswer::Reply(payload) | RecordedAnswer::Rejection(payload) => payload.len(),
-    };
     let events = effect.events.iter().map(|event| FRAME + event.payload.len());
     let records = effect.records.iter().map(|write| {
         let value = write.value.as_ref();
         FRAME + value.map_or(0, bytes::Bytes::len)
     });
-    FRAME + answer + events.sum::<usize>() + records.sum::<usize>()
+    FRAME + effect.answer.bytes().len() + events.sum::<usize>() + records.sum::<usize>()
 }
 
 /// Completes the remaining commits and signals the end when the batcher is dropped.

@@ -13,6 +13,7 @@ use super::disk::ReplicaDisk;
 use super::faults;
 use super::shared::ReplicaShared;
 use super::state::ReplicaState;
+use crate::gather::Gather;
 use crate::observed;
 use crate::storage::checkpoint::{DurableState, Manifest, storage_fault};
 use crate::storage::heads::{Memtable, is_expired_key, stream_head};
@@ -35,7 +36,7 @@ type FrozenLayer = (Arc<History>, Arc<Memtable>);
 
 /// Freezes the state. The checkpoint is durable when the snapshot is built.
 pub(super) fn begin(shared: &Arc<ReplicaShared>) -> Result<PendingSnapshot, Fault> {
-    let disk = shared.disk.as_ref().ok_or_else(|| Fault::internal("a checkpoint needs a disk"))?;
+    let disk = shared.disk()?;
     let mut state = shared.write()?;
     let state = &mut *state;
     let Some(index) = state.index else {
@@ -45,9 +46,8 @@ pub(super) fn begin(shared: &Arc<ReplicaShared>) -> Result<PendingSnapshot, Faul
     let offset = state.engine.offset();
     let empty = History::new(shared.incarnation, offset);
     let history = Arc::new(std::mem::replace(&mut state.history, empty));
-    let memtable = state.engine.state_mut().freeze();
+    state.engine.state_mut().freeze();
     state.frozen.push(history);
-    state.frozen_memtables.push(memtable);
     let engine = state.engine.without_heads();
     disk.checkpoint_started();
     let job = CheckpointJob { engine, index, offset };
@@ -85,13 +85,10 @@ fn encoded(engine: &Engine<MemoryState>) -> Bytes {
 
 /// Writes all frozen layers up to the offset of `job`.
 async fn write(shared: &ReplicaShared, job: CheckpointJob) -> Result<Bytes, Fault> {
-    let disk = shared.disk.as_ref().ok_or_else(|| Fault::internal("a checkpoint needs a disk"))?;
+    let disk = shared.disk()?;
     let guard = loop {
         let guard = disk.write_lock.lock().await;
-        let is_corrupt = |state: &ReplicaState| {
-            state.durable.as_ref().is_some_and(|durable| durable.archive.is_corrupt())
-        };
-        if !shared.read(is_corrupt)? {
+        if !shared.archive()?.is_corrupt() {
             break guard;
         }
         drop(guard);
@@ -107,7 +104,7 @@ async fn write(shared: &ReplicaShared, job: CheckpointJob) -> Result<Bytes, Faul
         return Ok(Bytes::new());
     }
     let (layers, durable) = shared.read(|state| state.layers(job.offset))?;
-    let durable = durable.ok_or_else(|| Fault::internal("a checkpoint needs a disk"))?;
+    let durable = durable.ok_or_else(faults::no_disk)?;
     let engine = encoded(&job.engine);
     observed::show(|observer| observer.checkpoint(&shared.node, job.index, &engine));
     let (new, manifest) = loop {
@@ -132,8 +129,7 @@ async fn write(shared: &ReplicaShared, job: CheckpointJob) -> Result<Bytes, Faul
     let count = layers.len();
     let replaced = shared.write().map(|mut state| {
         let state = &mut *state;
-        let former = state.frozen.drain(..count.min(state.frozen.len())).collect::<Vec<_>>();
-        state.frozen_memtables.drain(..count.min(state.frozen_memtables.len()));
+        let former = state.frozen.drain(..count.min(state.frozen.len())).gather();
         let heads = state.engine.state_mut().replace_frozen(count, new.index.clone());
         (former, heads, state.durable.replace(new))
     })?;
@@ -159,7 +155,7 @@ async fn write_layers(
         history.records(below)
     });
     let archive = durable.archive.append(records).await?;
-    let changes = Memtable::merge(layers.iter().map(|(_, memtable)| &**memtable));
+    let changes = Memtable::merge(&layers.iter().map(|(_, memtable)| &**memtable).gather());
     let time_ms = job.engine.time_ms();
     let is_expired = |key: &[u8], value: &[u8]| is_expired_key(key, value, time_ms);
     let index = durable.index.with_changes_expiring(changes, &is_expired).await?;
@@ -186,8 +182,8 @@ fn last_offset_below(
 impl ReplicaState {
     /// The frozen layers up to `offset`, oldest first, and the durable state below.
     fn layers(&self, offset: Offset) -> (Vec<FrozenLayer>, Option<DurableState>) {
-        let layers = self.frozen.iter().zip(&self.frozen_memtables);
+        let layers = self.frozen.iter().zip(self.engine.state().frozen());
         let due = layers.take_while(|(history, _)| history.offset() <= offset);
-        (due.map(|(one, other)| (one.clone(), other.clone())).collect(), self.durable.clone())
+        (due.map(|(one, other)| (one.clone(), other.clone())).gather(), self.durable.clone())
     }
 }

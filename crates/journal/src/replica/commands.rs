@@ -26,16 +26,18 @@ pub(super) fn lookup(
     }
 }
 
-/// The offset at which a command with this id or key is recorded, with any payload.
+/// The offset at which a command with this id or key is recorded, with any payload, and its digest.
 pub(super) fn recorded(
     shared: &ReplicaShared,
     id: MessageId,
     key: Option<&IdempotencyKey>,
-) -> Result<Option<Offset>, Fault> {
-    match shared.read(|state| (state.engine.recorded(id, key), older_keys(state, key)))? {
-        (Some(offset), _) => Ok(Some(offset)),
-        (None, older) => Ok(find(older)?.map(|head| head.offset)),
-    }
+) -> Result<Option<(Offset, u64)>, Fault> {
+    let offset =
+        match shared.read(|state| (state.engine.recorded(id, key), older_keys(state, key)))? {
+            (Some(offset), _) => Some(offset),
+            (None, older) => find(older)?.map(|head| head.offset),
+        };
+    offset.map(|offset| Ok((offset, super::reads::digest(shared, offset)?))).transpose()
 }
 
 /// A key to look up in an index, and the journal time.

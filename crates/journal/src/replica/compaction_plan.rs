@@ -1,19 +1,18 @@
 //! Plans the compaction of a segment. The leader plans for all nodes.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::{Condition, Fault, FaultCode, Offset, StreamName, Timestamp};
-use catga_engine::{FORGETS_EVENTS, RecordWrite, RecordedAnswer};
+use catga_engine::{FORGETS_EVENTS, FixedMap, RecordWrite, RecordedAnswer};
 use catga_host::BoxFuture;
 
 use super::background::behind;
 use super::disk::ReplicaDisk;
 use super::leftover_callers::{CallerTimes, has_leftover_caller};
 use super::reads;
-use super::shared::{ReplicaShared, durable_state};
+use super::shared::ReplicaShared;
 use crate::Compaction;
 use crate::storage::archive::SealedSegment;
 use crate::storage::checkpoint::{DurableState, decode, storage_fault};
@@ -61,7 +60,7 @@ struct Planner<'a> {
     /// The answers of effects before this time are removed, unless their keys are remembered.
     answers_from: Timestamp,
     /// The first kept version of recent streams. A mark only rises, so an old one removes nothing that must stay.
-    marks: RefCell<BTreeMap<StreamName, u64>>,
+    marks: RefCell<FixedMap<StreamName, u64>>,
 }
 
 impl<'a> Planner<'a> {
@@ -73,7 +72,7 @@ impl<'a> Planner<'a> {
         let now_ms = wall.as_millis().min(disk.host.wall_ms());
         // Records lack the idempotency keys of older engine versions. While such a key is live, all answers are kept.
         let from_ms = if former_keys > 0 { 0 } else { now_ms.saturating_sub(ANSWERS_KEPT_MS) };
-        let (durable, answers_from) = (durable_state(shared)?, Timestamp::from_millis(from_ms));
+        let (durable, answers_from) = (shared.durable()?, Timestamp::from_millis(from_ms));
         Ok(Self { shared, disk, durable, time_ms, answers_from, marks: RefCell::default() })
     }
 
@@ -175,7 +174,7 @@ impl<'a> Planner<'a> {
         if let Some(version) = marks.get(stream) {
             return Ok(*version);
         }
-        let mark = self.shared.read(|state| state.engine.state().mark(stream, Offset::ZERO))?;
+        let mark = self.shared.state()?.engine.state().mark(stream, Offset::ZERO);
         let version = mark.read().map_err(storage_fault)?.version;
         if marks.len() == MARKS_MAX {
             marks.clear();

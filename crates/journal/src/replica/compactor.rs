@@ -3,6 +3,7 @@
 //! The requests are records, so a node that was down, or has installed a snapshot, still finds them. A rewritten
 //! segment is durable with the next checkpoint. Its former file is removed once no checkpoint lists it.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -12,14 +13,13 @@ use catga_host::{Backoff, timeout};
 use super::background::behind;
 use super::disk::ReplicaDisk;
 use super::dyn_log::DynLog;
-use super::pieces::disk;
 use super::reads;
-use super::shared::{ReplicaShared, durable_state};
+use super::shared::ReplicaShared;
 use crate::storage::archive::{RewrittenSegment, SealedSegment, SegmentName};
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::compaction::{CompactionPlan, CompactionRequest, REQUESTS};
 use crate::storage::record::Record;
-use crate::storage::segment::SegmentError;
+use crate::storage::segment::AtPath;
 
 /// The maximum number of segments rewritten between two checkpoints. Each needs disk space beside its former file.
 const SEGMENTS_PER_ROUND: usize = 2;
@@ -37,7 +37,7 @@ const RETRY: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(
 const PAGE: usize = 1000;
 
 pub(super) async fn run(log: Weak<dyn DynLog>, shared: Arc<ReplicaShared>) {
-    let Ok(disk) = disk(&shared) else { return };
+    let Ok(disk) = shared.disk() else { return };
     let requests = shared.record_watches.add(REQUESTS);
     let mut is_archive_checked = false;
     let mut failures = 0_u32;
@@ -50,7 +50,7 @@ pub(super) async fn run(log: Weak<dyn DynLog>, shared: Arc<ReplicaShared>) {
             round(&log, &shared, disk).await
         };
         let round = round.await;
-        disk.compactor.set_fault(round.as_ref().err().cloned());
+        *disk.compactor_fault.lock() = round.as_ref().err().cloned();
         failures = if round.is_err() { failures.saturating_add(1) } else { 0 };
         match round {
             Ok(Round::Done) if disk.archived.is_some() => {
@@ -118,9 +118,9 @@ async fn round(
         }
     }
     let has_former_files = || {
-        let former = durable_state(shared)?.archive.other_generations();
+        let former = shared.archive()?.other_generations();
         let dir = disk.checkpoints.history_dir();
-        Ok::<_, Fault>(!former.map_err(|e| storage_fault(SegmentError::io(&dir, e)))?.is_empty())
+        Ok::<_, Fault>(!former.at(&dir).map_err(storage_fault)?.is_empty())
     };
     if due.is_empty() && !has_former_files()? {
         return Ok(Round::Done);
@@ -134,7 +134,7 @@ async fn round(
     }
     let _guard = disk.write_lock.lock().await;
     // Removes the files that were still pinned at the last checkpoint.
-    disk.checkpoints.remove_others(&durable_state(shared)?);
+    disk.checkpoints.remove_others(&shared.durable()?);
     match failure {
         _ if rewrote > 0 => Ok(Round::Rewrote),
         Some(fault) => Err(fault),
@@ -144,24 +144,24 @@ async fn round(
 
 /// True if the newest checkpoint has the present generation of each segment.
 fn is_checkpointed(shared: &ReplicaShared, disk: &ReplicaDisk) -> Result<bool, Fault> {
-    let archive = durable_state(shared)?.archive;
+    let archive = shared.archive()?;
     let listed = disk.newest().map(|newest| newest.archive.sealed).unwrap_or_default();
     Ok(listed.iter().all(|sealed| archive.name_of(sealed.first) == sealed.name()))
 }
 
 /// The requests that this node has not carried out, with their generations.
 fn due_requests(shared: &ReplicaShared) -> Result<Vec<(CompactionRequest, u64)>, Fault> {
-    let archive = durable_state(shared)?.archive;
+    let archive = shared.archive()?;
     let (mut due, mut from) = (Vec::new(), Some(String::new()));
     while let Some(key) = from {
         let page = reads::records(shared, REQUESTS, &key, PAGE)?;
-        let requests = page.records.into_iter();
-        let requests = requests
-            .filter_map(|(_, head)| Some((CompactionRequest::decode(&head.value)?, head.offset.0)));
-        due.extend(
-            requests
-                .filter(|(request, wanted)| archive.name_of(request.first).generation < *wanted),
-        );
+        for (_, head) in &page.records {
+            if let Some(request) = CompactionRequest::decode(&head.value)
+                && archive.name_of(request.first).generation < head.offset.0
+            {
+                due.push((request, head.offset.0));
+            }
+        }
         from = page.next;
     }
     Ok(due)
@@ -174,7 +174,7 @@ async fn compact(
     request: CompactionRequest,
     generation: u64,
 ) -> Result<bool, Fault> {
-    let archive = durable_state(shared)?.archive;
+    let archive = shared.archive()?;
     let source = archive.sealed_with(request.first).filter(|own| own.generation < generation);
     let plan = reads::record(shared, &CompactionPlan::key(request.first))?;
     let (Some(source), Some(plan)) = (source, plan.filter(|plan| plan.offset.0 == generation))
@@ -211,7 +211,7 @@ async fn compact(
         archive.discard(&rewritten);
         return replaced;
     }
-    disk.compactor.count_segment();
+    disk.compacted.fetch_add(1, Ordering::Relaxed);
     let (CompactionRequest { first, last, .. }, bytes) = (request, rewritten.sealed.length);
     let former_bytes = source.length;
     tracing::info!(node = %shared.node, first, last, former_bytes, bytes, "compacted a history segment");
@@ -226,7 +226,7 @@ async fn replace(
     rewritten: &RewrittenSegment,
 ) -> Result<bool, Fault> {
     let _guard = disk.lock_while_open(&disk.write_lock).await?;
-    let current = durable_state(shared)?.archive;
+    let current = shared.archive()?;
     if !may_replace(shared, rewritten.sealed.generation)?
         || current.name_of(source.first) != source.name()
     {

@@ -6,10 +6,9 @@ use catga_core::{Fault, FaultCode, Offset};
 use catga_engine::{Engine, Limits, MemoryState};
 use catga_host::BoxFuture;
 use catga_host::Host;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::compactor_status::CompactorStatus;
 use super::history_scrub::HistoryScrub;
 use super::index_repair::IndexRepair;
 use super::leftover_callers::LeftoverCallers;
@@ -19,8 +18,6 @@ use crate::storage::archive::Archive;
 use crate::storage::checkpoint::{
     Checkpoint, CheckpointStore, DurableState, Manifest, ReplacementSegment, Staging, storage_fault,
 };
-use crate::storage::heads::Heads;
-use crate::storage::history::History;
 use crate::storage::index::Index;
 use crate::storage::segment::SegmentError;
 use crate::storage::summaries::{Causes, Summaries, Terms};
@@ -56,7 +53,10 @@ pub(super) struct ReplicaDisk {
     pub(super) maintenance: tokio::sync::RwLock<()>,
     /// Set to stop the background work.
     pub(super) is_closing: AtomicBool,
-    pub(super) compactor: CompactorStatus,
+    /// The number of segments that were compacted since the start.
+    pub(super) compacted: AtomicU64,
+    /// Why the last round of the compactor failed.
+    pub(super) compactor_fault: Mutex<Option<Fault>>,
     pub(super) restore_point_dir: Option<std::path::PathBuf>,
     pub(super) scrub: HistoryScrub,
     pub(super) leftover_callers: LeftoverCallers,
@@ -96,14 +96,15 @@ pub(super) fn open<'a>(
 ) -> BoxFuture<'a, Result<InitialState, Fault>> {
     Box::pin(async move {
         let incarnation = || options.incarnation.unwrap_or_else(|| host.random());
+        let empty = || Engine::new(MemoryState::new(), options.limits);
         let Some(disk_options) = &options.disk else {
             let incarnation = incarnation();
-            let state = empty(options.limits, incarnation, Heads::default(), None);
+            let state = ReplicaState::new(incarnation, None, empty(), None);
             return Ok(InitialState { state, incarnation, disk: None });
         };
-        let mut checkpoints =
-            CheckpointStore::new(disk_options.files.clone(), disk_options.dir.clone())
-                .with_segment_bytes(disk_options.segment_bytes);
+        let DiskOptions { files, dir, .. } = disk_options;
+        let mut checkpoints = CheckpointStore::new(files.clone(), dir.clone())
+            .with_segment_bytes(disk_options.segment_bytes);
         if disk_options.repaired {
             checkpoints = checkpoints.with_repair();
         }
@@ -114,13 +115,13 @@ pub(super) fn open<'a>(
         let (state, incarnation, newest) = match found {
             None => {
                 let incarnation = incarnation();
-                let heads = Heads::on_disk(empty_store.index.clone());
-                (empty(options.limits, incarnation, heads, Some(empty_store)), incarnation, None)
+                let state = ReplicaState::new(incarnation, None, empty(), Some(empty_store));
+                (state, incarnation, None)
             }
             Some((checkpoint, durable)) => {
                 let incarnation = checkpoint.incarnation;
                 if options.incarnation.is_some_and(|expected| expected != incarnation) {
-                    let dir = disk_options.dir.display();
+                    let dir = dir.display();
                     let message =
                         format!("{dir} holds a checkpoint of another incarnation of the journal");
                     return Err(Fault::new(FaultCode::Unreadable, message));
@@ -150,18 +151,15 @@ pub(super) fn open<'a>(
             finished: Watermark::default(),
             maintenance: tokio::sync::RwLock::default(),
             is_closing: AtomicBool::new(false),
-            compactor: CompactorStatus::default(),
+            compacted: AtomicU64::new(0),
+            compactor_fault: Mutex::default(),
             restore_point_dir: options.restore_point_dir.clone(),
             scrub: HistoryScrub::default(),
             leftover_callers: LeftoverCallers::default(),
             index_repair: IndexRepair::default(),
             archived: options.archive.as_ref().map(|dir| ArchivedSegments::new(host.files(), dir)),
-            cause_summaries: Summaries::open(
-                disk_options.files.clone(),
-                &disk_options.dir,
-                incarnation,
-            ),
-            summaries: Summaries::open(disk_options.files.clone(), &disk_options.dir, incarnation),
+            cause_summaries: Summaries::open(files.clone(), dir, incarnation),
+            summaries: Summaries::open(files.clone(), dir, incarnation),
         };
         Ok(InitialState { state, incarnation, disk: Some(disk) })
     })
@@ -177,18 +175,6 @@ fn open_fault(error: SegmentError, is_repaired: bool) -> Fault {
     let advice = if is_repaired { "" } else { "; restore this node from a backup" };
     let message = format!("the last checkpoint is missing a file or is corrupt: {error}{advice}");
     Fault::new(FaultCode::Unreadable, message)
-}
-
-fn empty(
-    limits: Limits,
-    incarnation: u64,
-    heads: Heads,
-    durable: Option<DurableState>,
-) -> ReplicaState {
-    let engine = Engine::new(MemoryState::new(), limits).with_state(|_| heads);
-    let history = History::new(incarnation, Offset::ZERO);
-    let (frozen, frozen_memtables) = (Vec::new(), Vec::new());
-    ReplicaState { engine, history, frozen, frozen_memtables, durable, index: None }
 }
 
 fn restored(
@@ -207,7 +193,7 @@ fn restored(
             "the engine is at offset {counted}, its history at {held}"
         )));
     }
-    Ok(ReplicaState::from_checkpoint(checkpoint.incarnation, checkpoint.index, engine, durable))
+    Ok(ReplicaState::new(checkpoint.incarnation, Some(checkpoint.index), engine, Some(durable)))
 }
 
 impl ReplicaDisk {
@@ -257,7 +243,7 @@ impl ReplicaDisk {
     /// Notes that a checkpoint is durable.
     pub(super) fn checkpoint_finished(&self, manifest: Manifest) {
         let index = manifest.index;
-        let former = self.lock_newest().replace(manifest).map(|former| former.index);
+        let former = self.newest.lock().replace(manifest).map(|former| former.index);
         let mut progress = self.progress.lock();
         progress.durable_at = progress.begun_at;
         if former < Some(index) {
@@ -293,14 +279,14 @@ impl ReplicaDisk {
             checkpoint: self.newest().map_or(Offset::ZERO, |newest| newest.offset()),
             taken_over: self.taken_over.load(Ordering::Relaxed),
             repaired: self.repaired.load(Ordering::Relaxed),
-            compacted: self.compactor.compacted(),
+            compacted: self.compacted.load(Ordering::Relaxed),
         }
     }
 
     /// Notes a repaired segment. `archive` has the same records, but its files may differ in
     /// length.
     pub(super) fn segment_repaired(&self, archive: &Archive) {
-        if let Some(newest) = &mut *self.lock_newest() {
+        if let Some(newest) = &mut *self.newest.lock() {
             newest.archive.update_lengths(&archive.segments());
         }
         self.repaired.fetch_add(1, Ordering::Relaxed);
@@ -308,17 +294,13 @@ impl ReplicaDisk {
 
     /// Notes that the newest checkpoint now lists the tables of `index`.
     pub(super) fn index_rebuilt(&self, index: &Index) {
-        if let Some(newest) = &mut *self.lock_newest() {
+        if let Some(newest) = &mut *self.newest.lock() {
             newest.tables = index.fingerprints();
         }
     }
 
     pub(super) fn newest(&self) -> Option<Manifest> {
-        self.lock_newest().clone()
-    }
-
-    fn lock_newest(&self) -> MutexGuard<'_, Option<Manifest>> {
-        self.newest.lock()
+        self.newest.lock().clone()
     }
 
     /// The checkpoint that a start falls back on if the newest is corrupt; once for each such checkpoint.

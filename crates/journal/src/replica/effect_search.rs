@@ -5,6 +5,7 @@ use catga_engine::{Metadata, RecordedAnswer};
 
 use super::reads::{self, without_forgotten};
 use super::shared::ReplicaShared;
+use crate::gather::Gather;
 use crate::storage::checkpoint::{DurableState, decode, storage_fault};
 use crate::storage::history::History;
 use crate::storage::record::Record;
@@ -98,7 +99,7 @@ fn outline(
 ) -> Result<EffectOutline, Fault> {
     let (writes, recorded) = (std::mem::take(&mut record.effect.records), record.original_events());
     let effect = &mut record.effect;
-    let node = shared.read(|state| state.engine.session(effect.id.session))?;
+    let node = shared.state()?.engine.session(effect.id.session);
     let mut outline = EffectOutline {
         offset,
         id: effect.id,
@@ -112,12 +113,12 @@ fn outline(
         has_forgotten: false,
     };
     let position = Position { incarnation: shared.incarnation, partition: 0, offset };
-    let page = Page { events: record.events(position).collect(), upto: offset };
+    let page = Page { events: record.events(position).gather(), upto: offset };
     outline.events = without_forgotten(shared, page)?.events;
     outline.has_forgotten = outline.events.len() < recorded;
     for write in writes {
         let Some(label) = (search.label)(&write) else { continue };
-        let mark = shared.read(|state| state.engine.state().mark(&write.key, offset))?;
+        let mark = shared.state()?.engine.state().mark(&write.key, offset);
         if mark.read().map_err(storage_fault)?.offset > offset {
             outline.has_forgotten = true;
         } else {

@@ -1,15 +1,18 @@
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::hash_map::Entry;
 use std::future::pending;
+use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use catga_core::{MessageId, Offset};
-use catga_engine::{Effect, IdempotencyKey};
+use catga_engine::{Effect, FixedMap, FixedState, IdempotencyKey};
 use parking_lot::Mutex;
+use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
 use crate::Counted;
 use crate::failpoints::Failpoint;
+use crate::gather::Gather;
 
 /// Calls that wait until the effect of a command counts here, whichever node proposed it.
 ///
@@ -24,10 +27,9 @@ pub(super) struct EffectWaiters {
 
 #[derive(Debug, Default)]
 struct WaiterTable {
-    /// By ticket, in order of arrival.
-    by_ticket: BTreeMap<u64, EffectWaiter>,
-    by_id: BTreeSet<(MessageId, u64)>,
-    by_key: BTreeSet<(IdempotencyKey, u64)>,
+    by_ticket: FixedMap<u64, EffectWaiter>,
+    /// The tickets for the hash of an id or a key, in order of arrival.
+    by_hash: FixedMap<u64, SmallVec<[u64; 2]>>,
     last: u64,
 }
 
@@ -57,9 +59,8 @@ impl EffectWaiters {
         let mut table = self.table.lock();
         table.last += 1;
         let ticket = table.last;
-        table.by_id.insert((id, ticket));
-        if let Some(key) = key {
-            table.by_key.insert((key.clone(), ticket));
+        for hash in hashes(id, key) {
+            table.by_hash.entry(hash).or_default().push(ticket);
         }
         table
             .by_ticket
@@ -88,16 +89,18 @@ impl EffectWaiters {
     pub(super) fn take(&self, effect: &Effect) -> Vec<EffectWaiter> {
         let mut table = self.table.lock();
         let mut due = Vec::new();
-        let mut tickets = table.of_id(effect.id);
-        if let Some(key) = effect.key.as_ref().filter(|_| !table.by_key.is_empty()) {
-            tickets.extend(table.of_key(key));
-        }
-        for ticket in tickets {
-            // The same id or key with another payload is another command. Its caller learns that
-            // from the verdict.
-            if table.by_ticket.get(&ticket).is_some_and(|it| it.payload_hash == effect.payload_hash)
-            {
-                due.extend(table.remove(ticket));
+        // The same id or key with another payload is another command. Its caller learns that
+        // from the verdict.
+        let is_due = |it: &EffectWaiter| {
+            it.payload_hash == effect.payload_hash
+                && (it.id == effect.id || (it.key.is_some() && it.key == effect.key))
+        };
+        for hash in hashes(effect.id, effect.key.as_ref()) {
+            let Some(tickets) = table.by_hash.get(&hash) else { continue };
+            for ticket in SmallVec::<[u64; 2]>::from_slice(tickets) {
+                if table.by_ticket.get(&ticket).is_some_and(is_due) {
+                    due.extend(table.remove(ticket));
+                }
             }
         }
         self.count.store(table.by_ticket.len(), Ordering::Release);
@@ -111,15 +114,15 @@ impl EffectWaiters {
         offset_of: impl Fn(&EffectWaiter) -> Option<Offset>,
     ) -> Vec<(EffectWaiter, Offset)> {
         let mut table = self.table.lock();
-        let known = table
-            .by_ticket
-            .iter()
-            .filter_map(|(ticket, waiter)| offset_of(waiter).map(|offset| (*ticket, offset)));
-        let known: Vec<_> = known.collect();
-        let taken = known
-            .into_iter()
-            .filter_map(|(ticket, offset)| table.remove(ticket).map(|waiter| (waiter, offset)));
-        let taken = taken.collect();
+        let (mut tickets, mut taken) = (table.by_ticket.keys().copied().gather(), Vec::new());
+        tickets.sort_unstable();
+        for ticket in tickets {
+            if let Some(offset) = offset_of(&table.by_ticket[&ticket])
+                && let Some(waiter) = table.remove(ticket)
+            {
+                taken.push((waiter, offset));
+            }
+        }
         self.count.store(table.by_ticket.len(), Ordering::Release);
         taken
     }
@@ -132,23 +135,22 @@ impl EffectWaiters {
 }
 
 impl WaiterTable {
-    fn of_id(&self, id: MessageId) -> Vec<u64> {
-        self.by_id.range((id, 0)..=(id, u64::MAX)).map(|(_, ticket)| *ticket).collect()
-    }
-
-    fn of_key(&self, key: &IdempotencyKey) -> Vec<u64> {
-        let all = (key.clone(), 0)..=(key.clone(), u64::MAX);
-        self.by_key.range(all).map(|(_, ticket)| *ticket).collect()
-    }
-
     fn remove(&mut self, ticket: u64) -> Option<EffectWaiter> {
         let waiter = self.by_ticket.remove(&ticket)?;
-        self.by_id.remove(&(waiter.id, ticket));
-        if let Some(key) = &waiter.key {
-            self.by_key.remove(&(key.clone(), ticket));
+        for hash in hashes(waiter.id, waiter.key.as_ref()) {
+            if let Entry::Occupied(mut tickets) = self.by_hash.entry(hash) {
+                tickets.get_mut().retain(|other| *other != ticket);
+                if tickets.get().is_empty() {
+                    tickets.remove();
+                }
+            }
         }
         Some(waiter)
     }
+}
+
+fn hashes(id: MessageId, key: Option<&IdempotencyKey>) -> impl Iterator<Item = u64> {
+    std::iter::once(FixedState.hash_one(id)).chain(key.map(|key| FixedState.hash_one(key)))
 }
 
 impl EffectWaiter {

@@ -88,3 +88,8 @@ pub(super) fn in_doubt(why: &str) -> Fault {
 pub(super) fn half_applied() -> Fault {
     Fault::internal("the journal stopped while it applied an entry; restart the node")
 }
+
+#[cold]
+pub(super) fn no_disk() -> Fault {
+    Fault::internal("cannot access checkpoint files: the replica has no disk")
+}

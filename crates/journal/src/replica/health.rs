@@ -2,6 +2,7 @@
 
 use super::shared::ReplicaShared;
 use super::{history_scrub, index_repair};
+use crate::gather::Gather;
 
 /// All reasons in one text. Those that may last must neither hide another one nor be hidden.
 pub(super) fn degraded(shared: &ReplicaShared, of_log: Option<String>) -> Option<String> {
@@ -12,11 +13,13 @@ pub(super) fn degraded(shared: &ReplicaShared, of_log: Option<String>) -> Option
     let removals =
         shared.disk.as_ref().and_then(|disk| disk.checkpoints.removals.degraded(&*disk.host));
     let reasons = [first, of_checkpoints(shared), history_scrub::degraded(shared), removals];
-    reasons.into_iter().flatten().reduce(|all, next| format!("{all}; {next}"))
+    let reasons = reasons.iter().filter_map(Option::as_deref).gather();
+    (!reasons.is_empty()).then(|| reasons.join("; "))
 }
 
 fn of_compactor(shared: &ReplicaShared) -> Option<String> {
-    Some(format!("cannot compact the history: {}", shared.disk.as_ref()?.compactor.fault()?))
+    let fault = shared.disk.as_ref()?.compactor_fault.lock().clone()?;
+    Some(format!("cannot compact the history: {fault}"))
 }
 
 fn of_checkpoints(shared: &ReplicaShared) -> Option<String> {

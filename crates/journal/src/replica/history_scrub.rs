@@ -11,8 +11,7 @@ use catga_core::{Fault, payload_hash};
 use parking_lot::Mutex;
 
 use super::background::behind;
-use super::pieces::disk;
-use super::shared::{ReplicaShared, durable_state};
+use super::shared::ReplicaShared;
 
 /// The pause between two passes. A replica that others repair makes none, to find corruption while a copy is intact.
 const PASS_INTERVAL: Duration = Duration::from_hours(1);
@@ -47,7 +46,7 @@ pub(super) fn degraded(shared: &ReplicaShared) -> Option<String> {
 
 /// Each step verifies one of the reported segments, and the next segment of the pass.
 pub(super) async fn run(shared: Arc<ReplicaShared>) {
-    let Ok(disk) = disk(&shared) else { return };
+    let Ok(disk) = shared.disk() else { return };
     let (mut rechecked, mut next_pass) = (0, Duration::ZERO);
     let mut scrubbed = beginning(&shared, disk.host.wall_ms()).unwrap_or(0);
     let mut is_partial = scrubbed > 0;
@@ -55,8 +54,8 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
         let interval = disk.scrub.interval.lock().unwrap_or(disk.options.scrub_interval);
         disk.host.sleep(interval).await;
         let mut reported = disk.checkpoints.corrupt_segments().segments();
-        reported.extend(disk.scrub.unread.lock().keys());
-        if let Some(&first) = reported.range(rechecked + 1..).next().or(reported.first()) {
+        reported.extend(disk.scrub.unread.lock().keys().copied());
+        if let Some(&first) = reported.iter().find(|it| **it > rechecked).or(reported.first()) {
             rechecked = first;
             verify_behind(&shared, first).await;
         }
@@ -65,7 +64,7 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
         }
         // The state is not held during a pause: its open files would keep their space.
         let state =
-            durable_state(&shared).map(|it| (it.archive.first_after(scrubbed), it.index.doubts()));
+            shared.durable().map(|it| (it.archive.first_after(scrubbed), it.index.doubts()));
         let Ok((next, index_doubts)) = state else { return };
         scrubbed = next.unwrap_or(0);
         match next {
@@ -81,7 +80,7 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
 /// The offset after which the first pass begins. It differs for each start, or a node that often restarts would verify
 /// only its oldest segments.
 fn beginning(shared: &ReplicaShared, wall_ms: u64) -> Option<u64> {
-    let archive = durable_state(shared).ok()?.archive;
+    let archive = shared.archive().ok()?;
     let offset = payload_hash(&wall_ms.to_le_bytes()).checked_rem(archive.last().0)?;
     archive.first_after(offset).map(|_| offset)
 }
@@ -96,13 +95,13 @@ async fn verify_behind(shared: &Arc<ReplicaShared>, first: u64) {
 
 /// Reads the segment with the first offset `first`, and records the result. Blocks.
 fn verify(shared: &ReplicaShared, first: u64) -> Result<(), Fault> {
-    let archive = durable_state(shared)?.archive;
+    let archive = shared.archive()?;
     let (read, corrupt) = (archive.read_segment(first), archive.corrupt_segments());
-    if durable_state(shared)?.archive.name_of(first) != archive.name_of(first) {
+    if shared.archive()?.name_of(first) != archive.name_of(first) {
         // A compaction has replaced the file.
         return Ok(());
     }
-    let mut unread = disk(shared)?.scrub.unread.lock();
+    let mut unread = shared.disk()?.scrub.unread.lock();
     let failures = unread.remove(&first).map_or(1, |(before, _)| before.saturating_add(1));
     match read {
         Err(error) if error.is_loss() => {

@@ -13,8 +13,7 @@ use parking_lot::Mutex;
 use super::background::behind;
 use super::checkpoint::RETRY_INTERVAL;
 use super::disk::ReplicaDisk;
-use super::pieces::disk;
-use super::shared::{ReplicaShared, durable_state};
+use super::shared::ReplicaShared;
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::index::IndexScrub;
 
@@ -43,16 +42,11 @@ impl IndexRepair {
     pub(super) fn fault(&self) -> Option<Fault> {
         self.fault.lock().clone()
     }
-
-    fn set_fault(&self, fault: Option<Fault>) {
-        *self.fault.lock() = fault;
-    }
 }
 
 /// True while a table of the index is known to be corrupt.
 pub(super) fn is_due(shared: &ReplicaShared) -> bool {
-    let is_corrupt = shared.read(|state| state.durable.as_ref().map(|it| it.index.is_corrupt()));
-    is_corrupt == Ok(Some(true))
+    shared.state().is_ok_and(|state| state.durable.as_ref().is_some_and(|it| it.index.is_corrupt()))
 }
 
 /// Why the index degrades the replica, if it does.
@@ -65,14 +59,14 @@ pub(super) fn degraded(shared: &ReplicaShared) -> Option<String> {
 }
 
 pub(super) async fn run(shared: Arc<ReplicaShared>) {
-    let Ok(disk) = disk(&shared) else { return };
+    let Ok(disk) = shared.disk() else { return };
     let (mut scrub, mut pause, mut failures) = (IndexScrub::default(), FIRST_PASS, 0_u32);
     // The index itself is not held during a pause: its open files would keep their space.
-    while let Ok(doubts) = durable_state(&shared).map(|durable| durable.index.doubts()) {
+    while let Ok(doubts) = shared.durable().map(|durable| durable.index.doubts()) {
         if is_due(&shared) {
             let rebuilt = behind(&shared, "index-rebuild", |it, disk| Box::pin(rebuild(it, disk)));
             let fault = rebuilt.await.err();
-            disk.index_repair.set_fault(fault.clone());
+            *disk.index_repair.fault.lock() = fault.clone();
             if let Some(fault) = fault {
                 tracing::warn!(node = %shared.node, %fault, "cannot rebuild the index; retrying");
                 disk.host.sleep(RETRY.delay(failures, disk.host.random())).await;
@@ -81,14 +75,14 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
             continue;
         }
         failures = 0;
-        disk.index_repair.set_fault(None);
+        *disk.index_repair.fault.lock() = None;
         _ = timeout(&*disk.host, pause, doubts.notified()).await;
         if is_due(&shared) {
             continue;
         }
         let stepped = behind(&shared, "index-scrub", move |shared, _| {
             Box::pin(async move {
-                let is_done = scrub.advance(&durable_state(shared)?.index, STEP_BYTES);
+                let is_done = scrub.advance(&shared.durable()?.index, STEP_BYTES);
                 Ok((scrub, if is_done { PASS_INTERVAL } else { STEP_INTERVAL }))
             })
         });
@@ -138,7 +132,7 @@ async fn lock_settled<'a>(
 ) -> Result<(tokio::sync::MutexGuard<'a, ()>, DurableState), Fault> {
     loop {
         let guard = disk.lock_while_open(&disk.write_lock).await?;
-        let durable = durable_state(shared)?;
+        let durable = shared.durable()?;
         let sealed = durable.archive.segments().sealed;
         if sealed.iter().all(|segment| segment.generation <= durable.offset().0) {
             return Ok((guard, durable));

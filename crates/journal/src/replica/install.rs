@@ -19,10 +19,7 @@ pub(super) async fn install(
     shared: &Arc<ReplicaShared>,
     snapshot: &LogSnapshot,
 ) -> Result<(), Fault> {
-    let disk = shared
-        .disk
-        .as_ref()
-        .ok_or_else(|| Fault::internal("cannot install the snapshot: the replica has no disk"))?;
+    let disk = shared.disk()?;
     let (index, limits) = shared.read(|state| (state.index, state.engine.limits()))?;
     if snapshot.upto <= index {
         // A restart begins with the local checkpoint, which the log's snapshot only names.
@@ -32,9 +29,7 @@ pub(super) async fn install(
     let _no_rebuild = disk.index_repair.exclusive.lock().await;
     let _pieces = disk.staging.exclusive().await;
     let _guard = disk.write_lock.lock().await;
-    let current = shared.read(|state| state.durable.clone())?;
-    let current = current
-        .ok_or_else(|| Fault::internal("cannot install the snapshot: the replica has no disk"))?;
+    let current = shared.durable()?;
     let engine = loop {
         match disk.staging.engine(&manifest) {
             Err(error) if error.is_temporary() => wait(shared, disk, &error).await?,
@@ -64,7 +59,7 @@ pub(super) async fn install(
             written => break written.map_err(storage_fault)?,
         }
     };
-    let state = ReplicaState::from_checkpoint(shared.incarnation, manifest.index, restored, taken);
+    let state = ReplicaState::new(shared.incarnation, Some(manifest.index), restored, Some(taken));
     shared.replace(state)?;
     // The task that verifies the index waits for doubts about the former one.
     current.index.doubts().notify_one();

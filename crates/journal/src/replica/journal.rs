@@ -2,7 +2,7 @@ use catga_core::{
     Fault, MessageId, Offset, Position, ReadLevel, RecordedEvent, SessionId, StreamName,
     StreamSlice,
 };
-use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
+use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, Remembered, RememberedKeys};
 use catga_host::{BoxFuture, timeout};
 use std::future::ready;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use tokio::sync::oneshot;
 
 use super::batcher::QueuedEffect;
 use super::disk::ReplicaDisk;
-use super::state::ReplicaState;
 use super::{
     Replica, backup, commands, compaction_plan, effect_search, faults, forgotten, health, reads,
     stream_pages,
 };
+use crate::gather::Gather;
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EffectOutline,
     EffectSearch, EngineVersions, EventScan, FillLevel, Filter, Guarantees, Journal, Leadership,
@@ -48,7 +48,7 @@ impl<L: Log> Journal for Replica<L> {
     }
 
     fn low_water(&self, session: SessionId) -> Option<u64> {
-        self.shared.read(|state| Some(state.engine.session(session)?.low_water)).ok()?
+        Some(self.shared.state().ok()?.engine.session(session)?.low_water)
     }
 
     fn recorded(
@@ -56,21 +56,15 @@ impl<L: Log> Journal for Replica<L> {
         id: MessageId,
         key: Option<&IdempotencyKey>,
     ) -> BoxFuture<'_, Result<Option<(Offset, u64)>, Fault>> {
-        let recorded = commands::recorded(&self.shared, id, key);
-        Box::pin(ready(recorded.and_then(|recorded| {
-            let Some(offset) = recorded else { return Ok(None) };
-            Ok(Some((offset, reads::digest(&self.shared, offset)?)))
-        })))
+        Box::pin(ready(commands::recorded(&self.shared, id, key)))
     }
 
     fn keys(&self) -> RememberedKeys {
         let ahead_ms = self.shared.clock.uncounted_ms();
         // A stopped replica reports its failure at the next commit.
-        let keys = self.shared.read(|ReplicaState { engine, .. }| {
-            let then_ms = engine.time_ms().saturating_add(ahead_ms);
-            engine.state().count_keys(then_ms, engine.keys(ahead_ms))
-        });
-        keys.unwrap_or_default()
+        let Ok(state) = self.shared.state() else { return RememberedKeys::default() };
+        let then_ms = state.engine.time_ms().saturating_add(ahead_ms);
+        state.engine.state().count_keys(then_ms, state.engine.keys(ahead_ms))
     }
 
     fn counted(&self, id: MessageId, key: Option<&IdempotencyKey>, payload_hash: u64) -> Counted {
@@ -178,7 +172,7 @@ impl<L: Log> Journal for Replica<L> {
         after: Offset,
         limit: usize,
     ) -> BoxFuture<'a, Result<Page, Fault>> {
-        Box::pin(stream_pages::page(&self.shared, stream, after, limit, None))
+        stream_pages::page(&self.shared, stream, after, limit, None)
     }
 
     fn stream_page_before<'a>(
@@ -187,7 +181,7 @@ impl<L: Log> Journal for Replica<L> {
         before: Offset,
         limit: usize,
     ) -> BoxFuture<'a, Result<Page, Fault>> {
-        Box::pin(stream_pages::page_before(&self.shared, stream, before, limit, None))
+        stream_pages::page_before(&self.shared, stream, before, limit, None)
     }
 
     fn scan<'a>(
@@ -200,7 +194,7 @@ impl<L: Log> Journal for Replica<L> {
         match scan.stream.clone() {
             Some(stream) => stream_pages::scan(&self.shared, stream, scan, limit),
             None if is_within => Box::pin(ready(reads::part(&self.shared, scan, limit))),
-            None => crate::port::default_reads::scan(self, scan, limit),
+            None => crate::port::default_reads::scan::<dyn Journal>(self, scan, limit),
         }
     }
 
@@ -220,7 +214,8 @@ impl<L: Log> Journal for Replica<L> {
     }
 
     fn forgotten_upto(&self) -> Offset {
-        self.shared.read(|state| state.engine.state().forgotten_upto()).unwrap_or_default()
+        let Ok(state) = self.shared.state() else { return Offset::ZERO };
+        state.engine.state().forgotten_upto()
     }
 
     fn has_forgotten<'a>(
@@ -273,8 +268,8 @@ impl<L: Log> Journal for Replica<L> {
 
     /// Zero for a replica that stopped while it applied an entry.
     fn rolling_hash(&self) -> (Offset, u64) {
-        let hash = self.shared.read(|state| (state.engine.offset(), state.engine.hash()));
-        hash.unwrap_or_default()
+        let Ok(state) = self.shared.state() else { return (Offset::ZERO, 0) };
+        (state.engine.offset(), state.engine.hash())
     }
 
     fn engine(&self) -> EngineVersions {
@@ -283,8 +278,8 @@ impl<L: Log> Journal for Replica<L> {
 
     /// Empty for a replica that stopped while it applied an entry.
     fn nodes(&self) -> Vec<Arc<str>> {
-        let nodes = self.shared.read(|state| state.engine.nodes().cloned().collect());
-        nodes.unwrap_or_default()
+        let Ok(state) = self.shared.state() else { return Vec::new() };
+        state.engine.nodes().cloned().gather()
     }
 
     fn checkpoint(&self) -> CheckpointStatus {
@@ -315,21 +310,15 @@ impl<L: Log> Journal for Replica<L> {
             ),
             FillLevel::within_others("waits for others", shared.effect_waiters.len()),
         ];
-        let remembered = shared.read(|state| {
-            let engine = &state.engine;
-            let remembered = engine.remembered();
-            [
-                FillLevel::within_others("sessions", remembered.sessions),
-                FillLevel::within_others("ids", remembered.ids),
-                FillLevel::new(
-                    "ids below marks",
-                    remembered.kept,
-                    engine.limits().kept * remembered.sessions,
-                ),
+        if let Ok(state) = shared.state() {
+            let Remembered { sessions, ids, kept, .. } = state.engine.remembered();
+            held.extend([
+                FillLevel::within_others("sessions", sessions),
+                FillLevel::within_others("ids", ids),
+                FillLevel::new("ids below marks", kept, state.engine.limits().kept * sessions),
                 FillLevel::within_others("checkpoints under way", state.frozen.len()),
-            ]
-        });
-        held.extend(remembered.into_iter().flatten());
+            ]);
+        }
         held.extend(self.log.held());
         held
     }

@@ -5,7 +5,7 @@ use catga_host::BoxFuture;
 
 use super::disk::ReplicaDisk;
 use super::install;
-use super::shared::{ReplicaShared, durable_state};
+use super::shared::ReplicaShared;
 use crate::storage::checkpoint::{OutgoingPieces, storage_fault};
 use crate::{Incoming, LogSnapshot, Outgoing, RestorePoint, SnapshotChunks};
 
@@ -27,18 +27,19 @@ impl ReplicaChunks {
 impl SnapshotChunks for ReplicaChunks {
     fn open(&self, snapshot: &LogSnapshot) -> Result<Box<dyn Outgoing>, Fault> {
         let shared = self.shared()?;
-        check_restore_is_recorded(disk(&shared)?)?;
-        let checkpoints = disk(&shared)?.checkpoints.clone();
+        let disk = shared.disk()?;
+        check_restore_is_recorded(disk)?;
+        let checkpoints = disk.checkpoints.clone();
         if snapshot.upto.is_none() {
             return Ok(Box::new(OutgoingPieces::none(checkpoints, snapshot.clone())));
         }
         // The manifest of an installed snapshot names the files of the node that it came from.
-        let own = disk(&shared)?.newest().filter(|newest| Some(newest.index) == snapshot.upto);
+        let own = disk.newest().filter(|newest| Some(newest.index) == snapshot.upto);
         let manifest = match own {
             Some(own) => own,
             None => install::read(&shared, snapshot)?,
         };
-        let index = durable_state(&shared)?.index;
+        let index = shared.durable()?.index;
         let opened = OutgoingPieces::open(checkpoints, &manifest, index).map_err(storage_fault)?;
         Ok(Box::new(opened))
     }
@@ -51,11 +52,9 @@ impl SnapshotChunks for ReplicaChunks {
         let shared = self.shared();
         Box::pin(async move {
             let shared = shared?;
-            let disk = disk(&shared)?;
+            let disk = shared.disk()?;
             let (index, durable) = shared.read(|state| (state.index, state.durable.clone()))?;
-            let durable = durable.ok_or_else(|| {
-                Fault::internal("cannot transfer snapshot pieces: the replica has no disk")
-            })?;
+            let durable = durable.ok_or_else(super::faults::no_disk)?;
             let manifest = match snapshot.upto > index {
                 true => Some(install::read(&shared, &snapshot)?),
                 false => None,
@@ -75,11 +74,4 @@ fn check_restore_is_recorded(disk: &ReplicaDisk) -> Result<(), Fault> {
             "the restored node has not completed a start with a release that reads all events",
         )),
     }
-}
-
-pub(super) fn disk(shared: &ReplicaShared) -> Result<&ReplicaDisk, Fault> {
-    shared
-        .disk
-        .as_ref()
-        .ok_or_else(|| Fault::internal("cannot access checkpoint files: the replica has no disk"))
 }

@@ -101,7 +101,7 @@ impl Proposals {
         let index = proposals.position(|pending| pending.proposal_id == proposal_id);
         let pending = index.and_then(|index| queue.proposals.remove(index));
         drop(queue);
-        reject_all(pending.into_iter().flat_map(|pending| pending.proposal.senders), fault);
+        reject_all(pending.map(|pending| pending.proposal.senders).unwrap_or_default(), fault);
     }
 
     /// Marks an entry as in doubt, and keeps its commits pending. Beyond `max` such commits, the oldest fail.
@@ -133,7 +133,7 @@ impl Proposals {
         }
         drop(queue);
         let fault = faults::in_doubt("too many commits are in doubt to wait for this one");
-        reject_all(evicted.into_iter(), &fault);
+        reject_all(evicted, &fault);
     }
 
     /// After a snapshot was installed: completes the commits whose effects it contains, at the
@@ -167,7 +167,9 @@ impl Proposals {
         let proposals = std::mem::take(&mut queue.proposals);
         drop(queue);
         let fault = faults::in_doubt("the journal stopped before the effect was applied");
-        reject_all(proposals.into_iter().flat_map(|pending| pending.proposal.senders), &fault);
+        for pending in proposals {
+            reject_all(pending.proposal.senders, &fault);
+        }
     }
 }
 
@@ -191,7 +193,7 @@ pub(super) fn send_verdicts(
 }
 
 /// Completes all commits with `fault`.
-pub(super) fn reject_all(senders: impl Iterator<Item = VerdictSender>, fault: &Fault) {
+pub(super) fn reject_all(senders: Vec<VerdictSender>, fault: &Fault) {
     for sender in senders {
         let _ = sender.send(Err(fault.clone()));
     }

@@ -23,13 +23,13 @@ pub(super) fn annotated_outcome(
 }
 
 pub(super) fn message_id(shared: &ReplicaShared, offset: Offset) -> Result<MessageId, Fault> {
-    let recent = |history: &History, offset| Some(history.outcome(offset)?.message_id);
+    let recent = |history: &History, offset| Some(history.ids(offset)?.0);
     effect(shared, offset, recent, |older, offset| Ok(older.record(offset)?.effect.id))
 }
 
 /// The digest of the command whose effect is at `offset`.
 pub(super) fn digest(shared: &ReplicaShared, offset: Offset) -> Result<u64, Fault> {
-    effect(shared, offset, History::digest, DurableState::digest)
+    effect(shared, offset, History::digest, |older, offset| Ok(older.record(offset)?.effect.digest))
 }
 
 /// Reads on within the next effect of `scan`.
@@ -55,25 +55,34 @@ pub(super) fn effect<T>(
     read_recent: impl Fn(&History, Offset) -> Option<T>,
     read_durable: impl FnOnce(&DurableState, Offset) -> Result<T, Fault>,
 ) -> Result<T, Fault> {
-    let (found, older) = shared.read(|state| {
-        let frozen = || state.frozen.iter().find_map(|frozen| read_recent(frozen, offset));
-        (read_recent(&state.history, offset).or_else(frozen), state.durable.clone())
+    let mut found = None;
+    let older = locate(shared, offset, &mut |history| {
+        found = read_recent(history, offset);
+        found.is_some()
     })?;
-    if let Some(found) = found {
-        return Ok(found);
-    }
     match older {
-        Some(older) if offset != Offset::ZERO && offset <= older.offset() => {
-            read_durable(&older, offset)
-        }
-        _ => {
-            let applied = shared.applied.get();
-            let message = format!(
-                "there is no effect at offset {offset}: this node has applied up to {applied}"
-            );
-            Err(Fault::new(FaultCode::PositionNotReached, message))
-        }
+        Some(older) => read_durable(&older, offset),
+        None => Ok(found.expect("a history in memory has the effect")),
     }
+}
+
+/// Offers the histories in memory to `has_effect`. If none has it, returns the state on disk, which has.
+fn locate(
+    shared: &ReplicaShared,
+    offset: Offset,
+    has_effect: &mut dyn FnMut(&History) -> bool,
+) -> Result<Option<DurableState>, Fault> {
+    let state = shared.state()?;
+    if has_effect(&state.history) || state.frozen.iter().any(|frozen| has_effect(frozen)) {
+        return Ok(None);
+    }
+    if state.durable.as_ref().is_some_and(|it| offset != Offset::ZERO && offset <= it.offset()) {
+        return Ok(state.durable.clone());
+    }
+    let applied = shared.applied.get();
+    let message =
+        format!("there is no effect at offset {offset}: this node has applied up to {applied}");
+    Err(Fault::new(FaultCode::PositionNotReached, message))
 }
 
 /// The events of the stream after its version `after`.
@@ -115,7 +124,7 @@ pub(super) fn record(
     shared: &ReplicaShared,
     key: &StreamName,
 ) -> Result<Option<RecordHead>, Fault> {
-    let recent = shared.read(|state| state.engine.state().record(key))?;
+    let recent = shared.state()?.engine.state().record(key);
     match recent {
         RecordLookup::Found(head) => Ok(head),
         RecordLookup::InIndex(index) => record_head(&index, key).map_err(storage_fault),
@@ -128,7 +137,7 @@ pub(super) fn records(
     from: &str,
     limit: usize,
 ) -> Result<RecordPage, Fault> {
-    let range = shared.read(|state| state.engine.state().range(prefix, from, limit))?;
+    let range = shared.state()?.engine.state().range(prefix, from, limit);
     range.read().map_err(storage_fault)
 }
 
@@ -148,35 +157,24 @@ pub(super) fn stored_page(
     filter: &Filter,
     limit: usize,
 ) -> Result<Page, Fault> {
-    /// Where the next effect is.
-    enum PageSource {
-        Memory(Page),
-        Frozen(std::sync::Arc<History>),
-        Disk(DurableState),
-    }
-    let at = shared.read(|state| {
-        let durable = state.durable.as_ref().filter(|durable| after < durable.offset());
-        if after >= state.history.base() {
-            return PageSource::Memory(state.history.page(after, filter, limit));
+    let state = shared.state()?;
+    if after < state.history.base() {
+        let frozen = state.frozen.iter().find(|frozen| after < frozen.offset());
+        if let Some(frozen) = frozen.filter(|frozen| after >= frozen.base()).cloned() {
+            drop(state);
+            return Ok(frozen.page(after, filter, limit));
         }
-        match state.frozen.iter().find(|frozen| after < frozen.offset()) {
-            Some(frozen) if after >= frozen.base() => PageSource::Frozen(frozen.clone()),
-            _ => match durable {
-                Some(durable) => PageSource::Disk(durable.clone()),
-                // A replica in memory has everything from offset 1.
-                None => PageSource::Memory(state.history.page(after, filter, limit)),
-            },
+        if let Some(durable) = state.durable.as_ref().filter(|it| after < it.offset()).cloned() {
+            drop(state);
+            return durable.page(shared.incarnation, after, filter, limit);
         }
-    })?;
-    match at {
-        PageSource::Memory(page) => Ok(page),
-        PageSource::Frozen(history) => Ok(history.page(after, filter, limit)),
-        PageSource::Disk(durable) => durable.page(shared.incarnation, after, filter, limit),
     }
+    // A replica in memory has everything from offset 1.
+    Ok(state.history.page(after, filter, limit))
 }
 
 pub(super) fn without_forgotten(shared: &ReplicaShared, mut page: Page) -> Result<Page, Fault> {
-    let marks = shared.read(|state| MarkLookups::of(state.engine.state(), &page.events))?;
+    let marks = MarkLookups::of(shared.state()?.engine.state(), &page.events);
     marks.remove_forgotten(&mut page.events).map_err(storage_fault)?;
     Ok(page)
 }
@@ -188,31 +186,20 @@ pub(super) fn page_before(
     filter: &Filter,
     limit: usize,
 ) -> Result<Page, Fault> {
-    /// Where the effect before `before` is.
-    enum PageSource {
-        Memory(Page),
-        Frozen(std::sync::Arc<History>, Offset),
-        Disk(DurableState, Offset),
+    let state = shared.state()?;
+    let last = Offset(before.0.saturating_sub(1)).min(state.history.offset());
+    if last > state.history.base() {
+        let page = state.history.page_back(last, filter, limit);
+        drop(state);
+        return without_forgotten(shared, page);
     }
-    let at = shared.read(|state| {
-        let last = Offset(before.0.saturating_sub(1)).min(state.history.offset());
-        if last > state.history.base() {
-            return PageSource::Memory(state.history.page_back(last, filter, limit));
-        }
-        let frozen =
-            state.frozen.iter().find(|frozen| last > frozen.base() && last <= frozen.offset());
-        match (frozen, &state.durable) {
-            (Some(frozen), _) => PageSource::Frozen(frozen.clone(), last),
-            (None, Some(durable)) => PageSource::Disk(durable.clone(), last),
-            (None, None) => PageSource::Memory(Page { events: Vec::new(), upto: last.next() }),
-        }
-    })?;
-    let page = match at {
-        PageSource::Memory(page) => page,
-        PageSource::Frozen(history, last) => history.page_back(last, filter, limit),
-        PageSource::Disk(durable, last) => {
-            durable.page_back(shared.incarnation, last, filter, limit)?
-        }
+    let frozen = state.frozen.iter().find(|it| last > it.base() && last <= it.offset());
+    let older = (frozen.cloned(), state.durable.clone());
+    drop(state);
+    let page = match older {
+        (Some(frozen), _) => frozen.page_back(last, filter, limit),
+        (None, Some(durable)) => durable.page_back(shared.incarnation, last, filter, limit)?,
+        (None, None) => Page { events: Vec::new(), upto: last.next() },
     };
     without_forgotten(shared, page)
 }

@@ -1,7 +1,7 @@
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use catga_engine::RecordWrite;
+use catga_core::sorted::VecMap;
+use catga_engine::{FixedMap, RecordWrite};
 use parking_lot::Mutex;
 
 use crate::RecordWatch;
@@ -15,7 +15,7 @@ pub(super) struct RecordWatches(Mutex<Watches>);
 
 #[derive(Debug, Default)]
 struct Watches {
-    by_key: BTreeMap<String, Vec<Weak<RecordWatch>>>,
+    by_key: FixedMap<String, Vec<Weak<RecordWatch>>>,
     /// The lengths of the prefixes that were ever watched, so that a write looks up only these.
     prefix_lengths: Vec<usize>,
     /// The number of new watches after which the dropped ones are removed.
@@ -62,7 +62,9 @@ impl RecordWatches {
 
     /// Reports that a snapshot may have changed any record.
     pub(super) fn notify_all(&self) {
-        for (key, watches) in &self.0.lock().by_key {
+        let all = self.0.lock();
+        // Sorted, so that the tasks wake in the same order on each machine.
+        for (key, watches) in all.by_key.iter().collect::<VecMap<_, _>>() {
             watches.iter().filter_map(Weak::upgrade).for_each(|watch| watch.written(key));
         }
     }

@@ -7,8 +7,8 @@ use catga_core::Fault;
 use catga_host::BoxFuture;
 
 use super::compactor;
-use super::pieces::{ReplicaChunks, disk};
-use super::shared::{ReplicaShared, durable_state};
+use super::pieces::ReplicaChunks;
+use super::shared::ReplicaShared;
 use crate::storage::archive::{Archive, SealedSegment};
 use crate::storage::checkpoint::{DurableState, ReplacementSegment, storage_fault};
 use crate::{HistoryPart, HistorySegment, Incoming, PieceOffset, Repairable};
@@ -25,7 +25,7 @@ impl Repairable for ReplicaChunks {
     }
 
     fn scrub(&self, after: u64) -> Option<u64> {
-        durable_state(&*self.shared().ok()?).ok()?.archive.scrub(after)
+        self.shared().ok()?.archive().ok()?.scrub(after)
     }
 
     fn set_scrub_interval(&self, interval: Duration) {
@@ -38,15 +38,15 @@ impl Repairable for ReplicaChunks {
 
     fn damaged(&self) -> Vec<HistorySegment> {
         let Ok(shared) = self.shared() else { return Vec::new() };
-        let Ok(DurableState { archive, .. }) = durable_state(&shared) else { return Vec::new() };
-        let segments = archive.corrupt_segments().segments().into_iter();
+        let Ok(archive) = shared.archive() else { return Vec::new() };
+        let mut segments = Vec::new();
         // Other nodes have the same generation, or they have compacted it.
-        let generations = segments.flat_map(|first| {
-            let compacted =
-                requested(&shared, &archive, first).map(|it| archive.with_generation(it));
-            [archive.segment(first), compacted.and_then(|archive| archive.segment(first))]
-        });
-        generations.flatten().collect()
+        for first in archive.corrupt_segments().segments() {
+            let compacted = requested(&shared, &archive, first);
+            segments.extend(archive.segment(first));
+            segments.extend(compacted.and_then(|it| archive.with_generation(it).segment(first)));
+        }
+        segments
     }
 
     fn part(
@@ -55,23 +55,23 @@ impl Repairable for ReplicaChunks {
         offset: u64,
         bytes: usize,
     ) -> Result<Option<HistoryPart>, Fault> {
-        let durable = durable_state(&*self.shared()?)?;
-        durable.archive.read_part(segment, offset, bytes).map_err(storage_fault)
+        let archive = self.shared()?.archive()?;
+        archive.read_part(segment, offset, bytes).map_err(storage_fault)
     }
 
     fn is_behind(&self, last: u64) -> bool {
         let Ok(shared) = self.shared() else { return false };
-        let durable = durable_state(&shared).map_or(last, |durable| durable.offset().0);
+        let durable = shared.durable().map_or(last, |durable| durable.offset().0);
         shared.applied.get().0 >= last && durable < last
     }
 
     fn repair(&self, segment: &HistorySegment, length: u64) -> Result<Box<dyn Incoming>, Fault> {
         let shared = self.shared()?;
-        let archive = durable_state(&shared)?.archive;
+        let archive = shared.archive()?;
         let compacted =
             requested(&shared, &archive, segment.first).filter(|it| it.hash == segment.hash);
         let name = compacted.map_or(archive.name_of(segment.first), |compacted| compacted.name());
-        let repair = ReplacementSegment::begin(&disk(&shared)?.checkpoints, name, segment, length);
+        let repair = ReplacementSegment::begin(&shared.disk()?.checkpoints, name, segment, length);
         let repair = Some(repair.map_err(storage_fault)?);
         Ok(Box::new(SegmentRepair { shared, segment: *segment, compacted, repair }))
     }
@@ -89,10 +89,10 @@ struct SegmentRepair {
 
 impl SegmentRepair {
     async fn replace(&self, repair: ReplacementSegment) -> Result<(), Fault> {
-        let disk = disk(&self.shared)?;
+        let disk = self.shared.disk()?;
         // No checkpoint appends to the archive meanwhile.
         let _guard = disk.write_lock.lock().await;
-        let current = durable_state(&self.shared)?;
+        let current = self.shared.durable()?;
         let mut archive = current.archive;
         if let Some(compacted) = self.compacted
             && archive.name_of(compacted.first).generation < compacted.generation

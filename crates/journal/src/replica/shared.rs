@@ -1,5 +1,5 @@
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use catga_core::{Fault, NodeName, Offset};
 use catga_engine::Lookup;
@@ -15,6 +15,7 @@ use super::state::ReplicaState;
 use super::stream_landmarks::StreamLandmarks;
 use super::{ReplicaOptions, commands, faults};
 use crate::Watermark;
+use crate::storage::archive::Archive;
 use crate::storage::checkpoint::DurableState;
 
 /// The state that commits, the applier and readers share.
@@ -71,10 +72,28 @@ impl ReplicaShared {
 
     /// Reads the state between two entries.
     pub(super) fn read<T>(&self, read: impl FnOnce(&ReplicaState) -> T) -> Result<T, Fault> {
-        match self.state.read() {
-            Ok(state) => self.check_running().map(|()| read(&state)),
-            Err(_) => Err(faults::half_applied()),
-        }
+        Ok(read(&*self.state()?))
+    }
+
+    /// Locks the state for reading. The caller must not lock it again, nor read a file, until it drops the guard.
+    pub(super) fn state(&self) -> Result<RwLockReadGuard<'_, ReplicaState>, Fault> {
+        let Ok(state) = self.state.read() else { return Err(faults::half_applied()) };
+        self.check_running()?;
+        Ok(state)
+    }
+
+    pub(super) fn disk(&self) -> Result<&ReplicaDisk, Fault> {
+        self.disk.as_ref().ok_or_else(faults::no_disk)
+    }
+
+    /// The history and the index on disk.
+    pub(super) fn durable(&self) -> Result<DurableState, Fault> {
+        self.state()?.durable.clone().ok_or_else(faults::no_disk)
+    }
+
+    /// The history on disk.
+    pub(super) fn archive(&self) -> Result<Archive, Fault> {
+        Ok(self.durable()?.archive)
     }
 
     /// Locks the state for writing. A panic under the lock makes the state permanently inaccessible.
@@ -123,10 +142,8 @@ impl ReplicaShared {
     /// Completes the commits and waits whose effects an installed state contains.
     fn complete_known(&self, applied: Offset) {
         self.proposals.complete_known(applied, |effect| {
-            let known =
-                |state: &ReplicaState| state.engine.lookup(effect.id, None, effect.payload_hash);
-            match self.read(known) {
-                Ok(Lookup::Known { offset }) => Some(offset),
+            match self.state().ok()?.engine.lookup(effect.id, None, effect.payload_hash) {
+                Lookup::Known { offset } => Some(offset),
                 _ => None,
             }
         });
@@ -150,9 +167,4 @@ impl ReplicaShared {
         self.applied.close();
         self.proposals.end();
     }
-}
-
-pub(super) fn durable_state(shared: &ReplicaShared) -> Result<DurableState, Fault> {
-    let durable = shared.read(|state| state.durable.clone())?;
-    durable.ok_or_else(|| Fault::internal("this replica has no history on disk"))
 }

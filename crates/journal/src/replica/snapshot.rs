@@ -4,12 +4,11 @@
 //! and the checkpoint; for each chunk of the history its length and the chunk, an encoded
 //! [`Entry`]; XXH3 of all that. Replicas with equal states have equal snapshots.
 
-use std::collections::HashMap;
-
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use catga_core::{Fault, FaultCode, NewEvent, Offset, StreamName, payload_hash};
-use catga_engine::{Engine, Entry, Limits};
+use catga_engine::{Engine, Entry, FixedMap, Limits};
 
+use crate::gather::Gather;
 use crate::storage::heads::Heads;
 use crate::storage::history::History;
 
@@ -26,14 +25,11 @@ pub(super) fn write(engine: &Engine<Heads>, history: &History) -> Bytes {
     data.put_slice(MAGIC);
     data.put_u64_le(FORMAT);
     put(&mut data, &engine.checkpoint_with(&engine.state().memtable.state));
-    let mut effects = history.effects().peekable();
-    while effects.peek().is_some() {
-        let chunk = Entry {
-            engine: engine.version(),
-            effects: effects.by_ref().take(CHUNK_EFFECTS).collect(),
-            ..Entry::default()
-        };
-        put(&mut data, &chunk.encode());
+    let last = history.offset().0;
+    for first in (history.base().0 + 1..=last).step_by(CHUNK_EFFECTS) {
+        let offsets = (first..=last).take(CHUNK_EFFECTS);
+        let effects = offsets.filter_map(|offset| history.effect(Offset(offset))).gather();
+        put(&mut data, &Entry { engine: engine.version(), effects, ..Entry::default() }.encode());
     }
     let hash = payload_hash(&data);
     data.put_u64_le(hash);
@@ -53,7 +49,7 @@ pub(super) fn read(
     let engine = Engine::restore(&take(&mut rest)?, limits)
         .map_err(|error| unreadable(format_args!("cannot decode its engine: {error}")))?;
     let mut history = History::new(incarnation, Offset::ZERO);
-    let mut lengths: HashMap<StreamName, u64> = HashMap::new();
+    let mut lengths = FixedMap::<StreamName, u64>::default();
     while rest.has_remaining() {
         let chunk = Entry::decode(&take(&mut rest)?)
             .map_err(|error| unreadable(format_args!("cannot decode its history: {error}")))?;
@@ -63,8 +59,8 @@ pub(super) fn read(
                 *length += 1;
                 *length
             };
-            let versions: Vec<u64> = effect.events.iter().map(version).collect();
-            history.push(effect, &versions);
+            let versions = effect.events.iter().map(version).gather();
+            history.push(effect, &versions, None);
         }
     }
     if history.offset() != engine.offset() {

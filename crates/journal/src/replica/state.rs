@@ -6,7 +6,7 @@ use catga_engine::{Engine, MemoryState};
 
 use crate::LogIndex;
 use crate::storage::checkpoint::DurableState;
-use crate::storage::heads::{Heads, Memtable};
+use crate::storage::heads::Heads;
 use crate::storage::history::History;
 
 #[derive(Debug)]
@@ -16,7 +16,6 @@ pub(super) struct ReplicaState {
     pub(super) history: History,
     /// The effects that pending checkpoints write, oldest first.
     pub(super) frozen: Vec<Arc<History>>,
-    pub(super) frozen_memtables: Vec<Arc<Memtable>>,
     /// The state on disk; none for a replica in memory.
     pub(super) durable: Option<DurableState>,
     /// The log index of the last applied entry.
@@ -24,20 +23,16 @@ pub(super) struct ReplicaState {
 }
 
 impl ReplicaState {
-    pub(super) fn from_checkpoint(
+    /// The state without any effect in memory: that of a checkpoint, or an empty one.
+    pub(super) fn new(
         incarnation: u64,
-        index: LogIndex,
+        index: Option<LogIndex>,
         engine: Engine<MemoryState>,
-        durable: DurableState,
+        durable: Option<DurableState>,
     ) -> Self {
-        let heads = Heads::on_disk(durable.index.clone());
-        Self {
-            engine: engine.with_state(|_| heads),
-            history: History::new(incarnation, durable.offset()),
-            frozen: Vec::new(),
-            frozen_memtables: Vec::new(),
-            durable: Some(durable),
-            index: Some(index),
-        }
+        let heads = durable.as_ref().map(|durable| Heads::on_disk(durable.index.clone()));
+        let history = History::new(incarnation, engine.offset());
+        let engine = engine.with_state(|_| heads.unwrap_or_default());
+        Self { engine, history, frozen: Vec::new(), durable, index }
     }
 }

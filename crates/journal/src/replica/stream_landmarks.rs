@@ -1,8 +1,7 @@
-use std::fmt;
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
-use catga_core::{Offset, StreamName};
+use catga_core::{Offset, StreamName, sorted};
 use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
@@ -50,14 +49,10 @@ impl StreamLandmarks {
         }
         let known = self.0.get(stream);
         let mut all = [known.as_deref().unwrap_or_default(), found].concat();
-        all.sort_unstable();
+        sorted::sort(&mut all);
         all.dedup();
         self.0.insert(stream.clone(), all.into());
     }
 }
 
-impl fmt::Debug for StreamLandmarks {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StreamLandmarks").field("streams", &self.0.len()).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(StreamLandmarks { .. });

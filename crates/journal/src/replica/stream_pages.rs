@@ -29,43 +29,57 @@ pub(super) fn scan<'a>(
 }
 
 /// See [`Journal::stream_page`](crate::Journal::stream_page).
-pub(super) async fn page(
-    shared: &ReplicaShared,
-    stream: &StreamName,
+pub(super) fn page<'a>(
+    shared: &'a ReplicaShared,
+    stream: &'a StreamName,
     after: Offset,
     limit: usize,
-    mut part: Option<&mut Part>,
-) -> Result<Page, Fault> {
-    loop {
-        let (applied, kept) = applied_and_kept(shared, stream)?;
-        if after >= applied {
-            return Ok(Page { events: Vec::new(), upto: after });
+    mut part: Option<&'a mut Part>,
+) -> BoxFuture<'a, Result<Page, Fault>> {
+    Box::pin(async move {
+        loop {
+            let (applied, kept) = applied_and_kept(shared, stream)?;
+            if after >= applied {
+                return Ok(Page { events: Vec::new(), upto: after });
+            }
+            let after = after.max(before_kept(kept));
+            let landmark = shared.stream_landmarks.after(stream, after);
+            let mut upto = landmark.unwrap_or(applied);
+            let mut walk = StreamWalk::new(
+                stream,
+                (after, upto),
+                PageStart::Oldest,
+                limit,
+                part.as_deref_mut(),
+            );
+            let from = landmark.map_or(WalkFrom::Last, WalkFrom::Effect);
+            walk.may_skim = true;
+            let mut is_found = run(shared, &mut walk, from).await?;
+            if let Some(restart) = walk.restart().filter(|_| is_found) {
+                upto = restart;
+                walk = StreamWalk::new(
+                    stream,
+                    (after, upto),
+                    PageStart::Oldest,
+                    limit,
+                    walk.part.take(),
+                );
+                is_found = run(shared, &mut walk, WalkFrom::Effect(restart)).await?;
+            }
+            if is_found {
+                let (mut events, last) = walk.finish();
+                events.retain(|event| event.meta.version >= kept.version);
+                return Ok(Page { events, upto: last.unwrap_or(upto) });
+            }
+            part.iter_mut().for_each(|part| part.trail.clear());
+            // With a newer mark, a compaction may have removed the landmark's event.
+            if applied_and_kept(shared, stream)?.1 == kept {
+                return Err(Fault::internal(format!(
+                    "stream {stream} has no event at offset {upto}"
+                )));
+            }
         }
-        let after = after.max(before_kept(kept));
-        let landmark = shared.stream_landmarks.after(stream, after);
-        let mut upto = landmark.unwrap_or(applied);
-        let mut walk =
-            StreamWalk::new(stream, (after, upto), PageStart::Oldest, limit, part.as_deref_mut());
-        let from = landmark.map_or(WalkFrom::Last, WalkFrom::Effect);
-        walk.may_skim = true;
-        let mut is_found = run(shared, &mut walk, from).await?;
-        if let Some(restart) = walk.restart().filter(|_| is_found) {
-            upto = restart;
-            walk =
-                StreamWalk::new(stream, (after, upto), PageStart::Oldest, limit, walk.part.take());
-            is_found = run(shared, &mut walk, WalkFrom::Effect(restart)).await?;
-        }
-        if is_found {
-            let (mut events, last) = walk.finish();
-            events.retain(|event| event.meta.version >= kept.version);
-            return Ok(Page { events, upto: last.unwrap_or(upto) });
-        }
-        part.iter_mut().for_each(|part| part.trail.clear());
-        // With a newer mark, a compaction may have removed the landmark's event.
-        if applied_and_kept(shared, stream)?.1 == kept {
-            return Err(Fault::internal(format!("stream {stream} has no event at offset {upto}")));
-        }
-    }
+    })
 }
 
 /// The applied offset, and the mark of the stream as of that offset.
@@ -84,34 +98,36 @@ fn before_kept(kept: KeptFrom) -> Offset {
 }
 
 /// See [`Journal::stream_page_before`](crate::Journal::stream_page_before).
-pub(super) async fn page_before(
-    shared: &ReplicaShared,
-    stream: &StreamName,
+pub(super) fn page_before<'a>(
+    shared: &'a ReplicaShared,
+    stream: &'a StreamName,
     before: Offset,
     limit: usize,
-    part: Option<&mut Part>,
-) -> Result<Page, Fault> {
-    let (applied, kept) = applied_and_kept(shared, stream)?;
-    let last = Offset(before.0.saturating_sub(1)).min(applied);
-    if last < kept.offset {
-        return Ok(Page { events: Vec::new(), upto: Offset(1) });
-    }
-    let mut walk =
-        StreamWalk::new(stream, (before_kept(kept), last), PageStart::Newest, limit, part);
-    // If this page continues an earlier one, one of these offsets has an event of the stream.
-    let mut is_found = false;
-    for known in [before, last] {
-        if !is_found && known > Offset::ZERO && known < applied {
-            is_found = run(shared, &mut walk, WalkFrom::Effect(known)).await?;
+    part: Option<&'a mut Part>,
+) -> BoxFuture<'a, Result<Page, Fault>> {
+    Box::pin(async move {
+        let (applied, kept) = applied_and_kept(shared, stream)?;
+        let last = Offset(before.0.saturating_sub(1)).min(applied);
+        if last < kept.offset {
+            return Ok(Page { events: Vec::new(), upto: Offset(1) });
         }
-    }
-    if !is_found {
-        let landmark = shared.stream_landmarks.after(stream, last);
-        run(shared, &mut walk, landmark.map_or(WalkFrom::Last, WalkFrom::Effect)).await?;
-    }
-    let (mut events, last) = walk.finish();
-    events.retain(|event| event.meta.version >= kept.version);
-    Ok(Page { events, upto: last.unwrap_or(Offset(1)) })
+        let mut walk =
+            StreamWalk::new(stream, (before_kept(kept), last), PageStart::Newest, limit, part);
+        // If this page continues an earlier one, one of these offsets has an event of the stream.
+        let mut is_found = false;
+        for known in [before, last] {
+            if !is_found && known > Offset::ZERO && known < applied {
+                is_found = run(shared, &mut walk, WalkFrom::Effect(known)).await?;
+            }
+        }
+        if !is_found {
+            let landmark = shared.stream_landmarks.after(stream, last);
+            run(shared, &mut walk, landmark.map_or(WalkFrom::Last, WalkFrom::Effect)).await?;
+        }
+        let (mut events, last) = walk.finish();
+        events.retain(|event| event.meta.version >= kept.version);
+        Ok(Page { events, upto: last.unwrap_or(Offset(1)) })
+    })
 }
 
 /// Walks until the page is complete. Returns false if the effect at which it starts has no event of the

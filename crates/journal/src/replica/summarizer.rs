@@ -6,8 +6,7 @@ use catga_core::{Fault, FaultCode, Offset};
 
 use super::background::behind;
 use super::disk::ReplicaDisk;
-use super::pieces::disk;
-use super::shared::{ReplicaShared, durable_state};
+use super::shared::ReplicaShared;
 use crate::storage::checkpoint::{decode, storage_fault};
 use crate::storage::record::Record;
 use crate::storage::summaries::{Block, Causes, Summaries, SummaryBuilder, Terms};
@@ -17,13 +16,11 @@ use crate::storage::summaries::{Block, Causes, Summaries, SummaryBuilder, Terms}
 const BYTES_MIN: u64 = 2 << 20;
 
 pub(super) async fn run(shared: Arc<ReplicaShared>) {
-    let Ok(disk) = disk(&shared) else { return };
+    let Ok(disk) = shared.disk() else { return };
     let (mut summarized_bytes, mut begun) = (0_u64, Begun::default());
     loop {
         let finished = disk.finished.get();
-        let Ok(bytes) = durable_state(&shared).map(|durable| durable.archive.bytes()) else {
-            return;
-        };
+        let Ok(bytes) = shared.archive().map(|archive| archive.bytes()) else { return };
         if bytes.abs_diff(summarized_bytes) >= BYTES_MIN {
             summarized_bytes = bytes;
             let former = std::mem::take(&mut begun);
@@ -57,7 +54,7 @@ async fn summarize(
         let mut terms = Gap::first_of(&disk.summaries, begun.0);
         let mut causes = Gap::first_of(&disk.cause_summaries, begun.1);
         let after = terms.builder.last().min(causes.builder.last());
-        let mut records = durable_state(shared)?.archive.records_after(after);
+        let mut records = shared.archive()?.records_after(after);
         while !terms.is_filled() && !causes.is_filled() {
             disk.check_open()?;
             let Some(next) = records.next() else {

@@ -36,7 +36,8 @@ use catga_host::Files;
 use self::records::RecordIter;
 use self::segment_dir::SegmentDir;
 use self::tail::TailSegment;
-use crate::storage::segment::{FrameKind, SegmentError, frame_bytes};
+use crate::gather::Gather;
+use crate::storage::segment::{FrameKind, SegmentError};
 
 pub(crate) use self::backward_reader::BackwardReader;
 pub(crate) use self::corrupt_segments::CorruptSegments;
@@ -103,7 +104,7 @@ impl Archive {
             Err(error) if dir.report_if_corrupt(sealed.first, &error) => Ok(*sealed),
             checked => checked,
         });
-        let sealed = sealed.collect::<Result<Vec<_>, _>>()?;
+        let sealed = sealed.try_gather()?;
         let tail = match TailSegment::open(&dir, &manifest.tail) {
             Err(error) if dir.report_if_corrupt(manifest.tail.first, &error) => {
                 TailSegment::corrupt(&manifest.tail)
@@ -132,11 +133,8 @@ impl Archive {
     /// # Errors
     /// When it does not exist, is corrupt or cannot be read.
     pub(crate) fn read(&self, offset: Offset) -> Result<Bytes, SegmentError> {
-        let (first, record) = match self.sealed_index_of(offset.0) {
-            Some(index) => {
-                let sealed = self.sealed[index];
-                (sealed.first, sealed.read(&self.dir, offset.0))
-            }
+        let (first, record) = match self.sealed_with(offset.0) {
+            Some(sealed) => (sealed.first, sealed.read(&self.dir, offset.0)),
             None => (self.tail.first, self.tail.read(&self.dir, offset.0)),
         };
         record.inspect_err(|error| _ = self.dir.report_if_corrupt(first, error))
@@ -150,23 +148,11 @@ impl Archive {
         RecordIter::new(self.clone(), offset.0 + 1)
     }
 
-    /// Appends records. They are durable on return.
-    ///
-    /// # Errors
-    /// The first error in `records`, or an I/O error, such as a full disk. This archive is then
-    /// unchanged, as after a cancellation, and may be appended to again.
-    pub(crate) async fn append(
-        &self,
-        records: impl Iterator<Item = Result<Bytes, SegmentError>>,
-    ) -> Result<Self, SegmentError> {
-        append::append(self, records).await
-    }
-
     /// Removes the segments that this archive does not have: they were appended but never became
     /// part of a checkpoint.
     pub(crate) fn remove_others(&self) -> io::Result<()> {
         for name in self.dir.segments()? {
-            let is_sealed = self.sealed_with(name.first).is_some_and(|own| own.first == name.first);
+            let is_sealed = self.sealed_from(name.first).is_some();
             if !is_sealed && (name != self.tail.name() || self.tail.end == 0) {
                 self.dir.remove(name)?;
             }
@@ -177,6 +163,11 @@ impl Archive {
     /// The sealed segment with the record at `offset`.
     pub(crate) fn sealed_with(&self, offset: u64) -> Option<SealedSegment> {
         self.sealed_index_of(offset).map(|index| self.sealed[index])
+    }
+
+    /// The sealed segment that begins at `first`.
+    fn sealed_from(&self, first: u64) -> Option<SealedSegment> {
+        self.sealed_with(first).filter(|sealed| sealed.first == first)
     }
 
     /// The size of all segments.
@@ -190,10 +181,4 @@ impl Archive {
         let index = after.checked_sub(1)?;
         (offset <= self.sealed[index].last).then_some(index)
     }
-}
-
-/// The bytes that a record of length `len` counts towards the segment size. Independent of batching, so equal on all
-/// nodes.
-fn record_bytes(len: usize) -> u64 {
-    frame_bytes(len)
 }

@@ -9,11 +9,12 @@ use catga_core::sorted;
 use catga_core::{Fault, FaultCode, Position, payload_hash};
 use catga_host::{Files, Open};
 
+use crate::gather::Gather;
 use crate::storage::archive::{SealedSegment, read_segment};
 use crate::storage::checkpoint::{dumped, storage_fault};
 use crate::storage::plural::counted_noun;
 use crate::storage::record::Record;
-use crate::storage::segment::{FileKind, SYNC_BYTES, SegmentError, SegmentReader};
+use crate::storage::segment::{AtPath, FileKind, SYNC_BYTES, SegmentError, SegmentReader};
 use crate::{DumpedEffect, FileReport};
 
 const EXTENSION: &str = ".archived";
@@ -51,11 +52,10 @@ impl ArchivedName {
     }
 
     fn parse(name: &str) -> Option<Self> {
-        let parts = name.strip_suffix(EXTENSION)?.split('-');
-        let numbers = parts.map(|part| u64::from_str_radix(part, 16).ok());
-        let [incarnation, first, last, hash] =
-            numbers.collect::<Option<Vec<_>>>()?.try_into().ok()?;
-        (1..=last).contains(&first).then_some(Self { incarnation, first, last, hash })
+        let mut parts = name.strip_suffix(EXTENSION)?.split('-');
+        let mut next = || u64::from_str_radix(parts.next()?, 16).ok();
+        let name = Self { incarnation: next()?, first: next()?, last: next()?, hash: next()? };
+        (parts.next().is_none() && (1..=name.last).contains(&name.first)).then_some(name)
     }
 }
 
@@ -98,15 +98,16 @@ impl ArchivedSegments {
     }
 
     /// Reads every record of every segment, and reports each file.
+    #[inline]
     pub fn verify(&self) -> Vec<FileReport> {
         let report = |name: ArchivedName| {
             let (path, ArchivedName { first, last, .. }) = (name.path(&self.dir), name);
             let records = counted_noun(last - first + 1, "record");
-            let read = self.read(name, &path, |_| true);
+            let read = self.read(name, &path, &mut |_| true);
             FileReport::new(path, read.map(|_| format!("{records}, offsets {first} to {last}")))
         };
         match self.names() {
-            Ok(names) => names.into_iter().map(report).collect(),
+            Ok(names) => names.into_iter().map(report).gather(),
             Err(error) => vec![FileReport::new(self.dir.clone(), Err(error))],
         }
     }
@@ -140,15 +141,11 @@ impl ArchivedSegments {
 
     /// Checks that the node `node` can create files in the directory.
     pub(crate) async fn check(&self, node: &str) -> Result<(), SegmentError> {
-        self.files
-            .create_dir(&self.dir)
-            .await
-            .map_err(|error| SegmentError::io(&self.dir, error))?;
+        self.files.create_dir(&self.dir).await.at(&self.dir)?;
         let path = self.dir.join(format!("{:016x}.part", payload_hash(node.as_bytes())));
         // It may be left from a crash.
         let _ = self.files.remove(&path);
-        let created = self.files.open(&path, Open::Create).and_then(|_| self.files.remove(&path));
-        created.map_err(|error| SegmentError::io(&path, error))
+        self.files.open(&path, Open::Create).and_then(|_| self.files.remove(&path)).at(&path)
     }
 
     /// Copies `sealed`, which is at `from`, unless an intact copy of the same or an earlier generation is there. The
@@ -160,14 +157,13 @@ impl ArchivedSegments {
         from: &Path,
         node: &str,
     ) -> Result<(), SegmentError> {
-        let in_dir = |error| SegmentError::io(&self.dir, error);
-        self.files.create_dir(&self.dir).await.map_err(in_dir)?;
+        self.files.create_dir(&self.dir).await.at(&self.dir)?;
         let SealedSegment { first, last, hash, generation, .. } = *sealed;
         let name = ArchivedName { incarnation, first, last, hash };
         let is_there = self.names()?.into_iter().any(|other| {
             let is_same_segment = ArchivedName { hash, ..other } == name;
             (other == name || (is_same_segment && generation > 0))
-                && self.read(other, &other.path(&self.dir), |_| true).is_ok()
+                && self.read(other, &other.path(&self.dir), &mut |_| true).is_ok()
         });
         if !is_there {
             let path = name.path(&self.dir);
@@ -175,23 +171,22 @@ impl ArchivedSegments {
             // It may be left from a crash.
             let _ = self.files.remove(&part);
             let copied = self.copy(from, &part).await;
-            let copied = copied.and_then(|()| self.read(name, &part, |_| true));
+            let copied = copied.and_then(|()| self.read(name, &part, &mut |_| true));
             copied.inspect_err(|_| _ = self.files.remove(&part))?;
-            self.files.rename(&part, &path).map_err(|error| SegmentError::io(&path, error))?;
+            self.files.rename(&part, &path).at(&path)?;
         }
-        self.files.sync_dir(&self.dir).await.map_err(in_dir)
+        self.files.sync_dir(&self.dir).await.at(&self.dir)
     }
 
     async fn copy(&self, from: &Path, to: &Path) -> Result<(), SegmentError> {
-        let (reading, writing) = (|e| SegmentError::io(from, e), |e| SegmentError::io(to, e));
-        let source = self.files.open(from, Open::Read).map_err(reading)?;
-        let file = self.files.open(to, Open::Create).map_err(writing)?;
-        let length = source.len().map_err(reading)?;
+        let source = self.files.open(from, Open::Read).at(from)?;
+        let file = self.files.open(to, Open::Create).at(to)?;
+        let length = source.len().at(from)?;
         for at in (0..length).step_by(SYNC_BYTES as usize) {
             let mut part = vec![0; SYNC_BYTES.min(length - at) as usize];
-            source.read_at(&mut part, at).map_err(reading)?;
-            file.write_at(&part, at).map_err(writing)?;
-            file.sync().await.map_err(writing)?;
+            source.read_at(&mut part, at).at(from)?;
+            file.write_at(&part, at).at(to)?;
+            file.sync().await.at(to)?;
         }
         Ok(())
     }
@@ -200,10 +195,10 @@ impl ArchivedSegments {
         &self,
         name: ArchivedName,
         path: &Path,
-        mut each: impl FnMut(DumpedEffect) -> bool,
+        each: &mut dyn FnMut(DumpedEffect) -> bool,
     ) -> Result<bool, SegmentError> {
         let ArchivedName { incarnation, first, last, hash } = name;
-        read_segment(&self.open(path)?, (first, last), hash, |offset, bytes| {
+        read_segment(&self.open(path)?, (first, last), hash, &mut |offset, bytes| {
             let position = Position { incarnation, partition: 0, offset };
             Ok(each(dumped(Record::decode_in(path, bytes)?, position)))
         })
@@ -214,8 +209,7 @@ impl ArchivedSegments {
     }
 
     fn names(&self) -> Result<Vec<ArchivedName>, SegmentError> {
-        let names =
-            self.files.list(&self.dir).map_err(|error| SegmentError::io(&self.dir, error))?;
-        Ok(names.iter().filter_map(|name| ArchivedName::parse(name)).collect())
+        let names = self.files.list(&self.dir).at(&self.dir)?;
+        Ok(names.iter().filter_map(|name| ArchivedName::parse(name)).gather())
     }
 }

@@ -133,11 +133,6 @@ impl DurableState {
         Ok(crate::Annotation::of(&self.shared_record(offset)?.record.effect.records))
     }
 
-    /// The digest of the command whose effect is at `offset`.
-    pub(crate) fn digest(&self, offset: Offset) -> Result<u64, Fault> {
-        Ok(self.record(offset)?.effect.digest)
-    }
-
     /// Adds the events of one stream after its version `after` to `events`, newest first.
     pub(crate) fn read_stream_backwards(
         &self,
@@ -161,9 +156,7 @@ impl DurableState {
             }
             let position = Position { incarnation, partition: 0, offset };
             events.extend(own.iter().rev().map(|place| record.event(*place as usize, position)));
-            while events.last().is_some_and(|oldest| oldest.meta.version <= after) {
-                events.pop();
-            }
+            while events.pop_if(|oldest| oldest.meta.version <= after).is_some() {}
             if events.last().is_some_and(|oldest| oldest.meta.version == after + 1) {
                 break;
             }
@@ -186,8 +179,10 @@ impl DurableState {
             let record = decode(offset, record)?;
             scanned += record.links.len().max(1);
             let position = Position { incarnation, partition: 0, offset };
-            let wanted = record.events(position).filter(|event| filter.wants(&event.name));
-            page.events.extend(wanted.inspect(|event| bytes += event.payload.len()));
+            for event in record.events(position).filter(|event| filter.wants(&event.name)) {
+                bytes += event.payload.len();
+                page.events.push(event);
+            }
             page.upto = offset;
             if page.events.len() >= limit || bytes >= PAGE_BYTES || scanned >= SCAN_MAX {
                 break;
@@ -213,8 +208,10 @@ impl DurableState {
             let record = decode(offset, self.read_back(&mut reader, offset)?)?;
             scanned += record.links.len().max(1);
             let position = Position { incarnation, partition: 0, offset };
-            let wanted = record.events(position).rev().filter(|event| filter.wants(&event.name));
-            page.events.extend(wanted.inspect(|event| bytes += event.payload.len()));
+            for event in record.events(position).rev().filter(|event| filter.wants(&event.name)) {
+                bytes += event.payload.len();
+                page.events.push(event);
+            }
             page.upto = offset;
             if page.events.len() >= limit || bytes >= PAGE_BYTES || scanned >= RECORDS_MAX {
                 break;
@@ -317,10 +314,10 @@ impl DurableState {
             })?;
             memtable.add_record(offset, &record);
             if offset.0.is_multiple_of(BATCH) {
-                index = index.with_changes(Memtable::merge([&memtable.take()].into_iter())).await?;
+                index = index.with_changes(Memtable::merge(&[&memtable.take()])).await?;
             }
         }
-        index.with_changes(Memtable::merge([&memtable].into_iter())).await
+        index.with_changes(Memtable::merge(&[&memtable])).await
     }
 }
 

@@ -4,9 +4,11 @@
 //! that it will have. The [`CompactionPlan`] has a bit for each answer and each event of the original segment. So the
 //! result depends on the plan alone: not on a clock, on later marks, or on the generation from which a node starts.
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use catga_core::{Offset, StreamName};
 
+use crate::gather::Gather;
+use crate::storage::numbers;
 use crate::storage::record::Record;
 
 /// The prefix of the keys of all requests.
@@ -28,14 +30,12 @@ impl CompactionRequest {
 
     /// The numbers, 64-bit little-endian.
     pub(crate) fn encode(self) -> Bytes {
-        let numbers = [self.first, self.last, self.hash];
-        Bytes::copy_from_slice(numbers.map(u64::to_le_bytes).as_flattened())
+        numbers::encode(&[self.first, self.last, self.hash])
     }
 
     pub(crate) fn decode(mut value: &[u8]) -> Option<Self> {
-        let mut number = || value.try_get_u64_le().ok();
-        let request = Self { first: number()?, last: number()?, hash: number()? };
-        value.is_empty().then_some(request)
+        let [first, last, hash] = numbers::take(&mut value)?;
+        value.is_empty().then_some(Self { first, last, hash })
     }
 }
 
@@ -95,6 +95,6 @@ impl CompactionPlan {
             self.bits += 1;
             byte.is_some_and(|byte| byte >> shift & 1 == 1)
         };
-        Removal { answer: bit(), events: (0..record.original_events()).map(|_| bit()).collect() }
+        Removal { answer: bit(), events: (0..record.original_events()).map(|_| bit()).gather() }
     }
 }

@@ -7,16 +7,17 @@ mod marks;
 mod memtable;
 mod range;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catga_core::{AttemptId, Condition, Offset, StreamName, Tag};
 use catga_engine::{
-    Entry, IdempotencyKey, KeyHead, MemoryState, RecordHead, RememberedKeys, State, StreamHead,
+    Entry, FixedMap, IdempotencyKey, KeyHead, MemoryState, RecordHead, RememberedKeys, State,
+    StreamHead,
 };
 
 use self::format::tag_last;
 use self::key_expiry::KeyExpiry;
+use crate::gather::Gather;
 use crate::storage::index::Index;
 use crate::storage::segment::SegmentError;
 
@@ -49,11 +50,11 @@ struct OlderLayers {
 /// The heads of the next entry that exist, and that the active memtable lacks.
 #[derive(Debug, Default)]
 struct Prefetched {
-    streams: BTreeMap<StreamName, StreamHead>,
-    records: BTreeMap<StreamName, RecordHead>,
-    tags: BTreeMap<Tag, Offset>,
+    streams: FixedMap<StreamName, StreamHead>,
+    records: FixedMap<StreamName, RecordHead>,
+    tags: FixedMap<Tag, Offset>,
     /// Only the keys found in the index.
-    keys: BTreeMap<IdempotencyKey, KeyHead>,
+    keys: FixedMap<IdempotencyKey, KeyHead>,
 }
 
 /// The result of a lookup in memory.
@@ -67,7 +68,7 @@ pub(crate) enum RecordLookup {
 impl Heads {
     /// Looks up a record in memory. The caller reads the index without the lock.
     pub(crate) fn record(&self, key: &StreamName) -> RecordLookup {
-        let frozen = || self.older.iter().flat_map(OlderLayers::newest_first);
+        let frozen = || self.frozen().iter().rev();
         match self.memtable.record(key).or_else(|| frozen().find_map(|it| it.record(key))) {
             Some(head) => RecordLookup::Found(head),
             None => match &self.older {
@@ -96,6 +97,11 @@ impl Heads {
         self.older.as_ref().map(|older| &older.index)
     }
 
+    /// The memtables that pending checkpoints write, oldest first.
+    pub(crate) fn frozen(&self) -> &[Arc<Memtable>] {
+        self.older.as_ref().map_or(&[], |older| &older.frozen)
+    }
+
     /// Adds the counts of the idempotency keys in memory, as of `time_ms`, to `others`. Keys of a replica on disk do
     /// not count.
     pub(crate) fn count_keys(&self, time_ms: u64, others: RememberedKeys) -> RememberedKeys {
@@ -106,10 +112,10 @@ impl Heads {
     pub(crate) fn prefetch(&mut self, entry: &Entry) -> Result<(), SegmentError> {
         let Some(older) = &self.older else { return Ok(()) };
         let (memtable, prefetched) = (&self.memtable, &mut self.prefetched);
-        prefetched.streams.clear();
-        prefetched.records.clear();
-        prefetched.tags.clear();
-        prefetched.keys.clear();
+        clear(&mut prefetched.streams);
+        clear(&mut prefetched.records);
+        clear(&mut prefetched.tags);
+        clear(&mut prefetched.keys);
         for effect in &entry.effects {
             if let Some(key) = &effect.key
                 && let Some(head) = key_head(&older.index, key)?
@@ -120,16 +126,28 @@ impl Heads {
             let mut last = None;
             let streams = effect.conditions.iter().filter_map(Condition::stream);
             for stream in effect.events.iter().map(|event| &event.stream).chain(streams) {
-                if last.replace(stream) != Some(stream) {
-                    prefetched.stream(memtable, older, stream)?;
+                if last.replace(stream) != Some(stream)
+                    && memtable.state.get_stream(stream).is_none()
+                    && !prefetched.streams.contains_key(stream)
+                    && let Some(head) = older.stream(stream)?
+                {
+                    prefetched.streams.insert(stream.clone(), head);
                 }
             }
             for condition in &effect.conditions {
-                match condition {
-                    Condition::RecordAt { key, .. } => prefetched.record(memtable, older, key)?,
-                    Condition::TagQuiet { tag, .. } => prefetched.tag(memtable, older, tag)?,
-                    // One on a stream, or an unknown one, which the engine reports.
-                    _ => {}
+                if let Condition::RecordAt { key, .. } = condition
+                    && memtable.record(key).is_none()
+                    && !prefetched.records.contains_key(key)
+                    && let Some(head) = older.record(key)?
+                {
+                    prefetched.records.insert(key.clone(), head);
+                }
+                if let Condition::TagQuiet { tag, .. } = condition
+                    && memtable.state.get_tag(tag).is_none()
+                    && !prefetched.tags.contains_key(tag)
+                    && let Some(last) = older.tag(tag)?
+                {
+                    prefetched.tags.insert(tag.clone(), last);
                 }
             }
         }
@@ -148,65 +166,9 @@ impl Heads {
     /// Replaces the oldest `count` frozen memtables by `index`, which has their changes. Returns
     /// them, so that the caller frees them outside of the lock.
     pub(crate) fn replace_frozen(&mut self, count: usize, index: Index) -> Vec<Arc<Memtable>> {
-        match &mut self.older {
-            Some(older) => {
-                older.index = index;
-                older.frozen.drain(..count.min(older.frozen.len())).collect()
-            }
-            None => Vec::new(),
-        }
-    }
-}
-
-impl Prefetched {
-    fn stream(
-        &mut self,
-        memtable: &Memtable,
-        older: &OlderLayers,
-        name: &StreamName,
-    ) -> Result<(), SegmentError> {
-        if memtable.state.get_stream(name).is_none() && !self.streams.contains_key(name) {
-            let frozen = || older.newest_first().find_map(|layer| layer.state.get_stream(name));
-            let head = match frozen() {
-                Some(head) => Some(head),
-                None => stream_head(&older.index, name)?,
-            };
-            self.streams.extend(head.map(|head| (name.clone(), head)));
-        }
-        Ok(())
-    }
-
-    fn record(
-        &mut self,
-        memtable: &Memtable,
-        older: &OlderLayers,
-        key: &StreamName,
-    ) -> Result<(), SegmentError> {
-        if memtable.record(key).is_none() && !self.records.contains_key(key) {
-            let head = match older.newest_first().find_map(|layer| layer.record(key)) {
-                Some(head) => head,
-                None => record_head(&older.index, key)?,
-            };
-            self.records.extend(head.map(|head| (key.clone(), head)));
-        }
-        Ok(())
-    }
-
-    fn tag(
-        &mut self,
-        memtable: &Memtable,
-        older: &OlderLayers,
-        tag: &Tag,
-    ) -> Result<(), SegmentError> {
-        if memtable.state.get_tag(tag).is_none() && !self.tags.contains_key(tag) {
-            let frozen = || older.newest_first().find_map(|layer| layer.state.get_tag(tag));
-            let last = match frozen() {
-                Some(last) => Some(last),
-                None => tag_last(&older.index, tag)?,
-            };
-            self.tags.extend(last.map(|last| (tag.clone(), last)));
-        }
-        Ok(())
+        let Some(older) = &mut self.older else { return Vec::new() };
+        older.index = index;
+        older.frozen.drain(..count.min(older.frozen.len())).gather()
     }
 }
 
@@ -214,6 +176,26 @@ impl OlderLayers {
     fn newest_first(&self) -> impl Iterator<Item = &Arc<Memtable>> {
         self.frozen.iter().rev()
     }
+
+    fn stream(&self, name: &StreamName) -> Result<Option<StreamHead>, SegmentError> {
+        let frozen = self.newest_first().find_map(|layer| layer.state.get_stream(name));
+        if frozen.is_some() { Ok(frozen) } else { stream_head(&self.index, name) }
+    }
+
+    fn record(&self, key: &StreamName) -> Result<Option<RecordHead>, SegmentError> {
+        let frozen = self.newest_first().find_map(|layer| layer.record(key));
+        frozen.map_or_else(|| record_head(&self.index, key), Ok)
+    }
+
+    fn tag(&self, tag: &Tag) -> Result<Option<Offset>, SegmentError> {
+        let frozen = self.newest_first().find_map(|layer| layer.state.get_tag(tag));
+        if frozen.is_some() { Ok(frozen) } else { tag_last(&self.index, tag) }
+    }
+}
+
+/// Empties `map`. It keeps its memory for the next entry, unless this one was unusually large.
+fn clear<K, V>(map: &mut FixedMap<K, V>) {
+    if map.capacity() > 1024 { *map = FixedMap::default() } else { map.clear() }
 }
 
 impl State for Heads {
@@ -228,7 +210,10 @@ impl State for Heads {
     }
 
     fn append(&mut self, name: &StreamName, offset: Offset, writer: AttemptId) -> u64 {
-        if let Some(head) = self.prefetched.streams.remove(name) {
+        // A removal hashes the name even if the map is empty.
+        if !self.prefetched.streams.is_empty()
+            && let Some(head) = self.prefetched.streams.remove(name)
+        {
             self.memtable.state.put_stream(name, head);
         }
         self.memtable.state.append(name, offset, writer)
@@ -261,7 +246,7 @@ impl State for Heads {
     }
 
     fn get_key(&self, key: &IdempotencyKey) -> Option<KeyHead> {
-        let mut frozen = self.older.iter().flat_map(OlderLayers::newest_first);
+        let mut frozen = self.frozen().iter().rev();
         let recent = self.memtable.state.get_key(key);
         let recent = recent.or_else(|| frozen.find_map(|layer| layer.state.get_key(key)));
         recent.or_else(|| self.prefetched.keys.get(key).copied())

@@ -6,8 +6,8 @@ mod interner;
 mod last_events;
 pub(crate) mod pages;
 
-use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,15 +15,16 @@ use catga_core::{
     AttemptId, EventMeta, MessageId, NewEvent, Offset, Position, RecordedEvent, StreamName, Tag,
     Timestamp,
 };
-use catga_engine::{Effect, IdempotencyKey, Metadata, RecordWrite, RecordedAnswer};
+use catga_engine::{Effect, FixedMap, IdempotencyKey, Metadata, RecordWrite, RecordedAnswer};
 use parking_lot::Mutex;
 
 use self::chunked_list::ChunkedList;
 use self::interner::{Interner, NameNumber};
 use self::last_events::LastEvents;
+use crate::RecordedOutcome;
+use crate::gather::Gather;
 use crate::storage::record::{Record, RecordEncoder, StreamLink, add_metadata};
 use crate::storage::wide_effect::ByStream;
-use crate::{AnswerVersion, RecordedOutcome};
 
 /// All effects that counted after the base offset, and their events.
 ///
@@ -40,7 +41,7 @@ pub(crate) struct History {
     events: ChunkedList<StoredEvent>,
     last_events: LastEvents,
     /// Of the wide effects in which a reader has looked for a stream.
-    by_stream: Mutex<BTreeMap<Offset, Arc<ByStream>>>,
+    by_stream: Mutex<FixedMap<Offset, Arc<ByStream>>>,
     interner: Interner,
     /// Shared by all events without tags.
     no_tags: Arc<[Tag]>,
@@ -91,10 +92,6 @@ struct StoredEvent {
 }
 
 impl StoredEvent {
-    fn stream(&self) -> &StreamName {
-        &self.stream
-    }
-
     fn previous(&self) -> Option<usize> {
         self.previous.map(|index| index.get() - 1)
     }
@@ -124,18 +121,9 @@ impl History {
         self.base
     }
 
-    /// Adds the next counted effect. `versions` are those of its events.
-    pub(crate) fn push(&mut self, effect: Effect, versions: &[u64]) {
-        self.push_with_key(effect, versions, None);
-    }
-
-    /// As [`push`](Self::push). The idempotency key of the effect is kept if it has an expiry.
-    pub(crate) fn push_with_key(
-        &mut self,
-        effect: Effect,
-        versions: &[u64],
-        expires_ms: Option<u64>,
-    ) {
+    /// Adds the next counted effect. `versions` are those of its events. Its idempotency key
+    /// is kept if it has an expiry.
+    pub(crate) fn push(&mut self, effect: Effect, versions: &[u64], expires_ms: Option<u64>) {
         let effect_index = self.effects.len();
         let Effect { id, at, metadata, attempt, records, key, payload_hash, .. } = effect;
         let key = key.zip(expires_ms);
@@ -171,8 +159,7 @@ impl History {
     /// index of its previous event.
     fn extend(&mut self, stream: StreamName) -> (StreamName, Option<NonZeroUsize>) {
         let events = &self.events;
-        let name_of = |index| events.get(index).map(StoredEvent::stream);
-        let previous = self.last_events.replace(&stream, events.len(), name_of);
+        let previous = self.last_events.replace(&stream, events);
         match previous.and_then(|previous| Some((previous, events.get(previous)?))) {
             None => (stream, None),
             Some((index, last)) => (last.stream.clone(), NonZeroUsize::new(index + 1)),
@@ -206,43 +193,34 @@ impl History {
         &self,
         offset: Offset,
     ) -> Option<(RecordedOutcome, Option<crate::Annotation>)> {
-        let effect = self.effects.get(self.index_of(offset)?)?;
+        let effect = self.stored(offset)?;
         Some((self.outcome(offset)?, crate::Annotation::of(&effect.records)))
     }
 
     /// The answer of the effect at `offset`; none if it is not in this history.
     pub(crate) fn outcome(&self, offset: Offset) -> Option<RecordedOutcome> {
-        let effect = self.effects.get(self.index_of(offset)?)?;
-        let (refused, payload) = match &effect.answer {
-            RecordedAnswer::None => (false, Bytes::new()),
-            RecordedAnswer::Reply(payload) => (false, payload.clone()),
-            RecordedAnswer::Rejection(payload) => (true, payload.clone()),
-        };
-        let version = AnswerVersion::of(&effect.records);
-        let code = RecordedOutcome::code_in(&effect.records);
+        let effect = self.stored(offset)?;
         let tenant = effect.metadata.as_ref().and_then(|metadata| metadata.tenant.clone());
-        Some(RecordedOutcome { message_id: effect.id, refused, payload, code, version, tenant })
+        Some(RecordedOutcome::of(effect.id, &effect.answer, &effect.records, tenant))
     }
 
     /// The digest of the command whose effect is at `offset`; none if it is not in this history.
     pub(crate) fn digest(&self, offset: Offset) -> Option<u64> {
-        Some(self.effects.get(self.index_of(offset)?)?.digest)
+        Some(self.stored(offset)?.digest)
     }
 
     /// The id and the cause of the effect at `offset`; none if it is not in this history.
     pub(crate) fn ids(&self, offset: Offset) -> Option<(MessageId, Option<MessageId>)> {
-        let effect = self.effects.get(self.index_of(offset)?)?;
+        let effect = self.stored(offset)?;
         Some((effect.id, effect.metadata.as_ref().and_then(|metadata| metadata.causation)))
     }
 
     /// The effect at `offset`, without the links to earlier events; none if it is not in this history.
     pub(crate) fn unlinked_record(&self, offset: Offset) -> Option<Record> {
-        let stored = self.effects.get(self.index_of(offset)?)?;
-        let start = self.events_end(Offset(offset.0 - 1));
-        let events = || self.events.iter_from(start).take(stored.events_end - start);
-        let links = events().map(|it| StreamLink { version: it.version, previous: Offset::ZERO });
-        let key = stored.key.as_ref().map(|it| it.key.clone());
-        Some(Record::new(Effect { key, ..self.effect(stored, events()) }, links.collect()))
+        let key = self.stored(offset)?.key.as_ref().map(|it| it.key.clone());
+        let link = |it| StreamLink { version: self.event(it).version, previous: Offset::ZERO };
+        let links = self.events_at(offset).map(link).gather();
+        Some(Record::new(Effect { key, ..self.effect(offset)? }, links))
     }
 
     /// Adds the events of one stream after its version `after` to `events`, newest first. True if no older layer needs
@@ -253,8 +231,7 @@ impl History {
         after: u64,
         events: &mut Vec<RecordedEvent>,
     ) -> bool {
-        let name_of = |index| self.events.get(index).map(StoredEvent::stream);
-        let mut next = self.last_events.last(stream, name_of);
+        let mut next = self.last_events.last(stream, &self.events);
         while let Some(event) = next.and_then(|index| self.events.get(index)) {
             if event.version <= after {
                 return true;
@@ -271,8 +248,7 @@ impl History {
 
     /// The last effect with an event of the stream, if there is one.
     pub(crate) fn last_offset_of(&self, stream: &StreamName) -> Option<Offset> {
-        let name_of = |index| self.events.get(index).map(StoredEvent::stream);
-        let index = self.last_events.last(stream, name_of)?;
+        let index = self.last_events.last(stream, &self.events)?;
         Some(self.offset_at(self.events.get(index)?.effect))
     }
 
@@ -285,10 +261,9 @@ impl History {
         let (mut encoder, mut start) = (RecordEncoder::default(), 0);
         self.effects.iter_from(0).map(move |stored| {
             let own = std::mem::replace(&mut start, stored.events_end)..stored.events_end;
-            let own = own.filter_map(|index| self.events.get(index));
             let (effect, links) = encoder.parts();
             links.clear();
-            for event in own.clone() {
+            for event in own.clone().map(|index| self.event(index)) {
                 let previous = match event.previous().and_then(|index| self.events.get(index)) {
                     Some(previous) => self.offset_at(previous.effect),
                     None if event.version > 1 => below(&event.stream)?,
@@ -303,60 +278,40 @@ impl History {
         })
     }
 
-    /// All effects, in order, without their conditions.
-    pub(crate) fn effects(&self) -> impl Iterator<Item = Effect> + '_ {
-        let mut events = self.events.iter_from(0);
-        let mut start = 0;
-        self.effects.iter_from(0).map(move |effect| {
-            let count = effect.events_end - start;
-            start = effect.events_end;
-            self.effect(effect, events.by_ref().take(count))
-        })
+    /// The effect at `offset` without its conditions and its idempotency key, as a snapshot stores it.
+    pub(crate) fn effect(&self, offset: Offset) -> Option<Effect> {
+        let mut effect = Effect::default();
+        self.copy_effect(self.stored(offset)?, self.events_at(offset), &mut effect);
+        Some(effect)
     }
 
     /// The number of events up to the end of the effect at `offset`.
     fn events_end(&self, offset: Offset) -> usize {
-        let effect = self.index_of(offset).and_then(|index| self.effects.get(index));
-        match effect {
+        match self.stored(offset) {
             Some(effect) => effect.events_end,
             None if offset <= self.base => 0,
             None => self.events.len(),
         }
     }
 
-    /// The index of the effect at `offset`; none before the first.
-    fn index_of(&self, offset: Offset) -> Option<usize> {
-        usize::try_from(offset.0.checked_sub(self.base.0 + 1)?).ok()
+    fn stored(&self, offset: Offset) -> Option<&StoredEffect> {
+        self.effects.get(usize::try_from(offset.0.checked_sub(self.base.0 + 1)?).ok()?)
     }
 
     fn offset_at(&self, index: usize) -> Offset {
         Offset(self.base.0 + index as u64 + 1)
     }
 
-    fn effect<'a>(
-        &self,
-        stored: &StoredEffect,
-        events: impl Iterator<Item = &'a StoredEvent>,
-    ) -> Effect {
-        let mut effect = Effect::default();
-        self.copy_effect(stored, events, &mut effect);
-        effect
-    }
-
     /// Sets the stored fields of `effect`, and reuses its allocations.
-    fn copy_effect<'a>(
-        &self,
-        stored: &StoredEffect,
-        events: impl Iterator<Item = &'a StoredEvent>,
-        effect: &mut Effect,
-    ) {
+    fn copy_effect(&self, stored: &StoredEffect, events: Range<usize>, effect: &mut Effect) {
         (effect.id, effect.at, effect.attempt) = (stored.id, stored.at, stored.attempt);
         (effect.answer, effect.digest) = (stored.answer.clone(), stored.digest);
         effect.metadata = stored.metadata.as_deref().cloned().unwrap_or_default();
         stored.records[..].clone_into(&mut effect.records);
         let mut spare_name = effect.events.pop().map(|event| event.name);
         effect.events.clear();
-        effect.events.extend(events.map(|event| {
+        effect.events.extend(events.map(|index| {
+            let event = self.event(index);
             let name = &**self.interner.name(event.name);
             NewEvent {
                 stream: event.stream.clone(),

@@ -39,6 +39,7 @@ use tokio::sync::Notify;
 
 use self::table::Table;
 use self::table_dir::TableDir;
+use crate::gather::Gather;
 use crate::storage::segment::SegmentError;
 
 pub(crate) use self::scrub::IndexScrub;
@@ -129,8 +130,8 @@ impl Index {
     }
 
     fn with_tables(self, tables: &[TableName]) -> Result<Self, SegmentError> {
-        let open = |name: &TableName| Ok(Arc::new(Table::open(&self.dir, *name)?));
-        let tables = tables.iter().map(open).collect::<Result<_, SegmentError>>()?;
+        let open = |name: &TableName| Table::open(&self.dir, *name).map(Arc::new);
+        let tables = tables.iter().map(open).try_gather()?;
         Ok(Self { dir: self.dir, tables: Arc::new(tables) })
     }
 
@@ -170,12 +171,12 @@ impl Index {
 
     /// The names of its tables, newest first.
     pub(crate) fn tables(&self) -> Vec<TableName> {
-        self.tables.iter().map(|table| table.name()).collect()
+        self.tables.iter().map(|table| table.name).gather()
     }
 
     /// Identifies its tables, newest first.
     pub(crate) fn fingerprints(&self) -> Vec<TableFingerprint> {
-        self.tables.iter().map(|table| table.fingerprint()).collect()
+        self.tables.iter().map(|table| table.fingerprint()).gather()
     }
 
     /// An unused name for a table from another node.
@@ -216,6 +217,6 @@ impl Index {
     /// The error of an invalid value in the index.
     #[cold]
     pub(crate) fn foreign(&self, what: &'static str) -> SegmentError {
-        SegmentError::Foreign { path: self.dir.path.clone(), what }
+        SegmentError::foreign(&self.dir.path, what)
     }
 }

@@ -14,10 +14,10 @@ use std::path::Path;
 
 use bytes::{Buf, BufMut, Bytes};
 use catga_core::{EventMeta, Offset, Position, RecordedEvent};
-use catga_engine::{Effect, Entry, Metadata, RecordedAnswer};
+use catga_engine::{Effect, Entry, Metadata};
 
+use crate::RecordedOutcome;
 use crate::storage::segment::SegmentError;
-use crate::{AnswerVersion, RecordedOutcome};
 
 pub(crate) use self::removed::RemovedParts;
 
@@ -88,12 +88,13 @@ impl Record {
     /// Decodes a record of the file at `path`.
     pub(crate) fn decode_in(path: &Path, bytes: Bytes) -> Result<Self, SegmentError> {
         let what = "cannot decode one of its records";
-        Self::decode(bytes).ok_or_else(|| SegmentError::Foreign { path: path.to_owned(), what })
+        Self::decode(bytes).ok_or_else(|| SegmentError::foreign(path, what))
     }
 
     /// The recorded answer of the command.
     pub(crate) fn outcome(&self) -> RecordedOutcome {
-        outcome(&self.effect)
+        let Effect { id, answer, records, metadata, .. } = &self.effect;
+        RecordedOutcome::of(*id, answer, records, metadata.tenant.clone())
     }
 
     /// The events as readers get them.
@@ -194,18 +195,6 @@ pub(crate) fn add_metadata(meta: &mut EventMeta, command: &Metadata) {
     meta.principal = command.principal.clone();
     meta.tenant = command.tenant.clone();
     meta.trace = command.trace;
-}
-
-fn outcome(effect: &Effect) -> RecordedOutcome {
-    let (refused, payload) = match &effect.answer {
-        RecordedAnswer::None => (false, Bytes::new()),
-        RecordedAnswer::Reply(payload) => (false, payload.clone()),
-        RecordedAnswer::Rejection(payload) => (true, payload.clone()),
-    };
-    let version = AnswerVersion::of(&effect.records);
-    let code = RecordedOutcome::code_in(&effect.records);
-    let tenant = effect.metadata.tenant.clone();
-    RecordedOutcome { message_id: effect.id, refused, payload, code, version, tenant }
 }
 
 #[cfg(test)]

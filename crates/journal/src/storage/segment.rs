@@ -22,6 +22,7 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use error::AtPath;
 pub use error::SegmentError;
 pub(crate) use frame::frame_bytes;
 pub use frame::{Frame, FrameKind, PAYLOAD_MAX};
@@ -39,4 +40,6 @@ const FORMAT: u32 = 1;
 /// The bytes per sync of background writes: few enough not to delay the log's own syncs on the same
 /// disk, and enough to keep the number of syncs low.
 pub(crate) const SYNC_BYTES: u64 = 512 << 10;
-pub(crate) use self::single_frame::unfinished;
+pub(crate) use self::single_frame::{
+    list_if_found, remove_if_found, remove_with_extension, unfinished,
+};

@@ -6,15 +6,15 @@ mod causes;
 mod summary;
 mod terms;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use catga_core::Offset;
+use catga_core::sorted::VecSet;
 use catga_host::Files;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::storage::segment::{FileKind, SegmentError, read_whole, write_whole};
+use crate::storage::segment::{AtPath, FileKind, SegmentError, read_whole, write_whole};
 use crate::{EffectSearch, Search};
 
 pub(crate) use self::causes::Causes;
@@ -31,8 +31,8 @@ pub(crate) struct Summaries<B> {
     files: Arc<dyn Files>,
     dir: PathBuf,
     incarnation: u64,
-    /// The last offset of each file, by its first. Listed at the first use, so that a start does not wait for it.
-    ranges: OnceLock<Mutex<BTreeMap<u64, u64>>>,
+    /// The first and the last offset of each file. Listed at the first use, so that a start does not wait for it.
+    ranges: OnceLock<Mutex<VecSet<(u64, u64)>>>,
     /// The summary that was read last: a reader queries it again after each page.
     recent: Mutex<Option<Arc<Summary<B>>>>,
 }
@@ -85,10 +85,10 @@ impl<B: Block> Summaries<B> {
     pub(crate) async fn add(&self, builder: SummaryBuilder<B>) -> Result<(), SegmentError> {
         let summary = builder.finish();
         let (first, last) = (summary.first(), summary.last());
-        self.files.create_dir(&self.dir).await.map_err(|e| SegmentError::io(&self.dir, e))?;
+        self.files.create_dir(&self.dir).await.at(&self.dir)?;
         let (path, payload) = (self.path(first, last), summary.encode());
         write_whole(&*self.files, &path, FileKind::Summary, self.incarnation, &payload).await?;
-        self.ranges().insert(first, last);
+        self.ranges().insert((first, last));
         Ok(())
     }
 
@@ -97,7 +97,9 @@ impl<B: Block> Summaries<B> {
         let recent = || self.recent.lock();
         let known = recent().clone().filter(|it| (it.first()..=it.last()).contains(&offset));
         known.or_else(|| {
-            let (&first, &last) = self.ranges().range(..=offset).next_back()?;
+            let ranges = self.ranges();
+            let (first, last) = *ranges[..ranges.partition_point(|it| it.0 <= offset)].last()?;
+            drop(ranges);
             let summary = Arc::new(self.read(first, (offset <= last).then_some(last)?)?);
             *recent() = Some(Arc::clone(&summary));
             Some(summary)
@@ -118,7 +120,7 @@ impl<B: Block> Summaries<B> {
             tracing::warn!(path = %path.display(), "cannot read a summary of the history; building it again");
             // If the removal fails, a new summary replaces the file, or the next start detects it again.
             let _ = self.files.remove(&path);
-            self.ranges().remove(&first);
+            self.ranges().remove(&(first, last));
         }
         summary
     }
@@ -127,7 +129,7 @@ impl<B: Block> Summaries<B> {
         self.dir.join(format!("{first:016x}-{last:016x}{}", B::EXTENSION))
     }
 
-    fn ranges(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
+    fn ranges(&self) -> MutexGuard<'_, VecSet<(u64, u64)>> {
         let ranges = self.ranges.get_or_init(|| {
             // Summaries that are not listed are built again.
             let names = self.files.list(&self.dir).unwrap_or_default();

@@ -5,6 +5,7 @@ use std::ops::Range;
 use catga_core::sorted;
 use catga_core::{Offset, StreamName};
 
+use super::partition::partition_point;
 use crate::EventScan;
 
 /// An effect with fewer events is cheap to read as a whole.
@@ -43,14 +44,7 @@ pub(crate) fn next_part(
     if count < WIDE_EVENTS {
         return (0..count, None);
     }
-    let (mut low, mut high) = (0, count);
-    while low < high {
-        let middle = low.midpoint(high);
-        match scan.is_ahead(offset, key(middle)) == scan.is_back {
-            true => low = middle + 1,
-            false => high = middle,
-        }
-    }
+    let low = partition_point(count, |place| scan.is_ahead(offset, key(place)) == scan.is_back);
     if scan.is_back {
         let start = low.saturating_sub(limit.max(1));
         (start..low, (start > 0).then(|| key(start).0))

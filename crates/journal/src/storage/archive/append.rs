@@ -10,23 +10,28 @@ use super::sealed::SealedSegment;
 use super::segment_dir::SegmentName;
 use super::tail::TailSegment;
 use super::{Archive, LOCATIONS, RECORD};
-use crate::storage::segment::{FileKind, Head, SYNC_BYTES, SegmentError, SegmentWriter};
+use crate::storage::segment::{AtPath, FileKind, Head, SYNC_BYTES, SegmentError, SegmentWriter};
 
 /// The smallest size that can be allocated for a new file.
 const HEADER_BYTES: u64 = 64;
 
-pub(super) async fn append(
-    archive: &Archive,
-    records: impl Iterator<Item = Result<Bytes, SegmentError>>,
-) -> Result<Archive, SegmentError> {
-    archive.tail.check(&archive.dir)?;
-    let mut appender = Appender { archive: archive.clone(), writer: None, created: Vec::new() };
-    match appender.run(records).await {
-        Ok(()) => Ok(appender.archive),
-        Err(error) => {
-            appender.free_space(archive);
-            Err(error)
+impl Archive {
+    /// Appends records. They are durable on return.
+    ///
+    /// # Errors
+    /// The first error in `records`, or an I/O error, such as a full disk. This archive is then
+    /// unchanged, as after a cancellation, and may be appended to again.
+    pub(crate) async fn append(
+        &self,
+        records: impl Iterator<Item = Result<Bytes, SegmentError>>,
+    ) -> Result<Self, SegmentError> {
+        self.tail.check(&self.dir)?;
+        let mut appender = Appender { archive: self.clone(), writer: None, created: Vec::new() };
+        if let Err(error) = appender.run(records).await {
+            appender.free_space(self);
+            return Err(error);
         }
+        Ok(appender.archive)
     }
 }
 
@@ -56,19 +61,16 @@ impl Appender {
                 continue;
             }
             if at - writer.end() >= SYNC_BYTES {
-                writer.write()?;
-                writer.sync().await?;
+                writer.commit().await?;
             }
             self.writer = Some(writer);
         }
         if let Some(mut writer) = self.writer.take() {
-            writer.write()?;
-            writer.sync().await?;
+            writer.commit().await?;
         }
         if !self.created.is_empty() {
             let dir = &self.archive.dir;
-            let synced = dir.files.sync_dir(&dir.path).await;
-            synced.map_err(|error| SegmentError::io(&dir.path, error))?;
+            dir.files.sync_dir(&dir.path).await.at(&dir.path)?;
         }
         Ok(())
     }
@@ -85,7 +87,7 @@ impl Appender {
         }
         let path = dir.path(tail.name());
         // A failed attempt may have left a file.
-        dir.remove(tail.name()).map_err(|error| SegmentError::io(&path, error))?;
+        dir.remove(tail.name()).at(&path)?;
         let writer = create(&*dir.files, &path, tail.first, record)?;
         self.created.push(tail.name());
         tail.reader = Some(writer.reader().clone());
@@ -140,8 +142,7 @@ pub(super) async fn seal(
         first += LOCATIONS_PER_FRAME;
     }
     writer.seal();
-    writer.write()?;
-    writer.sync().await?;
+    writer.commit().await?;
     let (first, last, hash) = (records.first, records.last(), records.hash);
     Ok(SealedSegment { first, last, length: writer.end(), hash, generation: 0 })
 }

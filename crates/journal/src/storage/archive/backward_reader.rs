@@ -54,13 +54,13 @@ impl<'a> BackwardReader<'a> {
         let mut read = || {
             let mut window = match self.window.take().filter(|window| window.first == first) {
                 Some(window) => window,
-                None => Window::new(
-                    first,
-                    match sealed {
+                None => {
+                    let reader = match sealed {
                         Some(sealed) => dir.sealed(sealed.name())?,
                         None => tail.reader(dir)?.clone(),
-                    },
-                ),
+                    };
+                    Window { first, reader, start: 0, bytes: Bytes::new(), last: 0, run_start: 0 }
+                }
             };
             let (at, end) = match sealed {
                 Some(sealed) => sealed.locate(dir, &window.reader, offset)?,
@@ -75,10 +75,6 @@ impl<'a> BackwardReader<'a> {
 }
 
 impl Window {
-    fn new(first: u64, reader: SegmentReader) -> Self {
-        Self { first, reader, start: 0, bytes: Bytes::new(), last: 0, run_start: 0 }
-    }
-
     /// Reads the record `offset`, which is between `at` and `end` in the file.
     fn read(&mut self, offset: u64, at: u64, end: u64) -> Result<Bytes, SegmentError> {
         if !(at..=at + CLOSE_BYTES).contains(&self.last) {

@@ -1,9 +1,8 @@
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
-
+use catga_core::sorted::{VecMap, VecSet};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::gather::Gather;
 use crate::storage::segment::SegmentError;
 
 /// The segments found corrupt, to be repaired. It outlives the archive, since a repair returns a
@@ -11,7 +10,7 @@ use crate::storage::segment::SegmentError;
 #[derive(Debug, Default)]
 pub(crate) struct CorruptSegments {
     /// By first offset, with the error once the scrub has confirmed it.
-    segments: Mutex<BTreeMap<u64, Option<String>>>,
+    segments: Mutex<VecMap<u64, Option<String>>>,
     noticed: Notify,
 }
 
@@ -19,8 +18,9 @@ impl CorruptSegments {
     /// Reports that the segment with the first offset `first` cannot be read.
     #[cold]
     pub(crate) fn report(&self, first: u64, error: &SegmentError) {
-        if let Entry::Vacant(entry) = self.segments.lock().entry(first) {
-            entry.insert(None);
+        let mut segments = self.segments.lock();
+        if !segments.contains_key(&first) {
+            segments.insert(first, None);
             tracing::error!(%error, "history segment is corrupt");
             self.noticed.notify_one();
         }
@@ -35,7 +35,7 @@ impl CorruptSegments {
 
     /// The errors that the scrub has confirmed. Each names its file.
     pub(crate) fn confirmed(&self) -> Vec<String> {
-        self.segments.lock().values().flatten().cloned().collect()
+        self.segments.lock().values().flatten().cloned().gather()
     }
 
     /// Marks the segment with the first offset `first` as repaired.
@@ -44,7 +44,7 @@ impl CorruptSegments {
     }
 
     /// The first offsets of the corrupt segments.
-    pub(crate) fn segments(&self) -> BTreeSet<u64> {
+    pub(crate) fn segments(&self) -> VecSet<u64> {
         self.segments.lock().keys().copied().collect()
     }
 

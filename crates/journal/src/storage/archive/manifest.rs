@@ -2,9 +2,11 @@
 //! for each its first and last offset, length and hash; the first and last offset of the tail, its
 //! end and its hash; for each compacted segment its first offset, its generation and two zeros.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 
 use super::sealed::SealedSegment;
+use crate::gather::Gather;
+use crate::storage::numbers;
 
 /// The segments of an archive, as a checkpoint records them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,16 +30,15 @@ pub(crate) struct TailState {
 
 impl ArchiveManifest {
     pub(crate) fn encode(&self) -> Bytes {
-        let mut bytes = BytesMut::new();
-        bytes.put_u64_le(self.sealed.len() as u64);
-        let sealed = self.sealed.iter();
-        let sealed = sealed.map(|sealed| [sealed.first, sealed.last, sealed.length, sealed.hash]);
-        let TailState { first, last, end, hash } = self.tail;
-        let compacted = self.sealed.iter().filter(|sealed| sealed.generation > 0);
-        let compacted = compacted.map(|sealed| [sealed.first, sealed.generation, 0, 0]);
-        let all = sealed.chain([[first, last, end, hash]]).chain(compacted);
-        all.flatten().for_each(|number| bytes.put_u64_le(number));
-        bytes.freeze()
+        let mut rows = vec![self.sealed.len() as u64];
+        for sealed in &self.sealed {
+            rows.extend([sealed.first, sealed.last, sealed.length, sealed.hash]);
+        }
+        rows.extend([self.tail.first, self.tail.last, self.tail.end, self.tail.hash]);
+        for compacted in self.sealed.iter().filter(|sealed| sealed.generation > 0) {
+            rows.extend([compacted.first, compacted.generation, 0, 0]);
+        }
+        numbers::encode(&rows)
     }
 
     /// None if the bytes are not a manifest, or its offsets have gaps.
@@ -45,11 +46,7 @@ impl ArchiveManifest {
         let count = usize::try_from(bytes.try_get_u64_le().ok()?).ok()?;
         let mut lines = Vec::new();
         while bytes.has_remaining() {
-            let mut line = [0; 4];
-            for number in &mut line {
-                *number = bytes.try_get_u64_le().ok()?;
-            }
-            lines.push(line);
+            lines.push(numbers::take::<4>(&mut bytes)?);
         }
         let (sealed, rest) = lines.split_at_checked(count)?;
         let (&[first, last, end, hash], compacted) = rest.split_first()?;
@@ -60,7 +57,7 @@ impl ArchiveManifest {
                 .next_if(|line| matches!(line, [own, 1..=u64::MAX, 0, 0] if *own == first));
             SealedSegment { first, last, length, hash, generation: own.map_or(0, |line| line[1]) }
         });
-        let manifest = Self { sealed: sealed.collect(), tail };
+        let manifest = Self { sealed: sealed.gather(), tail };
         (compacted.next().is_none() && manifest.is_dense()).then_some(manifest)
     }
 

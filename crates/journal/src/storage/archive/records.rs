@@ -23,10 +23,9 @@ impl RecordIter {
     }
 
     fn open_segment(&self) -> Result<(SegmentReader, Scan, u64), SegmentError> {
-        let Archive { dir, sealed, tail } = &self.archive;
-        let (reader, at, end, last) = match self.archive.sealed_index_of(self.next) {
-            Some(index) => {
-                let sealed = &sealed[index];
+        let Archive { dir, tail, .. } = &self.archive;
+        let (reader, at, end, last) = match self.archive.sealed_with(self.next) {
+            Some(sealed) => {
                 let reader = dir.sealed(sealed.name())?;
                 let (at, _) = sealed.locate(dir, &reader, self.next)?;
                 let end = sealed.locations_start(&reader)?;
@@ -47,7 +46,7 @@ impl RecordIter {
             Some(segment) => segment,
             None => self.open_segment()?,
         };
-        let Some(frame) = scan.next()? else { return Err(scan.missing()) };
+        let frame = scan.expect_next()?;
         let bytes = record(&reader, frame, self.next)?;
         let offset = Offset(self.next);
         if self.next < last {
@@ -69,9 +68,9 @@ impl Iterator for RecordIter {
         let step = self.step();
         if let Err(error) = &step {
             self.failed = true;
-            let Archive { dir, sealed, tail } = &self.archive;
-            let index = self.archive.sealed_index_of(next);
-            dir.report_if_corrupt(index.map_or(tail.first, |index| sealed[index].first), error);
+            let Archive { dir, tail, .. } = &self.archive;
+            let first = self.archive.sealed_with(next).map_or(tail.first, |sealed| sealed.first);
+            dir.report_if_corrupt(first, error);
         }
         Some(step)
     }
@@ -83,11 +82,11 @@ pub(crate) fn read_segment(
     reader: &SegmentReader,
     (first, last): (u64, u64),
     hash: u64,
-    mut each: impl FnMut(Offset, Bytes) -> Result<bool, SegmentError>,
+    each: &mut dyn FnMut(Offset, Bytes) -> Result<bool, SegmentError>,
 ) -> Result<bool, SegmentError> {
     let (mut scan, mut found) = (reader.scan(), 0);
     for offset in first..=last {
-        let Some(frame) = scan.next()? else { return Err(scan.missing()) };
+        let frame = scan.expect_next()?;
         let bytes = record(reader, frame, offset)?;
         found = extend_hash(found, &bytes);
         if !each(Offset(offset), bytes)? {

@@ -7,8 +7,8 @@ use catga_core::Offset;
 use catga_host::Open;
 
 use super::tail::TailSegment;
-use super::{Archive, CorruptSegments, SegmentName};
-use crate::storage::segment::{SegmentError, frame_bytes};
+use super::{Archive, CorruptSegments, SealedSegment, SegmentName, TailState};
+use crate::storage::segment::{AtPath, SegmentError, frame_bytes};
 use crate::{HistoryPart, HistorySegment};
 
 impl Archive {
@@ -64,23 +64,12 @@ impl Archive {
 
     /// The expected contents of the segment with the first offset `first`.
     pub(crate) fn segment(&self, first: u64) -> Option<HistorySegment> {
-        let sealed = self.sealed.binary_search_by_key(&first, |sealed| sealed.first);
-        if let Ok(index) = sealed {
-            let sealed = self.sealed[index];
-            return Some(HistorySegment {
-                first,
-                last: sealed.last,
-                hash: sealed.hash,
-                is_sealed: true,
-            });
+        if let Some(SealedSegment { last, hash, .. }) = self.sealed_from(first) {
+            return Some(HistorySegment { first, last, hash, is_sealed: true });
         }
-        let tail = self.tail.state();
-        (tail.first == first && tail.end > 0).then_some(HistorySegment {
-            first,
-            last: tail.last,
-            hash: tail.hash,
-            is_sealed: false,
-        })
+        let TailState { last, hash, end, .. } = self.tail.state();
+        let tail = HistorySegment { first, last, hash, is_sealed: false };
+        (self.tail.first == first && end > 0).then_some(tail)
     }
 
     /// The file of the segment with the first offset `first`.
@@ -98,19 +87,17 @@ impl Archive {
     ) -> Result<Option<HistoryPart>, SegmentError> {
         let Some(length) = self.length_of(wanted)? else { return Ok(None) };
         let path = self.dir.path(self.name_of(wanted.first));
-        let io = |error| SegmentError::io(&path, error);
-        let file = self.dir.files.open(&path, Open::Read).map_err(io)?;
+        let file = self.dir.files.open(&path, Open::Read).at(&path)?;
         let rest = usize::try_from(length.saturating_sub(offset)).unwrap_or(usize::MAX);
         let mut part = BytesMut::zeroed(bytes.min(rest));
-        file.read_at(&mut part, offset).map_err(io)?;
+        file.read_at(&mut part, offset).at(&path)?;
         Ok(Some(HistoryPart { length, bytes: part.freeze() }))
     }
 
     /// The size of this node's file up to the last record of `wanted`, if it has these records.
     fn length_of(&self, wanted: &HistorySegment) -> Result<Option<u64>, SegmentError> {
         let HistorySegment { first, last, hash, is_sealed } = *wanted;
-        let index = self.sealed.binary_search_by_key(&first, |sealed| sealed.first).ok();
-        let sealed = index.map(|index| self.sealed[index]);
+        let sealed = self.sealed_from(first);
         if is_sealed {
             let same = sealed.filter(|own| (own.last, own.hash) == (last, hash));
             return Ok(same.map(|own| own.length));

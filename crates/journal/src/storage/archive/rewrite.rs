@@ -12,7 +12,7 @@ use catga_core::Offset;
 
 use super::tail::TailSegment;
 use super::{Archive, RECORD, SealedSegment, SegmentName, append};
-use crate::storage::segment::{SYNC_BYTES, SegmentError, unfinished};
+use crate::storage::segment::{AtPath, SYNC_BYTES, SegmentError, unfinished};
 
 /// A durable file with a later generation of a segment, under a temporary name.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl Archive {
         records: impl Iterator<Item = Result<Bytes, SegmentError>>,
     ) -> Result<RewrittenSegment, SegmentError> {
         let (files, own) = (&*self.dir.files, self.dir.path(name));
-        let path = unfinished(files, &own).map_err(|error| SegmentError::io(&own, error))?;
+        let path = unfinished(files, &own).at(&own)?;
         let written = async {
             let (mut writer, mut written) = (None, TailSegment::new(name.first));
             for record in records {
@@ -53,8 +53,7 @@ impl Archive {
                 let at = writer.push(RECORD, written.last() + 1, &[&record]);
                 written.push(at, &record);
                 if at - writer.end() >= SYNC_BYTES {
-                    writer.write()?;
-                    writer.sync().await?;
+                    writer.commit().await?;
                 }
             }
             let writer = writer.ok_or_else(|| self.dir.foreign("a segment has no records"))?;
@@ -77,10 +76,8 @@ impl Archive {
     /// may be installed or removed meanwhile.
     pub(crate) async fn install(&self, rewritten: &RewrittenSegment) -> Result<Self, SegmentError> {
         let (dir, RewrittenSegment { sealed, path }) = (&self.dir, rewritten);
-        let renamed = dir.files.rename(path, &dir.path(sealed.name()));
-        renamed.map_err(|error| SegmentError::io(path, error))?;
-        let synced = dir.files.sync_dir(&dir.path).await;
-        synced.map_err(|error| SegmentError::io(&dir.path, error))?;
+        dir.files.rename(path, &dir.path(sealed.name())).at(path)?;
+        dir.files.sync_dir(&dir.path).await.at(&dir.path)?;
         // Any reported corruption was in the replaced file.
         self.corrupt_segments().mark_repaired(sealed.first);
         Ok(self.with_generation(*sealed))
@@ -105,8 +102,7 @@ impl Archive {
     pub(crate) fn other_generations(&self) -> io::Result<Vec<SegmentName>> {
         let mut names = self.dir.segments()?;
         names.retain(|name| {
-            let own = self.sealed_with(name.first);
-            own.is_some_and(|own| own.first == name.first && own.generation != name.generation)
+            self.sealed_from(name.first).is_some_and(|own| own.generation != name.generation)
         });
         Ok(names)
     }

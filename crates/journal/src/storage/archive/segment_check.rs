@@ -62,20 +62,16 @@ impl SegmentCheck {
         let ExpectedSegment { first, last, hash, length, is_sealed, own } = self.expected;
         debug_assert!(reader.head().kind == FileKind::History, "SegmentReader::of checks the kind");
         if reader.head().first != first {
-            let path = reader.path().to_owned();
-            return Err(SegmentError::Foreign {
-                path,
-                what: "its first offset is not the expected one",
-            });
+            let what = "its first offset is not the expected one";
+            return Err(SegmentError::foreign(reader.path(), what));
         }
         let mut scan = reader.scan_received(self.verified, has);
         while self.verifier.next() <= last && self.verifier.next_record(reader, &mut scan)? {
             self.verified = scan.at();
             let has_own = own.is_some_and(|(own, _)| self.verifier.next() == own + 1);
-            if has_own && own.is_some_and(|(_, hash)| self.verifier.hash() != hash) {
-                let path = reader.path().to_owned();
+            if has_own && own.is_some_and(|(_, hash)| self.verifier.read.hash != hash) {
                 let what = "its records differ from this node's history";
-                return Err(SegmentError::Foreign { path, what });
+                return Err(SegmentError::foreign(reader.path(), what));
             }
         }
         self.verified = scan.at();
@@ -88,7 +84,7 @@ impl SegmentCheck {
         self.verifier.check_hash(reader, hash)?;
         match is_sealed {
             true => self.verifier.check_end(reader, reader.scan_from(self.verified), length),
-            false if self.verifier.end() == length => Ok(()),
+            false if self.verifier.read.end == length => Ok(()),
             false => Err(reader.corrupt(length, "its last record does not end at the file's end")),
         }
     }

@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_host::Files;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quick_cache::UnitWeighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
 use super::ArchiveOptions;
-use crate::storage::segment::{FileKind, SegmentError, SegmentReader};
+use crate::gather::Gather;
+use crate::storage::segment::{FileKind, SegmentError, SegmentReader, remove_if_found};
 
 const EXTENSION: &str = ".history";
 
@@ -101,11 +102,11 @@ impl SegmentDir {
 
     /// Returns a sealed segment, from the cache if possible.
     pub(super) fn sealed(&self, name: SegmentName) -> Result<SegmentReader, SegmentError> {
-        if let Some((_, reader)) = self.lock_open().iter().rev().find(|(open, _)| *open == name) {
+        if let Some((_, reader)) = self.open.lock().iter().rev().find(|(open, _)| *open == name) {
             return Ok(reader.clone());
         }
         let reader = self.open(name)?;
-        let mut open = self.lock_open();
+        let mut open = self.open.lock();
         if open.len() >= OPEN_MAX {
             open.pop_front();
         }
@@ -132,25 +133,18 @@ impl SegmentDir {
     /// All segments in the directory.
     pub(super) fn segments(&self) -> io::Result<Vec<SegmentName>> {
         let names = self.files.list(&self.path)?;
-        Ok(names.iter().filter_map(|name| SegmentName::parse(name)).collect())
+        Ok(names.iter().filter_map(|name| SegmentName::parse(name)).gather())
     }
 
     /// Drops what is cached of a segment, since another file may get the same name.
     pub(super) fn close(&self, name: SegmentName) {
-        self.lock_open().retain(|(open, _)| *open != name);
+        self.open.lock().retain(|(open, _)| *open != name);
         self.locations.clear();
     }
 
     pub(super) fn remove(&self, name: SegmentName) -> io::Result<()> {
         self.close(name);
-        match self.files.remove(&self.path(name)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
-    }
-
-    fn lock_open(&self) -> MutexGuard<'_, VecDeque<(SegmentName, SegmentReader)>> {
-        self.open.lock()
+        remove_if_found(&*self.files, &self.path(name))
     }
 
     #[cold]
@@ -160,6 +154,6 @@ impl SegmentDir {
 
     #[cold]
     pub(super) fn foreign(&self, what: &'static str) -> SegmentError {
-        SegmentError::Foreign { path: self.path.clone(), what }
+        SegmentError::foreign(&self.path, what)
     }
 }

@@ -1,42 +1,25 @@
 use bytes::Bytes;
 
-use super::locations::{LOCATIONS_PER_FRAME, RecordLocations};
+use super::locations::LOCATIONS_PER_FRAME;
+use super::tail::TailSegment;
 use super::{LOCATIONS, RECORD};
-use crate::storage::rolling_hash::extend_hash;
-use crate::storage::segment::{Frame, Scan, SegmentError, SegmentReader, Tail, frame_bytes};
+use crate::storage::segment::{Frame, Scan, SegmentError, SegmentReader, Tail};
 
 /// Verifies a segment record by record, down to the last byte.
 #[derive(Debug)]
 pub(super) struct SegmentVerifier {
-    first: u64,
-    locations: RecordLocations,
-    hash: u64,
-    /// The end of the last record.
-    end: u64,
+    /// The records that were read so far.
+    pub(super) read: TailSegment,
 }
 
 impl SegmentVerifier {
     pub(super) fn new(first: u64) -> Self {
-        Self { first, locations: RecordLocations::default(), hash: 0, end: 0 }
-    }
-
-    /// The number of records read.
-    pub(super) fn count(&self) -> u64 {
-        self.locations.len()
+        Self { read: TailSegment::new(first) }
     }
 
     /// The offset of the next record.
     pub(super) fn next(&self) -> u64 {
-        self.first + self.count()
-    }
-
-    pub(super) fn hash(&self) -> u64 {
-        self.hash
-    }
-
-    /// The end of the last record.
-    pub(super) fn end(&self) -> u64 {
-        self.end
+        self.read.first + self.read.locations.len()
     }
 
     /// Reads the next record; false if there is no valid frame.
@@ -46,11 +29,8 @@ impl SegmentVerifier {
         scan: &mut Scan,
     ) -> Result<bool, SegmentError> {
         let Some(frame) = scan.next()? else { return Ok(false) };
-        let at = frame.at;
-        let bytes = record(reader, frame, self.next())?;
-        self.locations.push(at);
-        self.hash = extend_hash(self.hash, &bytes);
-        self.end = at + frame_bytes(bytes.len());
+        let (at, bytes) = (frame.at, record(reader, frame, self.next())?);
+        self.read.push(at, &bytes);
         Ok(true)
     }
 
@@ -70,10 +50,10 @@ impl SegmentVerifier {
     }
 
     pub(super) fn check_hash(&self, reader: &SegmentReader, hash: u64) -> Result<(), SegmentError> {
-        if self.hash == hash {
+        if self.read.hash == hash {
             return Ok(());
         }
-        Err(reader.corrupt(self.end, "the hash of its records differs from the checkpoint's"))
+        Err(reader.corrupt(self.read.end, "the hash of its records differs from the checkpoint's"))
     }
 
     /// Verifies everything after the records of a sealed segment.
@@ -83,9 +63,9 @@ impl SegmentVerifier {
         mut scan: Scan,
         length: u64,
     ) -> Result<(), SegmentError> {
-        let mut next = self.first;
-        for expected in self.locations.frames(self.end) {
-            let Some(frame) = scan.next()? else { return Err(scan.missing()) };
+        let mut next = self.read.first;
+        for expected in self.read.locations.frames(self.read.end) {
+            let frame = scan.expect_next()?;
             let is_it = frame.kind == LOCATIONS && frame.position == next;
             if !is_it || frame.payload != expected {
                 return Err(reader.corrupt(frame.at, "the locations of its records are wrong"));

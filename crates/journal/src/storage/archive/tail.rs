@@ -1,9 +1,9 @@
 use bytes::Bytes;
 
+use super::TailState;
 use super::locations::RecordLocations;
 use super::segment_dir::{SegmentDir, SegmentName};
-use super::segment_verifier::record;
-use super::{TailState, record_bytes};
+use super::segment_verifier::{SegmentVerifier, record};
 use crate::storage::rolling_hash::extend_hash;
 use crate::storage::segment::{SegmentError, SegmentReader, frame_bytes};
 
@@ -59,30 +59,20 @@ impl TailSegment {
     /// batches, so they end elsewhere. Such a copy may be here if the node stopped while it
     /// installed a snapshot.
     pub(super) fn open(dir: &SegmentDir, known: &TailState) -> Result<Self, SegmentError> {
-        let mut tail = Self::new(known.first);
         if known.end == 0 {
-            return Ok(tail);
+            return Ok(Self::new(known.first));
         }
         let reader = dir.open(SegmentName::original(known.first))?;
-        let mut scan = reader.scan();
-        while tail.last() < known.last {
-            let Some(frame) = scan.next()? else { return Err(scan.missing()) };
-            let at = frame.at;
-            let bytes = record(&reader, frame, tail.last() + 1)?;
-            tail.push(at, &bytes);
-        }
-        if tail.hash != known.hash {
-            return Err(
-                reader.corrupt(tail.end, "the hash of its records differs from the checkpoint's")
-            );
-        }
-        tail.reader = Some(reader);
-        Ok(tail)
+        let mut verifier = SegmentVerifier::new(known.first);
+        verifier.read_to(&reader, &mut reader.scan(), known.last)?;
+        verifier.check_hash(&reader, known.hash)?;
+        Ok(Self { reader: Some(reader), ..verifier.read })
     }
 
     pub(super) fn push(&mut self, at: u64, record: &[u8]) {
         self.locations.push(at);
-        self.record_bytes += record_bytes(record.len());
+        // Independent of batching, so equal on all nodes.
+        self.record_bytes += frame_bytes(record.len());
         self.hash = extend_hash(self.hash, record);
         self.end = at + frame_bytes(record.len());
     }
@@ -118,10 +108,10 @@ impl TailSegment {
     }
 
     pub(super) fn check(&self, dir: &SegmentDir) -> Result<(), SegmentError> {
-        let corrupt = || {
-            let what = "it is being requested from another node";
-            Err(SegmentError::Damaged { path: dir.path(self.name()), at: 0, what })
-        };
-        if self.is_corrupt() { corrupt() } else { Ok(()) }
+        if !self.is_corrupt() {
+            return Ok(());
+        }
+        let what = "it is being requested from another node";
+        Err(SegmentError::damaged(&dir.path(self.name()), 0, what))
     }
 }

@@ -1,16 +1,17 @@
 //! Verifies every byte of the segments in a directory, for tools.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::sorted;
+use catga_core::sorted::VecMap;
 use catga_host::Files;
 
 use super::segment_dir::{SegmentDir, SegmentName};
 use super::segment_verifier::SegmentVerifier;
 use super::{ArchiveManifest, ArchiveOptions, SealedSegment};
+use crate::gather::Gather;
 use crate::storage::plural::counted_noun;
 use crate::storage::segment::SegmentError;
 
@@ -18,7 +19,7 @@ use crate::storage::segment::SegmentError;
 #[derive(Debug)]
 pub(crate) struct ReferencedSegments {
     dir: SegmentDir,
-    segments: BTreeMap<SegmentName, Vec<SegmentReference>>,
+    segments: VecMap<SegmentName, Vec<SegmentReference>>,
 }
 
 /// One checkpoint's reference to a segment.
@@ -32,7 +33,7 @@ struct SegmentReference {
 impl ReferencedSegments {
     pub(crate) fn new(files: Arc<dyn Files>, dir: PathBuf) -> Self {
         let dir = SegmentDir::new(files, dir, ArchiveOptions::default());
-        Self { dir, segments: BTreeMap::new() }
+        Self { dir, segments: VecMap::new() }
     }
 
     /// Adds the segments of a checkpoint's archive manifest. Returns the offset of the last record,
@@ -54,13 +55,13 @@ impl ReferencedSegments {
     /// Reads each segment that is in the directory or in a manifest, and describes its contents or
     /// the error.
     pub(crate) fn verify(&self) -> Vec<(PathBuf, Result<String, SegmentError>)> {
-        let mut names: Vec<_> = self.segments.keys().copied().collect();
+        let mut names = self.segments.keys().copied().gather();
         // If the directory cannot be listed, opening the files reports the error.
         names.extend(self.dir.segments().unwrap_or_default());
         sorted::sort(&mut names);
         names.dedup();
         let report = |name| (self.dir.path(name), self.segment(name));
-        names.into_iter().map(report).collect()
+        names.into_iter().map(report).gather()
     }
 
     fn segment(&self, name: SegmentName) -> Result<String, SegmentError> {
@@ -77,17 +78,17 @@ impl ReferencedSegments {
             verifier.check_hash(&reader, reference.hash)?;
         }
         let last = references.last().map_or(first, |reference| reference.last);
-        let mut found =
-            format!("{}, offsets {first} to {last}", counted_noun(verifier.count(), "record"));
+        let records = counted_noun(verifier.read.locations.len(), "record");
+        let (mut found, end) = (format!("{records}, offsets {first} to {last}"), verifier.read.end);
         if references.iter().any(|reference| reference.is_sealed) {
             // Not the length in the checkpoint, since the file may be another node's copy.
             verifier.check_end(&reader, scan, reader.len()?)?;
             found.push_str(if name.generation == 0 { ", sealed" } else { ", compacted" });
-        } else if reader.len()? < verifier.end() {
+        } else if reader.len()? < end {
             // A scan accepts a last frame without its padding, but a read of the records includes that.
             return Err(reader.corrupt(reader.len()?, "its last record is truncated"));
-        } else if reader.len()? > verifier.end() {
-            found.push_str(&format!("; not part of any checkpoint after byte {}", verifier.end()));
+        } else if reader.len()? > end {
+            found.push_str(&format!("; not part of any checkpoint after byte {end}"));
         }
         Ok(found)
     }

@@ -32,9 +32,8 @@ use std::sync::Arc;
 
 use catga_host::Files;
 
-use self::store::BackupStore;
 use crate::FileReport;
-use crate::storage::segment::SegmentError;
+use crate::storage::segment::AtPath;
 
 pub(crate) use self::add::BackupOrigin;
 pub use self::backup::{Backup, ParseWhichError, Which};
@@ -42,6 +41,7 @@ pub use self::erased_people::ErasedPeople;
 pub use self::error::BackupError;
 pub use self::restore::WholeBackup;
 pub use self::restore_point::RestorePoint;
+pub(crate) use self::store::BackupStore;
 
 /// A directory of backups, and the number of backups to keep.
 ///
@@ -128,9 +128,8 @@ impl Backups {
     /// The directory may be created.
     #[doc(hidden)]
     pub async fn prepare(&self, files: &Arc<dyn Files>) -> Result<bool, BackupError> {
-        BackupStore::make(files, &self.dir, self.keep, self.erased.clone()).await?;
-        let are_in = Self::are_in(&**files, &self.dir);
-        Ok(are_in.map_err(|error| SegmentError::io(&self.dir, error))?)
+        BackupStore::make(files, self).await?;
+        Ok(Self::are_in(&**files, &self.dir).at(&self.dir)?)
     }
 
     /// Logs a warning if the directory has backups that are not of the journal `incarnation`.
@@ -146,13 +145,17 @@ impl Backups {
     ///
     /// # Errors
     /// When the directory does not contain backups.
+    #[inline]
     pub fn list(
         &self,
         files: &Arc<dyn Files>,
     ) -> Result<BTreeMap<u64, Result<Backup, BackupError>>, BackupError> {
         let store = BackupStore::open(files, &self.dir)?;
-        let read = |number| Ok(store.read(number)?.backup());
-        Ok(store.numbers()?.into_iter().map(|number| (number, read(number))).collect())
+        let mut list = BTreeMap::new();
+        for number in store.numbers()? {
+            list.insert(number, store.read(number).map(|it| it.backup()).map_err(Into::into));
+        }
+        Ok(list)
     }
 
     /// Reads every byte, and reports for each file its contents, or that it is corrupt, missing or
@@ -160,6 +163,7 @@ impl Backups {
     ///
     /// # Errors
     /// When the directory does not contain backups, or a backup is being made there.
+    #[inline]
     pub fn verify(&self, files: &Arc<dyn Files>) -> Result<Vec<FileReport>, BackupError> {
         let store = BackupStore::open(files, &self.dir)?;
         let _lock = store.lock_if_any()?;
@@ -171,13 +175,9 @@ impl Backups {
     /// # Errors
     /// When the backup does not exist, or any of its files is missing or corrupt; the error lists them all. Also when
     /// the list of erased people lacks people who were erased after the backup.
+    #[inline]
     pub fn whole(&self, files: &Arc<dyn Files>, which: Which) -> Result<WholeBackup, BackupError> {
         WholeBackup::read(BackupStore::open(files, &self.dir)?, which)
-    }
-
-    /// Opens the directory for a new backup, and creates it if necessary.
-    pub(crate) async fn store(&self, files: &Arc<dyn Files>) -> Result<BackupStore, BackupError> {
-        BackupStore::make(files, &self.dir, self.keep, self.erased.clone()).await
     }
 }
 

@@ -10,6 +10,7 @@ use catga_host::Files;
 use super::format::Checkpoint;
 use super::storage_fault;
 use super::store::CheckpointStore;
+use crate::gather::Gather;
 use crate::storage::archive::Archive;
 use crate::storage::heads::{Heads, MarkLookups};
 use crate::storage::record::{Record, StreamLink};
@@ -134,7 +135,7 @@ impl LogReplay {
                 let own = versions.by_ref().take(effect.events.len());
                 let place =
                     |version: &u64| StreamLink { version: *version, previous: Offset::ZERO };
-                let links = own.map(place).collect();
+                let links = own.map(place).gather();
                 effect.strip_metadata(entry.engine);
                 counted.push((*offset, Record::new(effect, links)));
             }
@@ -151,6 +152,6 @@ pub(crate) fn dumped(record: Record, position: Position) -> DumpedEffect {
         at: record.effect.at,
         answer: record.effect.answer.clone(),
         metadata: record.effect.metadata.clone(),
-        events: record.events(position).collect(),
+        events: record.events(position).gather(),
     }
 }

@@ -1,7 +1,8 @@
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 
 use crate::LogIndex;
 use crate::storage::index::TableName;
+use crate::storage::numbers;
 
 /// A checkpoint: the engine without its heads, and the list of the files with the rest.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,24 +20,11 @@ impl Checkpoint {
     /// Numbers are 64-bit little-endian: incarnation; term and index of the last entry; the tables
     /// of the index and the manifest of the archive, each after its length; the engine.
     pub(super) fn encode(&self) -> Bytes {
-        let mut bytes = BytesMut::new();
         let LogIndex { term, index } = self.index;
-        bytes.put_slice(&Self::head(self.incarnation, term, index));
-        bytes.put_u64_le(self.tables.len() as u64);
-        self.tables.iter().for_each(|table| bytes.put_u64_le(table.0));
-        bytes.put_u64_le(self.archive.len() as u64);
-        bytes.put_slice(&self.archive);
-        bytes.put_slice(&self.engine);
-        bytes.freeze()
-    }
-
-    /// The first encoded fields.
-    pub(super) fn head(incarnation: u64, term: u64, index: u64) -> [u8; 24] {
-        let mut head = [0; 24];
-        for (bytes, number) in head.chunks_exact_mut(8).zip([incarnation, term, index]) {
-            bytes.copy_from_slice(&number.to_le_bytes());
-        }
-        head
+        let mut head = vec![self.incarnation, term, index, self.tables.len() as u64];
+        self.tables.iter().for_each(|table| head.push(table.0));
+        head.push(self.archive.len() as u64);
+        [&numbers::encode(&head)[..], &self.archive, &self.engine].concat().into()
     }
 
     /// The position of the engine, which is encoded last.
@@ -46,20 +34,15 @@ impl Checkpoint {
     }
 
     pub(super) fn decode(mut bytes: Bytes) -> Option<Self> {
-        let incarnation = bytes.try_get_u64_le().ok()?;
-        let term = bytes.try_get_u64_le().ok()?;
-        let index = LogIndex { term, index: bytes.try_get_u64_le().ok()? };
-        let count = usize::try_from(bytes.try_get_u64_le().ok()?).ok()?;
-        if count > bytes.len() / 8 {
-            return None;
+        let [incarnation, term, index, count] = numbers::take(&mut bytes)?;
+        let mut tables = Vec::new();
+        for _ in 0..count {
+            let [name] = numbers::take(&mut bytes)?;
+            tables.push(TableName(name));
         }
-        let tables = (0..count).map(|_| Some(TableName(bytes.try_get_u64_le().ok()?)));
-        let tables = tables.collect::<Option<Vec<_>>>()?;
-        let length = usize::try_from(bytes.try_get_u64_le().ok()?).ok()?;
-        if length > bytes.len() {
-            return None;
-        }
+        let [length] = numbers::take(&mut bytes)?;
+        let length = usize::try_from(length).ok().filter(|length| *length <= bytes.len())?;
         let archive = bytes.split_to(length);
-        Some(Self { incarnation, index, engine: bytes, archive, tables })
+        Some(Self { incarnation, index: LogIndex { term, index }, engine: bytes, archive, tables })
     }
 }

@@ -33,19 +33,14 @@ pub(crate) struct IncomingPieces {
 }
 
 impl IncomingPieces {
-    /// A transfer without pieces.
-    pub(super) fn complete(staging: Arc<Staging>, source: u64) -> Self {
-        let (pieces, local) = (Vec::new(), LocalPieces::default());
-        Self { staging, source, pieces, local, next: 0, part: None, failed_attempts: 0 }
-    }
-
     pub(super) async fn begin(
         staging: Arc<Staging>,
         source: u64,
         pieces: Vec<Piece>,
         local: LocalPieces,
     ) -> Result<Self, SegmentError> {
-        let mut this = Self { pieces, local, ..Self::complete(staging, source) };
+        let mut this =
+            Self { staging, source, pieces, local, next: 0, part: None, failed_attempts: 0 };
         this.next_piece().await?;
         Ok(this)
     }
@@ -70,7 +65,7 @@ impl IncomingPieces {
     }
 
     /// Stores a complete piece.
-    async fn keep(&mut self, part: PartialPiece) -> Result<(), SegmentError> {
+    async fn keep(&mut self, mut part: PartialPiece) -> Result<(), SegmentError> {
         let piece = self.pieces[self.next];
         part.sync().await?;
         self.staging.keep(&piece, part.path()).await?;
@@ -89,7 +84,6 @@ impl IncomingPieces {
             Ok(()) => {
                 if part.unsynced() >= SYNC_BYTES {
                     part.sync().await.map_err(storage_fault)?;
-                    part.note_synced();
                 }
                 self.part = Some(part);
                 Ok(())

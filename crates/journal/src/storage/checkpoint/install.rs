@@ -17,10 +17,9 @@ use super::local_pieces::LocalPieces;
 use super::manifest::{Manifest, Piece};
 use super::partial_piece::read_all;
 use super::staging::Staging;
-use super::store::CheckpointStore;
 use crate::storage::archive::{self, Archive, SealedSegment, SegmentName, TailState};
-use crate::storage::index::{Index, TableFingerprint, TableName, table_check, table_path};
-use crate::storage::segment::SegmentError;
+use crate::storage::index::{Index, TableFingerprint, TableName, table_path};
+use crate::storage::segment::{AtPath, SegmentError, replace_first};
 
 /// The pieces that were installed already, by piece name.
 #[derive(Debug, Default)]
@@ -43,7 +42,7 @@ impl Staging {
         current: &DurableState,
         installed: &mut InstalledPieces,
     ) -> Result<DurableState, SegmentError> {
-        let checkpoints = self.checkpoints();
+        let checkpoints = &self.checkpoints;
         checkpoints.remove_rejected().await?;
         let local = LocalPieces::of(checkpoints, manifest, current);
         let tables = self.tables(manifest, current, &local, installed).await?;
@@ -57,8 +56,7 @@ impl Staging {
     /// Reads the received engine.
     pub(crate) fn engine(&self, manifest: &Manifest) -> Result<Bytes, SegmentError> {
         let path = self.staged_path(&Piece::Engine(manifest.engine))?;
-        let file = self.files().open(&path, Open::Read);
-        let file = file.map_err(|error| SegmentError::io(&path, error))?;
+        let file = self.files().open(&path, Open::Read).at(&path)?;
         read_all(&*file, &path, manifest.engine.length)
     }
 
@@ -70,7 +68,7 @@ impl Staging {
         local: &LocalPieces,
         installed: &mut InstalledPieces,
     ) -> Result<Vec<TableName>, SegmentError> {
-        let dir = self.checkpoints().index_dir();
+        let dir = self.checkpoints.index_dir();
         let mut names = Vec::new();
         for table in &manifest.tables {
             let piece = Piece::Table(*table);
@@ -80,11 +78,10 @@ impl Staging {
                 None => {
                     let path = self.staged_path(&piece)?;
                     let name = current.index.next_name();
-                    let io = |error| SegmentError::io(&path, error);
-                    let file = self.files().open(&path, Open::Write).map_err(io)?;
-                    table_check::rename(&*file, &path, name)?;
-                    file.sync().await.map_err(io)?;
-                    self.files().rename(&path, &table_path(&dir, name)).map_err(io)?;
+                    let file = self.files().open(&path, Open::Write).at(&path)?;
+                    replace_first(&*file, &path, name.0)?;
+                    file.sync().await.at(&path)?;
+                    self.files().rename(&path, &table_path(&dir, name)).at(&path)?;
                     installed.tables.insert(piece.name(), name);
                     name
                 }
@@ -103,7 +100,7 @@ impl Staging {
         local: &LocalPieces,
         installed: &mut InstalledPieces,
     ) -> Result<archive::ArchiveManifest, SegmentError> {
-        let dir = self.checkpoints().history_dir();
+        let dir = self.checkpoints.history_dir();
         // A segment that was found corrupt during the transfer was not requested. It stays, and awaits its repair.
         let all = LocalPieces::all_segments(current);
         let usable = |piece: Piece| if self.has(&piece) { local } else { &all };
@@ -142,31 +139,23 @@ impl Staging {
             return Ok(*length);
         }
         let path = self.staged_path(piece)?;
-        let io = |error| SegmentError::io(&path, error);
-        let length = self.files().open(&path, Open::Read).map_err(io)?.len().map_err(io)?;
-        let own = name.path(&self.checkpoints().history_dir());
-        self.files().rename(&path, &own).map_err(io)?;
+        let length = self.files().open(&path, Open::Read).at(&path)?.len().at(&path)?;
+        let own = name.path(&self.checkpoints.history_dir());
+        self.files().rename(&path, &own).at(&path)?;
         installed.segments.insert(piece.name(), length);
         Ok(length)
     }
 
     fn staged_path(&self, piece: &Piece) -> Result<PathBuf, SegmentError> {
-        self.path(piece).ok_or_else(|| SegmentError::Foreign {
-            path: self.dir().to_owned(),
-            what: "a piece of the snapshot is missing",
-        })
+        self.path(piece)
+            .ok_or_else(|| SegmentError::foreign(self.dir(), "a piece of the snapshot is missing"))
     }
 
     /// Syncs the staging directory and `dir`, after files were moved between them.
     async fn sync(&self, dir: &Path) -> Result<(), SegmentError> {
         for dir in [dir, self.dir()] {
-            let synced = self.files().sync_dir(dir).await;
-            synced.map_err(|error| SegmentError::io(dir, error))?;
+            self.files().sync_dir(dir).await.at(dir)?;
         }
         Ok(())
-    }
-
-    fn checkpoints(&self) -> &CheckpointStore {
-        &self.checkpoints
     }
 }

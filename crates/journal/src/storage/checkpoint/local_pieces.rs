@@ -1,6 +1,7 @@
 use super::DurableState;
 use super::manifest::{Manifest, Piece};
 use super::store::CheckpointStore;
+use crate::gather::Gather;
 use crate::storage::archive::{SealedSegment, TailState};
 use crate::storage::index::TableFingerprint;
 
@@ -28,9 +29,8 @@ impl LocalPieces {
         let wanted = |own: &TableFingerprint| {
             manifest.tables.iter().any(|table| own.has_same_contents(table))
         };
-        let tables = checkpoints.pin(durable.index.fingerprints(), wanted);
-        let sealed =
-            segments.sealed.into_iter().filter(|sealed| is_intact(&sealed.first)).collect();
+        let tables = checkpoints.pin(durable.index.fingerprints(), &wanted);
+        let sealed = segments.sealed.into_iter().filter(|sealed| is_intact(&sealed.first)).gather();
         Self { sealed, tail, tables }
     }
 

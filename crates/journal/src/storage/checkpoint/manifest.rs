@@ -4,13 +4,15 @@
 //! last entry; length and hash of the engine; the number of tables, and for each its name, length
 //! and hash; the manifest of the archive; XXH3 of all that.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use catga_core::{Offset, payload_hash};
 
 use super::DurableState;
 use crate::LogIndex;
+use crate::gather::Gather;
 use crate::storage::archive::{self, SealedSegment, TailState};
 use crate::storage::index::{TableFingerprint, TableName};
+use crate::storage::numbers;
 
 const MAGIC: &[u8; 8] = b"catgaman";
 
@@ -133,27 +135,28 @@ impl Manifest {
     /// The numbered pieces. Those that change least come first, so that a newer manifest
     /// invalidates as little received data as possible.
     pub(crate) fn pieces(&self) -> Vec<Piece> {
-        let sealed = self.archive.sealed.iter().copied().map(Piece::Sealed);
-        let tables = self.tables.iter().rev().copied().map(Piece::Table);
-        let tail = (self.archive.tail.end > 0).then_some(Piece::Tail(self.archive.tail));
-        let engine = Piece::Engine(self.engine);
-        sealed.chain(tables).chain(tail).chain([engine]).collect()
+        let mut pieces = self.archive.sealed.iter().map(|it| Piece::Sealed(*it)).gather();
+        self.tables.iter().rev().for_each(|table| pieces.push(Piece::Table(*table)));
+        if self.archive.tail.end > 0 {
+            pieces.push(Piece::Tail(self.archive.tail));
+        }
+        pieces.push(Piece::Engine(self.engine));
+        pieces
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        let mut bytes = BytesMut::new();
-        bytes.put_slice(MAGIC);
+        let mut bytes = MAGIC.to_vec();
         let LogIndex { term, index } = self.index;
         let EngineFingerprint { length, hash } = self.engine;
-        let head = [FORMAT, self.incarnation, term, index, length, hash];
-        let tables = self.tables.iter();
-        let tables = tables.flat_map(|table| [table.name.0, table.length, table.hash]);
-        let numbers = head.into_iter().chain([self.tables.len() as u64]).chain(tables);
-        numbers.for_each(|number| bytes.put_u64_le(number));
-        bytes.put_slice(&self.archive.encode());
+        let count = self.tables.len() as u64;
+        numbers::put(&mut bytes, &[FORMAT, self.incarnation, term, index, length, hash, count]);
+        for table in &self.tables {
+            numbers::put(&mut bytes, &[table.name.0, table.length, table.hash]);
+        }
+        bytes.extend_from_slice(&self.archive.encode());
         let hash = payload_hash(&bytes);
-        bytes.put_u64_le(hash);
-        bytes.freeze()
+        numbers::put(&mut bytes, &[hash]);
+        bytes.into()
     }
 
     /// None if the bytes are corrupt, or of another format.
@@ -164,11 +167,7 @@ impl Manifest {
             return None;
         }
         bytes.advance(MAGIC.len());
-        let mut head = [0; 7];
-        for number in &mut head {
-            *number = bytes.try_get_u64_le().ok()?;
-        }
-        let [format, incarnation, term, index, length, hash, count] = head;
+        let [format, incarnation, term, index, length, hash, count] = numbers::take(&mut bytes)?;
         let count = usize::try_from(count).ok().filter(|count| *count <= bytes.len() / 24)?;
         if format != FORMAT {
             return None;
@@ -178,7 +177,7 @@ impl Manifest {
             length: bytes.get_u64_le(),
             hash: bytes.get_u64_le(),
         };
-        let tables = (0..count).map(table).collect();
+        let tables = (0..count).map(table).gather();
         let archive = archive::ArchiveManifest::decode(bytes)?;
         let index = LogIndex { term, index };
         let engine = EngineFingerprint { length, hash };

@@ -1,4 +1,4 @@
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -12,7 +12,7 @@ use super::storage_fault;
 use super::store::{CheckpointStore, SegmentPin};
 use crate::storage::archive::{SealedSegment, SegmentName, TailState};
 use crate::storage::index::{Index, table_path};
-use crate::storage::segment::SegmentError;
+use crate::storage::segment::{AtPath, SegmentError};
 use crate::{LogSnapshot, Outgoing, PieceOffset};
 
 /// The pieces of a checkpoint that is being sent.
@@ -129,25 +129,15 @@ impl OutgoingPieces {
 
 impl PieceFile {
     fn new(checkpoints: &CheckpointStore, path: PathBuf, start: u64) -> Result<Self, SegmentError> {
-        let file = checkpoints.files().open(&path, Open::Read);
-        Ok(Self { file: file.map_err(|error| SegmentError::io(&path, error))?, path, start })
+        Ok(Self { file: checkpoints.files().open(&path, Open::Read).at(&path)?, path, start })
     }
 
     fn check(&self, length: u64) -> Result<(), SegmentError> {
-        let len = self.file.len().map_err(|error| SegmentError::io(&self.path, error))?;
+        let len = self.file.len().at(&self.path)?;
         if self.start.checked_add(length).is_some_and(|end| end <= len) {
             return Ok(());
         }
-        Err(too_short(&self.path, len))
-    }
-}
-
-#[cold]
-fn too_short(path: &Path, at: u64) -> SegmentError {
-    SegmentError::Damaged {
-        path: path.to_owned(),
-        at,
-        what: "it is shorter than its checkpoint says",
+        Err(SegmentError::damaged(&self.path, len, "it is shorter than its checkpoint says"))
     }
 }
 
@@ -165,8 +155,7 @@ impl Outgoing for OutgoingPieces {
         let PieceFile { file, path, start } = self.opened(number, &piece).map_err(storage_fault)?;
         let rest = usize::try_from(piece.length() - offset).unwrap_or(usize::MAX);
         let mut buffer = BytesMut::zeroed(bytes.min(rest));
-        let read = file.read_at(&mut buffer, start + offset);
-        let read = read.map_err(|error| SegmentError::io(&path, error));
+        let read = file.read_at(&mut buffer, start + offset).at(&path);
         read.inspect_err(|error| self.report(&piece, error)).map_err(storage_fault)?;
         Ok(buffer.freeze())
     }

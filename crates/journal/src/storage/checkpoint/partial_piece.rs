@@ -8,7 +8,7 @@ use super::local_pieces::LocalPieces;
 use super::manifest::{EngineFingerprint, Piece};
 use crate::storage::archive::segment_check::{ExpectedSegment, SegmentCheck as Segment};
 use crate::storage::index::table_check::TableCheck as Table;
-use crate::storage::segment::{FileKind, SegmentError, SegmentReader};
+use crate::storage::segment::{AtPath, FileKind, SegmentError, SegmentReader};
 
 #[derive(Debug)]
 pub(super) struct PartialPiece {
@@ -87,7 +87,7 @@ impl PieceCheck {
                     return Ok(());
                 }
                 let what = "its hash differs from that in the manifest";
-                Err(SegmentError::Damaged { path: path.to_owned(), at: 0, what })
+                Err(SegmentError::damaged(path, 0, what))
             }
             _ => Ok(()),
         }
@@ -96,8 +96,7 @@ impl PieceCheck {
 
 pub(super) fn read_all(file: &dyn File, path: &Path, len: u64) -> Result<Bytes, SegmentError> {
     let mut bytes = BytesMut::zeroed(usize::try_from(len).unwrap_or(usize::MAX));
-    let read = file.read_at(&mut bytes, 0);
-    read.map_err(|error| SegmentError::io(path, error))?;
+    file.read_at(&mut bytes, 0).at(path)?;
     Ok(bytes.freeze())
 }
 
@@ -109,9 +108,8 @@ impl PartialPiece {
         mut check: PieceCheck,
         length: u64,
     ) -> Result<Self, SegmentError> {
-        let io = |error| SegmentError::io(&path, error);
         let file = open_or_create(files, &path)?;
-        let found = file.len().map_err(io)?;
+        let found = file.len().at(&path)?;
         let has = found.min(length);
         let checked = check.advance(&file, &path, (has, length));
         let part = Self { file, path, has, synced: 0, length, check };
@@ -143,8 +141,7 @@ impl PartialPiece {
     pub(super) fn push(&mut self, bytes: &[u8]) -> Result<(), SegmentError> {
         let room = usize::try_from(self.length - self.has).unwrap_or(usize::MAX);
         let bytes = &bytes[..bytes.len().min(room)];
-        let written = self.file.write_at(bytes, self.has);
-        written.map_err(|error| SegmentError::io(&self.path, error))?;
+        self.file.write_at(bytes, self.has).at(&self.path)?;
         self.has += bytes.len() as u64;
         self.check.advance(&self.file, &self.path, (self.has, self.length))
     }
@@ -154,12 +151,10 @@ impl PartialPiece {
         self.has - self.synced
     }
 
-    pub(super) async fn sync(&self) -> Result<(), SegmentError> {
-        self.file.sync().await.map_err(|error| SegmentError::io(&self.path, error))
-    }
-
-    pub(super) fn note_synced(&mut self) {
+    pub(super) async fn sync(&mut self) -> Result<(), SegmentError> {
+        self.file.sync().await.at(&self.path)?;
         self.synced = self.has;
+        Ok(())
     }
 
     /// Truncates the part to its verified bytes, or to zero if these are unknown.
@@ -173,14 +168,14 @@ impl PartialPiece {
         if has == 0 {
             self.check = self.check.restarted();
         }
-        self.file.set_len(has).map_err(|error| SegmentError::io(&self.path, error))?;
+        self.file.set_len(has).at(&self.path)?;
         self.has = has;
         self.synced = self.synced.min(has);
         Ok(self)
     }
 
     pub(super) fn discard(self, files: &dyn Files) -> Result<(), SegmentError> {
-        files.remove(&self.path).map_err(|error| SegmentError::io(&self.path, error))
+        files.remove(&self.path).at(&self.path)
     }
 }
 
@@ -192,5 +187,5 @@ fn open_or_create(files: &dyn Files, path: &Path) -> Result<Arc<dyn File>, Segme
         }
         opened => opened,
     };
-    opened.map_err(|error| SegmentError::io(path, error))
+    opened.at(path)
 }

@@ -1,6 +1,5 @@
 //! Remembers the directories whose old files cannot be removed. They fill the disk, and may hold forgotten events.
 
-use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use catga_core::Timestamp;
@@ -36,13 +35,13 @@ impl Removals {
         &self,
         dir: &Path,
         backup_at: Option<Timestamp>,
-        removed: Result<(), impl Display>,
+        removed: Result<(), String>,
     ) {
         let mut failing = self.failing.lock();
         let count = failing.remove(dir).map_or(1, |before| before.count.saturating_add(1));
         if let Err(error) = removed {
             tracing::warn!(%error, dir = %dir.display(), "cannot remove old files; retrying later");
-            failing.insert(dir.to_owned(), Failures { count, error: error.to_string(), backup_at });
+            failing.insert(dir.to_owned(), Failures { count, error, backup_at });
             if backup_at.is_none() {
                 self.failed.notify_one();
             }

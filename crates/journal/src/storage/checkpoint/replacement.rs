@@ -8,7 +8,7 @@ use super::store::CheckpointStore;
 use crate::HistorySegment;
 use crate::storage::archive::SegmentName;
 use crate::storage::archive::segment_check::{ExpectedSegment, SegmentCheck};
-use crate::storage::segment::SegmentError;
+use crate::storage::segment::{AtPath, SegmentError, remove_if_found, remove_with_extension};
 
 /// The extension of an incomplete replacement.
 const EXTENSION: &str = "mending";
@@ -36,11 +36,7 @@ impl ReplacementSegment {
         let own = name.path(&dir);
         let path = own.with_extension(EXTENSION);
         let files = Arc::clone(checkpoints.files());
-        if let Err(error) = files.remove(&path)
-            && error.kind() != std::io::ErrorKind::NotFound
-        {
-            return Err(SegmentError::io(&path, error));
-        }
+        remove_if_found(&*files, &path).at(&path)?;
         let expected = ExpectedSegment { first, last, hash, length, is_sealed, own: None };
         let check = PieceCheck::Segment(Box::new(SegmentCheck::new(expected)));
         let part = PartialPiece::open(&*files, path, check, length)?;
@@ -51,12 +47,7 @@ impl ReplacementSegment {
     /// are requested again.
     pub(crate) fn remove_unfinished(checkpoints: &CheckpointStore) -> Result<(), SegmentError> {
         let (files, dir) = (checkpoints.files(), checkpoints.history_dir());
-        let removed = files.list(&dir).and_then(|names| {
-            let paths = names.iter().map(|name| dir.join(name));
-            let mut left = paths.filter(|path| path.extension().is_some_and(|it| it == EXTENSION));
-            left.try_for_each(|path| files.remove(&path))
-        });
-        removed.map_err(|error| SegmentError::io(&dir, error))
+        remove_with_extension(&**files, &dir, EXTENSION)
     }
 
     /// The number of received bytes.
@@ -71,13 +62,11 @@ impl ReplacementSegment {
     }
 
     /// Replaces the corrupt file durably.
-    pub(crate) async fn replace(self) -> Result<(), SegmentError> {
+    pub(crate) async fn replace(mut self) -> Result<(), SegmentError> {
         self.part.sync().await?;
         let path = self.part.path();
-        let renamed = self.files.rename(path, &self.own);
-        renamed.map_err(|error| SegmentError::io(path, error))?;
-        let synced = self.files.sync_dir(&self.dir).await;
-        synced.map_err(|error| SegmentError::io(&self.dir, error))
+        self.files.rename(path, &self.own).at(path)?;
+        self.files.sync_dir(&self.dir).await.at(&self.dir)
     }
 
     pub(crate) fn discard(self) -> Result<(), SegmentError> {

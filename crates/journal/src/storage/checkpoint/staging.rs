@@ -1,8 +1,7 @@
-use std::collections::BTreeSet;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use catga_core::sorted::VecSet;
 use catga_host::{Files, Open};
 use parking_lot::Mutex;
 
@@ -13,7 +12,7 @@ use super::manifest::{Manifest, Piece};
 use super::partial_piece::PieceCheck;
 use super::store::CheckpointStore;
 use crate::LogIndex;
-use crate::storage::segment::SegmentError;
+use crate::storage::segment::{AtPath, SegmentError, list_if_found};
 
 /// The directory for the pieces of an incoming snapshot.
 ///
@@ -30,20 +29,15 @@ pub(crate) struct Staging {
 #[derive(Debug, Default)]
 struct StagedPieces {
     /// The complete pieces that this process has verified.
-    names: BTreeSet<String>,
+    names: VecSet<String>,
     /// The log index of the newest snapshot that was offered to this process.
     offered: Option<LogIndex>,
 }
 
 impl Staging {
     pub(crate) fn new(checkpoints: CheckpointStore) -> Self {
-        let dir = checkpoints.incoming_dir();
-        Self {
-            checkpoints,
-            dir,
-            exclusive: tokio::sync::Mutex::default(),
-            staged: Mutex::default(),
-        }
+        let (exclusive, staged) = Default::default();
+        Self { dir: checkpoints.incoming_dir(), checkpoints, exclusive, staged }
     }
 
     pub(super) fn files(&self) -> &Arc<dyn Files> {
@@ -72,7 +66,8 @@ impl Staging {
     ) -> Result<IncomingPieces, SegmentError> {
         let _guard = self.exclusive.lock().await;
         let Some(manifest) = manifest else {
-            return Ok(IncomingPieces::complete(Arc::clone(self), source));
+            let (pieces, local) = Default::default();
+            return IncomingPieces::begin(Arc::clone(self), source, pieces, local).await;
         };
         let local = LocalPieces::of(&self.checkpoints, manifest, durable);
         if local.diverges_from(manifest) {
@@ -80,8 +75,7 @@ impl Staging {
             let what = "it is not a prefix of the other node's history";
             return Err(SegmentError::Foreign { path, what });
         }
-        let made = self.files().create_dir(&self.dir).await;
-        made.map_err(|error| self.io(error))?;
+        self.files().create_dir(&self.dir).await.at(&self.dir)?;
         self.staged.lock().offered = Some(manifest.index);
         let pieces = manifest.pieces();
         self.remove_unused(&pieces, source)?;
@@ -90,7 +84,7 @@ impl Staging {
 
     /// Verifies the staged pieces, and removes those that are not in `pieces`.
     fn remove_unused(&self, pieces: &[Piece], source: u64) -> Result<(), SegmentError> {
-        for name in self.files().list(&self.dir).map_err(|error| self.io(error))? {
+        for name in self.files().list(&self.dir).at(&self.dir)? {
             let path = self.dir.join(&name);
             let is_verified = self.staged.lock().names.contains(&name);
             let piece = pieces.iter().find(|piece| piece.name() == name);
@@ -100,7 +94,7 @@ impl Staging {
                 None => is_part(),
             };
             if !is_kept {
-                self.files().remove(&path).map_err(|error| SegmentError::io(&path, error))?;
+                self.files().remove(&path).at(&path)?;
             }
             let mut staged = self.staged.lock();
             match piece.is_some() && is_kept {
@@ -113,9 +107,8 @@ impl Staging {
 
     /// Verifies a piece that a previous process has received.
     fn is_intact(&self, path: &Path, piece: &Piece) -> Result<bool, SegmentError> {
-        let io = |error| SegmentError::io(path, error);
-        let file = self.files().open(path, Open::Read).map_err(io)?;
-        let length = file.len().map_err(io)?;
+        let file = self.files().open(path, Open::Read).at(path)?;
+        let length = file.len().at(path)?;
         let piece = piece.in_a_file_of(length);
         if piece.length() != length {
             return Ok(false);
@@ -143,9 +136,8 @@ impl Staging {
     /// Stores a complete and synced piece from `path`.
     pub(super) async fn keep(&self, piece: &Piece, path: &Path) -> Result<(), SegmentError> {
         let name = piece.name();
-        let renamed = self.files().rename(path, &self.dir.join(&name));
-        renamed.map_err(|error| SegmentError::io(path, error))?;
-        self.files().sync_dir(&self.dir).await.map_err(|error| self.io(error))?;
+        self.files().rename(path, &self.dir.join(&name)).at(path)?;
+        self.files().sync_dir(&self.dir).await.at(&self.dir)?;
         self.staged.lock().names.insert(name);
         Ok(())
     }
@@ -161,25 +153,17 @@ impl Staging {
 
     /// Removes all pieces. The caller holds the lock.
     pub(crate) fn clear(&self) {
-        self.checkpoints.pin(Vec::new(), |_| false);
+        self.checkpoints.pin(Vec::new(), &|_| false);
         let mut staged = self.staged.lock();
         staged.names.clear();
         staged.offered = None;
-        let removed = match self.files().list(&self.dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(error),
-            Ok(names) => {
-                names.iter().try_for_each(|name| self.files().remove(&self.dir.join(name)))
-            }
-        };
+        let removed = list_if_found(&**self.files(), &self.dir).and_then(|names| {
+            names.iter().try_for_each(|name| self.files().remove(&self.dir.join(name)))
+        });
         if let Err(error) = removed {
             // Only disk space is wasted. The next snapshot tries again.
             let dir = self.dir.display();
             tracing::warn!(%error, %dir, "cannot remove staged pieces; retrying later");
         }
-    }
-
-    fn io(&self, error: io::Error) -> SegmentError {
-        SegmentError::io(&self.dir, error)
     }
 }

@@ -6,19 +6,22 @@ use bytes::Bytes;
 use catga_core::Offset;
 use catga_core::sorted;
 use catga_host::{Files, Open};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use super::DurableState;
 use super::format::Checkpoint;
 use super::manifest::Manifest;
 use super::removals::Removals;
 use crate::LogIndex;
+use crate::gather::Gather;
 use crate::storage::archive::{
     Archive, ArchiveManifest, ArchiveOptions, CorruptSegments, SegmentName,
 };
 use crate::storage::index::{Index, TableFingerprint, TableName, table_path};
+use crate::storage::numbers;
 use crate::storage::segment::{
-    FileKind, SegmentError, SegmentReader, frame_bytes, read_whole, remove_unfinished, write_whole,
+    AtPath, FileKind, SegmentError, SegmentReader, frame_bytes, list_if_found, read_whole,
+    remove_if_found, remove_unfinished, write_whole,
 };
 
 /// The number of checkpoints to keep: the newest, and one to fall back on.
@@ -108,14 +111,12 @@ impl CheckpointStore {
     /// crashed process may have left entries that are not durable, and trimming the log relies on these files.
     pub(crate) async fn empty(&self) -> Result<DurableState, SegmentError> {
         for dir in [self.history_dir(), self.index_dir()] {
-            let made = self.files.create_dir(&dir).await;
-            made.map_err(|error| SegmentError::io(&dir, error))?;
+            self.files.create_dir(&dir).await.at(&dir)?;
         }
         remove_unfinished(&*self.files, &self.dir)?;
         remove_unfinished(&*self.files, &self.history_dir())?;
         for dir in [self.history_dir(), self.index_dir(), self.dir.clone()] {
-            let synced = self.files.sync_dir(&dir).await;
-            synced.map_err(|error| SegmentError::io(&dir, error))?;
+            self.files.sync_dir(&dir).await.at(&dir)?;
         }
         let (files, options) = (&self.files, self.options.clone());
         Ok(DurableState::new(
@@ -174,14 +175,9 @@ impl CheckpointStore {
             return Ok(());
         }
         for path in &rejected {
-            match self.files.remove(path) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    return Err(SegmentError::io(path, error));
-                }
-                _ => {}
-            }
+            remove_if_found(&*self.files, path).at(path)?;
         }
-        self.files.sync_dir(&self.dir).await.map_err(|error| SegmentError::io(&self.dir, error))?;
+        self.files.sync_dir(&self.dir).await.at(&self.dir)?;
         self.rejected.lock().clear();
         Ok(())
     }
@@ -201,8 +197,7 @@ impl CheckpointStore {
                 // Failed attempts must not accumulate files.
                 if let Some(tables) = self.kept_tables() {
                     index.reserve(&tables);
-                    let removed = index.remove_others(&tables);
-                    removed.map_err(|error| SegmentError::io(&self.index_dir(), error))?;
+                    index.remove_others(&tables).at(&self.index_dir())?;
                 }
                 let mut rebuilt = DurableState::new(archive, index.clone());
                 rebuilt.index = rebuilt.add_records(index, Offset::ZERO, &|| true).await?;
@@ -220,7 +215,7 @@ impl CheckpointStore {
         let archive = Archive::open(files, self.history_dir(), options, &checkpoint.archive)?;
         if archive.last().0 != offset {
             let what = "its offset differs from that of its history";
-            return Err(SegmentError::Foreign { path: path.to_owned(), what });
+            return Err(SegmentError::foreign(path, what));
         }
         Ok((checkpoint, archive))
     }
@@ -232,7 +227,7 @@ impl CheckpointStore {
 
     pub(super) fn read_alone(&self, path: &Path) -> Result<(u64, Checkpoint), SegmentError> {
         let found = read_whole(&*self.files, path, FileKind::Checkpoint)?;
-        let foreign = |what| SegmentError::Foreign { path: path.to_owned(), what };
+        let foreign = |what| SegmentError::foreign(path, what);
         let (offset, payload) = found.ok_or_else(|| foreign("it was removed"))?;
         let checkpoint = Checkpoint::decode(payload).ok_or_else(|| foreign("unknown format"))?;
         Ok((offset, checkpoint))
@@ -274,7 +269,8 @@ impl CheckpointStore {
     /// Removes old checkpoints, and all files that neither `durable` nor a remaining checkpoint
     /// references.
     pub(crate) fn remove_others(&self, durable: &DurableState) {
-        self.removals.note(&self.dir, None, self.try_remove_others(durable));
+        let removed = self.try_remove_others(durable).map_err(|error| error.to_string());
+        self.removals.note(&self.dir, None, removed);
     }
 
     fn try_remove_others(&self, durable: &DurableState) -> io::Result<()> {
@@ -286,7 +282,7 @@ impl CheckpointStore {
             self.files.remove(path)?;
         }
         tables.extend(durable.index.tables());
-        let pinned = self.lock_pinned();
+        let pinned = self.pinned.lock();
         tables.extend(pinned.iter().map(|table| table.name));
         if !self.table_pin.is_held() {
             durable.index.remove_others(&tables)?;
@@ -326,9 +322,9 @@ impl CheckpointStore {
     pub(super) fn pin(
         &self,
         tables: Vec<TableFingerprint>,
-        wanted: impl Fn(&TableFingerprint) -> bool,
+        wanted: &dyn Fn(&TableFingerprint) -> bool,
     ) -> Vec<TableFingerprint> {
-        let mut pinned = self.lock_pinned();
+        let mut pinned = self.pinned.lock();
         // A pinned table may have been merged meanwhile, and is then listed here only.
         pinned.extend(tables);
         pinned.retain(|table| {
@@ -339,10 +335,6 @@ impl CheckpointStore {
         sorted::sort_by_key(&mut pinned, |table| table.name);
         pinned.dedup();
         pinned.clone()
-    }
-
-    fn lock_pinned(&self) -> MutexGuard<'_, Vec<TableFingerprint>> {
-        self.pinned.lock()
     }
 
     /// The file with the engine of a checkpoint, and its position there.
@@ -358,10 +350,9 @@ impl CheckpointStore {
         let start = reader.start() + frame_bytes(0);
         let mut head = [0; 24];
         let file = self.files.open(&path, Open::Read);
-        let read = file.and_then(|file| file.read_at(&mut head, start));
-        read.map_err(|error| SegmentError::io(&path, error))?;
+        file.and_then(|file| file.read_at(&mut head, start)).at(&path)?;
         let LogIndex { term, index } = manifest.index;
-        let is_it = Checkpoint::head(manifest.incarnation, term, index) == head;
+        let is_it = numbers::encode(&[manifest.incarnation, term, index]) == head[..];
         // Checkpoints may share an offset: entries without a counted effect lie between them.
         if !is_it || reader.len()? != reader.start() + frame_bytes(payload) {
             let what = "it is the checkpoint of another log index";
@@ -376,27 +367,16 @@ impl CheckpointStore {
 
     /// The tables of the remaining checkpoints; none if one of these cannot be read.
     fn kept_tables(&self) -> Option<Vec<TableName>> {
-        let kept = self.newest_first().ok()?.into_iter().take(CHECKPOINTS_KEPT);
-        let read = kept.map(|path| self.read_alone(&path).ok());
-        read.map(|read| read.map(|(_, checkpoint)| checkpoint.tables))
-            .collect::<Option<Vec<_>>>()
-            .map(|tables| tables.concat())
+        let mut tables = Vec::new();
+        for path in self.newest_first().ok()?.iter().take(CHECKPOINTS_KEPT) {
+            tables.extend(self.read_alone(path).ok()?.1.tables);
+        }
+        Some(tables)
     }
 
     pub(super) fn newest_first(&self) -> Result<Vec<PathBuf>, SegmentError> {
-        let names = self.names()?;
-        Ok(names.iter().rev().map(|name| self.dir.join(name)).collect())
-    }
-
-    /// The file names of all checkpoints, oldest first.
-    fn names(&self) -> Result<Vec<String>, SegmentError> {
-        match self.files.list(&self.dir) {
-            Ok(mut names) => {
-                names.retain(|name| name.ends_with(EXTENSION) && !name.starts_with('.'));
-                Ok(names)
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-            Err(error) => Err(SegmentError::io(&self.dir, error)),
-        }
+        let names = list_if_found(&*self.files, &self.dir).at(&self.dir)?;
+        let own = names.iter().filter(|name| name.ends_with(EXTENSION) && !name.starts_with('.'));
+        Ok(own.rev().map(|name| self.dir.join(name)).gather())
     }
 }

@@ -48,7 +48,7 @@ pub fn verify_history(files: &Arc<dyn Files>, dir: &Path) -> Vec<FileReport> {
         let found = checkpoints.read_alone(&path).and_then(|(offset, checkpoint)| {
             if references.add(&checkpoint.archive) != Some(offset) {
                 let what = "its offset differs from that of its history";
-                return Err(SegmentError::Foreign { path: path.clone(), what });
+                return Err(SegmentError::foreign(&path, what));
             }
             tables.extend(&checkpoint.tables);
             let tables = counted_noun(checkpoint.tables.len() as u64, "table");
@@ -59,7 +59,8 @@ pub fn verify_history(files: &Arc<dyn Files>, dir: &Path) -> Vec<FileReport> {
     }
     let segments = references.verify();
     let tables = index::verify::verify(Arc::clone(files), checkpoints.index_dir(), &tables);
-    let others = segments.into_iter().chain(tables);
-    reports.extend(others.map(|(path, found)| FileReport::new(path, found)));
+    for (path, found) in segments.into_iter().chain(tables) {
+        reports.push(FileReport::new(path, found));
+    }
     reports
 }

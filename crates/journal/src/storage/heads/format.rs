@@ -7,6 +7,7 @@ use sha2::{Digest, Sha256};
 use smallvec::SmallVec;
 
 use crate::storage::index::Index;
+use crate::storage::numbers;
 use crate::storage::segment::SegmentError;
 
 pub(super) const STREAM: u8 = b's';
@@ -36,10 +37,8 @@ pub(crate) fn stream_head(
     index: &Index,
     name: &StreamName,
 ) -> Result<Option<StreamHead>, SegmentError> {
-    let value = get(index, STREAM, name.as_str())?;
-    value
-        .map(|value| decode_stream(&value).ok_or_else(|| index.foreign("invalid stream head")))
-        .transpose()
+    let Some(value) = get(index, STREAM, name.as_str())? else { return Ok(None) };
+    decode_stream(&value).map(Some).ok_or_else(|| index.foreign("invalid stream head"))
 }
 
 /// Reads a record from the index.
@@ -63,19 +62,12 @@ pub(super) fn tag_last(index: &Index, tag: &Tag) -> Result<Option<Offset>, Segme
 
 pub(super) fn encode_stream(head: &StreamHead) -> Bytes {
     let AttemptId { message, term, sequence } = head.writer;
-    let numbers =
-        [head.version, head.offset.0, message.session.0, message.sequence, term, sequence];
-    let mut value = BytesMut::with_capacity(48);
-    numbers.into_iter().for_each(|number| value.put_u64_le(number));
-    value.freeze()
+    let MessageId { session, sequence: message } = message;
+    numbers::encode(&[head.version, head.offset.0, session.0, message, term, sequence])
 }
 
 fn decode_stream(mut value: &[u8]) -> Option<StreamHead> {
-    let mut numbers = [0; 6];
-    for number in &mut numbers {
-        *number = value.try_get_u64_le().ok()?;
-    }
-    let [version, offset, session, message, term, sequence] = numbers;
+    let [version, offset, session, message, term, sequence] = numbers::take(&mut value)?;
     let message = MessageId::new(SessionId(session), message);
     let writer = AttemptId { message, term, sequence };
     value.is_empty().then_some(StreamHead { version, offset: Offset(offset), writer })
@@ -119,16 +111,11 @@ pub(crate) fn is_expired_key(key: &[u8], value: &[u8], time_ms: u64) -> bool {
 
 pub(super) fn encode_key(head: &KeyHead) -> Bytes {
     let KeyHead { id, offset, payload_hash, expires_ms } = *head;
-    let numbers = [id.session.0, id.sequence, offset.0, payload_hash, expires_ms];
-    Bytes::copy_from_slice(numbers.map(u64::to_le_bytes).as_flattened())
+    numbers::encode(&[id.session.0, id.sequence, offset.0, payload_hash, expires_ms])
 }
 
 fn decode_key(mut value: &[u8]) -> Option<KeyHead> {
-    let mut numbers = [0; 5];
-    for number in &mut numbers {
-        *number = value.try_get_u64_le().ok()?;
-    }
-    let [session, sequence, offset, payload_hash, expires_ms] = numbers;
+    let [session, sequence, offset, payload_hash, expires_ms] = numbers::take(&mut value)?;
     let id = MessageId::new(SessionId(session), sequence);
     value.is_empty().then_some(KeyHead { id, offset: Offset(offset), payload_hash, expires_ms })
 }

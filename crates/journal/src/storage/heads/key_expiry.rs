@@ -14,7 +14,11 @@ pub(super) struct KeyExpiry(BTreeMap<(u64, Offset), Arc<IdempotencyKey>>);
 
 impl KeyExpiry {
     pub(super) fn of(state: &MemoryState) -> Self {
-        Self(state.keys().map(|(key, head)| (order(head), Arc::clone(key))).collect())
+        let mut keys = BTreeMap::new();
+        for (key, head) in state.keys() {
+            keys.insert(order(head), Arc::clone(key));
+        }
+        Self(keys)
     }
 
     /// Adds a key that is about to be put into `state`, in place of an expired one there.

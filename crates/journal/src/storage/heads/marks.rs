@@ -1,8 +1,7 @@
 //! Looks up the marks of streams. A mark names the first event that is not forgotten.
 
-use std::collections::BTreeMap;
-
 use catga_core::{Offset, RecordedEvent, StreamName};
+use catga_engine::FixedMap;
 
 use super::{Heads, RecordLookup, record_head};
 use crate::KeptFrom;
@@ -40,19 +39,23 @@ impl MarkLookup {
 }
 
 /// The marks of the streams of some events.
-pub(crate) struct MarkLookups(BTreeMap<StreamName, MarkLookup>);
+pub(crate) struct MarkLookups {
+    lookups: Vec<(StreamName, MarkLookup)>,
+    /// The first kept version of each of these streams; zero until its mark is read.
+    kept: FixedMap<StreamName, u64>,
+}
 
 impl MarkLookups {
     /// Begins to look up the marks that may concern `events`.
     pub(crate) fn of(heads: &Heads, events: &[RecordedEvent]) -> Self {
-        let mut lookups = BTreeMap::new();
+        let (mut lookups, mut kept) = (Vec::new(), FixedMap::default());
         for meta in events.iter().map(|event| &event.meta) {
             let offset = meta.position.offset;
-            if offset <= heads.forgotten_upto() && !lookups.contains_key(&meta.stream) {
-                lookups.insert(meta.stream.clone(), heads.mark(&meta.stream, offset));
+            if offset <= heads.forgotten_upto() && kept.insert(meta.stream.clone(), 0).is_none() {
+                lookups.push((meta.stream.clone(), heads.mark(&meta.stream, offset)));
             }
         }
-        Self(lookups)
+        Self { lookups, kept }
     }
 
     /// Removes the forgotten events from `events`.
@@ -60,15 +63,12 @@ impl MarkLookups {
         self,
         events: &mut Vec<RecordedEvent>,
     ) -> Result<(), SegmentError> {
-        let mut marks = BTreeMap::new();
-        for (stream, lookup) in self.0 {
-            let kept = lookup.read()?;
-            if kept.version > 1 {
-                marks.insert(stream, kept.version);
-            }
+        let Self { lookups, mut kept } = self;
+        for (stream, lookup) in lookups {
+            kept.insert(stream, lookup.read()?.version);
         }
-        if !marks.is_empty() {
-            events.retain(|event| marks.get(&event.meta.stream) <= Some(&event.meta.version));
+        if !kept.is_empty() {
+            events.retain(|event| kept.get(&event.meta.stream) <= Some(&event.meta.version));
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use super::format::{
 use crate::KeptFrom;
 use crate::failpoints::Failpoint;
 use crate::storage::index::KeyChange;
+use crate::storage::numbers;
 
 /// The heads that changed since a checkpoint.
 #[derive(Debug, Default)]
@@ -24,10 +25,14 @@ pub(crate) struct Memtable {
 impl Memtable {
     /// A memtable with all of `state`.
     pub(super) fn of(state: MemoryState) -> Self {
-        let record_keys = state.records().map(|(key, _)| key.clone()).collect();
-        let marks = state.records().filter_map(|(key, head)| KeptFrom::of_record(key, &head.value));
-        let forgotten_upto = marks.map(|(_, kept)| kept.offset).max().unwrap_or_default();
-        Self { state, record_keys, forgotten_upto }
+        let mut memtable = Self { state, ..Self::default() };
+        for (key, head) in memtable.state.records() {
+            memtable.record_keys.insert(key.clone());
+            if let Some((_, kept)) = KeptFrom::of_record(key, &head.value) {
+                memtable.forgotten_upto = memtable.forgotten_upto.max(kept.offset);
+            }
+        }
+        memtable
     }
 
     /// An empty memtable above layers whose greatest mark is at `forgotten_upto`.
@@ -61,34 +66,35 @@ impl Memtable {
     }
 
     /// Merges memtables, oldest first, into a sorted batch with the newest change of each key.
-    pub(crate) fn merge<'a>(layers: impl DoubleEndedIterator<Item = &'a Self>) -> Vec<KeyChange> {
-        let mut changes: Vec<KeyChange> = layers.rev().flat_map(Self::changes).collect();
+    pub(crate) fn merge(layers: &[&Self]) -> Vec<KeyChange> {
+        let mut changes = Vec::new();
+        layers.iter().rev().for_each(|layer| layer.add_changes(&mut changes));
         // The sort is stable, so the newest of equal keys comes first.
         changes.sort_by(|(one, _), (other, _)| one.cmp(other));
         changes.dedup_by(|older, newest| older.0 == newest.0);
         changes
     }
 
-    /// All changes, encoded for the index.
-    pub(crate) fn changes(&self) -> impl Iterator<Item = KeyChange> + '_ {
-        let streams = self
-            .state
-            .streams()
-            .map(|(name, head)| (key(STREAM, name.as_str()), Some(encode_stream(head))));
-        let records = self.record_keys.iter().map(|name| {
+    /// Adds the changes of this memtable, in any order.
+    fn add_changes(&self, changes: &mut Vec<KeyChange>) {
+        for (name, head) in self.state.streams() {
+            changes.push((key(STREAM, name.as_str()), Some(encode_stream(head))));
+        }
+        for name in &self.record_keys {
             let is_lost =
                 Failpoint::AgendaNotInSnapshot.is_active() && name.category() == "catga.agenda";
             let head = self.state.get_record(name).filter(|_| !is_lost);
-            (key(RECORD, name.as_str()), head.as_ref().map(encode_record))
-        });
-        let tags = self.state.tags().map(|(tag, last)| {
-            (key(TAG, tag.as_str()), Some(Bytes::copy_from_slice(&last.0.to_le_bytes())))
-        });
-        let keys = self.state.keys().map(|(key, head)| (hashed_key(key), Some(encode_key(head))));
-        let forgotten = (self.forgotten_upto > Offset::ZERO).then(|| {
-            let value = Bytes::copy_from_slice(&self.forgotten_upto.0.to_le_bytes());
-            (Bytes::from_static(FORGOTTEN_UPTO), Some(value))
-        });
-        streams.chain(records).chain(tags).chain(keys).chain(forgotten)
+            changes.push((key(RECORD, name.as_str()), head.as_ref().map(encode_record)));
+        }
+        for (tag, last) in self.state.tags() {
+            changes.push((key(TAG, tag.as_str()), Some(numbers::encode(&[last.0]))));
+        }
+        for (key, head) in self.state.keys() {
+            changes.push((hashed_key(key), Some(encode_key(head))));
+        }
+        if self.forgotten_upto > Offset::ZERO {
+            let value = numbers::encode(&[self.forgotten_upto.0]);
+            changes.push((Bytes::from_static(FORGOTTEN_UPTO), Some(value)));
+        }
     }
 }

@@ -1,8 +1,6 @@
 //! Reads records in the order of their keys, from all layers of the heads.
 
-use std::collections::BTreeMap;
-
-use catga_core::StreamName;
+use catga_core::{StreamName, sorted};
 use catga_engine::{RecordHead, State};
 
 use super::format::{RECORD, decode_record, key};
@@ -16,8 +14,8 @@ pub(crate) struct RecordRange<'a> {
     prefix: &'a str,
     from: StreamName,
     limit: usize,
-    /// The newest change of each key.
-    changes: BTreeMap<StreamName, Option<RecordHead>>,
+    /// The changes of the layers that were read, newest layer first. `None` is a deletion.
+    changes: Vec<(StreamName, Option<RecordHead>)>,
     /// The lowest key that a layer has left unread. The page ends before it.
     unread: Option<StreamName>,
     older: Option<OlderLayers>,
@@ -30,7 +28,7 @@ impl Heads {
             prefix,
             from: StreamName::from_stored(from.max(prefix)),
             limit: limit.max(1),
-            changes: BTreeMap::new(),
+            changes: Vec::new(),
             unread: None,
             older: self.older.clone(),
         };
@@ -44,13 +42,20 @@ impl RecordRange<'_> {
         if let Some(older) = self.older.take() {
             older.newest_first().for_each(|memtable| self.add_memtable(memtable));
             self.add_index(&older.index)?;
+            // The sort is stable, so the newest of equal keys comes first.
+            sorted::sort_by(&mut self.changes, |(one, _), (other, _)| one.cmp(other));
+            self.changes.dedup_by(|older, newest| older.0 == newest.0);
         }
-        if let Some(unread) = &self.unread {
-            self.changes.split_off(unread);
+        let live = self.changes.iter().filter(|(_, head)| head.is_some()).count();
+        let (mut records, mut next) = (Vec::with_capacity(live.min(self.limit)), self.unread);
+        for (key, head) in self.changes {
+            match head {
+                _ if next.as_ref().is_some_and(|next| key >= *next) => break,
+                Some(_) if records.len() == self.limit => next = Some(key),
+                Some(head) => records.push((key, head)),
+                None => {}
+            }
         }
-        let mut live = self.changes.into_iter().filter_map(|(key, head)| Some((key, head?)));
-        let records = live.by_ref().take(self.limit).collect();
-        let next = live.next().map(|(key, _)| key).or(self.unread);
         Ok(RecordPage { records, next: next.map(|key| key.as_str().to_owned()) })
     }
 
@@ -58,7 +63,7 @@ impl RecordRange<'_> {
         let (keys, prefix) = (memtable.record_keys.range(&self.from..), self.prefix);
         let mut keys = keys.take_while(|key| key.as_str().starts_with(prefix));
         for key in keys.by_ref().take(self.limit) {
-            self.changes.entry(key.clone()).or_insert_with(|| memtable.state.get_record(key));
+            self.changes.push((key.clone(), memtable.state.get_record(key)));
         }
         self.end_before(keys.next().cloned());
     }
@@ -72,7 +77,7 @@ impl RecordRange<'_> {
         for range in index.ranges(&prefix, &from, self.limit)? {
             for (key, value) in range.changes {
                 let head = value.map(|value| decode_record(index, value)).transpose()?;
-                self.changes.entry(name(&key)?).or_insert(head);
+                self.changes.push((name(&key)?, head));
             }
             self.end_before(range.unread.as_deref().map(name).transpose()?);
         }

@@ -32,7 +32,7 @@ async fn record_is_found_in_memtables_and_index() {
     assert_eq!(found(&heads, &gone), None, "deleted in the active memtable");
     let second = heads.freeze();
     assert_eq!(found(&heads, &gone), None, "deleted in the newer frozen memtable");
-    let changes = Memtable::merge([&*first, &*second].into_iter());
+    let changes = Memtable::merge(&[&*first, &*second]);
     heads.replace_frozen(2, index.with_changes(changes).await.expect("a table"));
     assert_eq!(found(&heads, &key), head(1), "in the index");
     assert_eq!(found(&heads, &gone), None);

@@ -1,7 +1,8 @@
-use std::fmt;
-
 use catga_core::{StreamName, payload_hash};
 use hashbrown::HashTable;
+
+use super::StoredEvent;
+use super::chunked_list::ChunkedList;
 
 /// The number of tables that make up the map. A growing table rehashes all its items at once, which
 /// delays the applier; with shards it is a small part of them.
@@ -20,6 +21,12 @@ struct LastEvent {
     index: usize,
 }
 
+impl LastEvent {
+    fn stream<'a>(&self, events: &'a ChunkedList<StoredEvent>) -> Option<&'a StreamName> {
+        Some(&events.get(self.index)?.stream)
+    }
+}
+
 impl Default for LastEvents {
     fn default() -> Self {
         let shards = (0..SHARDS).map(|_| HashTable::new());
@@ -29,26 +36,25 @@ impl Default for LastEvents {
 
 impl LastEvents {
     /// The index of the stream's last event.
-    pub(super) fn last<'n>(
+    pub(super) fn last(
         &self,
         stream: &StreamName,
-        name_of: impl Fn(usize) -> Option<&'n StreamName>,
+        events: &ChunkedList<StoredEvent>,
     ) -> Option<usize> {
         let hash = hash(stream);
-        let is_it = |last: &LastEvent| last.hash == hash && name_of(last.index) == Some(stream);
+        let is_it = |last: &LastEvent| last.hash == hash && last.stream(events) == Some(stream);
         self.shards[shard(hash)].find(hash, is_it).map(|last| last.index)
     }
 
-    /// Replaces the index of the stream's last event, and returns the previous one.
-    pub(super) fn replace<'n>(
+    /// Makes the next event of `events` the last of the stream, and returns the index of the previous one.
+    pub(super) fn replace(
         &mut self,
         stream: &StreamName,
-        index: usize,
-        name_of: impl Fn(usize) -> Option<&'n StreamName>,
+        events: &ChunkedList<StoredEvent>,
     ) -> Option<usize> {
         let hash = hash(stream);
-        let is_it = |last: &LastEvent| last.hash == hash && name_of(last.index) == Some(stream);
-        let shard = &mut self.shards[shard(hash)];
+        let is_it = |last: &LastEvent| last.hash == hash && last.stream(events) == Some(stream);
+        let (shard, index) = (&mut self.shards[shard(hash)], events.len());
         match shard.find_mut(hash, is_it) {
             Some(last) => Some(std::mem::replace(&mut last.index, index)),
             None => {
@@ -59,12 +65,7 @@ impl LastEvents {
     }
 }
 
-impl fmt::Debug for LastEvents {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let count: usize = self.shards.iter().map(HashTable::len).sum();
-        f.debug_struct("Streams").field("count", &count).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(LastEvents { .. });
 
 fn hash(stream: &StreamName) -> u64 {
     payload_hash(stream.as_str().as_bytes())

@@ -48,10 +48,7 @@ impl History {
         let (mut end, mut bytes, mut scanned) = (self.events_end(last), 0, 0);
         while page.upto > self.base.next() {
             let offset = Offset(page.upto.0 - 1);
-            let Some(effect) = self.index_of(offset).and_then(|index| self.effects.get(index))
-            else {
-                break;
-            };
+            let Some(effect) = self.stored(offset) else { break };
             let start = self.events_end(Offset(offset.0 - 1));
             let own = (start..end).rev().filter_map(|index| self.events.get(index));
             for event in own.filter(|event| filter.wants(self.interner.name(event.name))) {
@@ -70,9 +67,8 @@ impl History {
 
     /// Continues `walk` in this history, and pauses after about `SCAN_MAX` events.
     pub(crate) fn walk_stream(&self, walk: &mut StreamWalk<'_>, from: WalkFrom) -> WalkEnd {
-        let name_of = |index| self.events.get(index).map(StoredEvent::stream);
         let last = match from {
-            WalkFrom::Last => match self.last_events.last(walk.stream, name_of) {
+            WalkFrom::Last => match self.last_events.last(walk.stream, &self.events) {
                 Some(last) => last,
                 None => return WalkEnd::Below,
             },
@@ -131,7 +127,7 @@ impl History {
         limit: usize,
     ) -> Option<(Vec<RecordedEvent>, Option<u32>)> {
         let offset = scan.next_offset();
-        let (effect, all) = (self.effects.get(self.index_of(offset)?)?, self.events_at(offset));
+        let (effect, all) = (self.stored(offset)?, self.events_at(offset));
         let event = |place: usize| self.event(all.start + place);
         let (places, rest) =
             next_part((scan, limit), offset, all.len(), |it| (event(it).index, event(it).version));
@@ -145,11 +141,11 @@ impl History {
     }
 
     /// The indexes of the events of the effect at `offset`.
-    fn events_at(&self, offset: Offset) -> Range<usize> {
+    pub(super) fn events_at(&self, offset: Offset) -> Range<usize> {
         self.events_end(Offset(offset.0.saturating_sub(1)))..self.events_end(offset)
     }
 
-    fn event(&self, index: usize) -> &StoredEvent {
+    pub(super) fn event(&self, index: usize) -> &StoredEvent {
         self.events.get(index).expect("an effect or a link of this history names the event")
     }
 }

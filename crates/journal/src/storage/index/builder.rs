@@ -18,7 +18,7 @@ const BLOCK_BYTES: usize = 16 << 10;
 const HEADER_BYTES: u64 = 64;
 #[derive(Debug)]
 pub(super) struct TableBuilder {
-    name: TableName,
+    pub(super) name: TableName,
     writer: SegmentWriter,
     block: Vec<u8>,
     first_key: Vec<u8>,
@@ -59,12 +59,8 @@ impl TableBuilder {
         })
     }
 
-    pub(super) fn name(&self) -> TableName {
-        self.name
-    }
-
     /// Adds a change. Its key is greater than the one before.
-    pub(super) fn push(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), SegmentError> {
+    pub(super) fn push(&mut self, key: &[u8], value: Option<&[u8]>) {
         if self.block.is_empty() {
             self.first_key.clear();
             self.first_key.extend_from_slice(key);
@@ -72,17 +68,18 @@ impl TableBuilder {
         block::put(&mut self.block, key, value);
         self.filter.put(bloom_filter::hash(key));
         self.count += 1;
-        if self.block.len() >= BLOCK_BYTES { self.end_block() } else { Ok(()) }
+        if self.block.len() >= BLOCK_BYTES {
+            self.end_block();
+        }
     }
 
-    fn end_block(&mut self) -> Result<(), SegmentError> {
+    fn end_block(&mut self) {
         let at = self.writer.push(BLOCK, self.blocks, &[&self.block]);
         self.footer_builder.push(at, &self.first_key);
         self.hash = extend_hash(self.hash, &self.block);
         self.blocks_end = at + frame_bytes(self.block.len());
         self.blocks += 1;
         self.block.clear();
-        Ok(())
     }
 
     /// True if enough is buffered in memory to be written and synced.
@@ -92,8 +89,7 @@ impl TableBuilder {
 
     /// Writes and syncs the finished blocks.
     pub(super) async fn sync(&mut self) -> Result<(), SegmentError> {
-        self.writer.write()?;
-        self.writer.sync().await
+        self.writer.commit().await
     }
 
     /// Writes the end of the table, which is durable on return, though its directory entry is not.
@@ -106,24 +102,18 @@ impl TableBuilder {
             self.discard(dir);
             return Ok(None);
         }
-        match self.write_end().await {
-            Ok(table) => Ok(Some(Arc::new(table))),
-            Err(error) => {
-                self.discard(dir);
-                Err(error)
-            }
-        }
+        let table = self.write_end().await.inspect_err(|_| self.discard(dir))?;
+        Ok(Some(Arc::new(table)))
     }
 
     async fn write_end(&mut self) -> Result<Table, SegmentError> {
         if !self.block.is_empty() {
-            self.end_block()?;
+            self.end_block();
         }
         self.writer.write()?;
         for (part, number) in self.filter.as_bytes().chunks(FILTER_PART_BYTES).zip(0..) {
             self.writer.push(FILTER, number, &[part]);
-            self.writer.write()?;
-            self.writer.sync().await?;
+            self.writer.commit().await?;
         }
         let filter_bytes = self.filter.as_bytes().len() as u64;
         let footer =
@@ -131,11 +121,10 @@ impl TableBuilder {
         let footer_at = self.writer.push(FOOTER, 0, &[&footer.encode()]);
         self.writer.push(TRAILER, 0, &[&footer_at.to_le_bytes()]);
         self.writer.seal();
-        self.writer.write()?;
-        self.writer.sync().await?;
+        self.writer.commit().await?;
         let (reader, bytes) = (self.writer.reader().clone(), self.writer.end());
         let filter = std::mem::replace(&mut self.filter, BloomFilter::with_capacity(0));
-        Ok(Table::new(self.name, reader, bytes, footer, filter))
+        Ok(Table { name: self.name, reader, bytes, footer, filter, is_corrupt: false.into() })
     }
 
     pub(super) fn discard(&self, dir: &TableDir) {

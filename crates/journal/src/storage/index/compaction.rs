@@ -15,7 +15,7 @@ use super::older::OlderTables;
 use super::table::Table;
 use super::table_dir::TableDir;
 use super::{IsExpired, KeyChange, Options, tiers};
-use crate::storage::segment::SegmentError;
+use crate::storage::segment::{AtPath, SegmentError};
 
 /// The budget of merged bytes for a change of `bytes` bytes.
 fn budget(dir: &TableDir, bytes: u64) -> u64 {
@@ -46,8 +46,7 @@ pub(super) async fn add(
         Err(error) if dir.report(&tables, &error) => {}
         merged => merged?,
     }
-    let synced = dir.files.sync_dir(&dir.path).await;
-    synced.map_err(|error| SegmentError::io(&dir.path, error))?;
+    dir.files.sync_dir(&dir.path).await.at(&dir.path)?;
     Ok(tables)
 }
 
@@ -65,13 +64,9 @@ async fn table_of(
     debug_assert!(changes.is_sorted_by(|(one, _), (next, _)| one < next), "sorted and unique keys");
     let mut builder = TableBuilder::create(dir, changes.len() as u64)?;
     for (key, value) in &changes {
-        let mut pushed = builder.push(key, value.as_deref());
-        if pushed.is_ok() && builder.is_sync_due() {
-            pushed = builder.sync().await;
-        }
-        if let Err(error) = pushed {
-            builder.discard(dir);
-            return Err(error);
+        builder.push(key, value.as_deref());
+        if builder.is_sync_due() {
+            builder.sync().await.inspect_err(|_| builder.discard(dir))?;
         }
     }
     builder.finish(dir).await
@@ -88,10 +83,10 @@ async fn merge(
     let mut budget = budget(dir, bytes);
     loop {
         // A paused merge is stale if it belongs to a change that never became part of a checkpoint.
-        if let Some(stale) = paused.take_if(|merge| find_inputs(tables, merge.inputs()).is_none()) {
-            stale.discard(dir);
+        if let Some(stale) = paused.take_if(|merge| find_inputs(tables, &merge.inputs).is_none()) {
+            stale.output.discard(dir);
         }
-        let busy = paused.as_ref().and_then(|merge| find_inputs(tables, merge.inputs()));
+        let busy = paused.as_ref().and_then(|merge| find_inputs(tables, &merge.inputs));
         let Some(group) = tiers::next_group(tables, dir.options.tier_bytes, busy.as_ref()) else {
             break;
         };
@@ -101,10 +96,7 @@ async fn merge(
         }
         if cost <= budget {
             let merge = Merge::start(dir, &tables[group.clone()])?;
-            let progress = run(dir, merge, &tables[group.end..], u64::MAX, is_expired).await?;
-            if let MergeProgress::Done(merged) = progress {
-                tables.splice(group, merged);
-            }
+            run(dir, merge, (tables, group), u64::MAX, is_expired).await?;
             budget -= cost;
         } else if paused.is_none() {
             *paused = Some(Merge::start(dir, &tables[group])?);
@@ -113,45 +105,35 @@ async fn merge(
         }
     }
     let Some(merge) = paused.take() else { return Ok(()) };
-    let Some(group) = find_inputs(tables, merge.inputs()) else { return Ok(()) };
-    let progress = run(dir, merge, &tables[group.end..], budget.max(4 * bytes), is_expired).await?;
-    match progress {
-        MergeProgress::Done(merged) => _ = tables.splice(group, merged),
-        MergeProgress::More(merge) => *paused = Some(*merge),
-    }
+    let Some(group) = find_inputs(tables, &merge.inputs) else { return Ok(()) };
+    *paused = run(dir, merge, (tables, group), budget.max(4 * bytes), is_expired).await?;
     Ok(())
 }
 
-enum MergeProgress {
-    Done(Option<Arc<Table>>),
-    More(Box<Merge>),
-}
-
-/// Merges about `bytes` bytes. Discards the merge on an error.
+/// Advances `merge` by about `bytes`, and returns it if it is incomplete. Otherwise its output replaces `group`.
+/// An error discards the merge.
 async fn run(
     dir: &TableDir,
     mut merge: Merge,
-    older: &[Arc<Table>],
+    (tables, group): (&mut Vec<Arc<Table>>, Range<usize>),
     bytes: u64,
     is_expired: IsExpired<'_>,
-) -> Result<MergeProgress, SegmentError> {
-    match merge.advance(older, bytes, is_expired).await {
-        Ok(true) => Ok(MergeProgress::Done(merge.finish(dir).await?)),
-        Ok(false) => Ok(MergeProgress::More(Box::new(merge))),
-        Err(error) => {
-            merge.discard(dir);
-            Err(error)
-        }
+) -> Result<Option<Merge>, SegmentError> {
+    let advanced = merge.advance(&tables[group.end..], bytes, is_expired).await;
+    if !advanced.inspect_err(|_| merge.output.discard(dir))? {
+        return Ok(Some(merge));
     }
+    tables.splice(group, merge.output.finish(dir).await?);
+    Ok(None)
 }
 
 /// The range of `inputs` in `tables`; none if they are not all there.
 fn find_inputs(tables: &[Arc<Table>], inputs: &[Arc<Table>]) -> Option<Range<usize>> {
-    let first = inputs.first()?.name();
-    let start = tables.iter().position(|table| table.name() == first)?;
+    let first = inputs.first()?.name;
+    let start = tables.iter().position(|table| table.name == first)?;
     let range = start..start + inputs.len();
     let found = tables.get(range.clone())?;
-    let is_all = found.iter().zip(inputs).all(|(one, other)| one.name() == other.name());
+    let is_all = found.iter().zip(inputs).all(|(one, other)| one.name == other.name);
     is_all.then_some(range)
 }
 

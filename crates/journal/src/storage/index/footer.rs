@@ -7,6 +7,9 @@
 
 use bytes::{Buf, BufMut, Bytes};
 
+use crate::storage::numbers;
+use crate::storage::partition::partition_point;
+
 /// The frame alignment, in which positions are counted.
 const UNIT: u64 = 8;
 
@@ -66,10 +69,7 @@ fn number(value: u64) -> u32 {
 impl Footer {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(HEAD_BYTES + self.bytes.len());
-        bytes.put_u64_le(self.count);
-        bytes.put_u64_le(self.blocks_end);
-        bytes.put_u64_le(self.filter_bytes);
-        bytes.put_u64_le(self.hash);
+        numbers::put(&mut bytes, &[self.count, self.blocks_end, self.filter_bytes, self.hash]);
         bytes.put_u32_le(number(self.blocks as u64));
         bytes.put_slice(&self.bytes);
         bytes
@@ -77,10 +77,7 @@ impl Footer {
 
     /// None if the bytes are not a footer.
     pub(super) fn decode(mut bytes: Bytes) -> Option<Self> {
-        let count = bytes.try_get_u64_le().ok()?;
-        let blocks_end = bytes.try_get_u64_le().ok()?;
-        let filter_bytes = bytes.try_get_u64_le().ok()?;
-        let hash = bytes.try_get_u64_le().ok()?;
+        let [count, blocks_end, filter_bytes, hash] = numbers::take(&mut bytes)?;
         let blocks = bytes.try_get_u32_le().ok()? as usize;
         let keys = bytes.len().checked_sub(blocks.checked_mul(LINE_BYTES)?)?;
         let footer = Self { count, blocks_end, filter_bytes, hash, blocks, bytes };
@@ -115,12 +112,7 @@ impl Footer {
 
     /// The only block that may contain `key`; none if `key` is below the first.
     pub(super) fn block_with(&self, key: &[u8]) -> Option<usize> {
-        let (mut low, mut high) = (0, self.blocks);
-        while low < high {
-            let middle = low + (high - low) / 2;
-            if self.key(middle) <= key { low = middle + 1 } else { high = middle }
-        }
-        low.checked_sub(1)
+        partition_point(self.blocks, |block| self.key(block) <= key).checked_sub(1)
     }
 
     fn line(&self, block: usize) -> (u64, usize) {

@@ -2,20 +2,21 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::IsExpired;
 use super::block::{self, ChangeRange};
 use super::builder::TableBuilder;
 use super::older::OlderTables;
 use super::table::{BLOCK, Table};
 use super::table_dir::TableDir;
-use super::{IsExpired, TableName};
+use crate::gather::Gather;
 use crate::storage::segment::{Scan, SegmentError};
 
 /// An incremental merge of several tables into one.
 #[derive(Debug)]
 pub(super) struct Merge {
-    inputs: Vec<Arc<Table>>,
+    pub(super) inputs: Vec<Arc<Table>>,
     cursors: Vec<TableCursor>,
-    output: TableBuilder,
+    pub(super) output: TableBuilder,
 }
 
 /// The read position in a table.
@@ -33,18 +34,10 @@ struct TableCursor {
 impl Merge {
     /// Starts to merge `inputs`, which are adjacent in age, newest first.
     pub(super) fn start(dir: &TableDir, inputs: &[Arc<Table>]) -> Result<Self, SegmentError> {
-        let cursors = inputs.iter().map(TableCursor::open).collect::<Result<_, _>>()?;
+        let cursors = inputs.iter().map(TableCursor::open).try_gather()?;
         let keys = inputs.iter().map(|table| table.footer.count).sum();
         let output = TableBuilder::create(dir, keys)?;
         Ok(Self { inputs: inputs.to_vec(), cursors, output })
-    }
-
-    pub(super) fn inputs(&self) -> &[Arc<Table>] {
-        &self.inputs
-    }
-
-    pub(super) fn output(&self) -> TableName {
-        self.output.name()
     }
 
     /// Merges about `bytes` more bytes; true at the end. The output is durable on return.
@@ -83,7 +76,7 @@ impl Merge {
             let Some(change) = self.cursors[newest].next.clone() else { return Ok(true) };
             let (key, value) = (change.key(&block), change.value(&block));
             if value.map_or_else(|| older.may_have_value(key), |value| !is_expired(key, value)) {
-                self.output.push(key, value)?;
+                self.output.push(key, value);
             }
             for cursor in &mut self.cursors {
                 if cursor.key() == Some(key) {
@@ -92,15 +85,6 @@ impl Merge {
             }
         }
         Ok(false)
-    }
-
-    /// Finishes the output, which replaces the inputs; none if it is empty.
-    pub(super) async fn finish(self, dir: &TableDir) -> Result<Option<Arc<Table>>, SegmentError> {
-        self.output.finish(dir).await
-    }
-
-    pub(super) fn discard(&self, dir: &TableDir) {
-        self.output.discard(dir);
     }
 }
 
@@ -128,7 +112,7 @@ impl TableCursor {
             if self.blocks == self.table.footer.blocks {
                 return Ok(bytes);
             }
-            let Some(frame) = self.scan.next()? else { return Err(self.scan.missing()) };
+            let frame = self.scan.expect_next()?;
             if frame.kind != BLOCK || frame.position != self.blocks as u64 {
                 return Err(reader.corrupt(frame.at, "unexpected block"));
             }

@@ -18,12 +18,12 @@ impl IndexScrub {
     /// Verifies about `bytes` more bytes, and [reports](Index::report) a corrupt table. True at the end of the pass.
     pub(crate) fn advance(&mut self, index: &Index, mut bytes: u64) -> bool {
         while bytes > 0 {
-            let later = index.tables.iter().filter(|table| Some(table.name()) > self.after);
-            let Some(table) = later.min_by_key(|table| table.name()) else {
+            let later = index.tables.iter().filter(|table| Some(table.name) > self.after);
+            let Some(table) = later.min_by_key(|table| table.name) else {
                 *self = Self::default();
                 return true;
             };
-            let name = table.name();
+            let name = table.name;
             let partial = self.partial.take().filter(|(partial, ..)| *partial == name);
             let (_, mut check, from) =
                 partial.unwrap_or_else(|| (name, TableCheck::new(table.fingerprint()), 0));
@@ -50,6 +50,6 @@ fn verify(
     check: &mut TableCheck,
     upto: u64,
 ) -> Result<(), SegmentError> {
-    let path = index.dir.path(table.name());
+    let path = index.dir.path(table.name);
     check.advance(&SegmentReader::open(&*index.dir.files, &path, FileKind::Index)?, upto)
 }

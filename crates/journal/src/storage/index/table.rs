@@ -23,7 +23,7 @@ pub(super) const FILTER_PART_BYTES: usize = 1 << 20;
 
 #[derive(Debug)]
 pub(super) struct Table {
-    name: TableName,
+    pub(super) name: TableName,
     pub(super) reader: SegmentReader,
     /// The size of the file.
     pub(super) bytes: u64,
@@ -34,16 +34,6 @@ pub(super) struct Table {
 }
 
 impl Table {
-    pub(super) fn new(
-        name: TableName,
-        reader: SegmentReader,
-        bytes: u64,
-        footer: Footer,
-        filter: BloomFilter,
-    ) -> Self {
-        Self { name, reader, bytes, footer, filter, is_corrupt: AtomicBool::new(false) }
-    }
-
     /// Opens the table called `name`.
     ///
     /// # Errors
@@ -51,7 +41,7 @@ impl Table {
     pub(super) fn open(dir: &TableDir, name: TableName) -> Result<Self, SegmentError> {
         let path = dir.path(name);
         let table = Self::of(SegmentReader::open(&*dir.files, &path, FileKind::Index)?)?;
-        if table.name() != name {
+        if table.name != name {
             let what = "its header names another table";
             return Err(SegmentError::Foreign { path, what });
         }
@@ -74,11 +64,7 @@ impl Table {
         let footer = footer.filter(|footer| footer.blocks_end <= footer_at);
         let footer = footer.ok_or_else(|| reader.corrupt(footer_at, "invalid footer"))?;
         let filter = filter(&reader, &footer, footer_at)?;
-        Ok(Self::new(name, reader, bytes, footer, filter))
-    }
-
-    pub(super) fn name(&self) -> TableName {
-        self.name
+        Ok(Self { name, reader, bytes, footer, filter, is_corrupt: AtomicBool::new(false) })
     }
 
     /// Identifies the table for other nodes.
@@ -117,7 +103,7 @@ fn filter(reader: &SegmentReader, footer: &Footer, end: u64) -> Result<BloomFilt
     let mut scan = reader.scan_between(footer.blocks_end, end);
     let mut bytes = Vec::new();
     while (bytes.len() as u64) < footer.filter_bytes {
-        let Some(frame) = scan.next()? else { return Err(scan.missing()) };
+        let frame = scan.expect_next()?;
         if frame.kind != FILTER {
             return Err(reader.corrupt(frame.at, "a part of the filter is missing"));
         }

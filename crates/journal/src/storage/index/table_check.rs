@@ -1,13 +1,9 @@
 //! Verifies a table from another node while it is received.
 
-use std::path::Path;
-
-use catga_host::File;
-
+use super::TableFingerprint;
 use super::table::{BLOCK, Table};
-use super::{TableFingerprint, TableName};
 use crate::storage::rolling_hash::extend_hash;
-use crate::storage::segment::{SegmentError, SegmentReader, replace_first};
+use crate::storage::segment::{SegmentError, SegmentReader};
 
 /// The verified part of a table that is being received.
 #[derive(Debug)]
@@ -66,9 +62,4 @@ impl TableCheck {
             false => Err(reader.corrupt(has, "it is not the expected table")),
         }
     }
-}
-
-/// Writes the local name into the header of a table from another node. The caller syncs the file.
-pub(crate) fn rename(file: &dyn File, path: &Path, name: TableName) -> Result<(), SegmentError> {
-    replace_first(file, path, name.0)
 }

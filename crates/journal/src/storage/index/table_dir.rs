@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use super::merge::Merge;
 use super::table::Table;
 use super::{Options, TableName};
-use crate::storage::segment::SegmentError;
+use crate::storage::segment::{AtPath, SegmentError, list_if_found};
 
 const EXTENSION: &str = ".index";
 
@@ -55,10 +55,7 @@ impl TableDir {
         dir: PathBuf,
         options: Options,
     ) -> Result<Self, SegmentError> {
-        let names = match files.list(&dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-            names => names.map_err(|error| SegmentError::io(&dir, error))?,
-        };
+        let names = list_if_found(&*files, &dir).at(&dir)?;
         let last = names.iter().filter_map(|name| number(name)).max();
         let next = Arc::new(AtomicU64::new(last.map_or(1, |last| last + 1)));
         let (doubts, paused) = (Arc::default(), Mutex::default());
@@ -97,7 +94,7 @@ impl TableDir {
 
     pub(super) fn set_merge(&self, merge: Option<Merge>) {
         let mut paused = self.paused.lock();
-        paused.output = merge.as_ref().map(Merge::output);
+        paused.output = merge.as_ref().map(|merge| merge.output.name);
         paused.merge = merge;
     }
 
@@ -109,7 +106,7 @@ impl TableDir {
     #[cold]
     pub(super) fn report(&self, tables: &[Arc<Table>], error: &SegmentError) -> bool {
         let path = error.path();
-        let table = tables.iter().find(|table| self.path(table.name()) == path);
+        let table = tables.iter().find(|table| self.path(table.name) == path);
         let Some(table) = table.filter(|_| error.is_loss()) else { return false };
         // Relaxed: the notification orders it for the task that rebuilds the index.
         if !table.is_corrupt.swap(true, Ordering::Relaxed) {

@@ -275,7 +275,8 @@ async fn tier_that_exceeds_the_size_of_a_table_is_merged_in_parts() {
         let table = |gib: &u64| {
             let (reader, footer) = (real.reader.clone(), real.footer.clone());
             let filter = BloomFilter::with_capacity(0);
-            Arc::new(Table::new(real.name(), reader, gib << 30, footer, filter))
+            let (name, is_corrupt) = (real.name, false.into());
+            Arc::new(Table { name, reader, bytes: gib << 30, footer, filter, is_corrupt })
         };
         let tables: Vec<_> = gib.iter().map(table).collect();
         tiers::next_group(&tables, Options::default().tier_bytes, None)

@@ -4,10 +4,11 @@
 //! index of each; the number of their tags, and each after its length.
 
 use bytes::{Buf, BufMut, Bytes};
-use catga_core::{AttemptId, Offset, Tag};
+use catga_core::{AttemptId, Offset, Tag, sorted};
 use catga_engine::{Metadata, RecordedAnswer};
 
 use super::Record;
+use crate::storage::partition::partition_point;
 
 /// What compactions have removed from a record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,15 +29,7 @@ impl RemovedParts {
     /// The index that the remaining event number `index` had in its effect.
     pub(crate) fn original_index(&self, index: usize) -> u32 {
         // `events[place] - place` is the number of remaining events before the removed event at `place`.
-        let (mut low, mut high) = (0, self.events.len());
-        while low < high {
-            let middle = low + (high - low) / 2;
-            if self.events[middle] as usize - middle <= index {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
+        let low = partition_point(self.events.len(), |it| self.events[it] as usize - it <= index);
         // The number of events is limited by the size of an entry.
         (index + low) as u32
     }
@@ -99,8 +92,8 @@ impl Record {
             self.effect.events.push(event);
             self.links.push(link);
         }
-        self.removed.events.sort_unstable();
-        self.removed.tags.sort_unstable();
+        sorted::sort(&mut self.removed.events);
+        sorted::sort(&mut self.removed.tags);
         self.removed.tags.dedup();
         let effect = &mut self.effect;
         if answer {

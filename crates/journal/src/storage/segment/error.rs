@@ -1,5 +1,5 @@
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The reason why a file could not be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -58,12 +58,26 @@ const ENFILE: i32 = 23;
 const EMFILE: i32 = 24;
 
 impl SegmentError {
-    pub(crate) fn io(path: &std::path::Path, source: io::Error) -> Self {
+    #[cold]
+    #[inline(never)]
+    pub(crate) fn io(path: &Path, source: io::Error) -> Self {
         Self::Io { path: path.to_owned(), source }
     }
 
+    #[cold]
+    #[inline(never)]
+    pub(crate) fn foreign(path: &Path, what: &'static str) -> Self {
+        Self::Foreign { path: path.to_owned(), what }
+    }
+
+    #[cold]
+    #[inline(never)]
+    pub(crate) fn damaged(path: &Path, at: u64, what: &'static str) -> Self {
+        Self::Damaged { path: path.to_owned(), at, what }
+    }
+
     /// The file.
-    pub(crate) fn path(&self) -> &std::path::Path {
+    pub(crate) fn path(&self) -> &Path {
         match self {
             Self::Io { path, .. }
             | Self::Damaged { path, .. }
@@ -112,6 +126,17 @@ impl SegmentError {
         use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
         matches!(self, Self::Io { source, .. }
             if matches!(source.kind(), StorageFull | QuotaExceeded | FileTooLarge))
+    }
+}
+
+/// Adds the path to the error of an operation on a file.
+pub(crate) trait AtPath<T> {
+    fn at(self, path: &Path) -> Result<T, SegmentError>;
+}
+
+impl<T> AtPath<T> for io::Result<T> {
+    fn at(self, path: &Path) -> Result<T, SegmentError> {
+        self.map_err(|error| SegmentError::io(path, error))
     }
 }
 

@@ -3,7 +3,7 @@ use std::path::Path;
 use catga_host::File;
 use crc32c::crc32c;
 
-use super::{FORMAT, SegmentError};
+use super::{AtPath, FORMAT, SegmentError};
 
 /// The size of a header.
 pub(super) const HEAD_BYTES: usize = 64;
@@ -155,12 +155,9 @@ impl Head {
 /// When the file cannot be read or written, or has no valid header.
 pub(crate) fn replace_first(file: &dyn File, path: &Path, first: u64) -> Result<(), SegmentError> {
     let mut bytes = [0; HEAD_BYTES];
-    file.read_at(&mut bytes, 0).map_err(|error| SegmentError::io(path, error))?;
-    let head = Head::decode(&bytes).map_err(|_| SegmentError::Damaged {
-        path: path.to_owned(),
-        at: 0,
-        what: "invalid header",
-    })?;
+    file.read_at(&mut bytes, 0).at(path)?;
+    let head =
+        Head::decode(&bytes).map_err(|_| SegmentError::damaged(path, 0, "invalid header"))?;
     let bytes = Head { first, ..head }.encode();
-    file.write_at(&bytes, 0).map_err(|error| SegmentError::io(path, error))
+    file.write_at(&bytes, 0).at(path)
 }

@@ -6,7 +6,7 @@ use catga_host::{File, Files, Open};
 
 use super::frame::{ALIGN, FRAME_BYTES, FrameHead, checksum};
 use super::head::{HEAD_BYTES, HeadError};
-use super::{FileKind, Frame, FrameKind, Head, Scan, SegmentError};
+use super::{AtPath, FileKind, Frame, FrameKind, Head, Scan, SegmentError};
 use crate::failpoints::Failpoint;
 
 /// Frames up to this size are read without checking the file length first, which saves a system call.
@@ -26,8 +26,7 @@ impl SegmentReader {
     /// # Errors
     /// When it cannot be read, has no valid header, or is of another kind.
     pub fn open(files: &dyn Files, path: &Path, kind: FileKind) -> Result<Self, SegmentError> {
-        let opened = files.open(path, Open::Read);
-        Self::of(opened.map_err(|error| SegmentError::io(path, error))?, path, kind)
+        Self::of(files.open(path, Open::Read).at(path)?, path, kind)
     }
 
     /// Reads an open file.
@@ -36,7 +35,7 @@ impl SegmentReader {
     /// As [`open`](Self::open).
     pub fn of(file: Arc<dyn File>, path: &Path, kind: FileKind) -> Result<Self, SegmentError> {
         let mut bytes = [0; HEAD_BYTES];
-        let corrupt = |what| SegmentError::Damaged { path: path.to_owned(), at: 0, what };
+        let corrupt = |what| SegmentError::damaged(path, 0, what);
         match file.read_at(&mut bytes, 0) {
             Ok(()) => {}
             Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
@@ -50,7 +49,7 @@ impl SegmentReader {
         })?;
         if head.kind != kind {
             let what = "it is of another kind";
-            return Err(SegmentError::Foreign { path: path.to_owned(), what });
+            return Err(SegmentError::foreign(path, what));
         }
         Ok(Self { file, path: Arc::new(path.to_owned()), head })
     }
@@ -90,9 +89,7 @@ impl SegmentReader {
         if whole > UNASKED_BYTES && at.saturating_add(whole as u64) > self.len()? {
             return Err(self.corrupt(at, "a frame exceeds the end of the file"));
         }
-        let mut bytes = vec![0; whole];
-        self.fill(&mut bytes, at)?;
-        self.parse(at, &Bytes::from(bytes))
+        self.read_within(at, whole)
     }
 
     /// Reads the frame at `at`, which ends within `bytes` bytes, with a single read.
@@ -106,7 +103,7 @@ impl SegmentReader {
     }
 
     pub(crate) fn len(&self) -> Result<u64, SegmentError> {
-        self.file.len().map_err(|error| SegmentError::io(&self.path, error))
+        self.file.len().at(&self.path)
     }
 
     /// Decodes the frame at the start of `bytes`, which are at `at` in the file.
@@ -147,12 +144,12 @@ impl SegmentReader {
 
     /// Scans the frames from the one at `at` on.
     pub fn scan_from(&self, at: u64) -> Scan {
-        Scan::new(self.clone(), at)
+        Scan::new(self.clone(), at, None)
     }
 
     /// Scans the frames from `at` to `end`. Later bytes may be written or truncated meanwhile.
     pub(crate) fn scan_between(&self, at: u64, end: u64) -> Scan {
-        Scan::between(self.clone(), at, end)
+        Scan::new(self.clone(), at, Some(end))
     }
 
     /// Scans the complete frames from `at` on in a file that is being received and has `has` bytes.
@@ -170,6 +167,6 @@ impl SegmentReader {
     }
 
     pub(crate) fn corrupt(&self, at: u64, what: &'static str) -> SegmentError {
-        SegmentError::Damaged { path: self.path.to_path_buf(), at, what }
+        SegmentError::damaged(&self.path, at, what)
     }
 }

@@ -51,22 +51,9 @@ pub enum Tail {
 }
 
 impl Scan {
-    pub(super) fn new(reader: SegmentReader, at: u64) -> Self {
+    pub(super) fn new(reader: SegmentReader, at: u64, limit: Option<u64>) -> Self {
         let ahead = Bytes::new();
-        Self {
-            reader,
-            at,
-            limit: None,
-            ahead,
-            synced: 0,
-            sealed: false,
-            at_end: false,
-            ran_out: false,
-        }
-    }
-
-    pub(super) fn between(reader: SegmentReader, at: u64, end: u64) -> Self {
-        Self { limit: Some(end), ..Self::new(reader, at) }
+        Self { reader, at, limit, ahead, synced: 0, sealed: false, at_end: false, ran_out: false }
     }
 
     /// The start of the next frame, or the end of the valid ones.
@@ -78,6 +65,11 @@ impl Scan {
     pub(crate) fn missing(&self) -> SegmentError {
         let what = "frames are missing";
         self.reader.read(self.at).err().unwrap_or_else(|| self.reader.corrupt(self.at, what))
+    }
+
+    /// The next frame, which must exist.
+    pub(crate) fn expect_next(&mut self) -> Result<Frame, SegmentError> {
+        self.next()?.ok_or_else(|| self.missing())
     }
 
     fn len(&self) -> Result<u64, SegmentError> {
@@ -134,7 +126,7 @@ impl Scan {
         let mut anything = false;
         let mut at = end;
         while at < len {
-            self.fill_ahead(at, len)?;
+            self.read_ahead(at, READ, len)?;
             if let Some(zeros) = self.zeros() {
                 at += zeros;
                 self.ahead = Bytes::new();
@@ -161,7 +153,7 @@ impl Scan {
     /// Reads the next frame, if it is valid.
     fn step(&mut self) -> Result<Option<Frame>, SegmentError> {
         if self.ahead.len() < FRAME_BYTES {
-            self.fill_ahead(self.at, self.len()?)?;
+            self.read_ahead(self.at, READ, self.len()?)?;
             self.ran_out = self.ahead.len() < FRAME_BYTES;
         }
         let Some(head) = FrameHead::decode(&self.ahead).filter(|head| head.is_at(self.at)) else {
@@ -215,10 +207,6 @@ impl Scan {
     /// The number of buffered bytes, if all of them are zero.
     fn zeros(&self) -> Option<u64> {
         self.ahead.iter().all(|byte| *byte == 0).then_some(self.ahead.len() as u64)
-    }
-
-    fn fill_ahead(&mut self, at: u64, len: u64) -> Result<(), SegmentError> {
-        self.read_ahead(at, READ, len)
     }
 
     fn read_ahead(&mut self, at: u64, bytes: usize, len: u64) -> Result<(), SegmentError> {

@@ -2,11 +2,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use catga_host::{File, Files, Open};
+use catga_host::{BoxFuture, File, Files, Open};
 
 use super::frame::{FRAME_BYTES, frame_end, put};
 use super::head::HEAD_BYTES;
-use super::{FileKind, FrameKind, Head, SYNC_BYTES, SegmentError, SegmentReader};
+use super::{AtPath, FileKind, FrameKind, Head, SYNC_BYTES, SegmentError, SegmentReader};
 use crate::failpoints::Failpoint;
 
 const UNFINISHED: &str = "new";
@@ -16,14 +16,14 @@ const UNFINISHED: &str = "new";
 ///
 /// # Errors
 /// On an I/O error. The former file is unchanged.
-pub async fn write_whole(
-    files: &dyn Files,
-    path: &Path,
+pub fn write_whole<'a>(
+    files: &'a dyn Files,
+    path: &'a Path,
     kind: FileKind,
     position: u64,
-    payload: &[u8],
-) -> Result<(), SegmentError> {
-    write_whole_noted(files, path, kind, (position, 0), payload).await
+    payload: &'a [u8],
+) -> BoxFuture<'a, Result<(), SegmentError>> {
+    Box::pin(write_whole_noted(files, path, kind, (position, 0), payload))
 }
 
 /// As [`write_whole`], with a [note](Head::note) in the header, which [`read_whole`] ignores.
@@ -37,30 +37,40 @@ pub async fn write_whole_noted(
     (position, note): (u64, u64),
     payload: &[u8],
 ) -> Result<(), SegmentError> {
-    let io = |error| SegmentError::io(path, error);
-    let new = unfinished(files, path).map_err(io)?;
+    let new = unfinished(files, path).at(path)?;
     let salt = catga_core::payload_hash(payload);
     let mut bytes = Head { kind, first: position, salt, note }.encode().to_vec();
     put(&mut bytes, salt, HEAD_BYTES as u64, FrameKind::OWNER, position, &[payload]);
-    let file = files.open(&new, Open::Create).map_err(io)?;
+    let file = files.open(&new, Open::Create).at(path)?;
     let written = write_synced(&*file, &bytes, !unsynced(kind)).await;
     if let Err(error) = written {
         let _ = files.remove(&new);
-        return Err(io(error));
+        return Err(error).at(path);
     }
-    files.rename(&new, path).map_err(io)?;
+    files.rename(&new, path).at(path)?;
     if unsynced(kind) {
         return Ok(());
     }
-    files.sync_dir(path.parent().unwrap_or(Path::new(""))).await.map_err(io)
+    files.sync_dir(path.parent().unwrap_or(Path::new(""))).await.at(path)
 }
 
 /// The temporary path for a file at `path`. Removes what a failed attempt left there.
 pub(crate) fn unfinished(files: &dyn Files, path: &Path) -> io::Result<PathBuf> {
     let new = path.with_extension(UNFINISHED);
-    match files.remove(&new) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(new),
+    remove_if_found(files, &new).map(|()| new)
+}
+
+pub(crate) fn remove_if_found(files: &dyn Files, path: &Path) -> io::Result<()> {
+    match files.remove(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+pub(crate) fn list_if_found(files: &dyn Files, dir: &Path) -> io::Result<Vec<String>> {
+    match files.list(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        listed => listed,
     }
 }
 
@@ -69,17 +79,20 @@ pub(crate) fn unfinished(files: &dyn Files, path: &Path) -> io::Result<PathBuf> 
 /// # Errors
 /// On an I/O error.
 pub fn remove_unfinished(files: &dyn Files, dir: &Path) -> Result<(), SegmentError> {
-    let io = |error| SegmentError::io(dir, error);
-    for name in files.list(dir).map_err(io)? {
-        if is_unfinished(&name) {
-            files.remove(&dir.join(name)).map_err(io)?;
+    remove_with_extension(files, dir, UNFINISHED)
+}
+
+pub(crate) fn remove_with_extension(
+    files: &dyn Files,
+    dir: &Path,
+    extension: &str,
+) -> Result<(), SegmentError> {
+    for name in files.list(dir).at(dir)? {
+        if Path::new(&name).extension().is_some_and(|end| end == extension) {
+            files.remove(&dir.join(name)).at(dir)?;
         }
     }
     Ok(())
-}
-
-fn is_unfinished(name: &str) -> bool {
-    Path::new(name).extension().is_some_and(|end| end == UNFINISHED)
 }
 
 /// Writes `bytes`, with a sync after each part.
@@ -113,7 +126,7 @@ pub fn read_whole(
         Err(error) => return Err(error),
     };
     let frame = reader.read(HEAD_BYTES as u64)?;
-    let len = reader.file.len().map_err(|error| SegmentError::io(path, error))?;
+    let len = reader.len()?;
     if len != frame_end(HEAD_BYTES as u64, frame.payload.len()) {
         return Err(reader.corrupt(len, "the file does not end after its frame"));
     }

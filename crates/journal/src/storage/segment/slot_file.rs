@@ -6,7 +6,7 @@ use bytes::Bytes;
 use catga_host::{Files, Open};
 
 use super::frame::{FRAME_BYTES, put};
-use super::{FileKind, Frame, FrameKind, Head, SegmentError, SegmentReader};
+use super::{AtPath, FileKind, Frame, FrameKind, Head, SegmentError, SegmentReader};
 
 /// Each slot and the header have a disk block of their own, so that a write interrupted by a power
 /// failure corrupts no other.
@@ -48,16 +48,15 @@ impl SlotFile {
         kind: FileKind,
         record: &[u8],
     ) -> Result<Self, SegmentError> {
-        let io = |error| SegmentError::io(path, error);
-        let new = super::single_frame::unfinished(files, path).map_err(io)?;
+        let new = super::single_frame::unfinished(files, path).at(path)?;
         let salt = catga_core::payload_hash(record);
         let head = Head { kind, first: 0, salt, note: 0 };
-        let file = files.open(&new, Open::Create).map_err(io)?;
+        let file = files.open(&new, Open::Create).at(path)?;
         let reader = SegmentReader::new(Arc::clone(&file), Arc::new(path.to_owned()), head);
         let mut slots = Self { reader, number: 0, newest: 1, synced: 1 };
         let written = async {
-            file.allocate(SLOTS[1] + SLOT_BYTES).map_err(io)?;
-            file.write_at(&head.encode(), 0).map_err(io)?;
+            file.allocate(SLOTS[1] + SLOT_BYTES).at(path)?;
+            file.write_at(&head.encode(), 0).at(path)?;
             slots.write(record)?;
             slots.sync().await
         };
@@ -65,8 +64,8 @@ impl SlotFile {
             let _ = files.remove(&new);
             return Err(error);
         }
-        files.rename(&new, path).map_err(io)?;
-        files.sync_dir(path.parent().unwrap_or(Path::new(""))).await.map_err(io)?;
+        files.rename(&new, path).at(path)?;
+        files.sync_dir(path.parent().unwrap_or(Path::new(""))).await.at(path)?;
         Ok(slots)
     }
 
@@ -126,8 +125,7 @@ impl SlotFile {
         put(&mut frame, self.reader.head.salt, at, FrameKind::OWNER, number, &[record]);
         // A failed write may leave a partial record.
         self.newest = self.synced;
-        let written = self.reader.file.write_at(&frame, at);
-        written.map_err(|error| SegmentError::io(&self.reader.path, error))?;
+        self.reader.file.write_at(&frame, at).at(&self.reader.path)?;
         (self.number, self.newest) = (number, slot);
         Ok(())
     }
@@ -139,8 +137,7 @@ impl SlotFile {
     pub async fn sync(&mut self) -> Result<(), SegmentError> {
         // After a failed sync, the page cache may report unwritten data as clean.
         let newest = std::mem::replace(&mut self.newest, self.synced);
-        let synced = self.reader.file.sync().await;
-        synced.map_err(|error| SegmentError::io(&self.reader.path, error))?;
+        self.reader.file.sync().await.at(&self.reader.path)?;
         (self.newest, self.synced) = (newest, newest);
         Ok(())
     }

@@ -5,7 +5,7 @@ use catga_host::{Files, Open};
 
 use super::frame::{ALIGN, FRAME_BYTES, frame_end, put};
 use super::head::HEAD_BYTES;
-use super::{FrameKind, Head, SegmentError, SegmentReader};
+use super::{AtPath, FrameKind, Head, SegmentError, SegmentReader};
 
 const BATCH_BYTES: usize = FRAME_BYTES + 8;
 
@@ -50,14 +50,13 @@ impl SegmentWriter {
         head: Head,
         capacity: u64,
     ) -> Result<Self, SegmentError> {
-        let io = |error| SegmentError::io(path, error);
-        let file = files.open(path, Open::Create).map_err(io)?;
+        let file = files.open(path, Open::Create).at(path)?;
         let reserved = if capacity > HEAD_BYTES as u64 { file.allocate(capacity) } else { Ok(()) };
         let made = reserved.and_then(|()| file.write_at(&head.encode(), 0));
         if let Err(error) = made {
             // Frees the allocated space. The first error is returned.
             let _ = files.remove(path);
-            return Err(io(error));
+            return Err(error).at(path);
         }
         let reader = SegmentReader::new(file, Arc::new(path.to_owned()), head);
         Ok(Self::new(reader, HEAD_BYTES as u64, 0, capacity))
@@ -73,9 +72,8 @@ impl SegmentWriter {
         reader: &SegmentReader,
         end: u64,
     ) -> Result<Self, SegmentError> {
-        let io = |error| SegmentError::io(reader.path(), error);
-        let file = files.open(reader.path(), Open::Write).map_err(io)?;
-        let capacity = file.len().map_err(io)?.max(end);
+        let file = files.open(reader.path(), Open::Write).at(reader.path())?;
+        let capacity = file.len().at(reader.path())?.max(end);
         let reader = SegmentReader::new(file, Arc::clone(&reader.path), reader.head);
         Ok(Self::new(reader, end, 0, capacity))
     }
@@ -131,8 +129,7 @@ impl SegmentWriter {
         if self.batch.is_empty() {
             return Ok(());
         }
-        let written = self.reader.file.write_at(&self.batch, self.end);
-        written.map_err(|error| SegmentError::io(&self.reader.path, error))?;
+        self.reader.file.write_at(&self.batch, self.end).at(&self.reader.path)?;
         self.marked = self.synced;
         self.end += self.batch.len() as u64;
         match self.unsynced.is_empty() {
@@ -159,7 +156,7 @@ impl SegmentWriter {
             let len = usize::try_from(upto - at).unwrap_or(usize::MAX).min(ZEROS.len());
             let written = self.reader.file.write_at(&ZEROS[..len], at);
             self.is_in_doubt |= written.is_err();
-            written.map_err(|error| SegmentError::io(&self.reader.path, error))?;
+            written.at(&self.reader.path)?;
         }
         Ok(())
     }
@@ -178,8 +175,7 @@ impl SegmentWriter {
             let len = (self.end - at).min(PIECE);
             let mut piece = vec![0; usize::try_from(len).unwrap_or_default()];
             self.reader.fill(&mut piece, at)?;
-            let written = self.reader.file.write_at(&piece, at);
-            written.map_err(|error| SegmentError::io(&self.reader.path, error))?;
+            self.reader.file.write_at(&piece, at).at(&self.reader.path)?;
             at += len;
         }
         Ok(())
@@ -195,13 +191,12 @@ impl SegmentWriter {
     /// Applications Recover from fsync Failures?*, USENIX ATC 2020).
     pub async fn sync(&mut self) -> Result<(), SegmentError> {
         let Self { reader, unsynced, end, .. } = self;
-        let io = |error| SegmentError::io(&reader.path, error);
         if self.is_in_doubt {
-            reader.file.write_at(unsynced, *end - unsynced.len() as u64).map_err(io)?;
+            reader.file.write_at(unsynced, *end - unsynced.len() as u64).at(&reader.path)?;
         }
         let synced = reader.file.sync().await;
         self.is_in_doubt = synced.is_err();
-        synced.map_err(io)?;
+        synced.at(&reader.path)?;
         self.synced = *end;
         unsynced.clear();
         // Frees the memory of an unusually large batch.
@@ -246,8 +241,7 @@ impl SegmentWriter {
     /// Truncates the file after its last frame, and frees the allocated space. The caller syncs the
     /// file.
     pub(crate) fn truncate(&mut self) -> Result<(), SegmentError> {
-        let shortened = self.reader.file.set_len(self.end);
-        shortened.map_err(|error| SegmentError::io(&self.reader.path, error))?;
+        self.reader.file.set_len(self.end).at(&self.reader.path)?;
         self.capacity = self.end;
         Ok(())
     }
@@ -259,19 +253,18 @@ impl SegmentWriter {
     /// On an I/O error.
     pub fn cut(&mut self) -> Result<(), SegmentError> {
         const PIECE: usize = 64 << 10;
-        let io = |error| SegmentError::io(&self.reader.path, error);
         let file = &self.reader.file;
-        let len = file.len().map_err(io)?;
+        let len = file.len().at(&self.reader.path)?;
         let mut piece = vec![0; PIECE];
         let mut at = self.end;
         while at < len {
             let bytes = usize::try_from(len - at).unwrap_or(PIECE).min(PIECE);
-            file.read_at(&mut piece[..bytes], at).map_err(io)?;
+            file.read_at(&mut piece[..bytes], at).at(&self.reader.path)?;
             // Data that was zeroed before may be zero in the page cache only.
             if at < self.zeroed_to || piece[..bytes].iter().any(|byte| *byte != 0) {
                 piece.fill(0);
                 self.zeroed_to = self.zeroed_to.max(at + bytes as u64);
-                file.write_at(&piece[..bytes], at).map_err(io)?;
+                file.write_at(&piece[..bytes], at).at(&self.reader.path)?;
             }
             at += bytes as u64;
         }

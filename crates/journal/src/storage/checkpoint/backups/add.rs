@@ -1,6 +1,6 @@
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Fault, FaultCode, NodeName, Timestamp, payload_hash};
 use catga_host::Open;
 
@@ -9,11 +9,12 @@ use super::cleanup::PART;
 use super::manifest::BackupManifest;
 use super::store::BackupStore;
 use super::stored_piece::{PieceKind, READ, StoredPiece};
+use crate::gather::Gather;
 use crate::storage::checkpoint::local_pieces::LocalPieces;
 use crate::storage::checkpoint::manifest::{Manifest, Piece};
 use crate::storage::checkpoint::outgoing::OutgoingPieces;
 use crate::storage::checkpoint::partial_piece::{PartialPiece, PieceCheck};
-use crate::storage::segment::{SYNC_BYTES, SegmentError};
+use crate::storage::segment::{AtPath, SYNC_BYTES, SegmentError};
 use crate::{Outgoing, PieceOffset};
 
 #[derive(Clone, Debug)]
@@ -30,7 +31,7 @@ pub(crate) type CancelCheck<'a> = &'a (dyn Fn() -> Result<(), Fault> + Send + Sy
 #[derive(Default)]
 struct ExistingPieces {
     /// The pieces of complete backups, by their names in snapshots.
-    by_name: BTreeMap<String, StoredPiece>,
+    by_name: VecMap<String, StoredPiece>,
     /// The cluster of the newest backup.
     cluster: Option<String>,
     /// The pieces that no manifest lists: an interrupted backup has copied them.
@@ -49,7 +50,7 @@ impl ExistingPieces {
         let orphans = orphans.filter(|it| !pieces.iter().any(|piece| might_be(it, piece)));
         let is_resumed = |name: &str| pieces.iter().any(|piece| part_name(piece, origin) == name);
         let parts = self.parts.iter().filter(|name| !is_resumed(name)).cloned();
-        orphans.map(StoredPiece::name).chain(parts).collect()
+        orphans.map(StoredPiece::name).chain(parts).gather()
     }
 }
 
@@ -77,8 +78,7 @@ impl BackupStore {
         check_cancelled: CancelCheck<'_>,
     ) -> Result<BackupManifest, BackupError> {
         let dir = self.pieces_dir();
-        let io = |error| SegmentError::io(&dir, error);
-        self.files.create_dir(&dir).await.map_err(io)?;
+        self.files.create_dir(&dir).await.at(&dir)?;
         let existing = self.existing()?;
         if let Some(found) =
             existing.cluster.as_ref().filter(|found| is_other_cluster(found, origin))
@@ -101,7 +101,7 @@ impl BackupStore {
             stored.push(found);
         }
         // A crashed process may have left directory entries that are not durable.
-        self.files.sync_dir(&dir).await.map_err(io)?;
+        self.files.sync_dir(&dir).await.at(&dir)?;
         let BackupOrigin { cluster, node, at } = origin.clone();
         let number = self.numbers()?.last().map_or(1, |last| last + 1);
         // Written before the manifest, so that every complete backup has the list.
@@ -111,7 +111,7 @@ impl BackupStore {
             BackupManifest { number, cluster, node, at, new, manifest, stored, erased };
         self.write(&backup_manifest).await?;
         let cleaned = self.clean_up(incarnation).await;
-        source.checkpoints.removals.note(&self.dir, Some(at), cleaned);
+        source.checkpoints.removals.note(&self.dir, Some(at), cleaned.map_err(|it| it.to_string()));
         self.warn_of_other_journals(incarnation);
         Ok(backup_manifest)
     }
@@ -119,7 +119,7 @@ impl BackupStore {
     /// Lists the existing pieces. The pieces of an unreadable manifest are treated as orphans.
     fn existing(&self) -> Result<ExistingPieces, SegmentError> {
         // Two backups may have different files for one piece, so `by_name` does not list all.
-        let (mut existing, mut known) = (ExistingPieces::default(), BTreeSet::new());
+        let (mut existing, mut known) = (ExistingPieces::default(), VecSet::new());
         for number in self.numbers()? {
             match self.read(number) {
                 Ok(backup_manifest) => {
@@ -135,9 +135,9 @@ impl BackupStore {
             }
         }
         let found = self.list(&self.pieces_dir())?;
-        existing.parts = found.iter().filter(|name| name.ends_with(PART)).cloned().collect();
+        existing.parts = found.iter().filter(|name| name.ends_with(PART)).cloned().gather();
         let found = found.iter().filter_map(|name| StoredPiece::of_name(name));
-        existing.orphans = found.filter(|stored| !known.contains(stored)).collect();
+        existing.orphans = found.filter(|stored| !known.contains(stored)).gather();
         Ok(existing)
     }
 
@@ -207,11 +207,10 @@ impl BackupStore {
 
     /// Renames a complete and durable piece to its final name.
     async fn keep(&self, piece: &Piece, path: &Path) -> Result<StoredPiece, SegmentError> {
-        let io = |error| SegmentError::io(path, error);
-        let file = self.files.open(path, Open::Read).map_err(io)?;
+        let file = self.files.open(path, Open::Read).at(path)?;
         let stored = StoredPiece::of_file(PieceKind::of(piece), &*file, path, piece.length())?;
         let own = self.piece_path(&stored);
-        self.files.rename(path, &own).map_err(io)?;
+        self.files.rename(path, &own).at(path)?;
         let dir = self.pieces_dir();
         if let Err(error) = self.files.sync_dir(&dir).await {
             // After a failed sync the name may not be durable, even if a later sync succeeds.
@@ -256,7 +255,6 @@ async fn fill(
         })?;
         if part.unsynced() >= SYNC_BYTES {
             part.sync().await.map_err(CopyError::Unsynced)?;
-            part.note_synced();
         }
     }
     part.sync().await.map_err(CopyError::Unsynced)

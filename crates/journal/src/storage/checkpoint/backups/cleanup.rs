@@ -2,7 +2,7 @@ use catga_core::sorted::VecSet;
 
 use super::store::{BackupStore, number};
 use super::stored_piece::StoredPiece;
-use crate::storage::segment::SegmentError;
+use crate::storage::segment::{AtPath, SegmentError};
 
 /// The extension of an incomplete piece.
 pub(super) const PART: &str = ".part";
@@ -23,15 +23,14 @@ impl BackupStore {
     /// holds the lock, and no backup is in progress.
     pub(super) async fn clean_up(&self, incarnation: u64) -> Result<(), SegmentError> {
         self.remove_old(incarnation).await?;
-        let records = self.numbers()?.into_iter().map(|number| self.read(number));
-        // An unreadable manifest may list any piece, so none is removed.
-        let records = records.collect::<Result<Vec<_>, _>>()?;
-        let stored = records.iter().flat_map(|backup_manifest| &backup_manifest.stored);
-        let named: VecSet<String> = stored.map(StoredPiece::name).collect();
+        let mut named = VecSet::new();
+        for number in self.numbers()? {
+            // An unreadable manifest may list any piece, so none is removed.
+            named.extend(self.read(number)?.stored.iter().copied());
+        }
         let dir = self.pieces_dir();
         for name in self.list(&dir)? {
-            let is_own = StoredPiece::of_name(&name).is_some() || name.ends_with(PART);
-            if is_own && !named.contains(&name) {
+            if StoredPiece::of_name(&name).map_or(name.ends_with(PART), |it| !named.contains(&it)) {
                 self.remove(&dir.join(name))?;
             }
         }
@@ -65,15 +64,14 @@ impl BackupStore {
         for number in old.into_iter().rev() {
             self.remove(&self.path(number))?;
         }
-        let synced = self.files.sync_dir(&self.dir).await;
-        synced.map_err(|error| SegmentError::io(&self.dir, error))
+        self.files.sync_dir(&self.dir).await.at(&self.dir)
     }
 
     pub(super) fn list(&self, dir: &std::path::Path) -> Result<Vec<String>, SegmentError> {
-        self.files.list(dir).map_err(|error| SegmentError::io(dir, error))
+        self.files.list(dir).at(dir)
     }
 
     fn remove(&self, path: &std::path::Path) -> Result<(), SegmentError> {
-        self.files.remove(path).map_err(|error| SegmentError::io(path, error))
+        self.files.remove(path).at(path)
     }
 }

@@ -49,6 +49,7 @@ impl Backups {
 }
 
 /// The first kept version of each stream that has a mark, by the hash of its name.
+#[inline]
 fn marks(store: &BackupStore, backup: &BackupManifest) -> BTreeMap<u128, u64> {
     let mut marks = BTreeMap::new();
     // The pass over the effects reports the same error, after the effects before it.
@@ -84,7 +85,7 @@ fn records(
         };
         let path = store.piece_path(&stored);
         let reader = SegmentReader::open(&*store.files, &path, FileKind::History)?;
-        if !read_segment(&reader, range, hash, |offset, bytes| each(&path, offset, bytes))? {
+        if !read_segment(&reader, range, hash, &mut |offset, bytes| each(&path, offset, bytes))? {
             break;
         }
     }

@@ -1,12 +1,14 @@
-use std::collections::BTreeSet;
-use std::io;
 use std::path::Path;
 
+use catga_core::sorted::VecSet;
 use catga_core::{Offset, payload_hash, person_record};
 use catga_host::Files;
 use prost::Message;
 
-use crate::storage::segment::{FileKind, SegmentError, read_whole, write_whole};
+use crate::gather::Gather;
+use crate::storage::segment::{
+    AtPath, FileKind, SegmentError, read_whole, remove_if_found, write_whole,
+};
 use crate::{BackupError, Filter, Journal};
 
 /// The name of the list, in a directory of backups and in a restored data directory.
@@ -27,7 +29,7 @@ pub(super) const OF_NODE: &str = "erased-since-";
 pub struct ErasedPeople {
     /// The incarnation of the journal, and the offset up to which the list has its erasures.
     position: (u64, Offset),
-    ids: BTreeSet<String>,
+    ids: VecSet<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -88,7 +90,7 @@ impl ErasedPeople {
 
     async fn with_later(self, journal: &dyn Journal) -> Result<Self, BackupError> {
         const PAGE: usize = 500;
-        let (mut list, incarnation) = (self, journal.incarnation());
+        let (mut list, incarnation, mut later) = (self, journal.incarnation(), Vec::new());
         let (category, mut after) = (person_record(""), list.upto(incarnation));
         while after < journal.applied().get() {
             let page = journal
@@ -96,10 +98,10 @@ impl ErasedPeople {
                 .await?;
             let streams = page.events.iter().map(|event| event.meta.stream.as_str());
             let ids = streams.filter_map(|stream| stream.strip_prefix(category.as_str()));
-            list.ids.extend(ids.map(str::to_owned));
+            later.extend(ids.map(str::to_owned));
             after = page.upto;
         }
-        list.position = (incarnation, after);
+        list.extend(later, (incarnation, after));
         Ok(list)
     }
 
@@ -117,12 +119,19 @@ impl ErasedPeople {
     /// When a list cannot be read, or is corrupt.
     #[doc(hidden)]
     pub fn read_with_later(files: &dyn Files, dir: &Path) -> Result<Self, SegmentError> {
-        let mut list = Self::read(files, dir)?;
-        let names = files.list(dir).map_err(|error| SegmentError::io(dir, error))?;
-        for name in names.iter().filter(|name| is_of_node(name)) {
-            list.add(Self::read_file(files, &dir.join(name))?);
+        Self::read(files, dir)?.with_lists_of_nodes(files, dir)
+    }
+
+    /// Adds the people that the nodes have listed in `dir` since the last backup.
+    pub(super) fn with_lists_of_nodes(
+        mut self,
+        files: &dyn Files,
+        dir: &Path,
+    ) -> Result<Self, SegmentError> {
+        for name in files.list(dir).at(dir)?.iter().filter(|name| is_of_node(name)) {
+            self.add(Self::read_file(files, &dir.join(name))?.ids.to_vec());
         }
-        Ok(list)
+        Ok(self)
     }
 
     pub(super) fn read_file(files: &dyn Files, path: &Path) -> Result<Self, SegmentError> {
@@ -132,8 +141,9 @@ impl ErasedPeople {
         let path = path.to_owned();
         let list = ListMessage::decode(payload)
             .map_err(|_| SegmentError::Foreign { path, what: "cannot decode the list" })?;
-        let position = (list.incarnation, Offset(list.offset));
-        Ok(Self { position, ids: list.ids.into_iter().collect() })
+        let mut people = Self::default();
+        people.extend(list.ids, (list.incarnation, Offset(list.offset)));
+        Ok(people)
     }
 
     /// As [`read`](Self::read), but treats a corrupt list as empty, so that the next backup rebuilds it from the
@@ -168,8 +178,7 @@ impl ErasedPeople {
 
     async fn write_file(&self, files: &dyn Files, path: &Path) -> Result<(), SegmentError> {
         let (incarnation, offset) = self.position;
-        let list =
-            ListMessage { incarnation, offset: offset.0, ids: self.ids.iter().cloned().collect() };
+        let list = ListMessage { incarnation, offset: offset.0, ids: self.ids.to_vec() };
         write_whole(files, path, FileKind::ErasedPeople, 0, &list.encode_to_vec()).await
     }
 
@@ -179,12 +188,7 @@ impl ErasedPeople {
     /// On an I/O error.
     pub fn remove(files: &dyn Files, dir: &Path) -> Result<(), SegmentError> {
         let path = dir.join(ERASED_PEOPLE);
-        match files.remove(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(SegmentError::io(&path, error))
-            }
-            _ => Ok(()),
-        }
+        remove_if_found(files, &path).at(&path)
     }
 
     /// True if the list has no person, and covers no erasures.
@@ -213,13 +217,13 @@ impl ErasedPeople {
         ids: impl IntoIterator<Item = String>,
         (incarnation, upto): (u64, Offset),
     ) {
-        self.ids.extend(ids);
+        self.add(ids.into_iter().gather());
         self.position = (incarnation, upto);
     }
 
-    /// Adds the people of another list.
-    pub(super) fn add(&mut self, other: Self) {
-        self.ids.extend(other.ids);
+    /// Sorts all at once, since each single insertion would move the later ids.
+    fn add(&mut self, ids: Vec<String>) {
+        self.ids = std::mem::take(&mut self.ids).into_iter().chain(ids).collect();
     }
 
     /// Merges this list into the list in `dir`, unless this list is empty. The directory must be locked. Returns the
@@ -234,7 +238,7 @@ impl ErasedPeople {
             return Ok(Self::read(files, dir).map_or(0, |list| list.count()));
         }
         let former = Self::read_or_rebuild(files, dir)?;
-        self.ids.extend(former.ids.iter().cloned());
+        self.add(former.ids.to_vec());
         if self != former {
             self.write(files, dir).await?;
         }

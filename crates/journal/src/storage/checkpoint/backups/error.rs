@@ -1,10 +1,10 @@
-use std::fmt;
 use std::path::PathBuf;
 
 use catga_core::Fault;
 
 use super::Which;
 use crate::FileReport;
+use crate::gather::Gather;
 use crate::storage::segment::SegmentError;
 
 /// The reason why a backup cannot be made or restored.
@@ -57,7 +57,7 @@ pub enum BackupError {
     #[error(
         "there is no backup `{which}` in {}: {}",
         dir.display(),
-        Numbers(numbers)
+        listed(numbers)
     )]
     NoSuchBackup {
         /// The directory.
@@ -71,7 +71,7 @@ pub enum BackupError {
     #[error(
         "backup {number} in {} is corrupt, and nothing was restored: {}",
         dir.display(),
-        Faults(faults)
+        described(faults)
     )]
     Damaged {
         /// The directory.
@@ -104,28 +104,17 @@ pub enum BackupError {
 }
 
 /// Formats a list of backup numbers.
-struct Numbers<'a>(&'a [u64]);
-
-impl fmt::Display for Numbers<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0.is_empty() {
-            return f.write_str("there is none");
-        }
-        let numbers: Vec<_> = self.0.iter().map(ToString::to_string).collect();
-        write!(f, "there are {}", numbers.join(", "))
+fn listed(numbers: &[u64]) -> String {
+    if numbers.is_empty() {
+        return "there is none".to_owned();
     }
+    format!("there are {}", numbers.iter().map(ToString::to_string).gather().join(", "))
 }
 
 /// Formats the errors of some files.
-struct Faults<'a>(&'a [FileReport]);
-
-impl fmt::Display for Faults<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let fault = |report: &FileReport| {
-            let what = report.found.as_ref().err()?;
-            Some(format!("{}: {what}", report.path.display()))
-        };
-        let faults: Vec<_> = self.0.iter().filter_map(fault).collect();
-        f.write_str(&faults.join("; "))
-    }
+fn described(faults: &[FileReport]) -> String {
+    let fault = |report: &FileReport| {
+        Some(format!("{}: {}", report.path.display(), report.found.as_ref().err()?))
+    };
+    faults.iter().filter_map(fault).gather().join("; ")
 }

@@ -7,6 +7,7 @@ use prost::Message;
 
 use super::Backup;
 use super::stored_piece::{PieceKind, StoredPiece};
+use crate::gather::Gather;
 use crate::storage::checkpoint::manifest::{Manifest, Piece};
 
 /// A backup: its origin, the manifest of its checkpoint, and the files with the pieces.
@@ -75,16 +76,13 @@ impl BackupManifest {
 
     /// The pieces with their files, each with the length of its file.
     pub(super) fn pieces(&self) -> Vec<(Piece, StoredPiece)> {
-        let pieces = self.manifest.pieces().into_iter();
-        pieces
-            .zip(&self.stored)
-            .map(|(piece, stored)| (piece.in_a_file_of(stored.length), *stored))
-            .collect()
+        let pieces = self.manifest.pieces().into_iter().zip(&self.stored);
+        pieces.map(|(piece, stored)| (piece.in_a_file_of(stored.length), *stored)).gather()
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
         let stored = |stored: &StoredPiece| PieceMessage {
-            kind: stored.kind.code(),
+            kind: stored.kind as u32,
             length: stored.length,
             hash: Bytes::copy_from_slice(&stored.hash),
         };
@@ -95,7 +93,7 @@ impl BackupManifest {
             new_pieces: self.new.0,
             new_bytes: self.new.1,
             manifest: self.manifest.encode(),
-            pieces: self.stored.iter().map(stored).collect(),
+            pieces: self.stored.iter().map(stored).gather(),
             erased: self.erased,
         };
         message.encode_to_vec()
@@ -105,11 +103,11 @@ impl BackupManifest {
     pub(super) fn decode(number: u64, bytes: Bytes) -> Option<Self> {
         let message = BackupMessage::decode(bytes).ok()?;
         let manifest = Manifest::decode(&message.manifest)?;
-        let stored = message.pieces.into_iter().map(|piece| {
+        let mut stored = Vec::new();
+        for piece in &message.pieces {
             let (kind, length) = (PieceKind::of_code(piece.kind)?, piece.length);
-            Some(StoredPiece { kind, length, hash: piece.hash.as_ref().try_into().ok()? })
-        });
-        let stored = stored.collect::<Option<Vec<_>>>()?;
+            stored.push(StoredPiece { kind, length, hash: piece.hash.as_ref().try_into().ok()? });
+        }
         let kinds = stored.iter().map(|stored| stored.kind);
         if !manifest.pieces().iter().map(PieceKind::of).eq(kinds) {
             return None;

@@ -2,20 +2,20 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_host::{Files, Lock, Open};
+use catga_host::{BoxFuture, Files, Lock, Open};
 use sha2::{Digest, Sha256};
 
-use super::erased_people::{ERASED_PEOPLE, is_of_node};
+use super::erased_people::ERASED_PEOPLE;
 use super::manifest::BackupManifest;
 use super::store::BackupStore;
 use super::stored_piece::{READ, StoredPiece};
 use super::verify::{engine, faults};
 use super::{Backup, BackupError, ErasedPeople, RestorePoint, Which};
-use crate::storage::archive::{self, Archive, SealedSegment, SegmentName, TailState};
+use crate::storage::archive::{self, Archive, SegmentName};
 use crate::storage::checkpoint::manifest::Piece;
 use crate::storage::checkpoint::{CheckpointStore, DurableState};
-use crate::storage::index::{self, Index, TableName, table_path};
-use crate::storage::segment::SegmentError;
+use crate::storage::index::{Index, TableName, table_path};
+use crate::storage::segment::{AtPath, SegmentError, replace_first};
 use crate::{FileReport, LogSnapshot};
 
 /// A verified backup. Its lock keeps other backups from being added and pieces from being removed.
@@ -30,6 +30,7 @@ pub struct WholeBackup {
 }
 
 impl WholeBackup {
+    #[inline]
     pub(super) fn read(store: BackupStore, which: Which) -> Result<Self, BackupError> {
         let lock = store.lock_if_any()?;
         let (number, dir) = (store.find_number(which)?, store.dir.clone());
@@ -99,48 +100,52 @@ impl WholeBackup {
     ///
     /// # Cancel safety
     /// Dropping the future leaves a partial copy in `dir`.
-    pub async fn restore(
-        &self,
-        files: &Arc<dyn Files>,
-        dir: &Path,
+    pub fn restore<'a>(
+        &'a self,
+        files: &'a Arc<dyn Files>,
+        dir: &'a Path,
         incarnation: u64,
-    ) -> Result<LogSnapshot, BackupError> {
-        let checkpoints = CheckpointStore::new(Arc::clone(files), dir.to_owned());
-        checkpoints.empty().await?;
-        let (history, index) = (checkpoints.history_dir(), checkpoints.index_dir());
-        let (mut sealed, mut tables) = (Vec::new(), Vec::new());
-        let mut tail = self.backup_manifest.manifest.archive.tail;
-        for (piece, stored) in self.backup_manifest.pieces() {
-            match piece {
-                Piece::Sealed(segment) => {
-                    self.copy(&stored, files, &segment.name().path(&history), None).await?;
-                    sealed.push(SealedSegment { length: stored.length, ..segment });
-                }
-                Piece::Tail(segment) => {
-                    let path = SegmentName::original(segment.first).path(&history);
-                    self.copy(&stored, files, &path, None).await?;
-                    tail = TailState { end: stored.length, ..segment };
-                }
-                Piece::Table(_) => {
-                    // Tables are listed oldest first, and newer ones have greater names.
-                    let name = TableName(tables.len() as u64 + 1);
-                    self.copy(&stored, files, &table_path(&index, name), Some(name)).await?;
-                    tables.push(name);
-                }
-                // Stored in the checkpoint.
-                Piece::Engine(_) => {}
+    ) -> BoxFuture<'a, Result<LogSnapshot, BackupError>> {
+        Box::pin(async move {
+            let checkpoints = CheckpointStore::new(Arc::clone(files), dir.to_owned());
+            checkpoints.empty().await?;
+            let (history, index) = (checkpoints.history_dir(), checkpoints.index_dir());
+            let (mut sealed, mut tables) = (Vec::new(), Vec::new());
+            let mut tail = self.backup_manifest.manifest.archive.tail;
+            for (piece, stored) in self.backup_manifest.pieces() {
+                let (path, table) = match piece {
+                    Piece::Sealed(segment) => {
+                        sealed.push(segment);
+                        (segment.name().path(&history), None)
+                    }
+                    Piece::Tail(segment) => {
+                        tail = segment;
+                        (SegmentName::original(segment.first).path(&history), None)
+                    }
+                    Piece::Table(_) => {
+                        // Tables are listed oldest first, and newer ones have greater names.
+                        let name = TableName(tables.len() as u64 + 1);
+                        tables.push(name);
+                        (table_path(&index, name), Some(name))
+                    }
+                    // Stored in the checkpoint.
+                    Piece::Engine(_) => continue,
+                };
+                self.copy(&stored, files, &path, table).await?;
             }
-        }
-        tables.reverse();
-        for dir in [&history, &index] {
-            files.sync_dir(dir).await.map_err(|error| SegmentError::io(dir, error))?;
-        }
-        let segments = archive::ArchiveManifest { sealed, tail }.encode();
-        let archive = Archive::open(Arc::clone(files), history, checkpoints.options(), &segments)?;
-        let durable = DurableState::new(archive, Index::open(Arc::clone(files), index, &tables)?);
-        let (index, engine) = (self.backup_manifest.manifest.index, self.engine.clone());
-        let manifest = checkpoints.write(incarnation, index, engine, &durable).await?;
-        Ok(LogSnapshot { upto: Some(manifest.index), data: manifest.encode() })
+            tables.reverse();
+            for dir in [&history, &index] {
+                files.sync_dir(dir).await.at(dir)?;
+            }
+            let segments = archive::ArchiveManifest { sealed, tail }.encode();
+            let archive =
+                Archive::open(Arc::clone(files), history, checkpoints.options(), &segments)?;
+            let durable =
+                DurableState::new(archive, Index::open(Arc::clone(files), index, &tables)?);
+            let (index, engine) = (self.backup_manifest.manifest.index, self.engine.clone());
+            let manifest = checkpoints.write(incarnation, index, engine, &durable).await?;
+            Ok(LogSnapshot { upto: Some(manifest.index), data: manifest.encode() })
+        })
     }
 
     /// Copies a piece to `path`, and writes the local name into a table.
@@ -152,17 +157,15 @@ impl WholeBackup {
         table: Option<TableName>,
     ) -> Result<(), SegmentError> {
         let from = self.store.piece_path(stored);
-        let source = self.store.files.open(&from, Open::Read);
-        let source = source.map_err(|error| SegmentError::io(&from, error))?;
-        let io = |error| SegmentError::io(path, error);
-        let file = files.open(path, Open::Create).map_err(io)?;
+        let source = self.store.files.open(&from, Open::Read).at(&from)?;
+        let file = files.open(path, Open::Create).at(path)?;
         let (mut hasher, mut buffer, mut at) = (Sha256::new(), vec![0; READ], 0);
         while at < stored.length {
             let rest = usize::try_from(stored.length - at).unwrap_or(usize::MAX);
             let part = &mut buffer[..rest.min(READ)];
-            source.read_at(part, at).map_err(|error| SegmentError::io(&from, error))?;
+            source.read_at(part, at).at(&from)?;
             hasher.update(&*part);
-            file.write_at(part, at).map_err(io)?;
+            file.write_at(part, at).at(path)?;
             at += part.len() as u64;
         }
         if <[u8; 32]>::from(hasher.finalize()) != stored.hash {
@@ -171,18 +174,19 @@ impl WholeBackup {
             return Err(SegmentError::Damaged { path: from, at: 0, what });
         }
         if let Some(name) = table {
-            index::table_check::rename(&*file, path, name)?;
+            replace_first(&*file, path, name.0)?;
         }
-        file.sync().await.map_err(io)
+        file.sync().await.at(path)
     }
 }
 
 /// Reads the list of erased people, and checks that it includes everyone erased after `backup`.
+#[inline]
 fn erased_people(
     store: &BackupStore,
     backup: &BackupManifest,
 ) -> Result<ErasedPeople, BackupError> {
-    let mut list = ErasedPeople::read(&*store.files, &store.dir)?;
+    let list = ErasedPeople::read(&*store.files, &store.dir)?;
     // A backup contains all earlier erasures, so the newest backup can be restored without the list.
     let (number, known) = (backup.number, list.count().max(backup.erased));
     for later in store.numbers()?.into_iter().rev().take_while(|later| *later > number) {
@@ -198,8 +202,5 @@ fn erased_people(
             _ => {}
         }
     }
-    for name in store.list(&store.dir)?.iter().filter(|name| is_of_node(name)) {
-        list.add(ErasedPeople::read_file(&*store.files, &store.dir.join(name))?);
-    }
-    Ok(list)
+    Ok(list.with_lists_of_nodes(&*store.files, &store.dir)?)
 }

@@ -7,11 +7,12 @@ use catga_host::{File, Files, Lock, Open};
 use super::erased_people::{self, ERASED_PEOPLE, ErasedPeople};
 use super::manifest::BackupManifest;
 use super::stored_piece::StoredPiece;
-use super::{BackupError, Which};
+use super::{BackupError, Backups, Which};
+use crate::gather::Gather;
 use crate::storage::checkpoint::local_pieces::LocalPieces;
 use crate::storage::checkpoint::manifest::Piece;
 use crate::storage::checkpoint::partial_piece::PieceCheck;
-use crate::storage::segment::{FileKind, SegmentError, read_whole, write_whole};
+use crate::storage::segment::{AtPath, FileKind, SegmentError, read_whole, write_whole};
 
 const EXTENSION: &str = ".backup";
 
@@ -59,7 +60,7 @@ pub(super) fn is_neutral(name: &str) -> bool {
 
 impl BackupStore {
     pub(super) fn open(files: &Arc<dyn Files>, dir: &Path) -> Result<Self, BackupError> {
-        let names = files.list(dir).map_err(|error| SegmentError::io(dir, error))?;
+        let names = files.list(dir).at(dir)?;
         if !are_backups(&names) {
             let found = names.iter().find(|name| !is_neutral(name));
             let found = found.map_or("nothing".to_owned(), |name| format!("`{name}`"));
@@ -70,15 +71,13 @@ impl BackupStore {
     }
 
     /// Opens the directory, and creates it if necessary.
-    pub(super) async fn make(
+    pub(crate) async fn make(
         files: &Arc<dyn Files>,
-        dir: &Path,
-        keep: Option<usize>,
-        erased: ErasedPeople,
+        backups: &Backups,
     ) -> Result<Self, BackupError> {
-        let io = |error| SegmentError::io(dir, error);
-        files.create_dir(dir).await.map_err(io)?;
-        let names = files.list(dir).map_err(io)?;
+        let (dir, keep, erased) = (backups.dir(), backups.keep, backups.erased.clone());
+        files.create_dir(dir).await.at(dir)?;
+        let names = files.list(dir).at(dir)?;
         let other = names.iter().find(|name| !is_neutral(name));
         if let Some(found) = other.filter(|_| !are_backups(&names)) {
             let found = format!("`{found}`");
@@ -126,9 +125,8 @@ impl BackupStore {
 
     /// The numbers of all backups, oldest first.
     pub(super) fn numbers(&self) -> Result<Vec<u64>, SegmentError> {
-        let names = self.files.list(&self.dir);
-        let names = names.map_err(|error| SegmentError::io(&self.dir, error))?;
-        let mut numbers: Vec<_> = names.iter().filter_map(|name| number(name)).collect();
+        let names = self.list(&self.dir)?;
+        let mut numbers = names.iter().filter_map(|name| number(name)).gather();
         // Numbers with more than eight digits are not in the order of their names.
         numbers.sort_unstable();
         Ok(numbers)
@@ -148,7 +146,7 @@ impl BackupStore {
     pub(super) fn read(&self, number: u64) -> Result<BackupManifest, SegmentError> {
         let path = self.path(number);
         let found = read_whole(&*self.files, &path, FileKind::Backup)?;
-        let foreign = |what| SegmentError::Foreign { path: path.clone(), what };
+        let foreign = |what| SegmentError::foreign(&path, what);
         let (own, payload) = found.ok_or_else(|| foreign("it was removed"))?;
         if own != number {
             return Err(foreign("it has the number of another backup"));
@@ -158,24 +156,16 @@ impl BackupStore {
 
     /// Writes the manifest of a backup. Its pieces must be durable.
     pub(super) async fn write(&self, backup_manifest: &BackupManifest) -> Result<(), SegmentError> {
-        let path = self.path(backup_manifest.number);
-        write_whole(
-            &*self.files,
-            &path,
-            FileKind::Backup,
-            backup_manifest.number,
-            &backup_manifest.encode(),
-        )
-        .await
+        let (number, payload) = (backup_manifest.number, backup_manifest.encode());
+        write_whole(&*self.files, &self.path(number), FileKind::Backup, number, &payload).await
     }
 
     /// Verifies the length and the hash of a piece.
     pub(super) fn check_bytes(&self, stored: &StoredPiece) -> Result<Arc<dyn File>, SegmentError> {
         let path = self.piece_path(stored);
-        let io = |error| SegmentError::io(&path, error);
-        let file = self.files.open(&path, Open::Read).map_err(io)?;
-        let corrupt = |what| SegmentError::Damaged { path: path.clone(), at: 0, what };
-        let length = file.len().map_err(io)?;
+        let file = self.files.open(&path, Open::Read).at(&path)?;
+        let corrupt = |what| SegmentError::damaged(&path, 0, what);
+        let length = file.len().at(&path)?;
         if length != stored.length {
             return Err(corrupt("its length differs from that in its name"));
         }
@@ -189,7 +179,7 @@ impl BackupStore {
     pub(super) fn check(&self, piece: &Piece, stored: &StoredPiece) -> Result<(), SegmentError> {
         let file = self.check_bytes(stored)?;
         let (path, length) = (self.piece_path(stored), stored.length);
-        let corrupt = |what| SegmentError::Damaged { path: path.clone(), at: 0, what };
+        let corrupt = |what| SegmentError::damaged(&path, 0, what);
         if piece.length() != length {
             return Err(corrupt("its length differs from that in its manifest"));
         }

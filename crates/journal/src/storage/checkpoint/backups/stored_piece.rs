@@ -5,7 +5,7 @@ use catga_host::File;
 use sha2::{Digest, Sha256};
 
 use crate::storage::checkpoint::manifest::Piece;
-use crate::storage::segment::SegmentError;
+use crate::storage::segment::{AtPath, SegmentError};
 
 pub(super) const READ: usize = 256 << 10;
 
@@ -21,12 +21,13 @@ pub(super) struct StoredPiece {
 }
 
 /// The kind of a piece, as in its file name.
+/// Manifests store these numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PieceKind {
-    History,
-    Tail,
-    Index,
-    Engine,
+    History = 1,
+    Tail = 2,
+    Index = 3,
+    Engine = 4,
 }
 
 impl PieceKind {
@@ -41,17 +42,8 @@ impl PieceKind {
         }
     }
 
-    pub(super) fn code(self) -> u32 {
-        match self {
-            Self::History => 1,
-            Self::Tail => 2,
-            Self::Index => 3,
-            Self::Engine => 4,
-        }
-    }
-
     pub(super) fn of_code(code: u32) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.code() == code)
+        Self::ALL.into_iter().find(|kind| *kind as u32 == code)
     }
 
     fn extension(self) -> &'static str {
@@ -78,7 +70,7 @@ impl StoredPiece {
         while at < length {
             let rest = usize::try_from(length - at).unwrap_or(usize::MAX);
             let part = &mut buffer[..rest.min(READ)];
-            file.read_at(part, at).map_err(|error| SegmentError::io(path, error))?;
+            file.read_at(part, at).at(path)?;
             hasher.update(&*part);
             at += part.len() as u64;
         }
@@ -125,7 +117,7 @@ mod tests {
         for kind in PieceKind::ALL {
             let stored = StoredPiece { kind, length: 4096, hash: [0xa7; 32] };
             assert_eq!(StoredPiece::of_name(&stored.name()), Some(stored));
-            assert_eq!(PieceKind::of_code(kind.code()), Some(kind));
+            assert_eq!(PieceKind::of_code(kind as u32), Some(kind));
             assert_eq!(StoredPiece::of_name(&stored.name().to_uppercase()), None);
             assert_eq!(StoredPiece::of_name(&format!("{stored}.part")), None);
         }

@@ -1,6 +1,10 @@
-use std::collections::BTreeMap;
+//! Verifies the files of backups.
+//!
+//! Only the tools call this code. With `#[inline]` their crate compiles it, which a debug build does not optimize.
+
 use std::path::PathBuf;
 
+use catga_core::sorted::VecMap;
 use catga_engine::{Engine, Limits};
 use catga_host::Open;
 
@@ -9,15 +13,17 @@ use super::manifest::BackupManifest;
 use super::store::{BackupStore, is_neutral, number};
 use super::stored_piece::StoredPiece;
 use crate::FileReport;
+use crate::gather::Gather;
 use crate::storage::checkpoint::manifest::Piece;
 use crate::storage::checkpoint::partial_piece::read_all;
 use crate::storage::plural::counted_noun;
-use crate::storage::segment::SegmentError;
+use crate::storage::segment::{AtPath, SegmentError};
 
 /// The backups that need a piece, each with its description of it.
-type PieceReferences = BTreeMap<StoredPiece, Vec<(u64, Piece)>>;
+type PieceReferences = VecMap<StoredPiece, Vec<(u64, Piece)>>;
 
 /// Verifies every byte of every backup. Reports each file once.
+#[inline]
 pub(super) fn verify(store: &BackupStore) -> Vec<FileReport> {
     let mut reports = Vec::new();
     let mut references = PieceReferences::new();
@@ -69,6 +75,7 @@ pub(super) fn verify(store: &BackupStore) -> Vec<FileReport> {
 
 /// Verifies the list of erased people, which had `expected` people at the backup `number`. None if
 /// there is no list and none is needed.
+#[inline]
 fn erased_people(
     store: &BackupStore,
     is_listed: bool,
@@ -90,6 +97,7 @@ fn erased_people(
 }
 
 /// The missing and corrupt pieces of one backup.
+#[inline]
 pub(super) fn faults(store: &BackupStore, backup_manifest: &BackupManifest) -> Vec<FileReport> {
     let pieces = backup_manifest.pieces();
     let checked = pieces.iter().map(|(piece, stored)| (stored, store.check(piece, stored)));
@@ -97,18 +105,18 @@ pub(super) fn faults(store: &BackupStore, backup_manifest: &BackupManifest) -> V
     let report = |(stored, error): (&StoredPiece, SegmentError)| {
         FileReport::new(store.piece_path(stored), Err(describe(error)))
     };
-    wrong.map(report).collect()
+    wrong.map(report).gather()
 }
 
 /// Reads the engine of a backup with intact pieces, and checks that it can be decoded.
+#[inline]
 pub(super) fn engine(
     store: &BackupStore,
     backup_manifest: &BackupManifest,
 ) -> Result<bytes::Bytes, SegmentError> {
     let path =
         backup_manifest.stored.last().map_or_else(PathBuf::new, |stored| store.piece_path(stored));
-    let file = store.files.open(&path, Open::Read);
-    let file = file.map_err(|error| SegmentError::io(&path, error))?;
+    let file = store.files.open(&path, Open::Read).at(&path)?;
     let engine = read_all(&*file, &path, backup_manifest.manifest.engine.length)?;
     let restored = Engine::restore(&engine, Limits::default());
     match restored.map(|engine| engine.offset() == backup_manifest.manifest.offset()) {
@@ -121,6 +129,7 @@ pub(super) fn engine(
     }
 }
 
+#[inline]
 fn pieces(store: &BackupStore, references: &PieceReferences) -> Vec<FileReport> {
     let mut reports = Vec::new();
     for (stored, references) in references {
@@ -133,7 +142,7 @@ fn pieces(store: &BackupStore, references: &PieceReferences) -> Vec<FileReport> 
                 checked_pieces.push(piece);
             }
         }
-        let numbers: Vec<_> = references.iter().map(|(number, _)| number.to_string()).collect();
+        let numbers = references.iter().map(|(number, _)| number.to_string()).gather();
         let of = numbers.join(", ");
         let found = match checked {
             Ok(()) => Ok(format!("{}, of backup {of}", counted_noun(stored.length, "byte"))),
@@ -155,6 +164,7 @@ fn pieces(store: &BackupStore, references: &PieceReferences) -> Vec<FileReport> 
     reports
 }
 
+#[inline]
 fn described(backup_manifest: &BackupManifest) -> String {
     let backup = backup_manifest.backup();
     let of = match &*backup.cluster {
