@@ -4,6 +4,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use crate::threads::spawn_os_thread;
+
 /// The capacity of the queue: a few thousand log lines.
 const QUEUE_BYTES: usize = 1 << 20;
 
@@ -69,7 +71,7 @@ impl BackgroundWriter {
                 output.write(&text, dropped);
             }
         };
-        thread::Builder::new().name("log".to_owned()).spawn(write)?;
+        spawn_os_thread("log", Box::new(write))?;
         Ok(Self(Arc::new(CloseOnDrop(queue))))
     }
 

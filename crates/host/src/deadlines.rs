@@ -227,7 +227,8 @@ impl<F: Future> Future for ByDeadline<'_, F> {
         let this = self.project();
         match this.future.poll(cx) {
             Poll::Ready(output) => Poll::Ready(Ok(output)),
-            Poll::Pending => this.wait.poll(cx).map(|()| Err(Elapsed)),
+            Poll::Pending if this.wait.poll(cx).is_ready() => Poll::Ready(Err(Elapsed)),
+            Poll::Pending => Poll::Pending,
         }
     }
 }

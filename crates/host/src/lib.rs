@@ -15,9 +15,11 @@ mod disk;
 mod environment;
 mod file_size_limit;
 mod files;
+mod format_as;
 mod host;
 #[cfg(feature = "io-thread")]
 mod io_thread;
+mod join_all;
 mod localhost;
 mod machine;
 mod name_resolver;
@@ -28,6 +30,7 @@ pub mod pem;
 mod stop_signals;
 mod task;
 mod text;
+mod threads;
 mod timeout;
 #[cfg(feature = "tls-client")]
 pub mod tls_client;
@@ -46,6 +49,7 @@ pub use files::{File, Files, Lock, Open};
 pub use host::Host;
 #[cfg(feature = "io-thread")]
 pub use io_thread::IoThread;
+pub use join_all::join_all;
 pub use localhost::{PORT_TAKEN, listen_with_localhost};
 pub use machine::{MachineCheck, MachineNeeds, Severity};
 pub use network::{Accept, Connection, Duplex, Listener};

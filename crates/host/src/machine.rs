@@ -8,7 +8,6 @@ mod log_stream;
 mod names;
 mod open_files;
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 /// What [`Host::check_machine`](crate::Host::check_machine) checks.
@@ -57,11 +56,7 @@ impl MachineCheck {
     }
 }
 
-impl fmt::Display for MachineCheck {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.about, self.found)
-    }
-}
+crate::format_as!(Display for MachineCheck, |it| "{}: {}", it.about, it.found);
 
 /// Runs all checks. They change nothing.
 pub(crate) async fn check(needs: MachineNeeds) -> Vec<MachineCheck> {

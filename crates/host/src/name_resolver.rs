@@ -1,10 +1,10 @@
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::thread;
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
+
+use crate::threads::spawn_os_thread;
 
 /// The maximum number of concurrent lookups: each occupies a thread while `getaddrinfo` runs.
 const LOOKUPS_MAX: usize = 64;
@@ -17,8 +17,10 @@ const LOOKUPS_MAX: usize = 64;
 pub(crate) struct NameResolver {
     getaddrinfo: fn(&str) -> io::Result<Vec<SocketAddr>>,
     /// The callers that wait for each name. Not locked during a lookup.
-    waiting: Mutex<BTreeMap<String, Vec<oneshot::Sender<Found>>>>,
+    waiting: Mutex<Vec<(String, Callers)>>,
 }
+
+type Callers = Vec<oneshot::Sender<Found>>;
 
 /// The addresses of a name, without a port, or why the lookup failed.
 type Found = Result<Vec<SocketAddr>, (io::ErrorKind, String)>;
@@ -29,7 +31,7 @@ pub(crate) static SYSTEM_RESOLVER: NameResolver =
 
 impl NameResolver {
     const fn new(getaddrinfo: fn(&str) -> io::Result<Vec<SocketAddr>>) -> Self {
-        Self { getaddrinfo, waiting: Mutex::new(BTreeMap::new()) }
+        Self { getaddrinfo, waiting: Mutex::new(Vec::new()) }
     }
 
     /// The addresses of `address`, which is `host:port`, in the order of the operating system.
@@ -56,7 +58,7 @@ impl NameResolver {
     fn look_up(&'static self, name: &str) -> io::Result<oneshot::Receiver<Found>> {
         let (sender, found) = oneshot::channel();
         let mut waiting = self.waiting.lock();
-        if let Some(callers) = waiting.get_mut(name) {
+        if let Some((_, callers)) = waiting.iter_mut().find(|(other, _)| other == name) {
             callers.retain(|caller| !caller.is_closed());
             callers.push(sender);
             return Ok(found);
@@ -70,13 +72,14 @@ impl NameResolver {
         let own = name.to_owned();
         let look_up = move || {
             let found = (self.getaddrinfo)(&own).map_err(reason);
-            let callers = self.waiting.lock().remove(&own).unwrap_or_default();
+            let ended = self.waiting.lock().extract_if(.., |(name, _)| *name == own).next();
+            let (_, callers) = ended.unwrap_or_default();
             // Sending fails if the caller is gone.
             callers.into_iter().for_each(|caller| drop(caller.send(found.clone())));
         };
-        thread::Builder::new().name("name lookup".to_owned()).spawn(look_up)?;
+        spawn_os_thread("name lookup", Box::new(look_up))?;
         // The thread takes the callers only after this lock is released.
-        waiting.insert(name.to_owned(), vec![sender]);
+        waiting.push((name.to_owned(), vec![sender]));
         Ok(found)
     }
 }
@@ -125,7 +128,7 @@ mod tests {
             drop(HANGS.look_up("node1").expect("there is room"));
         }
         let (one, two) = (HANGS.look_up("node1"), HANGS.look_up("node1"));
-        assert_eq!(HANGS.waiting.lock()["node1"].len(), 2, "dropped callers are removed");
+        assert_eq!(HANGS.waiting.lock()[0].1.len(), 2, "dropped callers are removed");
         drop(silent);
         for found in [one, two] {
             let found = found.expect("there is room").await.expect("it is answered");

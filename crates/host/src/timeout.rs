@@ -1,6 +1,6 @@
 use std::fmt;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use crate::{BoxFuture, Host};
@@ -16,11 +16,7 @@ pub fn timeout<'h, F: Future>(host: &'h dyn Host, duration: Duration, future: F)
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Elapsed;
 
-impl fmt::Display for Elapsed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the timeout has passed")
-    }
-}
+crate::format_as!(Display for Elapsed, |_| "the timeout has passed");
 
 impl std::error::Error for Elapsed {}
 
@@ -48,16 +44,20 @@ impl<F: Future> Future for Timeout<'_, F> {
         if let Poll::Ready(output) = this.future.poll(cx) {
             return Poll::Ready(Ok(output));
         }
-        if let Timer::NotStarted { host, duration } = this.timer {
-            *this.timer = Timer::Running(host.sleep(*duration));
+        ready!(this.timer.poll(cx));
+        Poll::Ready(Err(Elapsed))
+    }
+}
+
+impl Timer<'_> {
+    #[inline]
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if let Self::NotStarted { host, duration } = self {
+            *self = Self::Running(host.sleep(*duration));
         }
-        match this.timer {
-            // The future may have used up the task's budget. Then tokio's timers are pending, even if they are due.
-            Timer::Running(sleep) => Pin::new(&mut tokio::task::coop::unconstrained(sleep))
-                .poll(cx)
-                .map(|()| Err(Elapsed)),
-            Timer::NotStarted { .. } => unreachable!("the timer was started above"),
-        }
+        let Self::Running(sleep) = self else { unreachable!("the timer was started above") };
+        // The future may have used up the task's budget. Then tokio's timers are pending, even if they are due.
+        Pin::new(&mut tokio::task::coop::unconstrained(sleep)).poll(cx)
     }
 }
 

@@ -5,7 +5,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
@@ -16,6 +15,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::name_resolver::SYSTEM_RESOLVER;
+use crate::threads::spawn_os_thread;
 use crate::{
     Accept, BoxFuture, Connection, Disk, Files, Host, Listener, MachineCheck, MachineNeeds, Task,
     TaskEnd, TaskHandle, machine, open_files,
@@ -70,7 +70,7 @@ impl Host for TokioHost {
         };
         // Dropping the runtime ends its tasks.
         let run = move || drop(runtime.block_on(end));
-        let started = thread::Builder::new().name(name.to_owned()).spawn(run);
+        let started = spawn_os_thread(name, Box::new(run));
         started.inspect_err(|error| log_no_thread(name, error)).ok()?;
         Some(Arc::new(host))
     }
@@ -209,11 +209,7 @@ impl Accept for TcpAccept {
 }
 
 /// Runs `task` on a new thread, after `begin`.
-fn run_on_thread(
-    name: &'static str,
-    task: BoxFuture<'static, ()>,
-    begin: impl FnOnce() + Send + 'static,
-) -> Task {
+fn run_on_thread(name: &'static str, task: BoxFuture<'static, ()>, begin: fn()) -> Task {
     let (ended, end) = oneshot::channel();
     let (abort, aborted) = oneshot::channel::<()>();
     let run = move || {
@@ -234,7 +230,7 @@ fn run_on_thread(
         // Sending fails if the `Task` was dropped.
         let _ = ended.send(done.unwrap_or_else(|panic| panicked(name, &*panic)));
     };
-    let thread = thread::Builder::new().name(name.to_owned()).spawn(run);
+    let thread = spawn_os_thread(name, Box::new(run));
     // If the thread did not start, `ended` is dropped, which reports the end.
     if let Err(error) = thread {
         log_no_thread(name, &error);
@@ -290,7 +286,8 @@ mod tests {
             let task = async move {
                 there.connect(&address).await.expect("the listener is open");
                 there.sleep(Duration::from_millis(1)).await;
-                sent.send(thread::current().name().map(str::to_owned)).expect("the test waits");
+                sent.send(std::thread::current().name().map(str::to_owned))
+                    .expect("the test waits");
             };
             assert_eq!(thread.spawn("connects", Box::pin(task)).await, TaskEnd::Finished);
             assert_eq!(names.recv().await, Some(Some("side".to_owned())));

@@ -1,11 +1,11 @@
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{MachineCheck, Severity};
 use crate::name_resolver::SYSTEM_RESOLVER;
+use crate::{BoxFuture, join_all};
 
 /// Two unresponsive name servers, each asked twice for 5 s (resolv.conf(5), `timeout` and `attempts`).
 const LOOKUP_WAIT: Duration = Duration::from_secs(20);
@@ -14,14 +14,15 @@ const LOOKUP_WAIT: Duration = Duration::from_secs(20);
 const SLOW: Duration = Duration::from_secs(1);
 
 /// Resolves the names in `peers`, which are `host:port`.
-pub(super) async fn check(peers: Vec<String>) -> MachineCheck {
+pub(super) async fn check(mut peers: Vec<String>) -> MachineCheck {
     let is_name = |peer: &String| {
         let host = peer.rsplit_once(':').map_or(peer.as_str(), |(host, _)| host);
         host.trim_matches(['[', ']']).parse::<IpAddr>().is_err()
     };
-    let mut lookups = JoinSet::new();
+    peers.sort_unstable();
+    let mut lookups = Vec::<BoxFuture<'_, _>>::new();
     for peer in peers.into_iter().filter(is_name) {
-        lookups.spawn(async move {
+        lookups.push(Box::pin(async move {
             let start = Instant::now();
             // Avoids tokio's resolver, because dropping a runtime waits for its lookups.
             let found = match timeout(LOOKUP_WAIT, SYSTEM_RESOLVER.resolve(&peer)).await {
@@ -31,11 +32,9 @@ pub(super) async fn check(peers: Vec<String>) -> MachineCheck {
                 Err(_) => Err(format!("no answer in {LOOKUP_WAIT:?}")),
             };
             (peer, found.map(|()| start.elapsed()))
-        });
+        }));
     }
-    let mut found = lookups.join_all().await;
-    found.sort_unstable();
-    evaluate(&found)
+    evaluate(&join_all(lookups).await)
 }
 
 fn evaluate(lookups: &[(String, Result<Duration, String>)]) -> MachineCheck {

@@ -1,7 +1,7 @@
 //! Says in words why a handshake has failed.
 
 use std::sync::Arc;
-use std::{error, fmt, io};
+use std::{error, io};
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError};
 
@@ -56,17 +56,9 @@ pub(super) fn refusal(why: String) -> Error {
 
 struct Refusal(String);
 
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+crate::format_as!(Display for Refusal, |it| "{}", it.0);
 
-/// rustls shows it by `Debug`.
-impl fmt::Debug for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+// rustls shows it by `Debug`.
+crate::format_as!(Debug for Refusal, |it| "{it}");
 
 impl error::Error for Refusal {}
