@@ -41,7 +41,7 @@ pub struct Given {
     pub(crate) past: PastEvents,
     now: Timestamp,
     pub(crate) context: Context,
-    readers: PayloadDecoders,
+    pub(crate) readers: PayloadDecoders,
     /// The saga of an incident.
     pub(crate) run: Option<Arc<IncidentRun>>,
 }
@@ -178,18 +178,6 @@ impl Given {
     /// The id of the command under test, which follows the ids of the given events.
     fn message_id(&self) -> MessageId {
         MessageId::new(SessionId(1), self.past.offset().next().0)
-    }
-
-    /// Appends the events of a command.
-    pub(crate) fn append(&mut self, events: Vec<NewEvent>, readers: PayloadDecoders) {
-        self.readers = readers;
-        for event in events {
-            self.past.record(event, self.now);
-        }
-    }
-
-    pub(crate) fn into_past(self) -> PastEvents {
-        self.past
     }
 
     #[track_caller]

@@ -18,7 +18,6 @@ use catga_core::{
 };
 
 use self::event_type::EventType;
-use self::messages::Messages;
 use crate::encoded_event::EncodedEvent;
 
 /// Checks that the program can still read the events of former releases.
@@ -127,41 +126,28 @@ impl Golden {
     /// Adds a contract. Each of its messages needs a sample, and so do their replies and rejections.
     #[must_use]
     pub fn contract<C: DeclaredContract>(mut self) -> Self {
-        let fold = Fold { name: format!("contract `{}`", C::NAME), events: Vec::new() };
-        let mut messages = Messages { golden: &mut self, fold };
-        C::visit(&mut messages);
-        let fold = messages.fold;
-        self.folds.push(fold);
+        C::visit(&mut self.fold("contract", C::NAME));
         self
     }
 
     /// Adds an aggregate. Each event that it folds needs a sample.
     #[must_use]
     pub fn aggregate<A: Aggregate>(mut self) -> Self {
-        let mut events = Events { golden: &mut self, found: Vec::new() };
-        A::visit_events(&mut events);
-        let events = events.found;
-        self.folds.push(Fold { name: format!("aggregate `{}`", A::CATEGORY), events });
+        A::visit_events(&mut self.fold("aggregate", A::CATEGORY));
         self
     }
 
     /// Adds a projection. Each event that it folds needs a sample.
     #[must_use]
     pub fn projection<P: Projection>(mut self) -> Self {
-        let mut events = Events { golden: &mut self, found: Vec::new() };
-        P::visit_events(&mut events);
-        let events = events.found;
-        self.folds.push(Fold { name: format!("projection `{}`", P::NAME), events });
+        P::visit_events(&mut self.fold("projection", P::NAME));
         self
     }
 
     /// Adds a table. Each event that it folds needs a sample.
     #[must_use]
     pub fn table<T: TableProjection>(mut self) -> Self {
-        let mut events = Events { golden: &mut self, found: Vec::new() };
-        T::visit_events(&mut events);
-        let events = events.found;
-        self.folds.push(Fold { name: format!("table `{}`", T::NAME), events });
+        T::visit_events(&mut self.fold("table", T::NAME));
         self
     }
 
@@ -206,6 +192,11 @@ impl Golden {
         self
     }
 
+    fn fold(&mut self, kind: &str, name: &str) -> LastFold<'_> {
+        self.folds.push(Fold { name: format!("{kind} `{name}`"), events: Vec::new() });
+        LastFold(self)
+    }
+
     fn add(&mut self, ty: EventType) -> EventType {
         if !self.types.iter().any(|known| known.id == ty.id) {
             self.types.push(ty);
@@ -214,15 +205,19 @@ impl Golden {
     }
 }
 
-/// Collects the events of one aggregate or projection.
-struct Events<'a> {
-    golden: &'a mut Golden,
-    found: Vec<TypeId>,
+/// Collects the types that the last fold needs.
+struct LastFold<'a>(&'a mut Golden);
+
+impl LastFold<'_> {
+    fn add(&mut self, ty: EventType) {
+        self.0.add(ty);
+        self.0.folds.last_mut().expect("`fold` has added it").events.push(ty.id);
+    }
 }
 
-impl EventVisitor for Events<'_> {
+impl EventVisitor for LastFold<'_> {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
-        self.found.push(self.golden.add(EventType::of::<E>()).id);
+        self.add(EventType::of::<E>());
     }
 }
 

@@ -44,7 +44,7 @@ impl Given {
                 "the events of an incident come first: call `incident` once, before `event`"
             );
             self = self.at(last.meta.at);
-            self.past = events.into();
+            self.past.0 = events;
         }
         self.run = saga.map(Arc::new).or(self.run);
         self

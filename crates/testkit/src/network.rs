@@ -27,7 +27,6 @@
 //! The network uses the clock of tokio, which should be paused. Its timers have a resolution of one millisecond: data
 //! that arrives within a millisecond is delivered at its end, in order.
 
-mod address;
 mod attempt;
 mod close;
 mod connection;
@@ -39,7 +38,6 @@ mod paths;
 mod sending;
 mod state;
 
-mod event_loop;
 mod interface;
 mod listener;
 mod sim_network;

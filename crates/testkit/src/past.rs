@@ -1,10 +1,10 @@
-use std::pin::Pin;
 use std::sync::Arc;
 
 use catga_core::{
     Boundary, Condition, EventMeta, Fault, MessageId, NewEvent, Offset, Position, RecordedEvent,
     SessionId, Source, StagedPerson, StreamName, StreamSlice, Timestamp,
 };
+use catga_host::BoxFuture;
 
 use crate::personal::test_person;
 
@@ -13,13 +13,7 @@ pub(crate) const INCARNATION: u64 = 1;
 
 /// The events that were recorded before. Each given event is an effect of its own.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct PastEvents(Vec<RecordedEvent>);
-
-impl From<Vec<RecordedEvent>> for PastEvents {
-    fn from(events: Vec<RecordedEvent>) -> Self {
-        Self(events)
-    }
-}
+pub(crate) struct PastEvents(pub(crate) Vec<RecordedEvent>);
 
 impl PastEvents {
     /// Records `event` as a journal would, with the next offset and the next version of its stream.
@@ -79,24 +73,17 @@ impl Source for PastEvents {
     fn read_stream<'a>(
         &'a self,
         stream: &'a StreamName,
-    ) -> Pin<Box<dyn Future<Output = Result<StreamSlice, Fault>> + Send + 'a>> {
+    ) -> BoxFuture<'a, Result<StreamSlice, Fault>> {
         let events = self.of_stream(stream).cloned().collect();
         Box::pin(async { Ok(StreamSlice { events }) })
     }
 
-    fn person<'a>(
-        &'a self,
-        id: &'a Arc<str>,
-    ) -> Pin<Box<dyn Future<Output = Result<StagedPerson, Fault>> + Send + 'a>> {
+    fn person<'a>(&'a self, id: &'a Arc<str>) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
         Box::pin(async { Ok(StagedPerson { person: test_person(id), recorded: None }) })
     }
 
     /// A test without a node holds each lease with each token.
-    fn lease<'a>(
-        &'a self,
-        name: &'a str,
-        _token: u64,
-    ) -> Pin<Box<dyn Future<Output = Result<Condition, Fault>> + Send + 'a>> {
+    fn lease<'a>(&'a self, name: &'a str, _token: u64) -> BoxFuture<'a, Result<Condition, Fault>> {
         Box::pin(async move {
             Ok(Condition::RecordAt { key: StreamName::from_stored(name), offset: None })
         })

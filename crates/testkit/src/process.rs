@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 
 use catga_host::BoxFuture;
 use parking_lot::Mutex;
@@ -29,15 +29,6 @@ enum AdoptedTask {
     /// It has not been polled yet, and may never be.
     New(BoxFuture<'static, ()>),
     Running(Waker),
-}
-
-/// What a task does when it is polled.
-enum Action {
-    Run,
-    /// Run for the first time.
-    Begin(BoxFuture<'static, ()>),
-    Pause,
-    End,
 }
 
 impl Process {
@@ -108,32 +99,6 @@ impl Process {
         let state = self.state.lock();
         !tasks.iter().any(|number| state.adopted.contains_key(number))
     }
-
-    fn next_action(&self, number: u64, adopted_in: Option<u64>, waker: &Waker) -> Action {
-        let mut state = self.state.lock();
-        if adopted_in.is_some_and(|generation| generation != state.generation) {
-            return Action::End;
-        }
-        if state.is_paused {
-            state.woken.insert(number, waker.clone());
-            return Action::Pause;
-        }
-        if adopted_in.is_some()
-            && let Some(AdoptedTask::New(task)) =
-                state.adopted.insert(number, AdoptedTask::Running(waker.clone()))
-        {
-            return Action::Begin(task);
-        }
-        Action::Run
-    }
-
-    fn forget(&self, number: u64) {
-        let mut state = self.state.lock();
-        let gone = (state.woken.remove(&number), state.adopted.remove(&number));
-        // Dropping them may lock the state again.
-        drop(state);
-        drop(gone);
-    }
 }
 
 impl State {
@@ -156,27 +121,47 @@ struct ProcessTask {
 impl Future for ProcessTask {
     type Output = ();
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        match self.process.next_action(self.number, self.adopted_in, cx.waker()) {
-            Action::Run => {}
-            Action::Begin(task) => self.task = Some(task),
-            Action::Pause => return Poll::Pending,
-            Action::End => self.task = None,
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let this = self.get_mut();
+        let mut state = this.process.state.lock();
+        if this.adopted_in.is_some_and(|generation| generation != state.generation) {
+            drop(state);
+            this.end();
+            return Poll::Ready(());
         }
-        let ended = self.task.as_mut().is_none_or(|task| task.as_mut().poll(cx).is_ready());
-        if !ended {
+        if state.is_paused {
+            state.woken.insert(this.number, cx.waker().clone());
             return Poll::Pending;
         }
-        self.task = None;
-        self.process.forget(self.number);
+        if this.adopted_in.is_some()
+            && let Some(AdoptedTask::New(task)) =
+                state.adopted.insert(this.number, AdoptedTask::Running(cx.waker().clone()))
+        {
+            this.task = Some(task);
+        }
+        drop(state);
+        if let Some(task) = &mut this.task {
+            ready!(task.as_mut().poll(cx));
+        }
+        this.end();
         Poll::Ready(())
+    }
+}
+
+impl ProcessTask {
+    fn end(&mut self) {
+        // The task must be dropped before the process reports its end.
+        self.task = None;
+        let mut state = self.process.state.lock();
+        let gone = (state.woken.remove(&self.number), state.adopted.remove(&self.number));
+        // Dropping them may lock the state again.
+        drop(state);
+        drop(gone);
     }
 }
 
 impl Drop for ProcessTask {
     fn drop(&mut self) {
-        // The task must be dropped before the process reports its end.
-        self.task = None;
-        self.process.forget(self.number);
+        self.end();
     }
 }

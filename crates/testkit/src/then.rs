@@ -9,7 +9,6 @@ use std::fmt;
 
 use catga_core::{Answer, Condition, DomainError, Failure, NewEvent, Staged};
 
-use crate::encoded_event::PayloadDecoders;
 use crate::given::Given;
 
 /// The result of the command under test: its answer, the events that it recorded, and the conditions of its
@@ -24,7 +23,6 @@ pub struct Then<R, E> {
     pub(crate) given: Given,
     pub(crate) answer: Answer<R, E>,
     pub(crate) staged: Staged,
-    pub(crate) readers: PayloadDecoders,
 }
 
 impl<R, E> Then<R, E> {
@@ -47,8 +45,10 @@ impl<R, E> Then<R, E> {
     ///
     /// Create the views of the service again, because existing views are not updated.
     pub fn and(self) -> Given {
-        let Self { mut given, staged, readers, .. } = self;
-        given.append(staged.events, readers);
+        let Self { mut given, staged, .. } = self;
+        for event in staged.events {
+            given.past.record(event, given.now());
+        }
         given
     }
 }

@@ -23,14 +23,16 @@ use tokio::time::Instant;
 /// same.named("n1").note("elected in term 3");
 /// assert_eq!(same.hash(), trace.hash());
 /// ```
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Trace {
     name: Arc<str>,
     /// Locked for one line.
     state: Arc<Mutex<TraceState>>,
 }
 
+#[derive(Default)]
 struct TraceState {
+    /// The hasher of std is fast even without optimisation, and its keys are constant.
     hasher: DefaultHasher,
     notes: u64,
     clock: Clock,
@@ -40,14 +42,7 @@ struct TraceState {
 impl Trace {
     /// An empty trace.
     pub fn new() -> Self {
-        let state = TraceState {
-            // The hasher of std is fast even without optimisation, and its keys are constant.
-            hasher: DefaultHasher::new(),
-            notes: 0,
-            clock: Clock::default(),
-            lines: None,
-        };
-        Self { name: "".into(), state: Arc::new(Mutex::new(state)) }
+        Self::default()
     }
 
     /// The same trace, which adds `name` to each line.
@@ -90,12 +85,6 @@ impl Trace {
     /// The lines since [`keep_lines`](Self::keep_lines).
     pub fn lines(&self) -> Vec<String> {
         self.state.lock().lines.clone().unwrap_or_default()
-    }
-}
-
-impl Default for Trace {
-    fn default() -> Self {
-        Self::new()
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use catga_core::Timestamp;
 use catga_host::{BoxFuture, Connection, Files, Host, Listener, Task, TokioHost};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
@@ -49,8 +49,8 @@ pub struct VirtualHost {
     process: Arc<Process>,
     disk: SimDisk,
     network: Option<NetworkInterface>,
-    /// The number of running `stop` calls. Tasks that use the host while they are dropped must not power it on.
-    ending: AtomicU64,
+    /// Each running `stop` holds a clone. Tasks that use the host while they are dropped must not power it on.
+    ending: Arc<()>,
 }
 
 /// Multiplies the machine's seed to derive the disk's seed. Odd, so that different seeds stay different.
@@ -101,7 +101,7 @@ impl VirtualHost {
             process: Arc::default(),
             disk,
             network,
-            ending: AtomicU64::new(0),
+            ending: Arc::default(),
         })
     }
 
@@ -144,7 +144,7 @@ impl VirtualHost {
 
     /// The names of the running tasks, oldest first.
     pub fn tasks(&self) -> Vec<&'static str> {
-        self.lock_tasks().running()
+        self.tasks.lock().running()
     }
 
     /// The disk of the machine.
@@ -202,19 +202,19 @@ impl VirtualHost {
     /// Restores the power of a machine in a network after a [`power_cut`](Self::power_cut). Spawning a
     /// task, listening and connecting do the same, so this is only for a machine on which nothing runs yet.
     pub fn power_on(&self) {
-        if self.ending.load(Ordering::Relaxed) == 0 {
+        if Arc::strong_count(&self.ending) == 1 {
             self.network.iter().for_each(NetworkInterface::power_on);
         }
     }
 
     async fn stop(&self, lost: Lost) {
-        let _ending = StopGuard::begin(&self.ending);
+        let _ending = Arc::clone(&self.ending);
         // Disconnects first, so that the tasks cannot send anything while they are dropped.
         self.network.iter().for_each(|network| match lost {
             Lost::None => network.end_process(),
             _ => network.power_off(),
         });
-        let tasks = self.lock_tasks().abort();
+        let tasks = self.tasks.lock().abort();
         self.disk.crash_losing(lost);
         let adopted = self.process.end();
         // Each task ends when the runtime polls it next. Later tasks are ignored, because they may run for
@@ -233,10 +233,6 @@ impl VirtualHost {
     pub fn set_build_id(&self, id: u64) {
         self.build_id.store(id, Ordering::Relaxed);
     }
-
-    fn lock_tasks(&self) -> MutexGuard<'_, Tasks> {
-        self.tasks.lock()
-    }
 }
 
 impl Host for VirtualHost {
@@ -245,7 +241,7 @@ impl Host for VirtualHost {
         self.disk.trace().note(format_args!("spawn {name}"));
         // Without the lock, because a stopped runtime drops the task at once.
         let handle = self.runtime.spawn(self.process.wrap(task));
-        self.lock_tasks().add(name, handle.abort_handle());
+        self.tasks.lock().add(name, handle.abort_handle());
         Task::new(SpawnedTask { name, handle })
     }
 
@@ -318,22 +314,6 @@ impl fmt::Debug for VirtualHost {
             .field("now", &self.now())
             .field("wall", &self.wall().to_string())
             .finish_non_exhaustive()
-    }
-}
-
-/// Counts a running call of [`VirtualHost::stop`].
-struct StopGuard<'a>(&'a AtomicU64);
-
-impl<'a> StopGuard<'a> {
-    fn begin(ending: &'a AtomicU64) -> Self {
-        ending.fetch_add(1, Ordering::Relaxed);
-        Self(ending)
-    }
-}
-
-impl Drop for StopGuard<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

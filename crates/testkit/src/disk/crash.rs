@@ -1,6 +1,6 @@
 use fastrand::Rng;
 
-use super::change::{ContentChange, NameChange};
+use super::change::{ContentChange, DirEntry, NameChange};
 use super::content::Content;
 use super::counts::Counts;
 use super::state::{DiskState, Image};
@@ -46,8 +46,10 @@ impl LossPattern {
         }
     }
 
-    fn fate(&self, number: usize, random: &mut Rng) -> Fate {
+    fn fate(&self, lost: Lost, number: usize, random: &mut Rng) -> Fate {
         match self {
+            _ if lost == Lost::All => Fate::Lost,
+            _ if lost == Lost::None => Fate::Kept,
             Self::Cut(at) if number < *at => Fate::Kept,
             Self::Cut(at) if number == *at => Fate::Torn,
             Self::Cut(_) => Fate::Lost,
@@ -67,11 +69,7 @@ impl DiskState {
             let Some(content) = found.files.get_mut(file) else { continue };
             let pattern = LossPattern::random(changes.len(), random);
             for (number, (_, change)) in changes.iter().enumerate() {
-                let fate = match lost {
-                    Lost::All => Fate::Lost,
-                    Lost::None => Fate::Kept,
-                    Lost::Some => pattern.fate(number, random),
-                };
+                let fate = pattern.fate(lost, number, random);
                 match (change, fate) {
                     (ContentChange::Write { at, data }, _) => {
                         let fate = recover_write(content, *at, data, lost, fate, random);
@@ -87,25 +85,18 @@ impl DiskState {
                 }
             }
         }
-        let named = |image: &Image, file| image.names_file(file);
-        let unnamed: Vec<_> =
-            found.files.keys().copied().filter(|file| !named(&found, *file)).collect();
-        unnamed.iter().for_each(|file| _ = found.files.remove(file));
+        found.files.retain(|file, _| found.names.values().any(|it| *it == DirEntry::File(*file)));
         Self::durable(self.seq, self.next_file, found)
     }
 
     fn recover_names(&self, found: &mut Image, lost: Lost, random: &mut Rng, counts: &mut Counts) {
         let pattern = LossPattern::random(self.names.len(), random);
         for (number, (_, change)) in self.names.iter().enumerate() {
-            let kept = match lost {
-                Lost::All => false,
-                Lost::None => true,
-                Lost::Some => match pattern.fate(number, random) {
-                    Fate::Kept => true,
-                    // A change of a name is atomic.
-                    Fate::Torn => random.bool(),
-                    Fate::Lost => false,
-                },
+            let kept = match pattern.fate(lost, number, random) {
+                Fate::Kept => true,
+                // A change of a name is atomic.
+                Fate::Torn => random.bool(),
+                Fate::Lost => false,
             };
             if kept {
                 change.apply(&mut found.names);
@@ -135,39 +126,35 @@ fn recover_write(
     fate: Fate,
     random: &mut Rng,
 ) -> Fate {
+    if fate == Fate::Kept {
+        content.write(data, at);
+        return fate;
+    }
     let end = at + data.len() as u64;
     let sectors = sectors(at, data.len());
-    let (kept, of) = match fate {
-        Fate::Kept => {
-            content.write(data, at);
-            return Fate::Kept;
-        }
-        Fate::Lost => (0, sectors.len()),
-        Fate::Torn => {
-            let cut = random.usize(..=sectors.len());
-            let pattern = random.u8(..3);
-            let mut kept = 0;
-            for (number, sector) in sectors.iter().enumerate() {
-                let survives = match pattern {
-                    0 => number < cut,
-                    1 => number >= cut,
-                    _ => random.bool(),
-                };
-                if survives {
-                    kept += 1;
-                    content.write(&data[sector.clone()], at + sector.start as u64);
-                }
+    let mut kept = 0;
+    if fate == Fate::Torn {
+        let cut = random.usize(..=sectors.len());
+        let pattern = random.u8(..3);
+        for (number, sector) in sectors.iter().enumerate() {
+            let survives = match pattern {
+                0 => number < cut,
+                1 => number >= cut,
+                _ => random.bool(),
+            };
+            if survives {
+                kept += 1;
+                content.write(&data[sector.clone()], at + sector.start as u64);
             }
-            (kept, sectors.len())
         }
-    };
+    }
     // The new length may survive without the data, which then reads as zero.
     if lost == Lost::Some && random.u8(..4) == 0 {
         content.lengthen(end);
     }
     match kept {
         0 => Fate::Lost,
-        kept if kept == of => Fate::Kept,
+        kept if kept == sectors.len() => Fate::Kept,
         _ => Fate::Torn,
     }
 }

@@ -42,35 +42,35 @@ pub enum Call {
 #[derive(Clone)]
 pub struct Fault {
     call: Call,
-    trigger: Trigger,
-    kind: Option<io::ErrorKind>,
+    /// The call that fails, counted down to 1; none if every call does.
+    nth: Option<u64>,
+    kind: io::ErrorKind,
     code: Option<i32>,
     matches: Arc<dyn Fn(&Path) -> bool + Send + Sync>,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum Trigger {
-    /// The n-th call, counted down to 1.
-    Nth(u64),
-    Every,
 }
 
 impl Fault {
     /// The next such call fails, on any file, with an error of kind `Other`.
     pub fn of(call: Call) -> Self {
-        Self { call, trigger: Trigger::Nth(1), kind: None, code: None, matches: Arc::new(|_| true) }
+        Self {
+            call,
+            nth: Some(1),
+            kind: io::ErrorKind::Other,
+            code: None,
+            matches: Arc::new(|_| true),
+        }
     }
 
     /// The `n`-th call from now on fails, counted from 1.
     #[must_use]
     pub fn nth(self, n: u64) -> Self {
-        Self { trigger: Trigger::Nth(n.max(1)), ..self }
+        Self { nth: Some(n.max(1)), ..self }
     }
 
     /// Every call fails until the disk is [healed](super::SimDisk::heal).
     #[must_use]
     pub fn every(self) -> Self {
-        Self { trigger: Trigger::Every, ..self }
+        Self { nth: None, ..self }
     }
 
     /// Limits the fault to calls on matching files or directories. `matches` gets the absolute path under which the
@@ -90,25 +90,17 @@ impl Fault {
     /// The call fails with an error of this kind.
     #[must_use]
     pub fn error(self, kind: io::ErrorKind) -> Self {
-        Self { kind: Some(kind), ..self }
+        Self { kind, ..self }
     }
 }
 
-catga_host::debug_fields!(Fault { call, trigger, .. });
+catga_host::debug_fields!(Fault { call, nth, .. });
 
 /// The active faults.
 #[derive(Debug, Default)]
-pub(super) struct Faults(Vec<Fault>);
+pub(super) struct Faults(pub(super) Vec<Fault>);
 
 impl Faults {
-    pub(super) fn add(&mut self, fault: Fault) {
-        self.0.push(fault);
-    }
-
-    pub(super) fn clear(&mut self) {
-        self.0.clear();
-    }
-
     /// Returns the error to inject into this call, if any.
     pub(super) fn check(&mut self, call: Call, path: &Path) -> Option<io::Error> {
         let mut error = None;
@@ -117,20 +109,16 @@ impl Faults {
             if fault.call != call || !(fault.matches)(path) {
                 return true;
             }
-            match &mut fault.trigger {
-                Trigger::Nth(calls) if *calls > 1 => {
-                    *calls -= 1;
-                    return true;
-                }
-                Trigger::Nth(_) | Trigger::Every => {}
+            if let Some(calls @ 2..) = fault.nth {
+                fault.nth = Some(calls - 1);
+                return true;
             }
-            let kind = fault.kind.unwrap_or(io::ErrorKind::Other);
             let what = format!("simulated fault: {call:?} of {}", path.display());
             error.get_or_insert_with(|| match fault.code {
                 Some(code) => io::Error::from_raw_os_error(code),
-                None => io::Error::new(kind, what),
+                None => io::Error::new(fault.kind, what),
             });
-            matches!(fault.trigger, Trigger::Every)
+            fault.nth.is_none()
         });
         error
     }

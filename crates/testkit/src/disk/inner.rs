@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -25,9 +25,7 @@ pub(super) struct DiskInner {
     pub(super) generation: u64,
     /// The number of open handles of each file.
     pub(super) open: BTreeMap<FileId, usize>,
-    /// The id of the lock on each locked path.
-    pub(super) locks: BTreeMap<Arc<Path>, u64>,
-    pub(super) locks_taken: u64,
+    pub(super) locks: BTreeSet<Arc<Path>>,
     pub(super) capacity_bytes: u64,
     pub(super) copies_on_write: bool,
     pub(super) read_only: bool,
@@ -48,8 +46,7 @@ impl DiskInner {
             random: Rng::with_seed(seed),
             generation: 0,
             open: BTreeMap::new(),
-            locks: BTreeMap::new(),
-            locks_taken: 0,
+            locks: BTreeSet::new(),
             capacity_bytes: 1 << 40,
             copies_on_write: false,
             read_only: false,

@@ -10,10 +10,6 @@ pub struct Recording {
 }
 
 impl Recording {
-    pub(super) fn of(base: DiskState) -> Self {
-        Self { base, changes: Vec::new() }
-    }
-
     /// The number of changes.
     pub fn len(&self) -> usize {
         self.changes.len()

@@ -111,12 +111,12 @@ impl SimDisk {
 
     /// Adds a fault. Each fault counts calls separately.
     pub fn fail(&self, fault: Fault) {
-        self.inner.lock().faults.add(fault);
+        self.inner.lock().faults.0.push(fault);
     }
 
     /// Removes all faults. Changes covered by a failed sync still do not become durable.
     pub fn heal(&self) {
-        self.inner.lock().faults.clear();
+        self.inner.lock().faults.0.clear();
     }
 
     /// Flips one bit of the byte at `byte`, in the readable and in the durable content, as a failing medium
@@ -200,7 +200,7 @@ impl SimDisk {
     /// Starts to record changes for [`CrashStates`](super::CrashStates). It replaces an earlier recording.
     pub fn record(&self) {
         let mut inner = self.inner.lock();
-        inner.recording = Some(Recording::of(inner.state.clone()));
+        inner.recording = Some(Recording { base: inner.state.clone(), changes: Vec::new() });
     }
 
     /// The number of recorded changes; zero without a recording. A write that is acknowledged now must survive in all

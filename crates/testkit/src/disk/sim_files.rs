@@ -132,14 +132,10 @@ impl Files for SimDisk {
             Some(DirEntry::File(_)) => inner.check_writable()?,
             Some(DirEntry::Dir) => return Err(io_error(io::ErrorKind::IsADirectory, &path)),
         }
-        if inner.locks.contains_key(&path) {
+        if !inner.locks.insert(Arc::clone(&path)) {
             return Err(io_error(io::ErrorKind::WouldBlock, &path));
         }
-        inner.locks_taken += 1;
-        let id = inner.locks_taken;
-        inner.locks.insert(Arc::clone(&path), id);
-        drop(inner);
-        Ok(Lock::new(SimLock { disk: self.clone(), path, id }))
+        Ok(Lock::new(SimLock { disk: self.clone(), path, generation: inner.generation }))
     }
 
     fn space(&self, dir: &Path) -> io::Result<u64> {
@@ -153,13 +149,13 @@ impl Files for SimDisk {
 struct SimLock {
     disk: SimDisk,
     path: Arc<Path>,
-    id: u64,
+    generation: u64,
 }
 
 impl Drop for SimLock {
     fn drop(&mut self) {
         let mut inner = self.disk.inner.lock();
-        if inner.locks.get(&self.path) == Some(&self.id) {
+        if inner.generation == self.generation {
             inner.locks.remove(&self.path);
         }
     }

@@ -61,7 +61,7 @@ impl Given {
         };
         let (answer, staged) = self.settle(&name, answer, tx);
         let mut then = self.then(&name, answer, staged);
-        then.readers.fallback = Some(reader::<M>());
+        then.given.readers.fallback = Some(reader::<M>());
         then
     }
 
@@ -138,8 +138,7 @@ impl Given {
         answer: Answer<R, E>,
         staged: Staged,
     ) -> Then<R, E> {
-        let (given, readers) = (self.clone(), self.readers.clone());
-        Then { name: name.to_owned(), given, answer, staged, readers }
+        Then { name: name.to_owned(), given: self.clone(), answer, staged }
     }
 
     /// Returns the answer and the effect that a node would record for the result of a handler.

@@ -4,8 +4,8 @@ use std::any::{TypeId, type_name};
 
 use catga_core::{Format, RecordedEvent, Request, RequestVisitor, Wire, encoded};
 
+use super::LastFold;
 use super::event_type::{EventType, Part};
-use super::{Fold, Golden};
 
 /// Gives the reply and the rejection of `M` type ids of their own.
 struct ReplyOf<M>(M);
@@ -57,19 +57,13 @@ fn digest<F: Format, T: Wire>(value: &T) -> Result<u64, String> {
     Ok(F::digest(&encoded::<F, _>(value).map_err(|error| error.to_string())?))
 }
 
-/// Collects the types of one contract that need a sample.
-pub(super) struct Messages<'a> {
-    pub(super) golden: &'a mut Golden,
-    pub(super) fold: Fold,
-}
-
-impl RequestVisitor for Messages<'_> {
+impl RequestVisitor for LastFold<'_> {
     fn visit<M: Request>(&mut self) {
         // A type without a size has at most one value.
         let reply = (size_of::<M::Reply>() > 0).then(EventType::reply::<M>);
         let rejection = (size_of::<M::Error>() > 0).then(EventType::rejection::<M>);
         for ty in [Some(EventType::message::<M>()), reply, rejection].into_iter().flatten() {
-            self.fold.events.push(self.golden.add(ty).id);
+            self.add(ty);
         }
     }
 }

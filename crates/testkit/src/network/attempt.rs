@@ -54,10 +54,9 @@ impl NetworkState {
         number: u64,
         cx: &Context<'_>,
     ) -> Poll<io::Result<Socket>> {
-        let Some(attempt) = self.attempts.get_mut(&number) else {
-            return Poll::Ready(Err(ended()));
-        };
-        if !matches!(attempt.step, Step::Done(_)) {
+        if let Some(attempt) = self.attempts.get_mut(&number)
+            && !matches!(attempt.step, Step::Done(_))
+        {
             attempt.waker = Some(cx.waker().clone());
             return Poll::Pending;
         }

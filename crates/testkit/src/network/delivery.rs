@@ -154,25 +154,21 @@ impl NetworkState {
         let connections: Vec<_> = self.connections.keys().copied().collect();
         for connection in connections {
             for side in [Side::Caller, Side::Listener] {
-                self.release_pipe(connection, side, &is_meant);
-                self.release_ack(connection, side, &is_meant);
+                let (writer, reader) = self.connections[&connection].direction(side);
+                if is_meant(writer, reader) && self.is_open(writer, reader) {
+                    self.release_pipe(connection, side);
+                }
+                if is_meant(reader, writer) && self.is_open(reader, writer) {
+                    self.release_ack(connection, side);
+                }
             }
         }
         self.release_attempts(is_meant);
     }
 
-    fn release_pipe(
-        &mut self,
-        connection: u64,
-        side: Side,
-        is_meant: impl Fn(MachineId, MachineId) -> bool,
-    ) {
-        let Some(it) = self.connections.get(&connection) else { return };
-        let (from, to) = it.direction(side);
-        if !is_meant(from, to) || !self.is_open(from, to) {
-            return;
-        }
+    fn release_pipe(&mut self, connection: u64, side: Side) {
         let Some(it) = self.connections.get_mut(&connection) else { return };
+        let (from, to) = it.direction(side);
         let pipe = it.pipe(side);
         if !std::mem::take(&mut pipe.is_held) || pipe.segments.is_empty() {
             return;
@@ -185,18 +181,9 @@ impl NetworkState {
         self.schedule(due, NetworkEvent::Deliver(connection, side));
     }
 
-    fn release_ack(
-        &mut self,
-        connection: u64,
-        side: Side,
-        is_meant: impl Fn(MachineId, MachineId) -> bool,
-    ) {
-        let Some(it) = self.connections.get(&connection) else { return };
-        let (writer, reader) = it.direction(side);
-        if !is_meant(reader, writer) || !self.is_open(reader, writer) {
-            return;
-        }
+    fn release_ack(&mut self, connection: u64, side: Side) {
         let Some(it) = self.connections.get_mut(&connection) else { return };
+        let (writer, reader) = it.direction(side);
         if let Ack::HeldBack(bytes) = it.pipe(side).ack {
             it.pipe(side).ack = Ack::InFlight(bytes);
             let delay = self.paths.draw_retransmission(reader, writer);

@@ -4,11 +4,10 @@ mod power;
 
 use std::future::poll_fn;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use catga_host::{Connection, Listener};
 
-use super::address::{AddressHost, parts};
 use super::listener::SimListener;
 use super::machine::MachineId;
 use super::sending::ended;
@@ -107,10 +106,15 @@ async fn look_up(
     process: ProcessId,
     address: &str,
 ) -> io::Result<Vec<SocketAddr>> {
-    let (name, port) = match parts(address)? {
-        (AddressHost::Ip(ip), port) => return Ok(vec![(ip, port).into()]),
-        (AddressHost::Name(name), port) => (name, port),
+    let parts = address.rsplit_once(':').map(|(name, port)| (name, port.parse::<u16>()));
+    let Some((name, Ok(port))) = parts else {
+        let what = format!("`{address}` is not an address such as node1:5001");
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, what));
     };
+    let local = (name == "localhost").then_some(Ipv4Addr::LOCALHOST.into());
+    if let Some(ip) = name.trim_matches(['[', ']']).parse().ok().or(local) {
+        return Ok(vec![SocketAddr::new(ip, port)]);
+    }
     let service = network.with(|net| net.name_service);
     if !service.delay().is_zero() {
         tokio::time::sleep(service.delay()).await;

@@ -1,6 +1,7 @@
 //! Reading, writing and shutting down an open connection.
 
 use std::io;
+use std::io::ErrorKind::{BrokenPipe, ConnectionReset};
 use std::task::{Context, Poll};
 
 use tokio::io::ReadBuf;
@@ -29,9 +30,7 @@ impl NetworkState {
     ) -> Poll<io::Result<()>> {
         let state = self.state(socket)?;
         let Socket { connection, side } = socket;
-        let Some(it) = self.connections.get_mut(&connection) else {
-            return Poll::Ready(Err(ended()));
-        };
+        let it = self.connections.get_mut(&connection).ok_or_else(ended)?;
         let end = it.end_mut(side);
         if !end.received.is_empty() || buffer.remaining() == 0 {
             let (front, _) = end.received.as_slices();
@@ -47,7 +46,7 @@ impl NetworkState {
             return Poll::Ready(Ok(()));
         }
         if state != EndState::Open {
-            return Poll::Ready(Err(reset()));
+            return Poll::Ready(Err(ConnectionReset.into()));
         }
         end.reader = Some(cx.waker().clone());
         Poll::Pending
@@ -61,13 +60,13 @@ impl NetworkState {
     ) -> Poll<io::Result<usize>> {
         let state = self.state(socket)?;
         let Socket { connection, side } = socket;
-        let Some(it) = self.connections.get_mut(&connection) else {
-            return Poll::Ready(Err(ended()));
-        };
+        let it = self.connections.get_mut(&connection).ok_or_else(ended)?;
         match state {
-            EndState::Reset { after_eof: false } => return Poll::Ready(Err(reset())),
-            EndState::Reset { after_eof: true } => return Poll::Ready(Err(broken())),
-            _ if it.pipe(side).sent_fin => return Poll::Ready(Err(broken())),
+            EndState::Reset { after_eof: false } => {
+                return Poll::Ready(Err(ConnectionReset.into()));
+            }
+            EndState::Reset { after_eof: true } => return Poll::Ready(Err(BrokenPipe.into())),
+            _ if it.pipe(side).sent_fin => return Poll::Ready(Err(BrokenPipe.into())),
             _ => {}
         }
         let room = WINDOW_BYTES - it.pipe(side).unacked_bytes;
@@ -161,14 +160,4 @@ impl NetworkState {
 pub(super) fn ended() -> io::Error {
     let what = "the process that opened this has ended, or its machine was replaced";
     io::Error::new(io::ErrorKind::NotConnected, what)
-}
-
-#[cold]
-fn reset() -> io::Error {
-    io::ErrorKind::ConnectionReset.into()
-}
-
-#[cold]
-fn broken() -> io::Error {
-    io::ErrorKind::BrokenPipe.into()
 }

@@ -1,10 +1,12 @@
 use std::fmt;
+use std::future::poll_fn;
 use std::ops::RangeInclusive;
-use std::sync;
 use std::sync::Arc;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::{Instant, sleep_until};
 
 use super::connection::Side;
 use super::counts::Counts;
@@ -52,9 +54,6 @@ pub struct SimNetwork {
     /// Locked for one call, which never waits.
     net: Arc<Mutex<NetworkState>>,
 }
-
-/// A weak reference to a network.
-pub(super) struct WeakNetwork(sync::Weak<Mutex<NetworkState>>);
 
 impl SimNetwork {
     /// A network without machines, with latencies of 0.1 to 2 ms. `seed` determines all random decisions;
@@ -203,8 +202,18 @@ impl SimNetwork {
         changed
     }
 
-    pub(super) fn downgrade(&self) -> WeakNetwork {
-        WeakNetwork(Arc::downgrade(&self.net))
+    /// Starts the task that processes the events when they are due. It ends with the network.
+    pub(super) fn spawn_event_loop(&self) {
+        let (weak, mut sleep) = (Arc::downgrade(&self.net), Box::pin(sleep_until(Instant::now())));
+        tokio::spawn(poll_fn(move |cx| {
+            while let Some(net) = weak.upgrade() {
+                let next = Self { net }.with(|net| net.run_due(cx.waker()));
+                let Some(due) = next else { return Poll::Pending };
+                sleep.as_mut().reset(due);
+                ready!(sleep.as_mut().poll(cx));
+            }
+            Poll::Ready(())
+        }));
     }
 
     fn cut_direction(&self, from: MachineId, to: MachineId) {
@@ -237,12 +246,6 @@ impl SimNetwork {
             Some(machine) => machine,
             None => panic!("no machine of this network is called {name:?}"),
         }
-    }
-}
-
-impl WeakNetwork {
-    pub(super) fn upgrade(&self) -> Option<SimNetwork> {
-        self.0.upgrade().map(|net| SimNetwork { net })
     }
 }
 

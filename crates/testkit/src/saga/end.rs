@@ -29,7 +29,7 @@ impl<S, C: Command> SagaEnd<S, C> {
         faults: &str,
     ) -> Self {
         let mut then = given.then(&format!("`{}`", C::NAME), answer, Staged::default());
-        then.readers.fallback = Some(reader::<C>());
+        then.given.readers.fallback = Some(reader::<C>());
         for event in events {
             then.staged.events.push(unrecorded(event));
             then.given.past.record(unrecorded(event), event.meta.at);

@@ -98,13 +98,10 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     /// The given events, followed by the events of another command.
     #[track_caller]
     fn after(&self, others: impl IntoEvents) -> PastEvents {
-        self.given.clone().events(others).into_past()
+        self.given.clone().events(others).past
     }
 
     fn conflict<'a>(&'a self, past: &'a PastEvents) -> Option<(&'a Condition, &'a RecordedEvent)> {
-        let conditions = self.staged.conditions.iter();
-        conditions
-            .filter_map(|condition| past.conflict(condition).map(|event| (condition, event)))
-            .next()
+        self.staged.conditions.iter().find_map(|it| Some((it, past.conflict(it)?)))
     }
 }

@@ -19,7 +19,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     #[track_caller]
     pub fn then_events(mut self, expected: impl IntoEvents) -> Self {
         let expected = expected.into_events();
-        expected.0.iter().for_each(|written| self.readers.add(written));
+        expected.0.iter().for_each(|written| self.given.readers.add(written));
         self.expect_events("then_events", &expected);
         self
     }
@@ -135,7 +135,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
             lines.push(format!("expected the tags {expected:?}, recorded {recorded:?}"));
         }
         let unread = |event: &NewEvent| Value::Bytes(event.payload.to_vec());
-        let read = |event| self.readers.value(event).unwrap_or_else(|| unread(event));
+        let read = |event| self.given.readers.value(event).unwrap_or_else(|| unread(event));
         lines.extend(differences(&read(expected), &read(recorded)));
         lines
     }
@@ -147,7 +147,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     }
 
     fn listed<'a>(&self, events: impl Iterator<Item = &'a NewEvent>) -> String {
-        super::numbered(events.map(|event| self.readers.describe(event)))
+        super::numbered(events.map(|event| self.given.readers.describe(event)))
     }
 }
 

@@ -2,7 +2,6 @@
 
 use super::NetworkInterface;
 use crate::network::connection::EndState;
-use crate::network::event_loop::EventLoop;
 use crate::network::machine::{MACHINES_MAX, Machine, MachineId};
 use crate::network::sim_network::SimNetwork;
 use crate::network::state::NetworkState;
@@ -11,7 +10,7 @@ impl NetworkInterface {
     /// Adds a machine, or replaces the one with the same name. The first one starts the event loop on its runtime.
     pub(crate) fn new(network: &SimNetwork, name: &str) -> Self {
         if network.with(|net| net.machines.is_empty()) {
-            drop(tokio::spawn(EventLoop::new(network)));
+            network.spawn_event_loop();
         }
         network.with(|net| {
             assert!(
