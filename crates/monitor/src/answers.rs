@@ -8,6 +8,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
+use crate::json::Json;
+
 /// A member that has not answered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = CatgaMissingNode)]
@@ -72,12 +74,15 @@ pub(crate) fn on_own_clock(ms: u64, offset_ms: i64) -> u64 {
 
 /// Keeps the first `items` that fit into `bytes_left` as JSON, and returns the number of the others.
 pub(crate) fn fit<T: Serialize>(items: &mut Vec<T>, bytes_left: &mut usize) -> usize {
-    let mut take = |item: &&T| {
-        let bytes = serde_json::to_vec(item).map_or(usize::MAX, |json| json.len() + 1);
-        bytes_left.checked_sub(bytes).map(|rest| *bytes_left = rest).is_some()
-    };
-    let kept = items.iter().take_while(&mut take).count();
-    items.split_off(kept).len()
+    let (count, mut kept) = (items.len(), 0);
+    while kept < count
+        && let Ok(json) = serde_json::to_vec(&items[kept])
+        && json.len() < *bytes_left
+    {
+        (kept, *bytes_left) = (kept + 1, *bytes_left - json.len() - 1);
+    }
+    items.truncate(kept);
+    count - kept
 }
 
 /// Shortens `text` to at most `bytes_max` bytes and an ellipsis.
@@ -85,8 +90,7 @@ pub(crate) fn clip(text: &str, bytes_max: usize) -> String {
     if text.len() <= bytes_max {
         return text.to_owned();
     }
-    let end = (0..=bytes_max).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0);
-    format!("{}…", &text[..end])
+    format!("{}…", &text[..text.floor_char_boundary(bytes_max)])
 }
 
 /// Reads a list without the items that only a newer build understands.
@@ -94,5 +98,19 @@ pub(crate) fn known_items<'de, D: Deserializer<'de>, T: DeserializeOwned>(
     list: D,
 ) -> Result<Vec<T>, D::Error> {
     let items = Vec::<serde_json::Value>::deserialize(list)?;
-    Ok(items.into_iter().filter_map(|item| T::deserialize(item).ok()).collect())
+    Ok(items.iter().filter_map(|item| T::deserialize(Json(item)).ok()).collect())
+}
+
+/// Separates the answers from the nodes that gave none.
+pub(crate) fn answered<T>(
+    all: Vec<(NodeName, Result<T, Unanswered>)>,
+) -> (Vec<T>, Vec<MissingNode>) {
+    let (mut answers, mut missing) = (Vec::new(), Vec::new());
+    for (node, answer) in all {
+        match answer {
+            Ok(answer) => answers.push(answer),
+            Err(why) => missing.push(MissingNode::new(&node, why)),
+        }
+    }
+    (answers, missing)
 }

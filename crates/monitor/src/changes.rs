@@ -110,13 +110,12 @@ impl Remembered {
     }
 
     pub(crate) fn note_start(&mut self, at_ms: u64, node: &str, build: Build) {
-        let (kind, parameters) = match self.build.replace(build.clone()) {
-            Some(before) if before != build => {
-                let (new, old) = (build.name_beside(&before), before.name_beside(&build));
-                (ChangeKind::Build, [("build".into(), new), ("before".into(), old)].into())
-            }
-            _ => (ChangeKind::Started, Parameters::new()),
-        };
+        let (mut kind, mut parameters) = (ChangeKind::Started, Parameters::new());
+        if let Some(before) = self.build.replace(build.clone()).filter(|it| *it != build) {
+            kind = ChangeKind::Build;
+            parameters.insert("build".into(), build.name_beside(&before));
+            parameters.insert("before".into(), before.name_beside(&build));
+        }
         self.note(at_ms, kind, node, parameters);
     }
 
@@ -128,25 +127,14 @@ impl Remembered {
     }
 }
 
+/// Each comparison notes what has changed since its last call.
 impl Seen {
     /// When this node first saw that it cannot reach `member`.
     pub(crate) fn unreachable_since(&self, member: &str) -> Option<u64> {
         self.unreachable.get(member).map(|(since_ms, _)| *since_ms)
     }
 
-    /// Notes what has changed since the last call.
-    pub(crate) fn compare(
-        &mut self,
-        (status, findings): (&ClusterStatus, &[NodeFinding]),
-        now_ms: u64,
-        remembered: &mut Remembered,
-    ) {
-        self.compare_members(status, now_ms, remembered);
-        self.compare_links(status, now_ms, remembered);
-        self.compare_findings((status, findings), now_ms, remembered);
-    }
-
-    fn compare_members(
+    pub(crate) fn compare_members(
         &mut self,
         status: &ClusterStatus,
         now_ms: u64,
@@ -160,10 +148,10 @@ impl Seen {
             // A node that has just started does not know since when another one leads.
             let is_new = before.as_ref().map_or(leader == own, |before| *before != leader);
             if is_new && members.len() > 1 {
-                let before = before.map(|before| ("before".to_owned(), before));
-                let parameters =
-                    before.into_iter().chain([("term".into(), status.term.to_string())]);
-                remembered.note(now_ms, ChangeKind::Leader, &leader, parameters.collect());
+                let mut parameters = Parameters::new();
+                parameters.extend(before.map(|before| ("before".to_owned(), before)));
+                parameters.insert("term".into(), status.term.to_string());
+                remembered.note(now_ms, ChangeKind::Leader, &leader, parameters);
             }
         }
         for (name, has_vote) in members.iter().filter(|_| !is_first) {
@@ -179,7 +167,12 @@ impl Seen {
         }
     }
 
-    fn compare_links(&mut self, status: &ClusterStatus, now_ms: u64, remembered: &mut Remembered) {
+    pub(crate) fn compare_links(
+        &mut self,
+        status: &ClusterStatus,
+        now_ms: u64,
+        remembered: &mut Remembered,
+    ) {
         let before = std::mem::take(&mut self.unreachable);
         for member in status.members.iter().filter(|it| it.state == MemberState::Unreachable) {
             let name = member.name.as_str();
@@ -192,7 +185,7 @@ impl Seen {
         }
     }
 
-    fn compare_findings(
+    pub(crate) fn compare_findings(
         &mut self,
         (status, findings): (&ClusterStatus, &[NodeFinding]),
         now_ms: u64,
@@ -236,5 +229,7 @@ pub(crate) fn merge(mut all: Vec<Change>) -> Vec<Change> {
             merged.push(change);
         }
     }
-    merged.into_iter().rev().take(CHANGES_MAX).collect()
+    merged.reverse();
+    merged.truncate(CHANGES_MAX);
+    merged
 }

@@ -5,6 +5,7 @@
 mod answers;
 mod changes;
 mod history;
+mod json;
 mod metrics_text;
 mod monitor;
 mod nodes;

@@ -8,7 +8,7 @@ use catga_core::NodeName;
 use catga_core::sorted::{VecMap, sort_by, sort_by_key};
 use catga_host::{AbortOnDrop, BoxFuture};
 use catga_runtime::{MemberStatus, Node, Question, Questions, Responder, Unanswered};
-use futures_util::future::join_all;
+use futures_util::future::join;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,6 +22,9 @@ pub(crate) const ASKED_MAX: usize = 32;
 
 type Answer =
     Arc<dyn Fn(Monitor, Bytes) -> BoxFuture<'static, Result<Bytes, Unanswered>> + Send + Sync>;
+
+/// A member, its answer, and the wall time at which that arrived.
+pub(crate) type Answered = (MemberStatus, Result<Bytes, Unanswered>, u64);
 
 /// What a monitor knows of its server.
 #[derive(Clone, Debug, Default)]
@@ -77,15 +80,17 @@ impl Monitor {
     }
 
     /// The state of each member, at most 2 s old.
-    pub async fn nodes(&self) -> Arc<ClusterNodes> {
-        self.0.nodes.get(self, &self.0.recorder).await
+    pub fn nodes(&self) -> BoxFuture<'_, Arc<ClusterNodes>> {
+        Box::pin(self.0.nodes.get(self, &self.0.recorder))
     }
 
     /// The series of all members, merged.
-    pub async fn series(&self, query: &SeriesQuery) -> ClusterSeries {
-        let asked_ms = self.node().host().wall_ms();
-        let answers = self.ask_all(series::QUESTION, query).await;
-        ClusterSeries::merge(query, asked_ms..=self.node().host().wall_ms(), answers)
+    pub fn series<'a>(&'a self, query: &'a SeriesQuery) -> BoxFuture<'a, ClusterSeries> {
+        Box::pin(async move {
+            let asked_ms = self.node().host().wall_ms();
+            let answers = self.ask_all(series::QUESTION, query).await;
+            ClusterSeries::merge(query, asked_ms..=self.node().host().wall_ms(), answers)
+        })
     }
 
     /// The series of this node alone.
@@ -132,37 +137,40 @@ impl Monitor {
         question: Question,
         request: &R,
     ) -> Vec<(NodeName, Result<A, Unanswered>)> {
-        let mut decoded = Vec::new();
-        for (name, answer) in self.ask_all_encoded(question, &encode(request)).await {
-            decoded.push((name, answer.and_then(|bytes| decode(&bytes))));
+        let (mut decoded, members) = (Vec::new(), self.node().cluster().status().members);
+        for (member, answer, _) in self.ask_members(members, question, &encode(request)).await {
+            decoded.push((member.name, answer.and_then(|bytes| decode(&bytes))));
         }
         decoded
     }
 
-    /// Not generic, since `join_all` is much code for each type of future.
-    async fn ask_all_encoded(
+    /// Asks this node, the leader and the voters before any other `members`.
+    pub(crate) fn ask_members(
         &self,
+        mut members: Vec<MemberStatus>,
         question: Question,
         request: &Result<Bytes, Unanswered>,
-    ) -> Vec<(NodeName, Result<Bytes, Unanswered>)> {
-        let members = self.asked(self.node().cluster().status().members);
-        let ask = |MemberStatus { name, .. }| async move {
-            let answer = match request.clone() {
-                Ok(body) => Questions::of(self.node()).ask(&name, question, body).await,
-                Err(why) => Err(why),
-            };
-            (name, answer)
-        };
-        join_all(members.into_iter().map(ask)).await
-    }
-
-    /// The members that get a question: this node, the leader and the voters before any others.
-    pub(crate) fn asked(&self, mut members: Vec<MemberStatus>) -> Vec<MemberStatus> {
-        let own = self.node().name();
+    ) -> BoxFuture<'_, Vec<Answered>> {
+        let (node, own) = (self.node(), self.node().name());
         sort_by_key(&mut members, |it| (it.name != own, !it.is_leader, !it.has_vote));
         members.truncate(ASKED_MAX);
         sort_by(&mut members, |a, b| a.name.as_str().cmp(b.name.as_str()));
-        members
+        // The members are few, and `join_all` is much code.
+        let mut all: BoxFuture<'_, Vec<Answered>> = Box::pin(async { Vec::new() });
+        for member in members {
+            let request = request.clone();
+            let ask = Box::pin(async move {
+                let answer =
+                    async { Questions::of(node).ask(&member.name, question, request?).await }.await;
+                (member, answer, node.host().wall_ms())
+            });
+            all = Box::pin(async move {
+                let (mut earlier, answered) = join(all, ask).await;
+                earlier.push(answered);
+                earlier
+            });
+        }
+        all
     }
 }
 
@@ -180,12 +188,12 @@ impl Responder for Shared {
     }
 }
 
-fn encode(value: &impl Serialize) -> Result<Bytes, Unanswered> {
+pub(crate) fn encode(value: &impl Serialize) -> Result<Bytes, Unanswered> {
     serde_json::to_vec(value).map(Bytes::from).map_err(|_| Unanswered::Unreadable)
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unanswered> {
-    serde_json::from_slice(bytes).map_err(|_| Unanswered::Unreadable)
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unanswered> {
+    crate::json::from_slice(bytes).map_err(|_| Unanswered::Unreadable)
 }
 
 impl fmt::Debug for Monitor {

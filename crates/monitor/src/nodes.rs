@@ -4,12 +4,10 @@
 mod finding;
 mod report;
 
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_runtime::{ClusterStatus, MemberStatus, Question, Unanswered};
-use futures_util::future::join_all;
+use catga_runtime::{ClusterStatus, MemberStatus, Question};
 use futures_util::lock::Mutex;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -20,7 +18,7 @@ pub use self::report::{Build, Jobs, NodeReport, Reader, SagaCount, System};
 use crate::Monitor;
 use crate::answers::{MissingReason, clock_offset_ms, fit, on_own_clock};
 use crate::changes::Seen;
-use crate::monitor::ASKED_MAX;
+use crate::monitor::{ASKED_MAX, Answered, decode, encode};
 use crate::recorder::{Look, Recorder};
 
 pub(crate) const QUESTION: Question =
@@ -141,11 +139,7 @@ impl NodesCache {
             return Arc::clone(nodes);
         }
         let (status, asked_ms) = (monitor.node().cluster().status(), host.wall_ms());
-        let ask = |member: MemberStatus| async move {
-            let answer = monitor.ask(&member.name, QUESTION, &()).await;
-            (member, answer, asked_ms..=host.wall_ms())
-        };
-        let answers = join_all(monitor.asked(status.members.clone()).into_iter().map(ask)).await;
+        let answers = monitor.ask_members(status.members.clone(), QUESTION, &encode(&())).await;
         let nodes =
             Arc::new(ClusterNodes::new((&status, &recorder.seen.lock()), asked_ms, answers));
         *cached = Some((now, Arc::clone(&nodes)));
@@ -166,8 +160,6 @@ pub(crate) fn own_answer(recorder: &Recorder) -> NodeAnswer {
     NodeAnswer { now_ms: recorder.node.host().wall_ms(), report, findings }
 }
 
-type Answered = (MemberStatus, Result<NodeAnswer, Unanswered>, RangeInclusive<u64>);
-
 impl ClusterNodes {
     /// The same without anything that may quote data.
     pub fn for_viewer(&self) -> ViewerNodes<'_> {
@@ -177,10 +169,11 @@ impl ClusterNodes {
 
     fn new((status, seen): (&ClusterStatus, &Seen), now_ms: u64, answers: Vec<Answered>) -> Self {
         let (mut nodes, mut findings) = (Vec::new(), Vec::new());
-        for (MemberStatus { name, endpoint, has_vote, .. }, answer, waited) in answers {
+        for (MemberStatus { name, endpoint, has_vote, .. }, answer, at_ms) in answers {
+            let answer = answer.and_then(|bytes| decode::<NodeAnswer>(&bytes));
             let missing = answer.as_ref().err().map(|why| MissingReason::from(*why));
             let clock_offset_ms =
-                answer.as_ref().map_or(0, |it| clock_offset_ms(&waited, it.now_ms));
+                answer.as_ref().map_or(0, |it| clock_offset_ms(&(now_ms..=at_ms), it.now_ms));
             let shift = |ms| on_own_clock(ms, clock_offset_ms);
             let report = answer.ok().map(|NodeAnswer { mut report, findings: found, .. }| {
                 let shifted = |it: NodeFinding| NodeFinding { since_ms: shift(it.since_ms), ..it };

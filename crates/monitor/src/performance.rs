@@ -9,8 +9,8 @@ mod slow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::NodeName;
-use catga_runtime::{Performance, Unanswered};
+use catga_host::BoxFuture;
+use catga_runtime::Performance;
 use parking_lot::Mutex;
 
 pub use self::advice::AdviceList;
@@ -18,7 +18,7 @@ use self::advice::Evidence;
 pub use self::hot_streams::HotStreams;
 pub use self::profile::LastProfile;
 pub use self::slow::SlowCommands;
-use crate::{MissingNode, Monitor};
+use crate::Monitor;
 
 /// How long the asked node waits for the others.
 const WAIT: Duration = Duration::from_secs(1);
@@ -44,8 +44,8 @@ impl ClusterPerformance {
     }
 
     /// The last `most` slow and failed commands of each node, of one `message` or of all.
-    pub async fn slow(&self, message: Option<String>, most: usize) -> SlowCommands {
-        SlowCommands::of(&self.monitor, message, most).await
+    pub fn slow(&self, message: Option<String>, most: usize) -> BoxFuture<'_, SlowCommands> {
+        Box::pin(SlowCommands::of(&self.monitor, message, most))
     }
 
     /// The streams with the most conflicts and waiting in the last minute.
@@ -77,18 +77,6 @@ impl ClusterPerformance {
         *self.evidence.lock() = Some(Arc::clone(&evidence));
         evidence.advice(is_for_viewer)
     }
-}
-
-/// Separates the answers from the nodes that gave none.
-fn answered<T>(all: Vec<(NodeName, Result<T, Unanswered>)>) -> (Vec<T>, Vec<MissingNode>) {
-    let (mut answers, mut missing) = (Vec::new(), Vec::new());
-    for (node, answer) in all {
-        match answer {
-            Ok(answer) => answers.push(answer),
-            Err(why) => missing.push(MissingNode::new(&node, why)),
-        }
-    }
-    (answers, missing)
 }
 
 /// In milliseconds, to the microsecond.

@@ -60,13 +60,8 @@ impl Recorder {
     pub(crate) async fn stop(self: &Arc<Self>) {
         let (host, name) = (self.node.host(), self.node.name());
         self.sample(host.wall_ms(), &self.look(), &[]);
-        if let Some(saved) = &mut *self.saved.lock() {
-            saved.remembered.note(
-                host.wall_ms(),
-                ChangeKind::Stopped,
-                name.as_str(),
-                BTreeMap::new(),
-            );
+        if let Some(Saved { remembered, .. }) = &mut *self.saved.lock() {
+            remembered.note(host.wall_ms(), ChangeKind::Stopped, name.as_str(), BTreeMap::new());
         }
         if let Some(saving) = self.save() {
             let _ = timeout(&**host, SAVE_WAIT, saving).await;
@@ -85,14 +80,18 @@ impl Recorder {
         let (status, health) = (node.cluster().status(), node.health());
         let mut report = NodeReport::new(node, (&status, &metrics), &self.server);
         (report.is_ready, report.started_ms) = (health.ready, self.started_ms);
-        let findings = NodeFinding::all(status.node.as_str(), health.findings, &mut report.omitted);
+        let findings =
+            NodeFinding::all(status.node.as_str(), &health.findings, &mut report.omitted);
         self.remember(&status, &findings, &mut report);
         Look { report, findings, metrics }
     }
 
     fn remember(&self, status: &ClusterStatus, findings: &[NodeFinding], report: &mut NodeReport) {
         if let Some(Saved { remembered, .. }) = &mut *self.saved.lock() {
-            self.seen.lock().compare((status, findings), self.node.host().wall_ms(), remembered);
+            let (mut seen, now_ms) = (self.seen.lock(), self.node.host().wall_ms());
+            seen.compare_members(status, now_ms, remembered);
+            seen.compare_links(status, now_ms, remembered);
+            seen.compare_findings((status, findings), now_ms, remembered);
             remembered.note_backup(report.last_backup_ms, status.node.as_str());
             report.last_backup_ms = remembered.last_backup_ms;
             report.build.hash = remembered.build.as_ref().and_then(|build| build.hash.clone());
@@ -114,7 +113,7 @@ impl Recorder {
             if FINE.is_about(at_ms, &period) {
                 saved.store.record(at_ms, length.as_secs_f32().max(0.001), reading.since(&last.0));
             } else {
-                saved.store.spread(period, &Vec::from_iter(reading.since(&last.0)));
+                saved.store.spread(period, &reading.since(&last.0));
             }
             *last = (reading, now);
         }
@@ -127,8 +126,11 @@ impl Recorder {
             return Vec::new();
         }
         let read = timeout(&**node.host(), IMPORTERS_WAIT, Box::pin(node.exports().importers()));
-        let (all, end) = (read.await.into_iter().flatten().flatten(), node.position().offset.0);
-        all.map(|(name, cursor)| (name, end.saturating_sub(cursor.offset.0))).collect()
+        let Ok(Ok(all)) = read.await else { return Vec::new() };
+        let end = node.position().offset.0;
+        all.iter()
+            .map(|(name, cursor)| (name.clone(), end.saturating_sub(cursor.offset.0)))
+            .collect()
     }
 
     /// Reads the saved series, and hashes the executable. Blocks.

@@ -1,5 +1,6 @@
 //! The one background thread on which operators' searches read the journal.
 
+use std::any::Any;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -20,6 +21,8 @@ const BUDGET: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(5);
 
 type Scan = BoxFuture<'static, ()>;
+type Search = Box<dyn FnOnce(ScanBudget) -> BoxFuture<'static, Found> + Send>;
+type Found = Box<dyn Any + Send>;
 
 /// Runs scans one after the other on a thread of low priority, so that they delay no command.
 ///
@@ -71,13 +74,20 @@ impl Scans {
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
+        let erased: Search = Box::new(|budget| {
+            Box::pin(async move { Box::new(Box::pin(scan(budget)).await) as Found })
+        });
+        Ok(*self.run_erased(erased).await?.downcast().expect("the scan has returned a `T`"))
+    }
+
+    async fn run_erased(&self, scan: Search) -> Result<Found, Fault> {
         let (done, result) = oneshot::channel();
         let host = Arc::clone(&self.host);
         self.enqueue(Box::pin(async move {
             if !done.is_closed() {
                 let budget = ScanBudget { end: host.now() + BUDGET, host: Arc::clone(&host) };
                 // The caller may be gone by now.
-                let _ = done.send(timeout(&*host, PATIENCE, Box::pin(scan(budget))).await);
+                let _ = done.send(timeout(&*host, PATIENCE, scan(budget)).await);
             }
         }))?;
         let found = result.await.map_err(|_| Fault::internal("the search has failed"))?;

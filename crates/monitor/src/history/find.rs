@@ -85,15 +85,17 @@ impl FoundIds {
         budget: &ScanBudget,
     ) -> Result<(), Fault> {
         categories.extend(recent_streams(node, None, budget).await?.categories);
-        let keys = categories.iter().map(|category| (category.as_str(), id));
-        let readings = |(category, key): (&str, &str)| {
-            let lower = key.to_ascii_lowercase();
+        let mut names = Vec::new();
+        for (category, key) in
+            categories.iter().map(|it| (it.as_str(), id)).chain(id.split_once('/'))
+        {
+            names.extend(StreamName::readings(category, key));
             // A UUID is stored in lower case.
-            let uuid = (key.len() == 36).then(|| StreamName::new(category, &lower));
-            StreamName::readings(category, key).into_iter().chain(uuid)
-        };
-        let names: VecSet<_> = keys.chain(id.split_once('/')).flat_map(readings).collect();
-        for name in &names {
+            names.extend(
+                (key.len() == 36).then(|| StreamName::new(category, &key.to_ascii_lowercase())),
+            );
+        }
+        for name in &VecSet::from_iter(names) {
             let last = Trails(node).journal().stream_page_before(name, Offset(u64::MAX), 1).await?;
             self.streams.extend(last.events.first().map(StreamHead::from));
         }

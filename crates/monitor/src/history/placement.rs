@@ -5,9 +5,9 @@
 
 mod sagas;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::HashMap;
 
-use catga_core::sorted::sort_by_key;
+use catga_core::sorted::{VecMap, VecSet, sort_by_key};
 use catga_core::{Fault, MessageId, Offset, Position, RecordedEvent, StreamName};
 use catga_runtime::{Actor, Delivered, EventReader, Node, PlannedStep, SagaState, Trail, Trails};
 
@@ -32,26 +32,26 @@ pub(super) struct Placement<'n> {
     /// The offset of the effect that is being placed.
     offset: Offset,
     causes: Vec<Cause>,
-    /// The causes that this page has begun or changed.
-    changed: BTreeSet<Index>,
+    /// The causes that this page has begun or changed, some of them repeatedly.
+    changed: Vec<Index>,
     /// The cause to which each effect belongs, and its events.
-    effects: BTreeMap<MessageId, (Index, Vec<Index>)>,
+    effects: VecMap<MessageId, (Index, Vec<Index>)>,
     /// The offset of each event, and its deliveries that have an effect.
-    events: BTreeMap<Index, (Offset, Vec<String>)>,
+    events: VecMap<Index, (Offset, Vec<String>)>,
     /// The sends that have not run, by their names, with the offsets of their transactions.
-    sends: BTreeMap<String, (Index, Offset)>,
-    sagas: BTreeMap<StreamName, Run>,
+    sends: HashMap<String, (Index, Offset)>,
+    sagas: VecMap<StreamName, Run>,
     /// The step that begins each child, by its command and its key.
-    children: BTreeMap<(String, String), Index>,
+    children: VecMap<(String, String), Index>,
     tree: CauseTree,
 }
 
 /// The current run of a saga.
 struct Run {
     saga: Index,
-    plans: BTreeMap<u32, PlannedStep>,
+    plans: VecMap<u32, PlannedStep>,
     /// The steps and their compensations.
-    steps: BTreeMap<(u32, bool), Index>,
+    steps: VecMap<(u32, bool), Index>,
 }
 
 impl<'n> Placement<'n> {
@@ -62,12 +62,12 @@ impl<'n> Placement<'n> {
             after,
             offset: Offset::ZERO,
             causes: Vec::new(),
-            changed: BTreeSet::new(),
-            effects: BTreeMap::new(),
-            events: BTreeMap::new(),
-            sends: BTreeMap::new(),
-            sagas: BTreeMap::new(),
-            children: BTreeMap::new(),
+            changed: Vec::new(),
+            effects: VecMap::new(),
+            events: VecMap::new(),
+            sends: HashMap::new(),
+            sagas: VecMap::new(),
+            children: VecMap::new(),
             tree: CauseTree::default(),
         })
     }
@@ -215,13 +215,13 @@ impl<'n> Placement<'n> {
     /// Adds what has no effect: deliveries without a transaction, and the state of sends and sagas that wait.
     pub(super) async fn finish(mut self, is_complete: bool) -> Result<CauseTree, Fault> {
         let trails = Trails(self.node);
-        for (name, (send, sent_at)) in std::mem::take(&mut self.sends) {
+        for (name, (send, sent_at)) in VecMap::from_iter(std::mem::take(&mut self.sends)) {
             match trails.send(&name, sent_at).await? {
                 Some(state) => show(trails, &mut self.causes[send], state),
                 None if is_complete => self.causes[send].state = CauseState::Dropped,
                 None => {}
             }
-            self.changed.insert(send);
+            self.changed.push(send);
         }
         for stream in self.sagas.keys().cloned().collect::<Vec<_>>() {
             let Some(open) = trails.saga(&stream).await? else { continue };
@@ -233,10 +233,10 @@ impl<'n> Placement<'n> {
             self.causes[step.unwrap_or(saga)].error = Some(short(&trails.shown(reason)));
             for blocked in step.into_iter().chain([saga]) {
                 self.causes[blocked].state = state;
-                self.changed.insert(blocked);
+                self.changed.push(blocked);
             }
         }
-        for index in self.changed {
+        for index in VecSet::from_iter(self.changed) {
             let cause = &self.causes[index];
             self.tree.causes.push(cause.clone());
             let (Some((offset, recorded)), Some(event), Some(name)) =
@@ -273,7 +273,7 @@ impl<'n> Placement<'n> {
     /// Notes that the present effect changes a cause.
     fn change(&mut self, index: Index) -> &mut Cause {
         if self.offset > self.after {
-            self.changed.insert(index);
+            self.changed.push(index);
         }
         self.causes[index].position = Some(self.position(self.offset));
         &mut self.causes[index]

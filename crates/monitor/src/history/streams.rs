@@ -64,7 +64,8 @@ pub async fn recent_streams(
     budget: &ScanBudget,
 ) -> Result<RecentStreams, Fault> {
     let declared = Inventory::of(node).events.values().filter_map(|event| event.category);
-    let mut categories: BTreeSet<_> = declared.map(str::to_owned).collect();
+    let mut categories = BTreeSet::new();
+    categories.extend(declared.map(str::to_owned));
     let (mut items, mut seen) = (Vec::new(), VecSet::new());
     let mut before = node.position().offset.next();
     while before > Offset(1) && items.len() < STREAMS_MAX && !budget.is_spent() {

@@ -1,10 +1,12 @@
 //! Finds the effects of a tree: back to its root, and from there forward once.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::sync::Arc;
 
-use catga_core::sorted::VecSet;
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Fault, Offset, Position, StreamName};
+use catga_host::BoxFuture;
 use catga_journal::EffectSearch;
 use catga_runtime::{Node, SagaName, Trail, Trails};
 use parking_lot::Mutex;
@@ -27,7 +29,7 @@ const REMEMBERED: usize = 8;
 ///
 /// It remembers how far it has searched for the last trees. So the next page goes on there, and needs no long cursor.
 #[derive(Clone, Debug, Default)]
-pub struct CauseTrees(Arc<Mutex<VecDeque<Searched>>>);
+pub struct CauseTrees(Arc<Mutex<Vec<Searched>>>);
 
 /// All effects of a tree up to an offset, the root first.
 #[derive(Clone, Debug)]
@@ -41,35 +43,39 @@ impl CauseTrees {
     ///
     /// # Errors
     /// When the journal cannot be read.
-    pub async fn read(
-        &self,
-        node: &Node,
+    pub fn read<'a>(
+        &'a self,
+        node: &'a Node,
         position: Position,
         after: Offset,
-        budget: &ScanBudget,
-    ) -> Result<Result<CauseTree, WrongPosition>, Fault> {
-        let (trails, applied) = (Trails(node), node.position());
-        if let Some(wrong) = check(position, applied, &trails.restores().await?) {
-            return Ok(Err(wrong));
-        }
-        let chosen = effect_at(trails, position.offset).await?;
-        if chosen.effect.has_forgotten && chosen.effect.events.is_empty() {
-            return Ok(Err(WrongPosition::Forgotten));
-        }
-        let (root, gap) = root_of(trails, chosen, budget).await?;
-        let mut tree = Placement::new(node, after).await?;
-        let is_restored = position.incarnation != applied.incarnation;
-        gap.into_iter()
-            .chain(is_restored.then_some(Gap::BeforeRestore))
-            .for_each(|it| tree.gap(it));
-        let next = self.follow(trails, root, &mut tree, budget).await?;
-        let at = |offset| Position { offset, ..applied }.to_string();
-        let tree = tree.finish(next.is_none()).await?;
-        Ok(Ok(CauseTree {
-            position: at(position.offset),
-            next: next.map(|last| at(last.max(after))),
-            ..tree
-        }))
+        budget: &'a ScanBudget,
+    ) -> BoxFuture<'a, Result<Result<CauseTree, WrongPosition>, Fault>> {
+        Box::pin(async move {
+            let (trails, applied) = (Trails(node), node.position());
+            if let Some(wrong) = check(position, applied, &trails.restores().await?) {
+                return Ok(Err(wrong));
+            }
+            let chosen = effect_at(trails, position.offset).await?;
+            if chosen.effect.has_forgotten && chosen.effect.events.is_empty() {
+                return Ok(Err(WrongPosition::Forgotten));
+            }
+            let (root, gap) = root_of(trails, chosen, budget).await?;
+            let mut tree = Placement::new(node, after).await?;
+            if let Some(gap) = gap {
+                tree.gap(gap);
+            }
+            if position.incarnation != applied.incarnation {
+                tree.gap(Gap::BeforeRestore);
+            }
+            let next = self.follow(trails, root, &mut tree, budget).await?;
+            let at = |offset| Position { offset, ..applied }.to_string();
+            let tree = tree.finish(next.is_none()).await?;
+            Ok(Ok(CauseTree {
+                position: at(position.offset),
+                next: next.map(|last| at(last.max(after))),
+                ..tree
+            }))
+        })
     }
 
     /// Adds the effects from `root` on. Returns the last of them if more may follow.
@@ -85,10 +91,11 @@ impl CauseTrees {
         let end = trails.journal().applied().get();
         let mut search = EffectSearch::between(known.upto, end);
         // The effects that need no search, and up to where each saga's are among them.
-        let (mut due, mut sagas) = (BTreeSet::from_iter(known.effects), BTreeMap::new());
+        let (mut due, mut sagas) = (BinaryHeap::new(), VecMap::new());
+        known.effects.iter().for_each(|offset| due.push(Reverse(*offset)));
         let mut effects = Vec::new();
         let has_more = loop {
-            search.upto = due.first().map_or(end, |due| Offset(due.0 - 1));
+            search.upto = due.peek().map_or(end, |Reverse(due)| Offset(due.0 - 1));
             if search.is_done() && due.is_empty() {
                 break false;
             } else if effects.len() == TREE_EFFECTS {
@@ -97,7 +104,10 @@ impl CauseTrees {
             } else if tree.shown() == PAGE_EFFECTS || (!search.is_done() && budget.is_spent()) {
                 break true;
             }
-            let trail = if let Some(offset) = search.is_done().then(|| due.pop_first()).flatten() {
+            let trail = if let Some(&Reverse(offset)) = due.peek().filter(|_| search.is_done()) {
+                while due.peek() == Some(&Reverse(offset)) {
+                    due.pop();
+                }
                 search.after = search.after.max(offset);
                 effect_at(trails, offset).await?
             } else if let Some(trail) = trails.find(&mut search).await? {
@@ -110,7 +120,7 @@ impl CauseTrees {
             for saga in sagas_of(&trail) {
                 if sagas.get(saga).is_none_or(|upto| *upto <= offset) {
                     let page = trails.journal().stream_page(saga, offset, PAGE_EFFECTS).await?;
-                    due.extend(page.events.iter().map(|event| event.meta.position.offset));
+                    page.events.iter().for_each(|it| due.push(Reverse(it.meta.position.offset)));
                     let last = page.events.last().map(|event| event.meta.position.offset);
                     sagas.insert(saga.clone(), last.unwrap_or(end));
                 }
@@ -125,7 +135,7 @@ impl CauseTrees {
             let mut all = self.0.lock();
             all.retain(|it| it.effects[0] != root);
             all.truncate(REMEMBERED - 1);
-            all.push_front(Searched { effects, upto: search.after });
+            all.insert(0, Searched { effects, upto: search.after });
         }
         Ok(last)
     }

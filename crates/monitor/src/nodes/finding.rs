@@ -50,29 +50,28 @@ pub struct ViewerFinding<'f> {
 
 impl NodeFinding {
     /// The first findings of `node`. The health begins with those that block it.
-    pub(crate) fn all(node: &str, findings: Vec<Finding>, omitted: &mut usize) -> Vec<Self> {
+    pub(crate) fn all(node: &str, findings: &[Finding], omitted: &mut usize) -> Vec<Self> {
         *omitted += findings.len().saturating_sub(FINDINGS_MAX);
-        let parameter = |(name, value): (&&str, &String)| {
-            ((*name).to_owned(), clip(value, PARAMETER_BYTES_MAX))
-        };
-        let of = |finding: Finding| Self {
+        let of = |finding: &Finding| Self {
             node: node.to_owned(),
             code: finding.code.to_owned(),
-            parameters: finding.parameters.iter().map(parameter).collect(),
+            parameters: clipped(&finding.parameters),
             since_ms: finding.since.as_millis(),
             blocking: finding.is_blocking,
             message: clip(&finding.message, MESSAGE_BYTES_MAX),
         };
-        findings.into_iter().take(FINDINGS_MAX).map(of).collect()
+        findings.iter().take(FINDINGS_MAX).map(of).collect()
     }
 
     pub(crate) fn public_parameters(&self) -> BTreeMap<String, String> {
         let kind = self.parameters.get("kind");
         let is_declared = kind.is_some_and(|kind| DECLARED_WORK.contains(&kind.as_str()));
-        let mut parameters = self.parameters.clone();
-        parameters.retain(|name, _| {
-            FindingCode::is_public(&self.code, name) && (name != "name" || is_declared)
-        });
+        let mut parameters = BTreeMap::new();
+        for (name, value) in &self.parameters {
+            if FindingCode::is_public(&self.code, name) && (name != "name" || is_declared) {
+                parameters.insert(name.clone(), value.clone());
+            }
+        }
         parameters
     }
 
@@ -81,4 +80,12 @@ impl NodeFinding {
         let parameters = self.public_parameters();
         ViewerFinding { node, code, parameters, since_ms: *since_ms, blocking: *blocking }
     }
+}
+
+fn clipped(parameters: &BTreeMap<&str, String>) -> BTreeMap<String, String> {
+    let mut clipped = BTreeMap::new();
+    for (name, value) in parameters {
+        clipped.insert((*name).to_owned(), clip(value, PARAMETER_BYTES_MAX));
+    }
+    clipped
 }

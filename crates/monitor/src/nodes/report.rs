@@ -223,14 +223,15 @@ fn readers(node: &Node, kinds: &VecMap<String, String>) -> Vec<Reader> {
         parked: 0,
         is_stopped,
     };
-    let subscribers = node.subscribers().into_iter().filter(|it| it.is_owner).map(|it| {
+    let mut all = Vec::new();
+    for it in node.subscribers().iter().filter(|it| it.is_owner) {
         let is_paused = matches!(it.state, SubscriberState::Paused { .. });
-        let (dead_letters, parked) = (it.dead_letters, it.parked);
-        Reader { dead_letters, parked, ..reader(it.name, "subscriber", it.behind, is_paused) }
-    });
-    let views = node.projections().into_iter();
-    let views = views.map(|it| reader(it.name, "projection", it.behind, it.quarantined.is_some()));
-    let mut all: Vec<_> = subscribers.chain(views).collect();
+        let reader = reader(it.name, "subscriber", it.behind, is_paused);
+        all.push(Reader { dead_letters: it.dead_letters, parked: it.parked, ..reader });
+    }
+    for it in &node.projections() {
+        all.push(reader(it.name, "projection", it.behind, it.quarantined.is_some()));
+    }
     sort_by_key(&mut all, |it| Reverse((it.is_stopped, it.dead_letters, it.behind)));
     all
 }

@@ -1,11 +1,13 @@
 //! The streams and tags on which the commands of all nodes conflict and wait.
 
 use catga_core::sorted::{VecMap, sort_by};
+use catga_host::BoxFuture;
 use catga_runtime::{Contended, Performance, Question};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{WAIT, answered, millis};
+use super::{WAIT, millis};
+use crate::answers::answered;
 use crate::{MissingNode, Monitor};
 
 const HOT_STREAMS: Question = Question { name: "hot-streams", bytes_max: 256 << 10, wait: WAIT };
@@ -76,10 +78,10 @@ pub(super) fn answer(monitor: &Monitor) {
     monitor.answer(HOT_STREAMS, |monitor: Monitor, (): ()| async move {
         let own = Performance::of(monitor.node());
         let (total, hottest) = own.hot_streams(LISTED_MAX);
-        let items = hottest.into_iter().map(|((subject, name), counts)| HotStream {
+        let items = hottest.iter().map(|((subject, name), counts)| HotStream {
             name: name.as_str().to_owned(),
             heat: Heat {
-                category: (subject == Contended::Stream).then(|| name.category().to_owned()),
+                category: (*subject == Contended::Stream).then(|| name.category().to_owned()),
                 commands: counts.commands(),
                 waited_ms: millis(counts.waited),
                 conflicts: counts.conflicts,
@@ -91,31 +93,34 @@ pub(super) fn answer(monitor: &Monitor) {
 }
 
 impl HotStreams {
-    pub(super) async fn of(monitor: &Monitor) -> Self {
-        let (nodes, missing): (Vec<OfNode>, _) = answered(monitor.ask_all(HOT_STREAMS, &()).await);
-        let mut totals = Totals { seconds: 0.0, waited_ms: 0.0, missing };
-        let mut merged = VecMap::<_, Heat>::new();
-        for node in nodes {
-            totals.seconds = totals.seconds.max(node.seconds);
-            totals.waited_ms += node.waited_ms;
-            for HotStream { name, heat } in node.items {
-                let key = (name, heat.category.is_some());
-                let Some(sum) = merged.get_mut(&key) else {
-                    merged.insert(key, heat);
-                    continue;
-                };
-                sum.commands = sum.commands.saturating_add(heat.commands);
-                sum.conflicts = sum.conflicts.saturating_add(heat.conflicts);
-                sum.waited_ms += heat.waited_ms;
+    pub(super) fn of(monitor: &Monitor) -> BoxFuture<'_, Self> {
+        Box::pin(async move {
+            let (nodes, missing): (Vec<OfNode>, _) =
+                answered(monitor.ask_all(HOT_STREAMS, &()).await);
+            let mut totals = Totals { seconds: 0.0, waited_ms: 0.0, missing };
+            let mut merged = VecMap::<_, Heat>::new();
+            for node in nodes {
+                totals.seconds = totals.seconds.max(node.seconds);
+                totals.waited_ms += node.waited_ms;
+                for HotStream { name, heat } in node.items {
+                    let key = (name, heat.category.is_some());
+                    let Some(sum) = merged.get_mut(&key) else {
+                        merged.insert(key, heat);
+                        continue;
+                    };
+                    sum.commands = sum.commands.saturating_add(heat.commands);
+                    sum.conflicts = sum.conflicts.saturating_add(heat.conflicts);
+                    sum.waited_ms += heat.waited_ms;
+                }
             }
-        }
-        let items = merged.into_iter().map(|((name, _), heat)| HotStream { name, heat });
-        let mut items: Vec<_> = items.collect();
-        // As on each node, a conflict weighs as much as a millisecond.
-        let weight = |it: &HotStream| it.heat.waited_ms + it.heat.conflicts as f64;
-        sort_by(&mut items, |one, other| weight(other).total_cmp(&weight(one)));
-        items.truncate(LISTED_MAX);
-        Self { items, totals }
+            let items = merged.into_iter().map(|((name, _), heat)| HotStream { name, heat });
+            let mut items: Vec<_> = items.collect();
+            // As on each node, a conflict weighs as much as a millisecond.
+            let weight = |it: &HotStream| it.heat.waited_ms + it.heat.conflicts as f64;
+            sort_by(&mut items, |one, other| weight(other).total_cmp(&weight(one)));
+            items.truncate(LISTED_MAX);
+            Self { items, totals }
+        })
     }
 
     /// The list without the names of streams and tags.

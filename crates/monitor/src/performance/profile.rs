@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use catga_core::sorted::{sort_by, sort_by_key};
 use catga_core::{Fault, FaultCode};
+use catga_host::BoxFuture;
 use catga_runtime::{Performance, Question};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{WAIT, answered, millis};
+use super::{WAIT, millis};
+use crate::answers::answered;
 use crate::{MissingNode, Monitor};
 
 const START: Question = Question { name: "start-profile", bytes_max: 64, wait: WAIT };
@@ -83,10 +85,10 @@ pub(super) fn answer(monitor: &Monitor) {
         let mut own = Performance::of(monitor.node()).profile()?;
         let node = monitor.node().name().to_string();
         sort_by_key(&mut own.frames, |(_, _, times)| std::cmp::Reverse(times.busy));
-        let frames = own.frames.into_iter().take(FRAMES_MAX).map(|(kind, name, times)| Frame {
+        let frames = own.frames.iter().take(FRAMES_MAX).map(|(kind, name, times)| Frame {
             node: node.clone(),
-            kind: kind.to_owned(),
-            name,
+            kind: (*kind).to_owned(),
+            name: name.clone(),
             calls: times.calls,
             polls: times.polls,
             long_polls: times.long_polls,
@@ -120,24 +122,32 @@ impl LastProfile {
     /// The length of the longest profile.
     pub const SECONDS_MAX: u64 = 30;
 
-    pub(super) async fn of(monitor: &Monitor) -> Self {
-        let (nodes, missing): (Vec<Option<OfNode>>, _) =
-            answered(monitor.ask_all(PROFILE, &()).await);
-        let nodes: Vec<_> = nodes.into_iter().flatten().collect();
-        // A node that was cut off may have only an earlier one.
-        let newest =
-            nodes.iter().min_by(|one, other| one.profile.age_ms.total_cmp(&other.profile.age_ms));
-        let newest = newest.map(|it| it.id);
-        let parts = nodes.into_iter().filter(|it| Some(it.id) == newest).map(|it| it.profile);
-        let mut profile = parts.reduce(|mut all, part| {
-            all.is_running |= part.is_running;
-            all.nodes.extend(part.nodes);
-            all.frames.extend(part.frames);
-            all
-        });
-        if let Some(profile) = &mut profile {
-            sort_by(&mut profile.frames, |one, other| other.busy_ms.total_cmp(&one.busy_ms));
-        }
-        Self { profile, missing }
+    pub(super) fn of(monitor: &Monitor) -> BoxFuture<'_, Self> {
+        Box::pin(async move {
+            let (nodes, missing): (Vec<Option<OfNode>>, _) =
+                answered(monitor.ask_all(PROFILE, &()).await);
+            // A node that was cut off may have only an earlier one.
+            let newest = nodes
+                .iter()
+                .flatten()
+                .min_by(|one, other| one.profile.age_ms.total_cmp(&other.profile.age_ms));
+            let newest = newest.map(|it| it.id);
+            let mut profile: Option<Profile> = None;
+            for node in nodes {
+                match (node.filter(|it| Some(it.id) == newest), &mut profile) {
+                    (None, _) => {}
+                    (Some(first), None) => profile = Some(first.profile),
+                    (Some(OfNode { profile: mut part, .. }), Some(all)) => {
+                        all.is_running |= part.is_running;
+                        all.nodes.append(&mut part.nodes);
+                        all.frames.append(&mut part.frames);
+                    }
+                }
+            }
+            if let Some(profile) = &mut profile {
+                sort_by(&mut profile.frames, |one, other| other.busy_ms.total_cmp(&one.busy_ms));
+            }
+            Self { profile, missing }
+        })
     }
 }

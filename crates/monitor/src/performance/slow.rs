@@ -5,7 +5,8 @@ use catga_runtime::{NotedCommand, NotedCommands, Performance, Question};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{WAIT, answered, millis};
+use super::{WAIT, millis};
+use crate::answers::answered;
 use crate::{MissingNode, Monitor};
 
 const SLOW: Question = Question { name: "slow", bytes_max: 1 << 20, wait: WAIT };

@@ -18,7 +18,7 @@ fn saved(choices: &mut Choices<'_>) -> Saved {
     for _ in 0..choices.below(4) {
         let metric = *choices.one_of(&[Metric::Commands, Metric::Lag]);
         let key = Key { metric, subject: Some(choices.text(9)), part: None };
-        saved.store.record(choices.number(), 10.0, [(key, f32::from(choices.byte()))].into_iter());
+        saved.store.record(choices.number(), 10.0, vec![(key, f32::from(choices.byte()))]);
     }
     saved
 }
@@ -50,7 +50,7 @@ fn saved_series_are_read_back_or_rejected() {
         match read {
             Ok(mut saved) => {
                 assert!(is_corrected || bytes == written, "a changed file was accepted");
-                saved.store.record(choices.number(), 10.0, std::iter::empty());
+                saved.store.record(choices.number(), 10.0, Vec::new());
                 saved.store.select(&query(&mut choices), choices.number());
             }
             Err(why) => assert!(!why.is_empty()),
@@ -67,7 +67,7 @@ fn any_answer_of_a_member_gives_series_of_one_length() {
             NodeSeries::new(&saved(&mut choices).store, &[], &query, choices.number() >> 1);
         let mut json = serde_json::to_vec(&answer).expect("it can be written");
         choices.change(&mut json);
-        let Ok(answer) = serde_json::from_slice::<NodeSeries>(&json) else { return };
+        let Ok(answer) = crate::json::from_slice::<NodeSeries>(&json) else { return };
         let answers = vec![(catga_core::NodeName::new("node1"), Ok(answer))];
         let merged = ClusterSeries::merge(&query, now_ms..=now_ms, answers);
         assert!(merged.seconds.len() <= SeriesQuery::POINTS_MAX as usize);

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 use super::metric::{Key, Metric};
 use super::store::Store;
 use super::{QUESTION, SeriesQuery};
-use crate::answers::{MissingNode, clock_offset_ms, fit, known_items, on_own_clock};
+use crate::answers::{MissingNode, answered, clock_offset_ms, fit, known_items, on_own_clock};
 use crate::changes::{self, Change};
 
 /// The bytes of an answer besides its series and changes.
@@ -72,27 +72,27 @@ impl SeriesLine {
         self.values.iter().flatten().copied().map(f64::from).sum()
     }
 
-    fn new(Key { metric, subject, part }: Key, values: Vec<f32>) -> Self {
-        Self { metric, subject, part, values: known(values) }
+    fn new((Key { metric, subject, part }, values): (Key, Vec<f32>)) -> Self {
+        Self { metric, subject, part, values: known(&values) }
     }
 }
 
-fn known(values: Vec<f32>) -> Vec<Option<f32>> {
-    values.into_iter().map(|value| value.is_finite().then_some(value)).collect()
+fn known(values: &[f32]) -> Vec<Option<f32>> {
+    values.iter().map(|value| value.is_finite().then_some(*value)).collect()
 }
 
 impl NodeSeries {
     /// Answers `query` within the limit of the question.
     pub(crate) fn new(store: &Store, changes: &[Change], query: &SeriesQuery, now_ms: u64) -> Self {
         let (seconds, series) = store.select(query, now_ms);
-        let mut series = Vec::from_iter(series.into_iter().map(|it| SeriesLine::new(it.0, it.1)));
+        let mut series = Vec::from_iter(series.into_iter().map(SeriesLine::new));
         let start_ms = query.start_ms(now_ms);
         let changes = changes.iter().rev().filter(|it| query.has_changes && it.at_ms >= start_ms);
         let (mut changes, mut left) =
             (changes.cloned().collect(), QUESTION.bytes_max - FRAME_BYTES);
         let omitted = fit(&mut changes, &mut left) + fit(&mut series, &mut left);
         let is_truncated = omitted > 0 || store.has_dropped(query, now_ms);
-        Self { now_ms, seconds: known(seconds), series, changes, is_truncated }
+        Self { now_ms, seconds: known(&seconds), series, changes, is_truncated }
     }
 }
 
@@ -116,15 +116,9 @@ impl ClusterSeries {
             }
         };
         let (mut seconds, mut series) = (gaps(), VecMap::<Key, Vec<f32>>::new());
-        let (mut changes, mut missing, mut truncated) = (Vec::new(), Vec::new(), false);
-        for (node, answer) in answers {
-            let answer = match answer {
-                Ok(answer) => answer,
-                Err(why) => {
-                    missing.push(MissingNode::new(&node, why));
-                    continue;
-                }
-            };
+        let (answers, missing) = answered(answers);
+        let (mut changes, mut truncated) = (Vec::new(), false);
+        for answer in answers {
             add(&mut seconds, &answer.seconds, &f32::max);
             for SeriesLine { metric, subject, part, values } in answer.series {
                 let all = series.entry(Key { metric, subject, part }).or_insert_with(gaps);
@@ -143,8 +137,8 @@ impl ClusterSeries {
         Self {
             start_ms: query.start_ms(*waited.start()),
             point_ms: layout.steps_per_point as u64 * layout.resolution.step_ms,
-            seconds: known(seconds),
-            series: series.into_iter().map(|(key, values)| SeriesLine::new(key, values)).collect(),
+            seconds: known(&seconds),
+            series: series.into_iter().map(SeriesLine::new).collect(),
             changes: changes::merge(changes),
             missing,
             truncated,

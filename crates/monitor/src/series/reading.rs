@@ -106,14 +106,15 @@ impl Reading {
     }
 
     /// The levels, and the counts that have grown since `before`.
-    pub(crate) fn since<'r>(&'r self, before: &'r Self) -> impl Iterator<Item = (Key, f32)> + 'r {
-        self.0.iter().filter_map(|(key, &value)| {
+    pub(crate) fn since(&self, before: &Self) -> Vec<(Key, f32)> {
+        let values = self.0.iter().filter_map(|(key, &value)| {
             let value = match before.0.get(key) {
                 // A lower count has begun again at zero.
                 Some(&before) if !key.metric.is_level() && before <= value => value - before,
                 _ => value,
             };
             (value > 0.0 || key.metric.is_level()).then(|| (key.clone(), value as f32))
-        })
+        });
+        values.collect()
     }
 }

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::metric::Key;
 use super::store::{Head, SERIES_MAX, SLOTS, Slots, Store};
 use crate::changes::Remembered;
+use crate::json::{Json, from_slice};
 
 const FILE: &str = "series";
 const NEW_FILE: &str = "series.new";
@@ -79,10 +80,9 @@ impl Saved {
         let header = Header { node: node.to_owned(), heads: *heads, keys, remembered };
         let header = serde_json::to_vec(&header).expect("a header can be written as JSON");
         let mut bytes = Vec::with_capacity(20 + header.len() + (series.len() + 1) * SLOTS * 4);
-        bytes.extend(MAGIC.iter().chain(&[0; 8]).chain(&(header.len() as u32).to_le_bytes()));
-        bytes.extend(header);
-        for value in [seconds].into_iter().chain(series.values()).flat_map(|slots| slots.iter()) {
-            bytes.extend_from_slice(&value.to_le_bytes());
+        bytes.extend([&MAGIC[..], &[0; 8], &(header.len() as u32).to_le_bytes(), &header].concat());
+        for slots in std::iter::once(seconds).chain(series.values()) {
+            slots.iter().for_each(|value| bytes.extend_from_slice(&value.to_le_bytes()));
         }
         let checksum = payload_hash(&bytes[16..]);
         bytes[8..16].copy_from_slice(&checksum.to_le_bytes());
@@ -99,7 +99,7 @@ impl Saved {
         let (length, rest) = rest.split_first_chunk().ok_or(TRUNCATED)?;
         let (header, values) =
             rest.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or(TRUNCATED)?;
-        let header: Header = serde_json::from_slice(header).map_err(|error| error.to_string())?;
+        let header: Header = from_slice(header).map_err(|error| error.to_string())?;
         if header.node != node {
             return Err(format!("it belongs to the node {}", header.node));
         }
@@ -111,7 +111,7 @@ impl Saved {
             Box::new(std::array::from_fn(|slot| f32::from_le_bytes(values[slot])))
         });
         let seconds = all.next().ok_or(TRUNCATED)?;
-        let keys = header.keys.into_iter().map(|key| Key::deserialize(key).ok());
+        let keys = header.keys.iter().map(|key| Key::deserialize(Json(key)).ok());
         let series = keys.zip(all).filter_map(|(key, slots)| Some((key?, slots))).collect();
         let store = Store { heads: header.heads, seconds, series, ..Store::default() };
         Ok(Self { store, remembered: header.remembered })

@@ -92,12 +92,7 @@ impl Resolution {
 
 impl Store {
     /// Adds the `values` that were sampled over `seconds` to the steps that contain `at_ms`.
-    pub(crate) fn record(
-        &mut self,
-        at_ms: u64,
-        seconds: f32,
-        values: impl Iterator<Item = (Key, f32)>,
-    ) {
+    pub(crate) fn record(&mut self, at_ms: u64, seconds: f32, values: Vec<(Key, f32)>) {
         if self.heads[COARSE.ring].step != at_ms / COARSE.step_ms {
             self.series.retain(|_, slots| slots.iter().any(|value| !value.is_nan()));
         }
@@ -139,7 +134,7 @@ impl Store {
             let shares = known.map(|(key, value)| {
                 (key.clone(), if key.metric.is_level() { *value } else { value * share })
             });
-            self.record(at_ms, length_ms / 1000.0, shares);
+            self.record(at_ms, length_ms / 1000.0, shares.collect());
             at_ms = end_ms;
         }
     }
