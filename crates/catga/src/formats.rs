@@ -1,13 +1,15 @@
 //! The formats of payloads. A value goes in and bytes come out, or the reverse.
 
-mod payload;
-mod scalar;
+mod deserializer;
+#[cfg(test)]
+mod fuzz;
+mod reader;
 
 use catga_core::{DecodeError, Decryption, EncodeError, Format};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use self::payload::Payload;
+use self::reader::Reader;
 
 /// MessagePack with field names, the default format: compact, self-describing and extensible.
 ///
@@ -28,10 +30,12 @@ impl Format for MessagePack {
         if is_json(bytes) {
             return serde_json::from_slice(bytes).map_err(DecodeError::new);
         }
-        let mut payload = Payload::new(bytes);
-        let value = T::deserialize(&mut payload).map_err(DecodeError::new)?;
-        payload.end()?;
-        Ok(value)
+        let mut reader = Reader::new(bytes);
+        match T::deserialize(&mut reader) {
+            Ok(value) if reader.rest.is_empty() => Ok(value),
+            Ok(_) => Err(DecodeError::new("unexpected bytes after the value")),
+            Err(error) => Err(DecodeError::new(error)),
+        }
     }
 
     #[inline]

@@ -397,8 +397,4 @@ pub struct FieldFault {
     pub what: String,
 }
 
-impl fmt::Display for FieldFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.field, self.what)
-    }
-}
+crate::format_by!(Display for FieldFault, |it, f| write!(f, "{}: {}", it.field, it.what));

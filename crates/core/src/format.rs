@@ -8,6 +8,7 @@ pub(crate) mod encoded;
 pub(crate) mod read_back;
 mod reread;
 pub(crate) mod skipped_fields;
+mod text;
 mod value_hash;
 
 use std::fmt;
@@ -22,6 +23,7 @@ pub use self::encoded::encoded;
 pub use self::read_back::{ReadBack, ReadBackError, read_back, read_back_encoded};
 pub use self::reread::Reread;
 pub use self::skipped_fields::CONVERTED_ONE_WAY;
+pub use self::text::utf8_text;
 pub use self::value_hash::has_unordered_data;
 use crate::{Decryption, payload_hash};
 
@@ -113,17 +115,9 @@ impl DecodeError {
     }
 }
 
-impl fmt::Display for EncodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+crate::format_by!(Display for EncodeError, |it, f| f.write_str(&it.0));
 
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+crate::format_by!(Display for DecodeError, |it, f| f.write_str(&it.0));
 
 impl std::error::Error for EncodeError {}
 impl std::error::Error for DecodeError {}

@@ -37,11 +37,7 @@ impl MessageId {
     }
 }
 
-impl fmt::Display for MessageId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.session.0, self.sequence)
-    }
-}
+crate::format_by!(Display for MessageId, |it, f| write!(f, "{}.{}", it.session.0, it.sequence));
 
 /// The name of a node (`NODE_ID`).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,11 +55,7 @@ impl NodeName {
     }
 }
 
-impl fmt::Display for NodeName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+crate::format_by!(Display for NodeName, |it, f| f.write_str(&it.0));
 
 /// A wall-clock time: milliseconds since the Unix epoch, UTC.
 ///

@@ -10,6 +10,7 @@
 mod answer;
 mod fault;
 mod format;
+mod formatting;
 mod id;
 mod message;
 mod position;
@@ -54,7 +55,7 @@ pub use fault::{Fault, FaultCode, FaultKind, FaultReason, FieldFault, Outcome};
 pub use format::{
     AlikeVariants, CONVERTED_ONE_WAY, DebugDigest, DebugOf, DecodeError, EncodeError, Format,
     NotDebug, ReadBack, ReadBackError, Reread, Wire, encoded, has_unordered_data, read_back,
-    read_back_encoded,
+    read_back_encoded, utf8_text,
 };
 pub use handle::{Durable, Handle, Journalled, Plain, Scope, ScopeFor};
 pub use id::{

@@ -6,7 +6,6 @@ mod decryption;
 mod encrypted;
 mod id;
 
-use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -79,11 +78,7 @@ impl<T, F> Hash for Personal<T, F> {
     }
 }
 
-impl<T, F> fmt::Debug for Personal<T, F> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Personal").field("person", &self.person()).finish_non_exhaustive()
-    }
-}
+crate::debug_struct!([T, F] Personal<T, F>, |it| person: it.person());
 
 /// The id of a person as it is stored: the parts of the key, separated by `/`. Within a part, `/` and `%` are
 /// percent-encoded.

@@ -21,11 +21,7 @@ impl Offset {
     }
 }
 
-impl fmt::Display for Offset {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
+crate::format_by!(Display for Offset, |it, f| fmt::Display::fmt(&it.0, f));
 
 /// A position in the journal, such as that of an event, or the latest one that a caller has seen.
 ///

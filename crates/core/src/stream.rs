@@ -61,6 +61,10 @@ impl StreamName {
 
     /// The stream of `key` in a category given by name.
     pub fn new(category: &str, key: &(impl StreamKey + ?Sized)) -> Self {
+        Self::of_parts(category, &key)
+    }
+
+    fn of_parts(category: &str, key: &dyn StreamKey) -> Self {
         // Built in a buffer first, since the length is not known and the name is allocated once.
         let mut buffer = BUFFER.take();
         buffer.clear();
@@ -166,17 +170,9 @@ fn push_escaped(out: &mut String, part: &str) {
     }
 }
 
-impl fmt::Display for StreamName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+crate::format_by!(Display for StreamName, |it, f| f.write_str(&it.0));
 
-impl fmt::Debug for StreamName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.0, f)
-    }
-}
+crate::format_by!(Debug for StreamName, |it, f| fmt::Debug::fmt(&it.0, f));
 
 /// The key of a stream within its category: text, an integer, an id or a tuple of them.
 ///
@@ -285,17 +281,9 @@ impl Tag {
     }
 }
 
-impl fmt::Display for Tag {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+crate::format_by!(Display for Tag, |it, f| f.write_str(&it.0));
 
-impl fmt::Debug for Tag {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.0, f)
-    }
-}
+crate::format_by!(Debug for Tag, |it, f| fmt::Debug::fmt(&it.0, f));
 
 #[cfg(test)]
 mod tests {

@@ -240,11 +240,7 @@ impl<T> Clone for Table<T> {
     }
 }
 
-impl<T: TableProjection> fmt::Debug for Table<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Table").field("table", &T::NAME).finish_non_exhaustive()
-    }
-}
+crate::debug_struct!([T: TableProjection] Table<T>, |_| table: T::NAME);
 
 /// Omits the reason, since any caller may get the fault.
 #[cold]

@@ -14,7 +14,6 @@ mod source;
 mod staged;
 
 use std::borrow::Cow;
-use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -270,24 +269,25 @@ impl Tx {
     /// # Errors
     /// The first fault of a method that returns no `Result`, such as `emit`.
     pub fn finish(self) -> Result<Staged, Fault> {
+        Ok(std::mem::take(&mut *self.finish_in_place()?))
+    }
+
+    /// As [`finish`](Self::finish), but does not move the large result.
+    #[doc(hidden)]
+    pub fn finish_in_place(&self) -> Result<MutexGuard<'_, Staged>, Fault> {
         let mut staged = self.shared.staged();
         if let Some(fault) = staged.error.take() {
             return Err(fault);
         }
         staged.collect_states();
-        Ok(std::mem::take(&mut *staged))
+        Ok(staged)
     }
 }
 
-impl fmt::Debug for Tx {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tx")
-            .field("message_id", &self.shared.message_id)
-            .field("now", &self.shared.now)
-            .field("staged", &*self.shared.staged())
-            .finish_non_exhaustive()
-    }
-}
+crate::debug_struct!(
+    Tx,
+    |it| message_id: it.shared.message_id, now: it.shared.now, staged: *it.shared.staged()
+);
 
 impl TxState {
     fn staged(&self) -> MutexGuard<'_, Staged> {

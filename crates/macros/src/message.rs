@@ -7,7 +7,7 @@ use syn::{DeriveInput, LitInt, LitStr, Path, Type};
 
 use crate::syntax::errors::Errors;
 use crate::syntax::names::kebab_case;
-use crate::syntax::options::{Options, stored_name, value, version};
+use crate::syntax::options::{Options, or_default, stored_name, value, version};
 
 #[derive(Default)]
 pub(crate) struct MessageOptions {
@@ -54,17 +54,11 @@ impl MessageOptions {
 
     /// Generates `impl Message`. A missing name was reported already.
     pub(crate) fn implementation(&self, root: &TokenStream, ident: &Ident) -> TokenStream {
-        let name = match &self.name {
-            Some(name) => quote!(#name),
-            None => quote!(""),
-        };
+        let name = or_default(&self.name, quote!(""));
         let version = self.version.as_ref().map(|version| {
             quote! { const VERSION: u32 = #version; }
         });
-        let format = match &self.format {
-            Some(format) => quote!(#format),
-            None => quote!(#root::MessagePack),
-        };
+        let format = or_default(&self.format, quote!(#root::MessagePack));
         // Calls a function, since the user cannot add a method to this impl.
         let check = self.check.as_ref().map(|check| {
             quote! {

@@ -9,7 +9,7 @@ use syn::{Attribute, Data, DeriveInput, Field, Type};
 use crate::message::MessageOptions;
 use crate::past::check_past;
 use crate::syntax::errors::Errors;
-use crate::syntax::options::{Options, value, word};
+use crate::syntax::options::{Options, or_default, value, word};
 
 const LEVELS: &[&str] = &["Local", "Session", "Linearizable"];
 
@@ -90,14 +90,8 @@ fn expand(
         "query" => quote!(#root::QueryKind),
         _ => quote!(#root::CommandKind),
     };
-    let reply = match &options.reply {
-        Some(reply) => quote!(#reply),
-        None => quote!(()),
-    };
-    let error = match &options.error {
-        Some(error) => quote!(#error),
-        None => quote!(#root::NoError),
-    };
+    let reply = or_default(&options.reply, quote!(()));
+    let error = or_default(&options.error, quote!(#root::NoError));
     let message = options.message.implementation(&root, ident);
     let marker = marker(&root, ident, options.level.as_ref());
     let annotated = annotated_fields(&item.data);

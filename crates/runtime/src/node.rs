@@ -31,8 +31,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
+use std::task;
 use std::task::Poll;
-use std::{fmt, task};
 
 use catga_config::Settings;
 use catga_core::{
@@ -313,14 +313,7 @@ impl Drop for NodeInner {
     }
 }
 
-impl fmt::Debug for Node {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Node")
-            .field("name", &self.0.context.name)
-            .field("position", &self.position())
-            .finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!(Node, |it| name: it.0.context.name, position: it.position());
 
 impl NodeInner {
     /// Starts a call in `slot`.

@@ -98,10 +98,6 @@ impl de::Error for UnknownVariant {
     }
 }
 
-impl fmt::Display for UnknownVariant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("cannot decode the variant")
-    }
-}
+crate::format_by!(Display for UnknownVariant, |_, f| f.write_str("cannot decode the variant"));
 
 impl std::error::Error for UnknownVariant {}

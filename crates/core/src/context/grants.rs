@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::Arc;
 
 /// What an authenticated caller is permitted to do: a set of names such as `orders:ship`. Clones are cheap.
@@ -40,14 +39,10 @@ impl Grants {
 impl<S: Into<String>> FromIterator<S> for Grants {
     fn from_iter<I: IntoIterator<Item = S>>(names: I) -> Self {
         let mut names: Vec<String> = names.into_iter().map(Into::into).collect();
-        names.sort_unstable();
+        crate::sorted::sort(&mut names);
         names.dedup();
         Self((!names.is_empty()).then(|| names.into()))
     }
 }
 
-impl fmt::Debug for Grants {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.iter()).finish()
-    }
-}
+crate::format_by!(Debug for Grants, |it, f| f.debug_set().entries(it.iter()).finish());

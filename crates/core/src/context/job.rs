@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::cell::RefCell;
-use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -102,8 +101,4 @@ impl Eq for JobHandle {}
 impl UnwindSafe for JobHandle {}
 impl RefUnwindSafe for JobHandle {}
 
-impl fmt::Debug for JobHandle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.is_none() { "None" } else { "Some(..)" })
-    }
-}
+crate::format_by!(Debug for JobHandle, |it, f| f.write_str(if it.is_none() { "None" } else { "Some(..)" }));

@@ -1,3 +1,4 @@
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -34,7 +35,14 @@ impl<F: Future> Future for MapPanic<F, F::Output> {
         let mut polled = Poll::Pending;
         match catch_unwind(AssertUnwindSafe(|| polled = future.poll(cx))) {
             Ok(()) => polled,
-            Err(panic) => Poll::Ready((this.panicked)(&panic_message(&*panic))),
+            Err(panic) => Poll::Ready(output_of(panic, *this.panicked)),
         }
     }
+}
+
+/// Keeps `poll` small enough to be inlined.
+#[cold]
+#[inline(never)]
+fn output_of<O>(panic: Box<dyn Any + Send>, panicked: fn(&str) -> O) -> O {
+    panicked(&panic_message(&*panic))
 }

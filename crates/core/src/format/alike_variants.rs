@@ -41,11 +41,15 @@ impl AlikeVariants {
     /// Searches `T`.
     #[cold]
     pub fn of<T: DeserializeOwned>() -> Option<Self> {
+        Self::search(read::<T>)
+    }
+
+    fn search(read: fn(&Sample) -> Reading) -> Option<Self> {
         // The code of a type may panic at a made-up value.
         if cfg!(panic = "abort") {
             return None;
         }
-        let mut search = Search { read: read::<T>, seen: VecSet::new(), places: 0 };
+        let mut search = Search { read, seen: VecSet::new(), places: 0 };
         // A made-up `Personal` comes from no caller.
         crate::Decryption::allow_stored_in(|| search.explore(Sample::HOLE, 0))
     }

@@ -17,20 +17,17 @@ thread_local! {
 /// # Errors
 /// When the format cannot express the value.
 pub fn encoded<F: Format, T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EncodeError> {
-    with_buffer(|buffer| F::encode(value, buffer).map(|()| Bytes::copy_from_slice(buffer)))
+    let mut buffer = Buffer::take();
+    F::encode(value, &mut buffer.0)?;
+    Ok(Bytes::copy_from_slice(&buffer.0))
 }
 
-/// Calls `write` with an empty buffer that is reused.
-pub(crate) fn with_buffer<T>(write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
-    write(&mut Buffer::take().0)
-}
-
-/// Taken from the thread until it is dropped, so that a nested call gets another buffer.
-struct Buffer(Vec<u8>);
+/// An empty buffer that is reused. Taken from the thread until it is dropped, so that a nested call gets another.
+pub(crate) struct Buffer(pub(crate) Vec<u8>);
 
 impl Buffer {
     #[inline]
-    fn take() -> Self {
+    pub(crate) fn take() -> Self {
         let mut buffer = BUFFER.take();
         buffer.clear();
         Self(buffer)

@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::fault::quote::QUOTE;
-use crate::format::encoded::with_buffer;
+use crate::format::encoded::Buffer;
 use crate::format::value_hash::{changed_field, value_hash};
 use crate::{DecodeError, EncodeError, Fault, FaultCode, Format};
 
@@ -27,10 +27,9 @@ where
     F: Format,
     T: Serialize + DeserializeOwned,
 {
-    with_buffer(|buffer| {
-        let read = write_readable::<F, T>(value, buffer)?;
-        Ok(ReadBack { bytes: Bytes::copy_from_slice(buffer), value: read })
-    })
+    let mut buffer = Buffer::take();
+    let value = write_readable::<F, T>(value, &mut buffer.0)?;
+    Ok(ReadBack { bytes: Bytes::copy_from_slice(&buffer.0), value })
 }
 
 /// Like [`read_back`], for a value that [`Format::encode`] has encoded as `bytes`.
@@ -44,10 +43,11 @@ where
 {
     match read_as::<F, T>(value, bytes) {
         Ok(read) => Ok(ReadBack { bytes: bytes.clone(), value: read }),
-        Err(error) => with_buffer(|buffer| {
-            let read = write_alternative::<F, T>(value, buffer, error)?;
-            Ok(ReadBack { bytes: Bytes::copy_from_slice(buffer), value: read })
-        }),
+        Err(error) => {
+            let mut buffer = Buffer::take();
+            let value = write_alternative::<F, T>(value, &mut buffer.0, error)?;
+            Ok(ReadBack { bytes: Bytes::copy_from_slice(&buffer.0), value })
+        }
     }
 }
 
@@ -59,13 +59,13 @@ where
     T: Serialize + DeserializeOwned,
 {
     F::encode(value, out).map_err(ReadBackError::Unencodable)?;
-    read_as::<F, T>(value, out).or_else(|error| {
-        out.clear();
-        write_alternative::<F, T>(value, out, error)
-    })
+    match read_as::<F, T>(value, out) {
+        Err(error) => write_alternative::<F, T>(value, out, error),
+        read => read,
+    }
 }
 
-/// Encodes `value` into the empty `out` in the alternative form of `F`. `error` is that of the first form.
+/// Encodes `value` anew into `out`, in the alternative form of `F`. `error` is that of the first form.
 #[cold]
 fn write_alternative<F, T>(
     value: &T,
@@ -76,13 +76,13 @@ where
     F: Format,
     T: Serialize + DeserializeOwned,
 {
-    match F::encode_otherwise(value, out) {
-        Ok(true) => read_as::<F, T>(value, out).map_err(|other| match (&error, &other) {
-            // Both forms are unreadable: the alternative one names the actual cause.
-            (ReadBackError::Unreadable(_), ReadBackError::Unreadable(_)) => other,
-            _ => error,
-        }),
-        Ok(false) | Err(_) => Err(error),
+    out.clear();
+    let Ok(true) = F::encode_otherwise(value, out) else { return Err(error) };
+    let read = read_as::<F, T>(value, out);
+    match (&read, &error) {
+        // If both forms are unreadable, the alternative one names the actual cause.
+        (Ok(_), _) | (Err(ReadBackError::Unreadable(_)), ReadBackError::Unreadable(_)) => read,
+        _ => Err(error),
     }
 }
 
@@ -92,11 +92,11 @@ where
     F: Format,
     T: Serialize + DeserializeOwned,
 {
-    let read = F::decode_stored::<T>(bytes).map_err(ReadBackError::Unreadable)?;
-    if value_hash(&read) == value_hash(value) {
-        return Ok(read);
+    match F::decode_stored::<T>(bytes) {
+        Ok(read) if value_hash(&read) == value_hash(value) => Ok(read),
+        Ok(read) => Err(ReadBackError::Changed { field: changed_field(value, &read) }),
+        Err(error) => Err(ReadBackError::Unreadable(error)),
     }
-    Err(ReadBackError::Changed { field: changed_field(value, &read) })
 }
 
 /// Why a value cannot be recorded.

@@ -1,6 +1,5 @@
-use std::collections::BTreeSet;
-
 use super::value_hash::omitted_fields;
+use crate::sorted::VecSet;
 use crate::{Format, Wire};
 
 /// A payload that a type has decoded and encoded again.
@@ -9,7 +8,7 @@ use crate::{Format, Wire};
 pub struct Reread {
     pub bytes: Vec<u8>,
     /// The fields that `skip_serializing_if` has left out, at any depth.
-    pub omitted: BTreeSet<&'static str>,
+    pub omitted: VecSet<&'static str>,
 }
 
 impl Reread {

@@ -17,7 +17,7 @@ use serde::de::{
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::format::value_hash::{converted_fields, omitted_fields};
-use crate::sorted::VecMap;
+use crate::sorted::{VecMap, VecSet};
 use crate::{AlikeVariants, Format};
 
 /// Stands for the struct of a field that is converted when it is written, and not when it is read.
@@ -33,20 +33,7 @@ pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwn
         return Some(alike.within);
     }
     let Probe(found, value) = F::decode_stored::<Probe<T>>(bytes).ok()?;
-    let is_one_way = |(wrapper, written): (&'static str, usize)| {
-        let read = deriving_type(wrapper).and_then(|it| found.converted.borrow().get(it).copied());
-        read.is_some_and(|read| read == 0 || (read < written && !found.has_unwatched.get()))
-    };
-    if converted_fields(&value).into_iter().any(is_one_way) {
-        return Some(CONVERTED_ONE_WAY);
-    }
-    let short = found.short.into_inner();
-    if short.is_empty() {
-        return None;
-    }
-    let omitted = omitted_fields(&value)?;
-    let is_omitted = |fields: &[&str]| fields.iter().any(|field| omitted.contains(field));
-    short.into_iter().find(|(_, fields)| !is_omitted(fields)).map(|(name, _)| name)
+    found.skipped(converted_fields(&value), &|| omitted_fields(&value))
 }
 
 /// The type for which a derive of serde has generated the type `name`, as in `_::<impl Serialize for Row>::…`.
@@ -67,6 +54,28 @@ struct Found {
 }
 
 impl Found {
+    fn skipped(
+        &self,
+        converted: VecMap<&'static str, usize>,
+        omitted: &dyn Fn() -> Option<VecSet<&'static str>>,
+    ) -> Option<&'static str> {
+        let is_one_way = |(wrapper, written): (&'static str, usize)| {
+            let read =
+                deriving_type(wrapper).and_then(|it| self.converted.borrow().get(it).copied());
+            read.is_some_and(|read| read == 0 || (read < written && !self.has_unwatched.get()))
+        };
+        if converted.into_iter().any(is_one_way) {
+            return Some(CONVERTED_ONE_WAY);
+        }
+        let short = self.short.take();
+        if short.is_empty() {
+            return None;
+        }
+        let omitted = omitted()?;
+        let is_omitted = |fields: &[&str]| fields.iter().any(|field| omitted.contains(*field));
+        short.into_iter().find(|(_, fields)| !is_omitted(fields)).map(|(name, _)| name)
+    }
+
     fn add_converted(&self, generated: &'static str, count: usize) {
         if let Some(name) = deriving_type(generated) {
             *self.converted.borrow_mut().entry(name).or_default() += count;

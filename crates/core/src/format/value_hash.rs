@@ -5,11 +5,10 @@ mod serializer;
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::sorted::VecMap;
+use crate::sorted::{VecMap, VecSet};
 
 use self::serializer::hash;
 
@@ -39,7 +38,7 @@ pub fn has_unordered_data<T: Serialize + ?Sized>(value: &T) -> bool {
 
 /// The names of the fields that `skip_serializing_if` leaves out of `value`.
 #[cold]
-pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<BTreeSet<&'static str>> {
+pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<VecSet<&'static str>> {
     Inspection::omitted_fields(&inspect(value))
 }
 
@@ -66,7 +65,7 @@ struct Inspection {
     last_text: RefCell<String>,
     /// The name and hash of each field and map entry, inner ones first. None if they are not needed.
     fields: Option<RefCell<Vec<(String, u64)>>>,
-    omitted: RefCell<BTreeSet<&'static str>>,
+    omitted: RefCell<VecSet<&'static str>>,
     /// True if the last value that has ended is a sequence, a map or `None`.
     is_after_collection: Cell<bool>,
     converted: RefCell<VecMap<&'static str, usize>>,
@@ -81,7 +80,7 @@ impl Inspection {
         value(&self).then_some(self)
     }
 
-    fn omitted_fields(value: Inspect<'_>) -> Option<BTreeSet<&'static str>> {
+    fn omitted_fields(value: Inspect<'_>) -> Option<VecSet<&'static str>> {
         Some(Self::default().run(value)?.omitted.into_inner())
     }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{PersonId, Personal, decryption};
-use crate::format::encoded::with_buffer;
+use crate::format::encoded::Buffer;
 use crate::{Fault, FaultCode, Format, Reread, Wire};
 
 /// Encrypts personal data. Each person has a key, which is stored encrypted with a root key.
@@ -114,19 +114,14 @@ impl Person {
     /// # Errors
     /// When it cannot be encoded, or this node lacks the root key.
     pub fn encrypt<T: Wire, F: Format>(&self, value: &T) -> Result<Personal<T, F>, Fault> {
-        let encrypted = with_buffer(|buffer| {
-            // The format's error may contain part of the value, and errors are logged and stored.
-            F::encode(value, buffer).map_err(|_| {
-                Fault::internal(format!(
-                    "cannot encode a `{}`, which is personal",
-                    type_name::<T>()
-                ))
-            })?;
-            self.cipher
-                .encrypt(&self.id.stored, &self.key, buffer)
-                .map_err(|error| self.fault(&error))
-        });
-        Ok(Personal { person: self.id.clone(), encrypted: encrypted?, of: PhantomData })
+        let mut buffer = Buffer::take();
+        // The format's error may contain part of the value, and errors are logged and stored.
+        F::encode(value, &mut buffer.0).map_err(|_| {
+            Fault::internal(format!("cannot encode a `{}`, which is personal", type_name::<T>()))
+        })?;
+        let encrypted = self.cipher.encrypt(&self.id.stored, &self.key, &buffer.0);
+        let encrypted = encrypted.map_err(|error| self.fault(&error))?;
+        Ok(Personal { person: self.id.clone(), encrypted, of: PhantomData })
     }
 
     /// Decrypts `data`, which must belong to this person.
@@ -166,8 +161,4 @@ impl Person {
     }
 }
 
-impl fmt::Debug for Person {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Person").field("id", &self.id()).finish_non_exhaustive()
-    }
-}
+crate::debug_struct!(Person, |it| id: it.id());

@@ -1,5 +1,5 @@
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 
 use super::Personal;
@@ -76,7 +76,7 @@ pub(super) fn note_read() {
 #[derive(Debug, Default)]
 pub struct Decryption {
     /// None for a person who was erased.
-    people: BTreeMap<Arc<str>, Option<Person>>,
+    people: HashMap<Arc<str>, Option<Person>>,
     missing: BTreeSet<Arc<str>>,
 }
 

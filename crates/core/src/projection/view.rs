@@ -255,15 +255,10 @@ impl<P: Projection> ViewCell<P> {
     }
 }
 
-impl<P: Projection> fmt::Debug for ViewCell<P> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ViewCell")
-            .field("projection", &P::NAME)
-            .field("offset", &self.offset())
-            .field("quarantined", &self.quarantined.get())
-            .finish_non_exhaustive()
-    }
-}
+crate::debug_struct!(
+    [P: Projection] ViewCell<P>,
+    |it| projection: P::NAME, offset: it.offset(), quarantined: it.quarantined.get()
+);
 
 /// Why a projection can no longer be read.
 #[derive(Clone, Debug, PartialEq, Eq)]

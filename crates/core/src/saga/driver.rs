@@ -1,4 +1,3 @@
-use std::fmt;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::{Arc, MutexGuard};
@@ -79,7 +78,9 @@ impl Driver {
             {
                 state.awaits_no_step();
             }
-            self.end = state.violation.take().map(Err).or(answer);
+            if answer.is_some() || state.violation.is_some() {
+                self.end = state.violation.take().map(Err).or(answer);
+            }
         }
         self.end.as_ref()
     }
@@ -165,15 +166,19 @@ impl Driver {
     }
 
     fn wake_steps(&self) {
-        let mut guard = self.link.lock();
-        let state = &mut *guard;
+        let mut state = self.link.lock();
         state.is_driving = true;
-        let mut woken =
-            state.woken.drain(..).filter_map(|id| state.open.get_mut(&id)?.waker.take());
-        // Usually only one step is woken, which needs no allocation.
-        let (first, others) = (woken.next(), woken.collect::<Vec<_>>());
-        drop(guard);
-        first.into_iter().chain(others).for_each(Waker::wake);
+        let LinkState { woken, open, .. } = &mut *state;
+        let mut waker_of = |id| open.get_mut(&id)?.waker.take();
+        if woken.len() > 1 {
+            let wakers: Vec<_> = woken.drain(..).filter_map(waker_of).collect();
+            drop(state);
+            wakers.into_iter().for_each(Waker::wake);
+        } else if let Some(waker) = woken.pop().and_then(&mut waker_of) {
+            // The usual case, which needs no allocation.
+            drop(state);
+            waker.wake();
+        }
     }
 }
 
@@ -195,8 +200,4 @@ fn poll_function(
     (None, link.lock())
 }
 
-impl fmt::Debug for Driver {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Driver").field("saga", &self.link.info.stream).finish_non_exhaustive()
-    }
-}
+crate::debug_struct!(Driver, |it| saga: it.link.info.stream);

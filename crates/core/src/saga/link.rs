@@ -1,6 +1,8 @@
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
+
+use foldhash::fast::FixedState;
 
 use super::{Action, AttemptError, RequestId, StepRequest, StepResult};
 use crate::{Context, JobHandle, StreamName, Timestamp};
@@ -40,7 +42,7 @@ pub(super) struct LinkState {
     /// The full names of the ids that the function has asked for outside of calls, until the runtime takes them.
     pub(super) ids: Vec<StreamName>,
     /// The steps whose futures exist and have not completed.
-    pub(super) open: BTreeMap<RequestId, OpenStep>,
+    pub(super) open: HashMap<RequestId, OpenStep, FixedState>,
     /// The steps that were dropped after the runtime had taken their requests.
     pub(super) dropped: Vec<RequestId>,
     /// The requests that the next `keep` covers.

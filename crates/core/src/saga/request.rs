@@ -10,7 +10,7 @@ use crate::{
 type Reader = fn(&[u8]) -> Result<Reread, String>;
 
 /// Identifies a request within one [`Driver`](super::Driver).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub(super) usize);
 
 /// A step that the function of a saga asks for.

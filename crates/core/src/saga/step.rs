@@ -1,4 +1,3 @@
-use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -200,8 +199,4 @@ impl Drop for UntypedStep<'_> {
     }
 }
 
-impl<T> fmt::Debug for Step<'_, T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Step").field("request", &self.untyped.request).finish_non_exhaustive()
-    }
-}
+crate::debug_struct!([T] Step<'_, T>, |it| request: it.untyped.request);

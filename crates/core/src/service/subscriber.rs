@@ -161,10 +161,6 @@ impl SubscriberError {
     }
 }
 
-impl fmt::Display for SubscriberError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+crate::format_by!(Display for SubscriberError, |it, f| f.write_str(&it.0));
 
 impl std::error::Error for SubscriberError {}

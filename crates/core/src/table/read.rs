@@ -91,11 +91,7 @@ impl serde::de::Error for ReadRowError {
     }
 }
 
-impl fmt::Display for ReadRowError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+crate::format_by!(Display for ReadRowError, |it, f| f.write_str(&it.0));
 
 impl std::error::Error for ReadRowError {}
 

@@ -140,12 +140,7 @@ impl<A> Deref for Loaded<A> {
     }
 }
 
-impl<A: fmt::Debug> fmt::Debug for Loaded<A> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Loaded")
-            .field("stream", &self.stream)
-            .field("version", &self.version)
-            .field("state", &self.state)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug_struct!(
+    [A: fmt::Debug] Loaded<A>,
+    |it| stream: it.stream, version: it.version, state: it.state
+);

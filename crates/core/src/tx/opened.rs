@@ -50,11 +50,4 @@ impl<A: Aggregate> Opened<A> {
     }
 }
 
-impl<A: fmt::Debug> fmt::Debug for Opened<A> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Opened")
-            .field("stream", &self.stream)
-            .field("loaded", &self.loaded)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug_struct!([A: fmt::Debug] Opened<A>, |it| stream: it.stream, loaded: it.loaded);

@@ -1,4 +1,5 @@
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use std::hash::Hash;
 
 /// A map that allocates nothing for its first `N` entries, which is all that most transactions have.
 #[derive(Debug)]
@@ -6,7 +7,8 @@ pub(super) struct SmallMap<K, V, const N: usize> {
     /// Filled from the front.
     first: [Option<(K, V)>; N],
     /// None until it is needed, since even an empty map takes time to drop.
-    rest: Option<BTreeMap<K, V>>,
+    #[allow(clippy::box_collection, reason = "most transactions have none")]
+    rest: Option<Box<HashMap<K, V>>>,
 }
 
 impl<K, V, const N: usize> Default for SmallMap<K, V, N> {
@@ -15,7 +17,7 @@ impl<K, V, const N: usize> Default for SmallMap<K, V, N> {
     }
 }
 
-impl<K: Ord + Clone, V: Default, const N: usize> SmallMap<K, V, N> {
+impl<K: Eq + Hash + Clone, V: Default, const N: usize> SmallMap<K, V, N> {
     pub(super) fn get(&self, key: &K) -> Option<&V> {
         let first = self.first.iter().flatten().find(|(own, _)| own == key);
         first.map(|(_, value)| value).or_else(|| self.rest.as_ref()?.get(key))
@@ -29,8 +31,11 @@ impl<K: Ord + Clone, V: Default, const N: usize> SmallMap<K, V, N> {
         }
     }
 
+    /// Visits the entries in any order.
     pub(super) fn for_each(&mut self, mut visit: impl FnMut(&K, &mut V)) {
         self.first.iter_mut().flatten().for_each(|(key, value)| visit(key, value));
-        self.rest.iter_mut().flatten().for_each(|(key, value)| visit(key, value));
+        if let Some(rest) = &mut self.rest {
+            rest.iter_mut().for_each(|(key, value)| visit(key, value));
+        }
     }
 }

@@ -1,5 +1,4 @@
 use std::any::{Any, TypeId};
-use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -9,13 +8,12 @@ use crate::{
     RecordedEvent, SnapshotCodec, StreamName,
 };
 
+type Reading<'a, T> = Pin<Box<dyn Future<Output = Result<T, Fault>> + Send + 'a>>;
+
 /// Reads streams for a transaction.
 pub trait Source: Send + Sync + 'static {
     /// Returns all events of the stream, oldest first; none if it does not exist.
-    fn read_stream<'a>(
-        &'a self,
-        stream: &'a StreamName,
-    ) -> Pin<Box<dyn Future<Output = Result<StreamSlice, Fault>> + Send + 'a>>;
+    fn read_stream<'a>(&'a self, stream: &'a StreamName) -> Reading<'a, StreamSlice>;
 
     /// Returns a state of the aggregate `aggregate` in this stream, if one is known, and the first events after it.
     ///
@@ -24,7 +22,7 @@ pub trait Source: Send + Sync + 'static {
         &'a self,
         stream: &'a StreamName,
         aggregate: AggregateType,
-    ) -> Pin<Box<dyn Future<Output = Result<AggregateSlice, Fault>> + Send + 'a>> {
+    ) -> Reading<'a, AggregateSlice> {
         let _ = aggregate;
         Box::pin(async move {
             Ok(AggregateSlice { state: None, later: self.read_stream(stream).await?, next: None })
@@ -36,7 +34,7 @@ pub trait Source: Send + Sync + 'static {
         &'a self,
         stream: &'a StreamName,
         after: Offset,
-    ) -> Pin<Box<dyn Future<Output = Result<AggregateSlice, Fault>> + Send + 'a>> {
+    ) -> Reading<'a, AggregateSlice> {
         Box::pin(async move {
             let mut later = self.read_stream(stream).await?;
             later.events.retain(|event| event.meta.position.offset > after);
@@ -68,40 +66,26 @@ pub trait Source: Send + Sync + 'static {
 
     /// Checks that `tenant` may have the state of `stream`, which the transaction has just read.
     #[doc(hidden)]
-    fn check_tenant<'a>(
-        &'a self,
-        stream: &'a StreamName,
-        tenant: &'a str,
-    ) -> Pin<Box<dyn Future<Output = Result<(), Fault>> + Send + 'a>> {
+    fn check_tenant<'a>(&'a self, stream: &'a StreamName, tenant: &'a str) -> Reading<'a, ()> {
         let (_, _) = (stream, tenant);
         Box::pin(async { Ok(()) })
     }
 
     /// Checks that a handler may use `index`. If the effect must record that use, returns a condition for it.
     #[doc(hidden)]
-    fn use_index(
-        &self,
-        index: IndexName,
-    ) -> Pin<Box<dyn Future<Output = Result<Option<Condition>, Fault>> + Send + '_>> {
+    fn use_index(&self, index: IndexName) -> Reading<'_, Option<Condition>> {
         let _ = index;
         Box::pin(async { Ok(None) })
     }
 
     /// Returns the person `id`. A person without a recorded key gets a new one.
-    fn person<'a>(
-        &'a self,
-        id: &'a Arc<str>,
-    ) -> Pin<Box<dyn Future<Output = Result<StagedPerson, Fault>> + Send + 'a>> {
+    fn person<'a>(&'a self, id: &'a Arc<str>) -> Reading<'a, StagedPerson> {
         let _ = id;
         Box::pin(async { Err(Fault::internal("this transaction has no personal data")) })
     }
 
     /// Returns the condition that the lease `name` still has `token`. Fails unless it has that token now.
-    fn lease<'a>(
-        &'a self,
-        name: &'a str,
-        token: u64,
-    ) -> Pin<Box<dyn Future<Output = Result<Condition, Fault>> + Send + 'a>> {
+    fn lease<'a>(&'a self, name: &'a str, token: u64) -> Reading<'a, Condition> {
         let (_, _) = (name, token);
         Box::pin(async { Err(Fault::internal("this transaction has no leases")) })
     }
@@ -158,14 +142,7 @@ impl AggregateState {
     }
 }
 
-impl fmt::Debug for AggregateState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AggregateState")
-            .field("version", &self.version)
-            .field("undecided", &self.undecided)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug_struct!(AggregateState, |it| version: it.version, undecided: it.undecided);
 
 /// An aggregate as read from the source, without the events of the transaction.
 pub(super) struct RecordedAggregate<A> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::small_map::SmallMap;
 use super::{AggregateState, IndexName, StagedBoundary, StagedPerson, StagedSend, push};
+use crate::sorted::{sort, sort_by};
 use crate::{Condition, Fault, FaultCode, NewEvent, StreamName, StreamPlace, Tag};
 
 /// The result of a transaction.
@@ -15,7 +16,7 @@ pub struct Staged {
     pub events: Vec<NewEvent>,
     /// The conditions that must hold when the events are applied.
     pub conditions: Vec<Condition>,
-    /// The states that opened streams have after the events, as far as they are known.
+    /// The states that opened streams have after the events, as far as they are known, sorted by name.
     pub states: Vec<(StreamName, AggregateState)>,
     /// The people whose data it encrypts.
     pub people: Vec<StagedPerson>,
@@ -105,8 +106,10 @@ impl Staged {
         let is_unconditional =
             |stream: &&StreamName| self.streams.get(stream).is_none_or(|it| it.base.is_none());
         let mut streams: Vec<_> = streams.filter(is_unconditional).cloned().collect();
-        streams.sort_unstable();
-        streams.dedup();
+        if streams.len() > 1 {
+            sort(&mut streams);
+            streams.dedup();
+        }
         streams
     }
 
@@ -180,6 +183,9 @@ impl Staged {
                 push(states, (name.clone(), state));
             }
         });
+        if states.len() > 1 {
+            sort_by(states, |(one, _), (other, _)| one.cmp(other));
+        }
     }
 
     #[cold]

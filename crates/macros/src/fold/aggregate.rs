@@ -8,7 +8,7 @@ use syn::{LitStr, Type};
 use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
 use crate::syntax::block;
 use crate::syntax::errors::Errors;
-use crate::syntax::options::{Options, seconds, stored_name};
+use crate::syntax::options::{Options, or_default, seconds, stored_name};
 use crate::syntax::spans::located;
 
 const FOLD: FoldKind =
@@ -44,10 +44,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     }
 
     let root = attribute.root();
-    let category = match &name {
-        Some(name) => quote!(#name),
-        None => quote!(""),
-    };
+    let category = or_default(&name, quote!(""));
     let state = &block.self_ty;
     let has_constructor = steps.iter().any(|step| step.constructs);
     let folds = steps.iter().map(|step| folds(&root, state, step, has_constructor));

@@ -9,7 +9,7 @@ use crate::fold::source::proof_constants;
 use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
 use crate::syntax::block;
 use crate::syntax::errors::Errors;
-use crate::syntax::options::{Options, stored_name, value, version};
+use crate::syntax::options::{Options, or_default, stored_name, value, version};
 use crate::syntax::spans::located;
 
 const FOLD: FoldKind =
@@ -57,14 +57,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     }
 
     let root = attribute.root();
-    let name = match &name {
-        Some(name) => quote!(#name),
-        None => quote!(""),
-    };
-    let number = match &number {
-        Some(number) => quote!(#number),
-        None => quote!(1),
-    };
+    let name = or_default(&name, quote!(""));
+    let number = or_default(&number, quote!(1));
     let state = &block.self_ty;
     let names = steps
         .iter()

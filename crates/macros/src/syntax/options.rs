@@ -1,7 +1,7 @@
 //! Parses the options of an attribute: `name = "order.create", reply = Order`.
 
 use proc_macro2::{Ident, TokenStream, TokenTree};
-use quote::quote;
+use quote::{ToTokens, quote};
 use syn::ext::IdentExt;
 use syn::parse::{Parse, ParseStream, Parser};
 use syn::punctuated::Punctuated;
@@ -37,10 +37,7 @@ impl Options {
 
     /// The root of all generated paths: `::catga`, unless `crate = "…"` overrides it.
     pub(crate) fn root(&self) -> TokenStream {
-        match &self.root {
-            Some(path) => quote!(#path),
-            None => quote!(::catga),
-        }
+        or_default(&self.root, quote!(::catga))
     }
 
     /// True if the attribute has the option, even with an invalid value.
@@ -93,7 +90,7 @@ impl Options {
     fn read_one(
         &mut self,
         input: ParseStream,
-        option: &mut impl FnMut(&Ident, ParseStream) -> syn::Result<()>,
+        option: &mut dyn FnMut(&Ident, ParseStream) -> syn::Result<()>,
     ) -> syn::Result<()> {
         let name = input.call(Ident::parse_any)?;
         let text = name.to_string();
@@ -123,6 +120,11 @@ impl Options {
         }
         format!("`#[{}]` has no option `{name}`{hint}", self.attribute)
     }
+}
+
+/// The tokens of an option, or `default` without it.
+pub(crate) fn or_default(option: &Option<impl ToTokens>, default: TokenStream) -> TokenStream {
+    option.as_ref().map_or(default, ToTokens::to_token_stream)
 }
 
 fn skip_to_comma(input: ParseStream) -> syn::Result<()> {

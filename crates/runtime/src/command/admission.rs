@@ -71,29 +71,39 @@ impl Admission {
     }
 
     /// [Admits](Self::admit) the command of a caller of this node, unless the node is overloaded.
-    pub(crate) async fn admit_call(
+    pub(crate) fn admit_call(
         &self,
         name: &str,
         payload: &[u8],
         hashes: PayloadHashes,
         context: &Context,
-    ) -> Result<AdmittedCommand<'_>, Fault> {
-        if let Some(overload) = self.overload_of_call(name, hashes, context) {
-            return Err(self.reject(name, overload));
-        }
-        let mut call = self.admit(name, payload, hashes, context).await?;
-        call.is_rejectable = is_call_rejectable();
-        Ok(call)
+    ) -> impl Future<Output = Result<AdmittedCommand<'_>, Fault>> {
+        self.admit_as(true, name, payload, hashes, context)
     }
 
     /// Admits a command: waits a bounded time for a permit and sets its id, key and deadline.
-    pub(crate) async fn admit(
+    pub(crate) fn admit(
         &self,
         name: &str,
         payload: &[u8],
         hashes: PayloadHashes,
         context: &Context,
+    ) -> impl Future<Output = Result<AdmittedCommand<'_>, Fault>> {
+        self.admit_as(false, name, payload, hashes, context)
+    }
+
+    /// One future for both, since a future around it would copy the large result.
+    async fn admit_as(
+        &self,
+        is_call: bool,
+        name: &str,
+        payload: &[u8],
+        hashes: PayloadHashes,
+        context: &Context,
     ) -> Result<AdmittedCommand<'_>, Fault> {
+        if is_call && let Some(overload) = self.overload_of_call(name, hashes, context) {
+            return Err(self.reject(name, overload));
+        }
         let limits = &self.node.limits;
         if payload.len() > limits.command_bytes {
             return Err(Fault::new(
@@ -134,6 +144,7 @@ impl Admission {
         let session_guard = self.ids.take(context.message_id);
         let mut call = AdmittedCommand::new(session_guard, key, until, permit, entry);
         (call.hashes, call.at) = (hashes, Timestamp::from_millis(self.node.host.wall_ms()));
+        call.is_rejectable = is_call && is_call_rejectable();
         Ok(call)
     }
 

@@ -5,7 +5,7 @@
 //! changing the payload's meaning: the width of numbers, the order of fields and variants, `Option` and newtypes.
 
 use std::any::type_name;
-use std::fmt::{self, Display};
+use std::fmt::Display;
 
 use prost::Message;
 use serde::Serialize;
@@ -72,11 +72,7 @@ enum Pass {
 #[derive(Debug)]
 struct Stop;
 
-impl Display for Stop {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the walk over the value has stopped")
-    }
-}
+catga_core::format_by!(Display for Stop, |_, f| f.write_str("the walk over the value has stopped"));
 
 impl std::error::Error for Stop {}
 

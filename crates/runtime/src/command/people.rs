@@ -7,7 +7,6 @@ pub(super) mod id_types;
 pub(crate) mod keys;
 pub(super) mod unknown_reads;
 
-use std::fmt;
 use std::sync::Arc;
 
 use catga_core::{
@@ -59,11 +58,7 @@ impl People {
     }
 }
 
-impl fmt::Debug for People {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("People")
-    }
-}
+catga_core::format_by!(Debug for People, |_, f| f.write_str("People"));
 
 pub(crate) async fn erase(commands: &Commands, id: &str, reason: &str) -> Result<(), Fault> {
     if is_of_blind_index(id) {

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -58,8 +57,4 @@ impl Stream for ClusterChanges {
     }
 }
 
-impl fmt::Debug for ClusterChanges {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ClusterChanges")
-    }
-}
+catga_core::format_by!(Debug for ClusterChanges, |_, f| f.write_str("ClusterChanges"));

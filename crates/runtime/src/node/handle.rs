@@ -1,5 +1,3 @@
-use std::fmt;
-
 use catga_core::Fault;
 
 use crate::Node;
@@ -27,8 +25,4 @@ impl NodeHandle {
     }
 }
 
-impl fmt::Debug for NodeHandle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("NodeHandle")
-    }
-}
+catga_core::format_by!(Debug for NodeHandle, |_, f| f.write_str("NodeHandle"));

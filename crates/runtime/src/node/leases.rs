@@ -2,8 +2,6 @@
 
 pub(crate) mod singleton;
 
-use std::fmt;
-
 use catga_core::Fault;
 
 use crate::Lease;
@@ -45,8 +43,4 @@ impl LeaseRequest {
     }
 }
 
-impl fmt::Debug for LeaseRequest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("LeaseRequest").field(&self.name).finish()
-    }
-}
+catga_core::format_by!(Debug for LeaseRequest, |it, f| f.debug_tuple("LeaseRequest").field(&it.name).finish());

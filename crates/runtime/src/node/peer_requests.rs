@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -179,8 +178,4 @@ fn unreadable(from: &NodeName, error: &ReadRequestError) -> Fault {
     Fault::new(code, message)
 }
 
-impl fmt::Debug for PeerRequestHandler {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PeerRequestHandler").finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!(PeerRequestHandler);

@@ -1,7 +1,6 @@
 use std::time::Duration;
 
 use catga_host::{BoxFuture, timeout};
-use futures_util::future::join_all;
 
 use super::Node;
 
@@ -89,7 +88,12 @@ impl Node {
         for task in &tasks {
             task.abort();
         }
-        if timeout(&*inner.context.host, ABORT_WAIT, join_all(tasks)).await.is_err() {
+        let ended = async {
+            for task in tasks {
+                task.await;
+            }
+        };
+        if timeout(&*inner.context.host, ABORT_WAIT, ended).await.is_err() {
             tracing::error!(node = %inner.context.name, "a subscriber or a fold blocks its thread: the node stops without it");
             drained = false;
         }

@@ -51,7 +51,11 @@ pub(super) struct Reading {
 }
 
 pub(super) fn read<T: DeserializeOwned>(sample: &Sample) -> Reading {
-    let result = catch_unwind(|| T::deserialize(Feed(sample, type_name::<T>())).is_ok());
+    read_with(sample, |sample| T::deserialize(Feed(sample, type_name::<T>())).is_ok())
+}
+
+fn read_with(sample: &Sample, accepts: fn(&Sample) -> bool) -> Reading {
+    let result = catch_unwind(|| accepts(sample));
     let reading = CURRENT.take();
     result.map_or_else(|_| Reading::default(), |is_accepted| Reading { is_accepted, ..reading })
 }
@@ -89,6 +93,10 @@ fn note(complaint: Complaint) -> Noted {
     Noted
 }
 
+fn note_buffered(name: &'static str) {
+    CURRENT.with_borrow_mut(|reading| reading.buffered = name);
+}
+
 impl Error for Noted {
     fn custom<T: fmt::Display>(_: T) -> Self {
         note(Complaint::Misfit)
@@ -120,11 +128,7 @@ impl Error for Noted {
     }
 }
 
-impl fmt::Display for Noted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the sample does not fit")
-    }
-}
+crate::format_by!(Display for Noted, |_, f| f.write_str("the sample does not fit"));
 
 impl std::error::Error for Noted {}
 
@@ -149,7 +153,7 @@ impl<'de> Deserializer<'de> for Feed<'_> {
         match self.0 {
             Sample::Hole(0) | Sample::Unit => visitor.visit_unit(),
             Sample::Hole(depth) => {
-                CURRENT.with_borrow_mut(|reading| reading.buffered = self.1);
+                note_buffered(self.1);
                 visitor.visit_newtype_struct(Feed(&Sample::Hole(depth - 1), self.1))
             }
             Sample::Bool => visitor.visit_bool(true),
@@ -227,7 +231,8 @@ impl<'de> SeqAccess<'de> for Parts<'_> {
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, Noted> {
-        self.0.next().map(|(_, part)| feed(seed, part)).transpose()
+        let Some((_, part)) = self.0.next() else { return Ok(None) };
+        feed(seed, part).map(Some)
     }
 }
 
@@ -238,8 +243,8 @@ impl<'de> MapAccess<'de> for Parts<'_> {
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, Noted> {
-        let next = self.0.as_slice().first();
-        next.map(|(name, _)| seed.deserialize(StrDeserializer::new(name))).transpose()
+        let Some((name, _)) = self.0.as_slice().first() else { return Ok(None) };
+        seed.deserialize(StrDeserializer::new(name)).map(Some)
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Noted> {

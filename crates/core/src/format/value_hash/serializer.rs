@@ -44,11 +44,7 @@ struct ValueHasher<'a>(Option<&'a Inspection>);
 #[derive(Debug)]
 pub(super) struct Unserializable;
 
-impl fmt::Display for Unserializable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the value cannot be serialized")
-    }
-}
+crate::format_by!(Display for Unserializable, |_, f| f.write_str("the value cannot be serialized"));
 
 impl std::error::Error for Unserializable {}
 

@@ -1,7 +1,5 @@
 //! Effects of the agenda: alone, or joined to the effect of a command.
 
-use std::fmt;
-
 use bytes::Bytes;
 use catga_core::saga::StepResult;
 use catga_core::{Condition, Context, Fault, FaultCode, NewEvent, Offset, StreamName, Timestamp};
@@ -59,11 +57,7 @@ pub(crate) struct JoinedJob<'a> {
     pub(crate) writes: &'a (dyn Fn(StepResult) -> Result<Writes, Fault> + Sync),
 }
 
-impl fmt::Debug for JoinedJob<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("JoinedJob").field(&self.origin).finish()
-    }
-}
+catga_core::format_by!(Debug for JoinedJob<'_>, |it, f| f.debug_tuple("JoinedJob").field(&it.origin).finish());
 
 impl Committer {
     /// Commits `writes` as the owner of a job. Returns the offset; none if a condition does not hold.

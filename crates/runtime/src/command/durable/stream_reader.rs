@@ -1,4 +1,3 @@
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -162,7 +161,7 @@ impl Source for StreamReader {
     fn read_stream<'a>(
         &'a self,
         stream: &'a StreamName,
-    ) -> Pin<Box<dyn Future<Output = Result<StreamSlice, Fault>> + Send + 'a>> {
+    ) -> BoxFuture<'a, Result<StreamSlice, Fault>> {
         self.streams.read_stream(stream)
     }
 
@@ -170,7 +169,7 @@ impl Source for StreamReader {
         &'a self,
         stream: &'a StreamName,
         aggregate: AggregateType,
-    ) -> Pin<Box<dyn Future<Output = Result<AggregateSlice, Fault>> + Send + 'a>> {
+    ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
         Box::pin(async move {
             if let Some(effect) = self.enter(stream).await {
                 match &effect.state {
@@ -193,7 +192,7 @@ impl Source for StreamReader {
         &'a self,
         stream: &'a StreamName,
         after: Offset,
-    ) -> Pin<Box<dyn Future<Output = Result<AggregateSlice, Fault>> + Send + 'a>> {
+    ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
         self.streams.read_next(stream, after)
     }
 
@@ -235,10 +234,7 @@ impl Source for StreamReader {
         self.streams.use_index(index)
     }
 
-    fn person<'a>(
-        &'a self,
-        id: &'a Arc<str>,
-    ) -> Pin<Box<dyn Future<Output = Result<StagedPerson, Fault>> + Send + 'a>> {
+    fn person<'a>(&'a self, id: &'a Arc<str>) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
         self.streams.person(id)
     }
 

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -200,8 +199,4 @@ impl Future for PendingResponse {
     }
 }
 
-impl fmt::Debug for RequestBatcher {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RequestBatcher").field("peers", &self.peers).finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!(RequestBatcher, |it| peers: it.peers);

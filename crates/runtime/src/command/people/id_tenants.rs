@@ -2,7 +2,7 @@
 //!
 //! The event that has added a person names the first tenant, so the check holds across nodes and restarts.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use catga_core::{Context, person_record};
@@ -18,7 +18,7 @@ const PEOPLE_MAX: usize = 4096;
 
 /// The first tenant of each person.
 #[derive(Debug, Default)]
-pub(crate) struct IdTenants(Mutex<BTreeMap<Arc<str>, Arc<str>>>);
+pub(crate) struct IdTenants(Mutex<HashMap<Arc<str>, Arc<str>>>);
 
 impl IdTenants {
     /// Notes that the current call uses the recorded person `id`.

@@ -2,7 +2,7 @@
 //!
 //! The sample has the oldest events, and the newest ones of each stretch of the later history.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -44,7 +44,7 @@ pub(super) struct Changes {
     /// The other categories that have such events or are declared as past ones, escaped.
     pub(super) categories: BTreeSet<String>,
     /// The newest event that would get another key, without its payload, by the stream that it would get.
-    pub(super) rekeyed: BTreeMap<StreamName, RecordedEvent>,
+    pub(super) rekeyed: HashMap<StreamName, RecordedEvent>,
     /// An event under a former key that loads miss. Its stream had not ended.
     pub(super) stranded: Option<RecordedEvent>,
     /// Each missing tag, and its event without the payload.

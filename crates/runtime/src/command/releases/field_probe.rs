@@ -3,7 +3,6 @@
 //! Serde refuses a field of a struct that occurs twice, and skips an unknown one. So a copy of the payload with one
 //! more entry shows whether the type has read a field, also under an alias, or within `flatten` and `tag`.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
 
 use catga_core::Reread;
@@ -71,7 +70,7 @@ fn search(
     reader: Reader,
     (stored, is_json): (&Value, bool),
     read: &Value,
-    omitted: &BTreeSet<&'static str>,
+    omitted: &VecSet<&'static str>,
     first_ignored: &mut Option<String>,
 ) -> Option<(String, String)> {
     let read = structs(read);
@@ -81,10 +80,16 @@ fn search(
         probes.next()?;
         Some(reader(&extended(stored, is_json, place, added)?).err())
     };
-    for (path, shapes) in structs(stored) {
-        let Some(written) = read.get(&path) else { continue };
-        let written: VecSet<_> = written.keys().flatten().map(|(name, _)| *name).collect();
-        for (fields, place) in shapes {
+    for shapes in structs(stored).chunk_by(|one, other| one.0.0 == other.0.0) {
+        let path = &shapes[0].0.0;
+        let start = read.partition_point(|it| it.0.0 < *path);
+        let written = &read[start..read.partition_point(|it| it.0.0 <= *path)];
+        if written.is_empty() {
+            continue;
+        }
+        let written: VecSet<_> =
+            written.iter().flat_map(|it| &it.0.1).map(|(name, _)| *name).collect();
+        for ((_, fields), place) in shapes {
             let mut unread: Vec<_> = fields
                 .iter()
                 .filter(|it| it.1 != Content::Null && !written.contains(it.0))
@@ -94,7 +99,7 @@ fn search(
             for &(ignored, content) in unread {
                 let has_turn =
                     places.entry((ignored, content)).or_insert(0..PLACES_MAX).next().is_some();
-                if !has_turn || error_with(&place, &[ignored])?.is_some() {
+                if !has_turn || error_with(place, &[ignored])?.is_some() {
                     continue;
                 }
                 if content == Content::Set {
@@ -102,8 +107,8 @@ fn search(
                 }
                 let names: VecSet<_> = fields.iter().map(|(name, _)| *name).collect();
                 for &name in written.iter().chain(omitted).filter(|it| !names.contains(*it)) {
-                    if error_with(&place, &[name, name])?.is_some()
-                        && !error_with(&place, &[name])?
+                    if error_with(place, &[name, name])?.is_some()
+                        && !error_with(place, &[name])?
                             .is_some_and(|it| it.contains("duplicate field"))
                     {
                         return Some((ignored.to_owned(), name.to_owned()));
@@ -149,26 +154,36 @@ impl Content {
 /// The fields of a struct, by their names.
 type Fields<'a> = Vec<(&'a str, Content)>;
 
-/// By the names that lead to them, the different structs in `root`, each with the indexes that lead to one of its kind.
-/// The items of a list are taken together, since a set is read in another order.
-fn structs(root: &Value) -> BTreeMap<Vec<&str>, BTreeMap<Fields<'_>, Vec<usize>>> {
-    let (mut found, mut open) =
-        (BTreeMap::<_, BTreeMap<_, _>>::new(), vec![(root, vec![], vec![])]);
+/// The names that lead to a value. The items of a list are taken together, since a set is read in another order.
+pub(super) type Path<'a> = Vec<&'a str>;
+
+/// The indexes that lead to a value.
+pub(super) type Place = Vec<usize>;
+
+/// The different structs in `root`, sorted, each with the place of one of its kind.
+fn structs(root: &Value) -> Vec<((Path<'_>, Fields<'_>), Place)> {
+    let structs = parts(root, Value::is_map).into_iter().map(|(value, path, place)| {
+        let entries = value.as_map().into_iter().flatten();
+        let fields = entries.filter_map(|(name, it)| Some((name.as_str()?, Content::of(it))));
+        ((path, fields.collect()), place)
+    });
+    VecMap::from_iter(structs).into_iter().collect()
+}
+
+/// The values of one kind in `root`, from the last to the first.
+pub(super) fn parts(root: &Value, is_wanted: fn(&Value) -> bool) -> Vec<(&Value, Path<'_>, Place)> {
+    let (mut found, mut open) = (Vec::new(), vec![(root, vec![], vec![])]);
     while let Some((value, path, place)) = open.pop() {
         let entries = value.as_map().into_iter().flatten().map(|(name, it)| (name.as_str(), it));
         let items = value.as_array().into_iter().flatten().map(|it| (None, it));
-        for (index, (name, inner)) in entries.clone().chain(items).enumerate() {
-            if inner.is_map() || inner.is_array() {
-                open.push((
-                    inner,
-                    [&path[..], name.as_slice()].concat(),
-                    [&place[..], &[index]].concat(),
-                ));
+        for (index, (name, inner)) in entries.chain(items).enumerate() {
+            if inner.is_map() || inner.is_array() || is_wanted(inner) {
+                let path = [&path[..], name.as_slice()].concat();
+                open.push((inner, path, [&place[..], &[index]].concat()));
             }
         }
-        if value.is_map() {
-            let fields = entries.filter_map(|(name, it)| Some((name?, Content::of(it))));
-            found.entry(path).or_default().insert(fields.collect(), place);
+        if is_wanted(value) {
+            found.push((value, path, place));
         }
     }
     found

@@ -1,5 +1,3 @@
-use std::fmt;
-
 use catga_core::{Event, EventVisitor, StreamEvent, StreamPlace};
 use prost::Message;
 
@@ -134,8 +132,4 @@ impl Schema {
     }
 }
 
-impl fmt::Display for Schema {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "`{}` version {}", self.name, self.version)
-    }
-}
+catga_core::format_by!(Display for Schema, |it, f| write!(f, "`{}` version {}", it.name, it.version));

@@ -1,6 +1,6 @@
 //! The names of sends, which all commands and tenants share.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use catga_core::sorted::VecMap;
 use catga_core::{Context, StagedSend, StreamName};
@@ -42,12 +42,12 @@ pub(super) struct Waiting {
 
 /// Reports the `sends` of a transaction that it replaces itself by another command, so that they can never run.
 pub(crate) fn check_commands(node: &NodeContext, sends: &[StagedSend]) {
-    let mut named = BTreeMap::new();
+    let mut named = HashMap::new();
     for send in sends {
         if let StagedSend::Unsend(name) = send {
-            named.remove(name);
+            named.insert(name, None);
         } else if let StagedSend::Send { command, name: Some(name), .. } = send
-            && let Some(lost) = named.insert(name, &*command.name)
+            && let Some(Some(lost)) = named.insert(name, Some(&*command.name))
             && *lost != *command.name
         {
             let message = replaced(name, lost, &command.name);
@@ -71,7 +71,7 @@ pub(crate) async fn check_replaced(
         CurrentJob::of_call(&*node.journal, context).is_some_and(|it| it.is_handler());
     let is_running = |command: &str| running.is_some_and(|it| it == command || is_of_handler);
     // By name, the last command; none if the transaction removes the recorded send.
-    let mut named = BTreeMap::new();
+    let mut named = HashMap::new();
     for send in sends {
         match send {
             StagedSend::Unsend(name) => _ = named.insert(name, None),
@@ -83,8 +83,11 @@ pub(crate) async fn check_replaced(
             StagedSend::Send { .. } => {}
         }
     }
-    for name in named.keys().filter(|_| !ran_ahead) {
-        if let Some(other) = other_spelling(name).filter(|it| !named.contains_key(it)) {
+    let mut named = VecMap::from_iter(named);
+    for (name, _) in &named {
+        if !ran_ahead
+            && let Some(other) = other_spelling(name).filter(|it| !named.contains_key::<String>(it))
+        {
             check_spelling(node, name, &other).await;
         }
     }

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::hash::{BuildHasherDefault, DefaultHasher};
 
 use catga_core::{AggregateState, StreamName};
@@ -63,8 +62,4 @@ impl AggregateCache {
     }
 }
 
-impl fmt::Debug for AggregateCache {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AggregateCache").field("len", &self.0.len()).finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!(AggregateCache, |it| len: it.0.len());

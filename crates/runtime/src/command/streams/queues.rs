@@ -195,14 +195,13 @@ impl UndecidedEffect {
 
 impl EffectDecision {
     /// Announces the proposed effect of `attempt` to the next commands on `streams`, which it changes. `states` are
-    /// the resulting states, where known.
+    /// the resulting states, where known, sorted by name.
     pub(crate) fn announce(
         queues: &Arc<StreamQueues>,
         attempt: AttemptId,
         streams: Vec<StreamName>,
-        mut states: Vec<(StreamName, AggregateState)>,
+        states: Vec<(StreamName, AggregateState)>,
     ) -> Self {
-        states.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         let counted = Arc::new(SetOnce::new());
         let mut by_stream = queues.by_stream.lock();
         for stream in &streams {

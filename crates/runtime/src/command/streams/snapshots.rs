@@ -252,8 +252,4 @@ fn catch_panic<T, E: fmt::Display>(run: impl FnOnce() -> Result<T, E>) -> Result
     }
 }
 
-impl fmt::Debug for Snapshots {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Snapshots").field("files", &self.files).finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!(Snapshots, |it| files: it.files);

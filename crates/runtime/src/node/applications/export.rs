@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::Arc;
 
 use catga_calls::{CallTransport, check_application, check_message};
@@ -118,11 +117,4 @@ impl Export {
     }
 }
 
-impl fmt::Debug for Export {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Export")
-            .field("callers", &self.callers)
-            .field("over", &self.transport)
-            .finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!(Export, |it| callers: it.callers, over: it.transport);

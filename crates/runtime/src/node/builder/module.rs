@@ -128,8 +128,4 @@ impl<E: Layer, H: Layer> Module<E, H> {
     }
 }
 
-impl<E, H> fmt::Debug for Module<E, H> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Module").finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!([E, H] Module<E, H>);

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::marker::PhantomData;
 
 use catga_core::{
@@ -127,8 +126,4 @@ fn run(
     })
 }
 
-impl<S> fmt::Debug for Appending<'_, S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Appending").finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!([S] Appending<'_, S>);

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::pin::Pin;
 use std::task::{self, Poll};
 
@@ -52,11 +51,4 @@ impl<M: Query> Future for Asking<'_, M> {
     }
 }
 
-impl<M: Query> fmt::Debug for Asking<'_, M> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Asking")
-            .field("message", &M::NAME)
-            .field("level", &self.level)
-            .finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!([M: Query] Asking<'_, M>, |it| message: M::NAME, level: it.level);

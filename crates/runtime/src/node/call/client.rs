@@ -1,4 +1,3 @@
-use std::fmt;
 use std::marker::PhantomData;
 
 use catga_core::{Answer, Command, Contract, Failure, Fault, FaultCode, Offers, Query};
@@ -76,8 +75,4 @@ impl<C> Clone for Client<C> {
     }
 }
 
-impl<C: Contract> fmt::Debug for Client<C> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Client").field("contract", &C::NAME).finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!([C: Contract] Client<C>, |_| contract: C::NAME);

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{self, Poll};
@@ -66,8 +65,4 @@ impl<M: Command> Future for Sending<'_, M> {
     }
 }
 
-impl<M: Command> fmt::Debug for Sending<'_, M> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sending").field("message", &M::NAME).finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!([M: Command] Sending<'_, M>, |_| message: M::NAME);

@@ -32,7 +32,7 @@ impl Attempt<'_, '_> {
     ) -> Result<Option<(Proposal, Option<EffectDecision>)>, Unanswered> {
         let (path, commands) = (self.run.path, &*self.run.path.commands);
         let Some(recorded) = self.recorded_answer(answer)? else { return Ok(None) };
-        let mut staged = tx.finish()?;
+        let mut staged = tx.finish_in_place()?;
         let requires_tag = self.apply_guard(&mut staged, answer.is_ok())?;
         self.check_sizes(&recorded, &staged)?;
         if let RecordedAnswer::Reply(reply) = &recorded {
@@ -53,8 +53,8 @@ impl Attempt<'_, '_> {
         let (added, records) = people_added(&staged.people);
         staged.events.extend(added);
         let (call, context) = (&self.run.call, self.run.context);
-        let mut effect =
-            commands.committer.effect(call, context, recorded, staged.events, staged.conditions);
+        let (events, conditions) = (take(&mut staged.events), take(&mut staged.conditions));
+        let mut effect = commands.committer.effect(call, context, recorded, events, conditions);
         effect.records = records;
         if !staged.indexes.is_empty() && answer.is_ok() {
             effect.records.extend(commands.indexes.records_for(&staged.indexes));
@@ -72,7 +72,7 @@ impl Attempt<'_, '_> {
         }
         let attempt = effect.attempt;
         let pending = commands.committer.propose(&mut self.run.call, effect)?;
-        Ok(Some((pending, self.reader.pass_on(attempt, changed, staged.states))))
+        Ok(Some((pending, self.reader.pass_on(attempt, changed, take(&mut staged.states)))))
     }
 
     /// The answer as it is recorded; none for a fault or a transient rejection.
