@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::sorted;
-use catga_host::{Connection, Host, Task, timeout};
+use catga_host::{AbortOnDrop, Connection, Host, timeout};
 use catga_journal::failpoints::Failpoint;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -40,7 +40,7 @@ pub(crate) struct PeerAddresses {
     name: Address,
     host: Arc<dyn Host>,
     state: Arc<watch::Sender<Resolution>>,
-    lookup: Mutex<Option<Task>>,
+    lookup: Mutex<Option<AbortOnDrop>>,
 }
 
 /// A new connection and the resolved address of the peer.
@@ -205,7 +205,7 @@ impl PeerAddresses {
             state.send_modify(|state| state.update(&name, found, now, now - began));
         };
         let task = self.host.spawn("name lookup", Box::pin(lookup));
-        *self.lookup.lock() = Some(task);
+        *self.lookup.lock() = Some(AbortOnDrop(task));
     }
 }
 
@@ -242,13 +242,5 @@ impl Resolution {
             );
         }
         self.problem = problem;
-    }
-}
-
-impl Drop for PeerAddresses {
-    fn drop(&mut self) {
-        if let Some(task) = self.lookup.get_mut() {
-            task.abort();
-        }
     }
 }

@@ -6,6 +6,7 @@ use catga_journal::PeerError;
 use tokio::sync::{Notify, oneshot};
 
 use crate::batch::FrameBatch;
+use crate::connection::Permit;
 use crate::frame::FrameType;
 use crate::keepalive::Keepalive;
 use crate::reassembler::ReceivedMessage;
@@ -19,7 +20,7 @@ pub(crate) struct PendingCalls {
     address: Address,
     /// The number of the next request, which is also its position in the send queue. Never reused.
     next: u64,
-    send_queue: SendQueue<SendPermit>,
+    send_queue: SendQueue<Permit>,
     pending: BTreeMap<u64, PendingCall>,
     connection: Option<(Peer, Arc<Keepalive>)>,
     last_peer: Option<NodeId>,
@@ -69,6 +70,7 @@ impl PendingCalls {
         let (response, receiver) = oneshot::channel();
         self.pending.insert(number, PendingCall { topic, recipient, started: false, response });
         let (kind, maybe_executed, chunks) = (FrameType::Request, false, request.into());
+        let permit = Permit::Request(permit);
         let message = OutgoingMessage { kind, topic, maybe_executed, number, chunks, permit };
         self.send_queue.push(number, message);
         self.wake_writer();
@@ -119,7 +121,7 @@ impl PendingCalls {
         }
     }
 
-    pub(crate) fn fill(&mut self, batch: &mut FrameBatch<SendPermit>) {
+    pub(crate) fn fill(&mut self, batch: &mut FrameBatch<Permit>) {
         let Self { send_queue, pending, connection, address, .. } = self;
         let Some((peer, _)) = connection else { return };
         send_queue.fill(batch, |number, _| {

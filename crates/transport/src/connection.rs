@@ -1,30 +1,37 @@
 use std::pin::pin;
 
 use bytes::BytesMut;
-use catga_host::timeout;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
+use catga_host::{BoxFuture, Connection, timeout};
+use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
 
 use crate::batch::FrameBatch;
 use crate::context::TransportContext;
 use crate::disconnect_reason::DisconnectReason;
 use crate::keepalive::Keepalive;
 use crate::reader::FrameReader;
+use crate::send_budget::SendPermit;
+use crate::serving::RequestPermit;
 use crate::tls::CertificateNames;
 
 /// A stream that carries frames in both directions.
 #[derive(Debug)]
-pub(crate) struct FramedStream<S> {
-    pub(crate) reader: FrameReader<ReadHalf<S>>,
-    pub(crate) writer: WriteHalf<S>,
+pub(crate) struct FramedStream {
+    pub(crate) reader: FrameReader<ReadHalf<Connection>>,
+    pub(crate) writer: WriteHalf<Connection>,
     /// The nodes that the peer's certificate names, if TLS is configured.
     pub(crate) certificate: Option<CertificateNames>,
 }
 
-impl<S: AsyncRead + AsyncWrite> FramedStream<S> {
+impl FramedStream {
     /// Wraps `stream`, from which `read` was read already.
-    pub(crate) fn new(stream: S, read: BytesMut) -> Self {
+    pub(crate) fn new(stream: Connection, read: BytesMut) -> Self {
         let (reader, writer) = tokio::io::split(stream);
         Self { reader: FrameReader::new(reader, read), writer, certificate: None }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn over(stream: impl catga_host::Duplex) -> Self {
+        Self::new(Connection::new(stream), BytesMut::new())
     }
 
     pub(crate) async fn send_magic(&mut self, magic: &[u8]) -> std::io::Result<()> {
@@ -32,22 +39,29 @@ impl<S: AsyncRead + AsyncWrite> FramedStream<S> {
     }
 }
 
+/// What a message holds until it is written. Both directions share this type, so that sending is compiled once.
+#[derive(Debug)]
+#[expect(dead_code, reason = "a permit is held, not used")]
+pub(crate) enum Permit {
+    Request(SendPermit),
+    Response(RequestPermit),
+}
+
+/// Adds outgoing frames to a batch.
+type Fill<'a> = &'a (dyn Fn(&mut FrameBatch<Permit>) + Sync);
+
 /// Runs a connection after its handshake until reading, writing or the keepalive ends it. `read`
-/// processes incoming frames, `fill` adds outgoing frames to a batch.
+/// processes incoming frames.
 ///
 /// # Cancel safety
 /// Dropping the future drops the stream.
-pub(crate) async fn run<S, P>(
+pub(crate) async fn run(
     context: &TransportContext,
     keepalive: &Keepalive,
-    writer: WriteHalf<S>,
-    read: impl Future<Output = DisconnectReason>,
-    fill: impl FnMut(&mut FrameBatch<P>),
-) -> DisconnectReason
-where
-    S: AsyncRead + AsyncWrite,
-{
-    let mut read = pin!(read);
+    writer: WriteHalf<Connection>,
+    mut read: BoxFuture<'_, DisconnectReason>,
+    fill: Fill<'_>,
+) -> DisconnectReason {
     let mut write = pin!(write(keepalive, writer, fill));
     let mut write_failed = false;
     let reason = tokio::select! {
@@ -78,14 +92,11 @@ where
 }
 
 /// Writes frames until this node closes the connection.
-async fn write<S, P>(
+async fn write(
     keepalive: &Keepalive,
-    mut writer: WriteHalf<S>,
-    mut fill: impl FnMut(&mut FrameBatch<P>),
-) -> DisconnectReason
-where
-    S: AsyncRead + AsyncWrite,
-{
+    mut writer: WriteHalf<Connection>,
+    fill: Fill<'_>,
+) -> DisconnectReason {
     let mut batch = FrameBatch::new();
     loop {
         let mut closes = keepalive.fill_first(&mut batch);

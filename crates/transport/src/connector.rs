@@ -94,7 +94,8 @@ async fn run_connection(
     reader.report_to(Arc::clone(&keepalive));
     link.connected(&identity, &keepalive);
     let read = link.read(&mut reader, &keepalive);
-    let run = run(&shared.context, &keepalive, writer, read, |batch| link.fill(batch));
+    let fill = |batch: &mut _| link.fill(batch);
+    let run = run(&shared.context, &keepalive, writer, Box::pin(read), &fill);
     let renew = renewal::until_expired(&shared.context, link, key_changes);
     let moved = renewal::until_moved(&shared.context, link, (&address, &identity.address));
     let reason = tokio::select! {
@@ -116,7 +117,7 @@ async fn probe_after_loss(link: &OutboundLink) {
 
 struct EstablishedConnection {
     identity: PeerIdentity,
-    framed: FramedStream<Connection>,
+    framed: FramedStream,
     /// The resolved address of the peer.
     address: Arc<str>,
 }
@@ -153,7 +154,7 @@ pub(crate) async fn establish(
     context: &TransportContext,
     mut stream: Connection,
     address: &str,
-) -> Result<(PeerIdentity, FramedStream<Connection>), HandshakeError> {
+) -> Result<(PeerIdentity, FramedStream), HandshakeError> {
     let mut read = BytesMut::new();
     if context.options.upgrade {
         read = upgrade(&mut stream, address).await?;

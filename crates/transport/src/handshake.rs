@@ -15,11 +15,11 @@
 use bytes::Bytes;
 use catga_host::timeout;
 use prost::Message;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 
 use crate::TransportOptions;
 use crate::batch::FrameBatch;
-use crate::connection::FramedStream;
+use crate::connection::{FramedStream, Permit};
 use crate::context::TransportContext;
 use crate::frame::{Frame, FrameType, Header, ReadError};
 use crate::hello::{HELLO_MAX, Hello, PeerIdentity};
@@ -52,14 +52,11 @@ pub(crate) enum HandshakeError {
 }
 
 /// Authenticates the peer. This node has `role`. The caller sets the timeout.
-pub(crate) async fn handshake<S>(
+pub(crate) async fn handshake(
     context: &TransportContext,
-    framed: &mut FramedStream<S>,
+    framed: &mut FramedStream,
     role: ConnectionSide,
-) -> Result<PeerIdentity, HandshakeError>
-where
-    S: AsyncRead + AsyncWrite,
-{
+) -> Result<PeerIdentity, HandshakeError> {
     let result = exchange(context, framed, role).await;
     if let Err(Abort::Reject(why)) = &result {
         reject(context, framed, why).await;
@@ -73,31 +70,23 @@ where
 }
 
 /// Sends the peer the reason why it is rejected, and gives it time to read it.
-pub(crate) async fn reject<S>(context: &TransportContext, framed: &mut FramedStream<S>, why: &str)
-where
-    S: AsyncRead + AsyncWrite,
-{
+pub(crate) async fn reject(context: &TransportContext, framed: &mut FramedStream, why: &str) {
     close(context, framed, FrameType::Rejected, encode_reason(why)).await;
 }
 
 /// Tells the peer, instead of a handshake, that this node is shutting down.
-pub(crate) async fn send_shutdown<S>(context: &TransportContext, framed: &mut FramedStream<S>)
-where
-    S: AsyncRead + AsyncWrite,
-{
+pub(crate) async fn send_shutdown(context: &TransportContext, framed: &mut FramedStream) {
     if framed.send_magic(&MAGIC).await.is_ok() {
         close(context, framed, FrameType::Shutdown, Bytes::new()).await;
     }
 }
 
-async fn close<S>(
+async fn close(
     context: &TransportContext,
-    framed: &mut FramedStream<S>,
+    framed: &mut FramedStream,
     kind: FrameType,
     payload: Bytes,
-) where
-    S: AsyncRead + AsyncWrite,
-{
+) {
     if send(framed, kind, payload).await.is_ok() {
         // An error changes nothing: the stream is dropped next.
         let _ = framed.writer.shutdown().await;
@@ -128,14 +117,11 @@ enum Abort {
     Failed(String),
 }
 
-async fn exchange<S>(
+async fn exchange(
     context: &TransportContext,
-    framed: &mut FramedStream<S>,
+    framed: &mut FramedStream,
     role: ConnectionSide,
-) -> Result<PeerIdentity, Abort>
-where
-    S: AsyncRead + AsyncWrite,
-{
+) -> Result<PeerIdentity, Abort> {
     framed.send_magic(&MAGIC).await.map_err(|error| Abort::Failed(error.to_string()))?;
     let mut hello = Hello::new(context);
     let mut ours = Bytes::from(hello.encode_to_vec());
@@ -229,9 +215,9 @@ fn verify_proof(
 }
 
 /// Checks that the peer's certificate, if TLS is configured, names the node `name` of its hello.
-fn verify_certificate<S>(
+fn verify_certificate(
     context: &TransportContext,
-    framed: &FramedStream<S>,
+    framed: &FramedStream,
     name: &str,
 ) -> Result<(), Abort> {
     let TransportOptions { tls, cluster, .. } = &context.options;
@@ -249,20 +235,14 @@ fn transcript(dialler: &[u8], acceptor: &[u8]) -> Vec<u8> {
     [&length, dialler, acceptor].concat()
 }
 
-async fn send<S>(framed: &mut FramedStream<S>, kind: FrameType, payload: Bytes) -> Result<(), Abort>
-where
-    S: AsyncRead + AsyncWrite,
-{
-    let mut batch = FrameBatch::<()>::new();
+async fn send(framed: &mut FramedStream, kind: FrameType, payload: Bytes) -> Result<(), Abort> {
+    let mut batch = FrameBatch::<Permit>::new();
     batch.push(&Header::control(kind, 0), vec![payload]);
     let written = batch.write(&mut framed.writer, |_| ()).await;
     written.map_err(|error| Abort::Failed(error.to_string()))
 }
 
-async fn receive<S>(framed: &mut FramedStream<S>, expected: FrameType) -> Result<Bytes, Abort>
-where
-    S: AsyncRead + AsyncWrite,
-{
+async fn receive(framed: &mut FramedStream, expected: FrameType) -> Result<Bytes, Abort> {
     let frame = framed.reader.next_within(HELLO_MAX).await.map_err(read_failed)?;
     let Frame { header, payload } = frame;
     match header.kind {

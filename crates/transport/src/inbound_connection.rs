@@ -5,11 +5,11 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use catga_host::{Connection, timeout};
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, ReadHalf};
+use tokio::io::ReadHalf;
 
 use crate::Peer;
 use crate::batch::FrameBatch;
-use crate::connection::{FramedStream, run};
+use crate::connection::{FramedStream, Permit, run};
 use crate::connector::HANDSHAKE_TIMEOUT;
 use crate::context::TransportContext;
 use crate::disconnect_reason::DisconnectReason;
@@ -22,7 +22,7 @@ use crate::reader::FrameReader;
 use crate::reassembler::{Reassembler, ReceivedMessage};
 use crate::secret::ConnectionSide;
 use crate::send_queue::{OutgoingMessage, SendQueue};
-use crate::serving::{RequestLimiter, RequestPermit, Responder};
+use crate::serving::{RequestLimiter, Responder};
 use crate::shared::{ConnectionFence, TransportShared};
 
 /// The memory that a queued request takes beside its bytes.
@@ -42,7 +42,7 @@ pub(crate) struct InboundConnection {
 
 struct Responses {
     /// Bounded by the permits of the responses.
-    send_queue: SendQueue<RequestPermit>,
+    send_queue: SendQueue<Permit>,
     next: u64,
     is_closed: bool,
 }
@@ -104,7 +104,8 @@ pub(crate) async fn accept(shared: Arc<TransportShared>, connection: Connection)
     let FramedStream { mut reader, writer, .. } = framed;
     reader.report_to(Arc::clone(&keepalive));
     let read = inbound.read(&mut reader);
-    let run = run(&shared.context, &keepalive, writer, read, |batch| inbound.fill(batch));
+    let fill = |batch: &mut _| inbound.fill(batch);
+    let run = run(&shared.context, &keepalive, writer, Box::pin(read), &fill);
     let reason = match shared.context.options.tls.as_ref().map(|tls| tls.link_age_max()) {
         // The dialler renews the connection earlier. This limit holds for a dialler that does not.
         Some(age) => timeout(&*host, age * 2, run).await.unwrap_or(DisconnectReason::ClosedLocally),
@@ -126,7 +127,7 @@ pub(crate) async fn establish(
     context: &TransportContext,
     mut connection: Connection,
     is_shut_down: bool,
-) -> Result<(PeerIdentity, FramedStream<Connection>), HandshakeError> {
+) -> Result<(PeerIdentity, FramedStream), HandshakeError> {
     let mut certificate = None;
     if let Some(tls) = &context.options.tls {
         let (encrypted, names) = tls.accept(connection).await?;
@@ -144,9 +145,9 @@ pub(crate) async fn establish(
 
 impl InboundConnection {
     /// Processes incoming frames until the connection ends.
-    async fn read<S: AsyncRead>(
+    async fn read(
         self: &Arc<Self>,
-        reader: &mut FrameReader<ReadHalf<S>>,
+        reader: &mut FrameReader<ReadHalf<Connection>>,
     ) -> DisconnectReason {
         let queued_bytes_max = self.shared.context.options.in_flight_bytes;
         let mut reassembler = Reassembler::new(self.request_max());
@@ -233,7 +234,7 @@ impl InboundConnection {
     }
 
     /// Queues a response, unless the connection is closed.
-    pub(crate) fn respond(&self, message: OutgoingMessage<RequestPermit>) {
+    pub(crate) fn respond(&self, message: OutgoingMessage<Permit>) {
         let mut responses = self.responses.lock();
         if responses.is_closed {
             return;
@@ -250,7 +251,7 @@ impl InboundConnection {
         self.shared.context.options.max_request
     }
 
-    fn fill(&self, batch: &mut FrameBatch<RequestPermit>) {
+    fn fill(&self, batch: &mut FrameBatch<Permit>) {
         self.responses.lock().send_queue.fill(batch, |_, _| true);
     }
 }

@@ -3,16 +3,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_host::{BoxFuture, Task};
+use catga_host::{BoxFuture, Connection, Task};
 use catga_journal::PeerError;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, ReadHalf};
+use tokio::io::ReadHalf;
 use tokio::sync::{Notify, oneshot, watch};
 
 use crate::addresses::PeerAddresses;
 use crate::batch::FrameBatch;
 use crate::calls::PendingCalls;
 use crate::connect_error::ConnectError;
+use crate::connection::Permit;
 use crate::context::TransportContext;
 use crate::disconnect_reason::DisconnectReason;
 use crate::frame::FrameType;
@@ -105,14 +106,11 @@ impl OutboundLink {
     }
 
     /// Processes incoming frames until the connection ends.
-    pub(crate) async fn read<S>(
+    pub(crate) async fn read(
         &self,
-        reader: &mut FrameReader<ReadHalf<S>>,
+        reader: &mut FrameReader<ReadHalf<Connection>>,
         keepalive: &Keepalive,
-    ) -> DisconnectReason
-    where
-        S: AsyncRead,
-    {
+    ) -> DisconnectReason {
         let mut reassembler = Reassembler::new(self.context.options.max_request);
         loop {
             let frame = match reader.next().await {
@@ -132,7 +130,7 @@ impl OutboundLink {
         }
     }
 
-    pub(crate) fn fill(&self, batch: &mut FrameBatch<SendPermit>) {
+    pub(crate) fn fill(&self, batch: &mut FrameBatch<Permit>) {
         self.calls.lock().fill(batch);
     }
 

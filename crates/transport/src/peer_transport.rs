@@ -129,33 +129,31 @@ impl PeerTransport {
     /// Dropping the future stops accepting. Open connections continue.
     pub fn listen(&self, listener: Listener) -> BoxFuture<'_, ()> {
         // Boxed, so that it is compiled once here instead of in each application.
-        Box::pin(self.listen_here(listener))
-    }
-
-    async fn listen_here(&self, listener: Listener) {
-        let shared = &self.0.shared;
-        loop {
-            let mut shutdown = pin!(shared.shutdown.notified());
-            shutdown.as_mut().enable();
-            if shared.is_shut_down() {
-                return;
-            }
-            let accepted = tokio::select! {
-                biased;
-                () = shutdown => return,
-                accepted = listener.accept() => accepted,
-            };
-            match accepted {
-                Ok((connection, _)) => {
-                    let accept = accept(Arc::clone(shared), connection);
-                    shared.spawn("peer link", Box::pin(accept));
+        Box::pin(async move {
+            let shared = &self.0.shared;
+            loop {
+                let mut shutdown = pin!(shared.shutdown.notified());
+                shutdown.as_mut().enable();
+                if shared.is_shut_down() {
+                    return;
                 }
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection");
-                    shared.context.host.sleep(ACCEPT_PAUSE).await;
+                let accepted = tokio::select! {
+                    biased;
+                    () = shutdown => return,
+                    accepted = listener.accept() => accepted,
+                };
+                match accepted {
+                    Ok((connection, _)) => {
+                        let accept = accept(Arc::clone(shared), connection);
+                        shared.spawn("peer link", Box::pin(accept));
+                    }
+                    Err(error) => {
+                        tracing::warn!(%error, "cannot accept a connection");
+                        shared.context.host.sleep(ACCEPT_PAUSE).await;
+                    }
                 }
             }
-        }
+        })
     }
 
     /// Sends queued messages, tells all peers that this node shuts down, and closes all connections. Pending
@@ -165,28 +163,26 @@ impl PeerTransport {
     /// Dropping the future may leave connections open. It may be called again.
     pub fn shut_down(&self) -> BoxFuture<'_, ()> {
         // Boxed, so that it is compiled once here instead of in each application.
-        Box::pin(self.shut_down_here())
-    }
-
-    async fn shut_down_here(&self) {
-        let shared = &self.0.shared;
-        shared.shut_down();
-        let closed = async {
-            loop {
-                let mut disconnected = pin!(shared.disconnected.notified());
-                disconnected.as_mut().enable();
-                if !shared.has_connections() {
-                    return;
+        Box::pin(async move {
+            let shared = &self.0.shared;
+            shared.shut_down();
+            let closed = async {
+                loop {
+                    let mut disconnected = pin!(shared.disconnected.notified());
+                    disconnected.as_mut().enable();
+                    if !shared.has_connections() {
+                        return;
+                    }
+                    disconnected.await;
                 }
-                disconnected.await;
+            };
+            if timeout(&*shared.context.host, SHUTDOWN_TIMEOUT, closed).await.is_err() {
+                tracing::warn!("some connections did not close in time on shutdown");
             }
-        };
-        if timeout(&*shared.context.host, SHUTDOWN_TIMEOUT, closed).await.is_err() {
-            tracing::warn!("some connections did not close in time on shutdown");
-        }
-        for link in shared.links() {
-            link.close("this node has shut down", true);
-        }
+            for link in shared.links() {
+                link.close("this node has shut down", true);
+            }
+        })
     }
 
     /// The fill levels of the transport's links, connections and request queues.

@@ -1,5 +1,3 @@
-use std::fmt;
-
 /// The version of the protocol between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Protocol {
@@ -24,8 +22,4 @@ impl Protocol {
     }
 }
 
-impl fmt::Display for Protocol {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.major, self.minor)
-    }
-}
+catga_host::format_as!(Display for Protocol, |it| "{}.{}", it.major, it.minor);

@@ -1,5 +1,3 @@
-use std::fmt;
-
 use hmac::{Hmac, Mac};
 use secrecy::{ExposeSecret, SecretString};
 use sha2::Sha256;
@@ -18,16 +16,9 @@ pub(crate) const PROOF_BYTES: usize = 32;
 pub struct Secret(SecretString);
 
 /// The secret is short enough to be guessed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the secret of a cluster must have at least {BYTES_MIN} bytes, chosen at random")]
 pub struct SecretTooShort;
-
-impl fmt::Display for SecretTooShort {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the secret of a cluster must have at least {BYTES_MIN} bytes, chosen at random")
-    }
-}
-
-impl std::error::Error for SecretTooShort {}
 
 impl Secret {
     /// Takes a secret from the configuration. Whitespace and quotes around it are ignored, since they may differ

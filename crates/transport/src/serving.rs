@@ -5,6 +5,7 @@ use bytes::Bytes;
 use tokio::sync::Notify;
 
 use crate::Topic;
+use crate::connection::Permit;
 use crate::frame::FrameType;
 use crate::inbound_connection::InboundConnection;
 use crate::lane::{Lane, message_bytes_max};
@@ -98,7 +99,7 @@ impl Responder {
     }
 
     fn send(&mut self, kind: FrameType, maybe_executed: bool, payload: Bytes) {
-        if let Some(permit) = self.permit.take() {
+        if let Some(permit) = self.permit.take().map(Permit::Response) {
             let (topic, number, chunks) = (self.topic, self.number, vec![payload].into());
             let message = OutgoingMessage { kind, topic, maybe_executed, number, chunks, permit };
             self.connection.respond(message);

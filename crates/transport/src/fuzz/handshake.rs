@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use catga_fuzz::{Choices, allocated};
 use catga_host::{Connection, Host};
 use futures_util::FutureExt;
@@ -194,7 +194,7 @@ async fn run_handshake(
     let (here, there) = tokio::io::duplex(BUFFER);
     let context = context(options);
     context.proofs.set_membership(Arc::new(move |_| is_member));
-    let mut framed = FramedStream::new(here, BytesMut::new());
+    let mut framed = FramedStream::over(here);
     let node = async {
         let result = handshake(&context, &mut framed, role).await;
         drop(framed);

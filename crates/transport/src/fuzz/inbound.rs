@@ -1,4 +1,3 @@
-use bytes::BytesMut;
 use catga_fuzz::Choices;
 use catga_host::{Connection, Host};
 use tokio::io::AsyncWriteExt;
@@ -36,7 +35,7 @@ fn the_handler_receives_only_requests_that_the_peer_sent() {
             let (here, there) = tokio::io::duplex(16 << 10);
             let accept = node.transport.accept(Connection::new(there));
             let peer = async {
-                let mut framed = FramedStream::new(here, BytesMut::new());
+                let mut framed = FramedStream::over(here);
                 let context = context(options(2));
                 handshake(&context, &mut framed, ConnectionSide::Dialler)
                     .await

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::iter::zip;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use catga_fuzz::{Choices, allocated};
-use catga_host::{Connection, Host, Listener, timeout};
+use catga_host::{Host, Listener, timeout};
 use catga_journal::PeerError;
 use tokio::io::AsyncWriteExt;
 
@@ -198,7 +198,7 @@ enum PeerView {
     Rejected,
 }
 
-async fn peer_view(node: &Node, framed: &mut FramedStream<Connection>) -> PeerView {
+async fn peer_view(node: &Node, framed: &mut FramedStream) -> PeerView {
     loop {
         match timeout(&*node.host, ms(10), framed.reader.next()).await {
             Ok(Ok(frame)) if frame.header.kind == FrameType::Rejected => {
@@ -213,11 +213,11 @@ async fn peer_view(node: &Node, framed: &mut FramedStream<Connection>) -> PeerVi
 }
 
 /// Accepts the next connection of the node.
-async fn accept(listener: &Listener) -> FramedStream<Connection> {
+async fn accept(listener: &Listener) -> FramedStream {
     let context = context(with_secret(2));
     loop {
         let (stream, _) = listener.accept().await.expect("a connection");
-        let mut framed = FramedStream::new(stream, BytesMut::new());
+        let mut framed = FramedStream::over(stream);
         if handshake(&context, &mut framed, ConnectionSide::Acceptor).await.is_ok() {
             return framed;
         }
@@ -225,7 +225,7 @@ async fn accept(listener: &Listener) -> FramedStream<Connection> {
 }
 
 /// Echoes each request, and checks that no part of it was sent on the first connection.
-async fn echo(requests: &[Request], mut framed: FramedStream<Connection>) {
+async fn echo(requests: &[Request], mut framed: FramedStream) {
     let mut reassembler = Reassembler::new(LONG);
     loop {
         let frame = framed.reader.next().await.expect("an open connection");

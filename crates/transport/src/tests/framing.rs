@@ -8,7 +8,7 @@ use catga_host::Connection;
 use futures_util::FutureExt;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, DuplexStream, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 
 use super::network::TestNetwork;
 use super::node::{Node, address, connected_nodes, context, ms, options, test_peer};
@@ -37,11 +37,11 @@ fn frame(
 }
 
 /// Completes the handshake with `node` and returns the stream, for a test that sends its own frames.
-async fn connect_peer(node: &Node) -> (FramedStream<DuplexStream>, tokio::task::JoinHandle<()>) {
+async fn connect_peer(node: &Node) -> (FramedStream, tokio::task::JoinHandle<()>) {
     let (here, there) = tokio::io::duplex(1 << 20);
     let transport = node.transport.clone();
     let accepted = tokio::spawn(async move { transport.accept(Connection::new(there)).await });
-    let mut framed = FramedStream::new(here, BytesMut::new());
+    let mut framed = FramedStream::over(here);
     let identity = handshake(&context(options(66)), &mut framed, ConnectionSide::Dialler).await;
     assert!(identity.is_ok(), "{identity:?}");
     (framed, accepted)
@@ -172,7 +172,7 @@ async fn a_dialler_requests_an_http_upgrade() {
     let accepted =
         b"HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: catga/1\r\n\r\n";
     stream.write_all(accepted).await.expect("buffer space");
-    let mut framed = FramedStream::new(stream, BytesMut::new());
+    let mut framed = FramedStream::over(stream);
     let identity = handshake(&context(options(2)), &mut framed, ConnectionSide::Acceptor).await;
     assert_eq!(identity.map(|identity| identity.peer), Ok(test_peer(1)));
     one.wait_until(&address(2), |state| *state == LinkState::Up(test_peer(2))).await;

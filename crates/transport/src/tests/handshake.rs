@@ -1,6 +1,5 @@
 use std::sync::{Arc, Mutex};
 
-use bytes::BytesMut;
 use catga_host::{Connection, Host};
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
@@ -32,11 +31,11 @@ pub(super) async fn run_handshake(
 ) -> (Result<Protocol, String>, String) {
     let (here, there) = tokio::io::duplex(64 << 10);
     let dial = async {
-        let mut framed = FramedStream::new(here, BytesMut::new());
+        let mut framed = FramedStream::over(here);
         handshake(&context(dialler), &mut framed, ConnectionSide::Dialler).await
     };
     let accept = async {
-        let mut framed = FramedStream::new(there, BytesMut::new());
+        let mut framed = FramedStream::over(there);
         handshake(&context(acceptor), &mut framed, ConnectionSide::Acceptor).await
     };
     let (dialled, accepted) = tokio::join!(dial, accept);
@@ -152,7 +151,7 @@ async fn a_replayed_handshake_is_rejected() {
     let with = |id| TransportOptions { secret: secret(OURS), ..options(id) };
     let acceptor = Arc::new(context(with(2)));
     let accept = async |stream| {
-        let mut framed = FramedStream::new(stream, BytesMut::new());
+        let mut framed = FramedStream::over(stream);
         handshake(&acceptor, &mut framed, ConnectionSide::Acceptor).await
     };
     let (dials, from) = tokio::io::duplex(64 << 10);
@@ -160,7 +159,7 @@ async fn a_replayed_handshake_is_rejected() {
     let recorded = Arc::<Mutex<Vec<u8>>>::default();
     let tap = tokio::spawn(tap(from, to, Arc::clone(&recorded)));
     let dialler = context(with(1));
-    let mut framed = FramedStream::new(dials, BytesMut::new());
+    let mut framed = FramedStream::over(dials);
     let dial = handshake(&dialler, &mut framed, ConnectionSide::Dialler);
     let (dialled, accepted) = tokio::join!(dial, accept(accepts));
     assert!(dialled.is_ok() && accepted.is_ok());
@@ -173,11 +172,7 @@ async fn a_replayed_handshake_is_rejected() {
     assert_eq!(replayed, Err(HandshakeError::Rejected(differs("n1"))));
 }
 
-pub(super) async fn send(
-    framed: &mut FramedStream<DuplexStream>,
-    kind: FrameType,
-    payload: Vec<u8>,
-) {
+pub(super) async fn send(framed: &mut FramedStream, kind: FrameType, payload: Vec<u8>) {
     let mut batch = FrameBatch::<()>::new();
     batch.push(&Header::control(kind, 0), vec![payload.into()]);
     batch.write(&mut framed.writer, |_| ()).await.expect("buffer space");
@@ -187,10 +182,10 @@ pub(super) async fn send(
 async fn a_reflected_proof_is_rejected() {
     let knows = context(TransportOptions { secret: secret(OURS), ..options(1) });
     let (here, there) = tokio::io::duplex(64 << 10);
-    let mut framed = FramedStream::new(here, BytesMut::new());
+    let mut framed = FramedStream::over(here);
     let dial = handshake(&knows, &mut framed, ConnectionSide::Dialler);
     let reflect = async {
-        let mut framed = FramedStream::new(there, BytesMut::new());
+        let mut framed = FramedStream::over(there);
         framed.send_magic(&MAGIC).await.expect("buffer space");
         let differs = framed.reader.mismatch(&MAGIC).await.expect("its magic");
         assert_eq!(differs, None);
@@ -206,10 +201,10 @@ async fn a_reflected_proof_is_rejected() {
 
     // So is a handshake in which every frame is reflected.
     let (here, there) = tokio::io::duplex(64 << 10);
-    let mut framed = FramedStream::new(here, BytesMut::new());
+    let mut framed = FramedStream::over(here);
     let dial = handshake(&knows, &mut framed, ConnectionSide::Dialler);
     let reflect = async {
-        let mut framed = FramedStream::new(there, BytesMut::new());
+        let mut framed = FramedStream::over(there);
         framed.send_magic(&MAGIC).await.expect("buffer space");
         let differs = framed.reader.mismatch(&MAGIC).await.expect("its magic");
         assert_eq!(differs, None);
@@ -271,7 +266,7 @@ async fn concurrent_handshakes_are_limited() {
     drop(here);
     accepted.await.expect("no panic");
     let (here, _accepted) = client();
-    let mut framed = FramedStream::new(here, BytesMut::new());
+    let mut framed = FramedStream::over(here);
     let result = handshake(&context(options(2)), &mut framed, ConnectionSide::Dialler).await;
     assert_eq!(result.map(|identity| identity.peer), Ok(test_peer(1)));
 }
@@ -295,7 +290,7 @@ async fn a_node_that_has_shut_down_tells_clients_so() {
     let one = Node::start(&net, 1);
     one.transport.shut_down().await;
     let (here, there) = tokio::io::duplex(64 << 10);
-    let mut framed = FramedStream::new(here, BytesMut::new());
+    let mut framed = FramedStream::over(here);
     let dialler = context(options(2));
     let dial = handshake(&dialler, &mut framed, ConnectionSide::Dialler);
     let (result, ()) = tokio::join!(dial, one.transport.accept(Connection::new(there)));

@@ -1,6 +1,5 @@
 use std::sync::Arc;
 
-use bytes::BytesMut;
 use prost::Message;
 
 use super::handshake::{run_handshake, secret, send};
@@ -37,8 +36,7 @@ fn member(options: TransportOptions) -> TransportContext {
 /// Connects `dialler` to `acceptor`. The error is the reason of a rejection.
 async fn dial(dialler: &TransportContext, acceptor: &TransportContext) -> Result<(), String> {
     let (here, there) = tokio::io::duplex(64 << 10);
-    let (mut here, mut there) =
-        (FramedStream::new(here, BytesMut::new()), FramedStream::new(there, BytesMut::new()));
+    let (mut here, mut there) = (FramedStream::over(here), FramedStream::over(there));
     let dial = handshake(dialler, &mut here, ConnectionSide::Dialler);
     let accept = handshake(acceptor, &mut there, ConnectionSide::Acceptor);
     let (dialled, accepted) = tokio::join!(dial, accept);
@@ -113,10 +111,10 @@ async fn a_secret_can_be_configured_on_one_member_after_the_other_but_new_nodes_
 async fn the_store_id_is_sent_only_after_the_peer_has_proved_the_secret() {
     let one = member(of_user(1, OF_ANN));
     let (here, there) = tokio::io::duplex(64 << 10);
-    let mut acceptor = FramedStream::new(here, BytesMut::new());
+    let mut acceptor = FramedStream::over(here);
     let accept = handshake(&one, &mut acceptor, ConnectionSide::Acceptor);
     let ask = async {
-        let mut framed = FramedStream::new(there, BytesMut::new());
+        let mut framed = FramedStream::over(there);
         framed.send_magic(&MAGIC).await.expect("buffer space");
         assert_eq!(framed.reader.mismatch(&MAGIC).await.expect("its magic"), None);
         let hello = Hello::new(&context(of_user(4, OF_BOB)));

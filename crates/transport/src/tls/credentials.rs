@@ -1,22 +1,18 @@
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use catga_core::NodeName;
-use catga_host::{Connection, Host};
+use catga_host::Host;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
-use super::certificate_names::CertificateNames;
+use super::Tls;
 use super::files::{TlsError, TlsFileContents};
 use super::keys::{CertificateOwner, TlsKeys};
-use super::{Tls, stream};
-use crate::handshake::HandshakeError;
 
 /// The TLS keys of a node and the CAs of its peers, from the newest valid files.
 pub struct Credentials {
-    host: Arc<dyn Host>,
+    pub(super) host: Arc<dyn Host>,
     tls: Tls,
     owner: CertificateOwner,
     keys: watch::Sender<Arc<TlsKeys>>,
@@ -141,37 +137,12 @@ impl Credentials {
         KeyChanges(self.keys.subscribe())
     }
 
-    /// Starts TLS on an outbound connection, from which `read` was read already.
-    pub(crate) async fn dial(
-        &self,
-        stream: Connection,
-        read: &BytesMut,
-    ) -> Result<(Connection, CertificateNames), HandshakeError> {
-        stream::dial(self.keys(), &*self.host, stream, read).await
-    }
-
-    /// Starts TLS on an inbound connection.
-    pub(crate) async fn accept(
-        &self,
-        stream: Connection,
-    ) -> Result<(Connection, CertificateNames), HandshakeError> {
-        stream::accept(self.keys(), &*self.host, stream).await
-    }
-
-    fn keys(&self) -> Arc<TlsKeys> {
+    pub(super) fn keys(&self) -> Arc<TlsKeys> {
         Arc::clone(&self.keys.borrow())
     }
 }
 
-impl fmt::Debug for Credentials {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { tls, owner, .. } = self;
-        f.debug_struct("Credentials")
-            .field("tls", tls)
-            .field("owner", owner)
-            .finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Credentials { tls, owner, .. });
 
 /// A subscription to changes of the keys.
 pub(crate) struct KeyChanges(watch::Receiver<Arc<TlsKeys>>);

@@ -1,5 +1,3 @@
-use std::fmt;
-
 use catga_host::Files;
 use catga_host::pem::{certificates_in, private_key_in};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -9,19 +7,12 @@ use super::Tls;
 use super::pem::read_pem;
 
 /// The TLS files cannot be used.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("cannot use TLS between nodes: {}", faults.join("; "))]
 pub struct TlsError {
     /// All problems. Each names its file.
     pub faults: Vec<String>,
 }
-
-impl fmt::Display for TlsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "cannot use TLS between nodes: {}", self.faults.join("; "))
-    }
-}
-
-impl std::error::Error for TlsError {}
 
 /// The raw content of the files, or why they cannot be read.
 pub(super) struct TlsFileContents {

@@ -8,9 +8,10 @@ use rustls::CommonState;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use super::Credentials;
 use super::certificate_names::CertificateNames;
 use super::errors::describe_error;
-use super::keys::{ALPN, TlsKeys, unused_server_name};
+use super::keys::{ALPN, unused_server_name};
 use crate::handshake::HandshakeError;
 
 /// Bytes per read, also before the peer is authenticated.
@@ -21,41 +22,41 @@ const DISCARD_BYTES: u64 = 64 << 10;
 
 const DISCARD_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Starts TLS on an outbound connection, from which `read` was read already.
-pub(super) async fn dial(
-    keys: Arc<TlsKeys>,
-    host: &dyn Host,
-    stream: Connection,
-    read: &BytesMut,
-) -> Result<(Connection, CertificateNames), HandshakeError> {
-    if !read.is_empty() {
-        // In TLS the dialler sends first.
-        let why = "the peer does not use TLS, which is configured on this node";
-        return Err(HandshakeError::Rejected(why.to_owned()));
-    }
-    let connector = TlsConnector::from(Arc::clone(&keys.client));
-    match connector.connect(unused_server_name(), buffered(stream)).into_fallible().await {
-        Ok(stream) => {
-            let names = peer_certificate(stream.get_ref().1)?;
-            Ok((Connection::new(stream), names))
+impl Credentials {
+    /// Starts TLS on an outbound connection, from which `read` was read already.
+    pub(crate) async fn dial(
+        &self,
+        stream: Connection,
+        read: &BytesMut,
+    ) -> Result<(Connection, CertificateNames), HandshakeError> {
+        if !read.is_empty() {
+            // In TLS the dialler sends first.
+            let why = "the peer does not use TLS, which is configured on this node";
+            return Err(HandshakeError::Rejected(why.to_owned()));
         }
-        Err((error, stream)) => Err(handshake_failed(host, &error, stream).await),
+        let connector = TlsConnector::from(Arc::clone(&self.keys().client));
+        match connector.connect(unused_server_name(), buffered(stream)).into_fallible().await {
+            Ok(stream) => {
+                let names = peer_certificate(stream.get_ref().1)?;
+                Ok((Connection::new(stream), names))
+            }
+            Err((error, stream)) => Err(handshake_failed(&*self.host, &error, stream).await),
+        }
     }
-}
 
-/// Starts TLS on an inbound connection.
-pub(super) async fn accept(
-    keys: Arc<TlsKeys>,
-    host: &dyn Host,
-    stream: Connection,
-) -> Result<(Connection, CertificateNames), HandshakeError> {
-    let acceptor = TlsAcceptor::from(Arc::clone(&keys.server));
-    match acceptor.accept(buffered(stream)).into_fallible().await {
-        Ok(stream) => {
-            let names = peer_certificate(stream.get_ref().1)?;
-            Ok((Connection::new(stream), names))
+    /// Starts TLS on an inbound connection.
+    pub(crate) async fn accept(
+        &self,
+        stream: Connection,
+    ) -> Result<(Connection, CertificateNames), HandshakeError> {
+        let acceptor = TlsAcceptor::from(Arc::clone(&self.keys().server));
+        match acceptor.accept(buffered(stream)).into_fallible().await {
+            Ok(stream) => {
+                let names = peer_certificate(stream.get_ref().1)?;
+                Ok((Connection::new(stream), names))
+            }
+            Err((error, stream)) => Err(handshake_failed(&*self.host, &error, stream).await),
         }
-        Err((error, stream)) => Err(handshake_failed(host, &error, stream).await),
     }
 }
 
