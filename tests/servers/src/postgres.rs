@@ -1,8 +1,8 @@
 mod pair;
 
 use std::fs::{self, File, OpenOptions};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::Write;
-use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -12,15 +12,17 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 pub use self::pair::PostgresPair;
-use crate::POSTGRES;
 use crate::process::Process;
+use crate::program::private_directory;
 use crate::user::User;
+use crate::{POSTGRES, Port};
 
 pub(crate) const USER: &str = "catga";
 pub(crate) const PASSWORD: &str = "secret";
 
-/// The number of ports to try, since another program may bind a free port first.
-const PORT_ATTEMPTS: usize = 8;
+/// [`PASSWORD`] as the server stores it. It has one iteration, since the usual 4,096 slow each login of a debug build.
+const VERIFIER: &str = "SCRAM-SHA-256$1:Y2F0Z2EtdGVzdHMtc2FsdA==$\
+                        RlSli3b9kvAcyGEoTSy4TNK+AsJ223EqieJZbiqvTr4=:ed2jMZECVPfcCy/zg6N7/GNMxwHIurEMsMydxtyj6po=";
 
 /// A private PostgreSQL server in a temporary directory, on a free port of 127.0.0.1. It is stopped on drop.
 ///
@@ -33,9 +35,9 @@ const PORT_ATTEMPTS: usize = 8;
 pub struct Postgres {
     programs: PathBuf,
     user: Option<User>,
-    port: u16,
     settings: Vec<String>,
     process: Option<Process>,
+    port: Port,
     dir: TempDir,
 }
 
@@ -46,14 +48,6 @@ impl Postgres {
     /// When PostgreSQL is not installed or does not start. The error has its log.
     pub fn start(settings: &[&str]) -> Result<Self> {
         let mut server = Self::create(settings)?;
-        for _ in 1..PORT_ATTEMPTS {
-            server.port = free_port()?;
-            match server.resume() {
-                Err(error) if error.to_string().contains("could not bind") => {}
-                started => return started.map(|()| server),
-            }
-        }
-        server.port = free_port()?;
         server.resume()?;
         Ok(server)
     }
@@ -61,10 +55,22 @@ impl Postgres {
     /// Creates a database without starting its server.
     fn create(settings: &[&str]) -> Result<Self> {
         let server = Self::without_data(settings)?;
-        server.write("password", PASSWORD)?;
         let login = ["--username", USER, "--pwfile", "password", "--auth", "scram-sha-256"];
         let data = ["--no-sync", "--encoding", "UTF8", "--locale", "C", "--pgdata", "data"];
-        server.call("initdb", &[&login[..], &data].concat())?;
+        let options = [&login[..], &data].concat();
+        // A copy takes a tenth of the time of initdb.
+        let installed = fs::metadata(server.programs.join("initdb"))?.modified()?;
+        let inputs = (&server.programs, installed, &options, VERIFIER, server.user.is_some());
+        let key = BuildHasherDefault::<DefaultHasher>::new().hash_one(inputs);
+        let template = private_directory().join(format!("empty-postgres-{key:x}"));
+        if template.is_dir() {
+            copy_data(&template, server.dir())?;
+        } else {
+            server.write("password", VERIFIER)?;
+            server.call("initdb", &options)?;
+            // Another test may have been first. Without a template, the next one runs initdb too.
+            let _ = keep_template(server.dir(), &template);
+        }
         Ok(server)
     }
 
@@ -76,7 +82,7 @@ impl Postgres {
             user.own(dir.path())?;
         }
         let settings = settings.iter().map(|&setting| setting.to_owned()).collect();
-        Ok(Self { programs, user, port: 0, settings, process: None, dir })
+        Ok(Self { programs, user, port: Port::reserve()?, settings, process: None, dir })
     }
 
     /// Runs a program of PostgreSQL in the server's directory, and returns its output.
@@ -99,12 +105,12 @@ impl Postgres {
 
     /// The URL of the database for another user.
     pub fn url_of(&self, user: &str, password: &str) -> String {
-        format!("postgres://{user}:{password}@127.0.0.1:{}/postgres", self.port)
+        format!("postgres://{user}:{password}@127.0.0.1:{}/postgres", self.port())
     }
 
     /// The port of 127.0.0.1 that the server listens on. It stays the same after a restart.
     pub fn port(&self) -> u16 {
-        self.port
+        self.port.number()
     }
 
     /// The id of the process, if it runs.
@@ -142,7 +148,7 @@ impl Postgres {
         let _ = fs::remove_file(self.state());
         let log = File::create(self.log())?;
         let mut server = Command::new(self.programs.join("postgres"));
-        server.args(["-D", "data", "-p", &self.port.to_string()]);
+        server.args(["-D", "data", "-p", &self.port().to_string()]);
         // Test data need not survive a power loss.
         let own = ["listen_addresses=127.0.0.1", "unix_socket_directories=", "fsync=off"];
         let settings = own.into_iter().chain(self.settings.iter().map(String::as_str));
@@ -204,7 +210,17 @@ impl Drop for Postgres {
     }
 }
 
-/// Returns a port that no program uses at the moment.
-fn free_port() -> Result<u16> {
-    Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
+/// Copies the directory `data` with its owner and its modes.
+fn copy_data(from: &Path, into: &Path) -> Result<()> {
+    let copied = Command::new("cp").arg("-Rp").arg(from.join("data")).arg(into).output()?;
+    ensure!(copied.status.success(), "cannot copy {}: {copied:?}", from.display());
+    Ok(())
+}
+
+/// The template appears only when it is complete.
+fn keep_template(from: &Path, template: &Path) -> Result<()> {
+    fs::create_dir_all(private_directory())?;
+    let draft = tempfile::tempdir_in(private_directory())?;
+    copy_data(from, draft.path())?;
+    Ok(fs::rename(draft.path(), template)?)
 }

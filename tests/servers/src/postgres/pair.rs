@@ -6,7 +6,6 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{PASSWORD, Postgres, USER};
-use crate::Port;
 
 /// How long a standby may take to catch up.
 const STANDBY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -28,7 +27,8 @@ pub struct PostgresPair {
     pub primary: Postgres,
     /// The server for which each commit waits.
     pub standby: Postgres,
-    ports: [Port; 2],
+    /// In the order of the start.
+    ports: [u16; 2],
 }
 
 impl PostgresPair {
@@ -40,10 +40,9 @@ impl PostgresPair {
         // Without the kept WAL, a standby that was down could not catch up.
         let kept = ["wal_keep_size=256MB", "wal_retrieve_retry_interval=200ms"];
         let settings = [&["synchronous_standby_names=*"], &kept[..], settings].concat();
-        let ports = [Port::reserve()?, Port::reserve()?];
-        let (mut primary, mut standby) =
+        let (mut primary, standby) =
             (Postgres::create(&settings)?, Postgres::without_data(&settings)?);
-        (primary.port, standby.port) = (ports[0].number(), ports[1].number());
+        let ports = [primary.port(), standby.port()];
         primary.resume()?;
         let mut pair = Self { primary, standby, ports };
         pair.copy_primary()?;
@@ -52,7 +51,7 @@ impl PostgresPair {
 
     /// The URL with both servers, for the superuser. It stays the same after a failover.
     pub fn url(&self) -> String {
-        let hosts = self.ports.each_ref().map(|port| format!("127.0.0.1:{}", port.number()));
+        let hosts = self.ports.map(|port| format!("127.0.0.1:{port}"));
         format!("postgres://{USER}:{PASSWORD}@{}/postgres", hosts.join(","))
     }
 
