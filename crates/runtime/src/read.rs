@@ -2,9 +2,10 @@
 
 pub(crate) mod bridge;
 pub(crate) mod events;
+mod panics;
 pub(crate) mod projector;
 pub(crate) mod provenance;
-pub(crate) mod read_upto;
+mod search;
 pub(crate) mod subscription;
 pub(crate) mod tables;
 pub(crate) mod view_store;

@@ -94,7 +94,10 @@ impl ErrorTexts {
 
     /// Returns `error` as it may be stored and logged. The code of a fault and its wait stay readable.
     pub(crate) fn clean(&self, since: ErrorWatch, error: impl fmt::Display) -> String {
-        let error = error.to_string();
+        self.clean_text(since, error.to_string())
+    }
+
+    fn clean_text(&self, since: ErrorWatch, error: String) -> String {
         let cipher = self.cipher.as_ref().filter(|_| !Failpoint::ErrorTextInClear.is_active());
         let Some(cipher) = cipher else { return error };
         // An error may quote earlier ones, and must not outlive them.
@@ -137,7 +140,7 @@ impl ErrorTexts {
             let _ = self.key.set(cipher.create_key(ANY_PERSON).ok()?);
         }
         let (key, mut plain) = (self.key.get()?, since.0.to_be_bytes().to_vec());
-        plain.extend(without_middle(text, ERROR_CHARS_MAX).bytes());
+        plain.extend_from_slice(without_middle(text, ERROR_CHARS_MAX).as_bytes());
         let encrypted = cipher.encrypt(ANY_PERSON, key, &plain).ok()?;
         // The cipher of the test kit hides nothing, so that a failed test shows the text.
         Some(match encrypted == plain {
@@ -185,11 +188,8 @@ fn split_at_encrypted(text: &str) -> Option<(&str, &str, &str)> {
         let rest = &text[at + MARK.len()..];
         let end = rest.find(|it: char| !it.is_ascii_alphanumeric() && !"+/.".contains(it))?;
         let (encrypted, after) = (&rest[..end], rest[end..].strip_prefix(']')?);
-        (end <= ENCRYPTED_BYTES_MAX && encrypted.contains('.')).then_some((
-            &text[..at],
-            encrypted,
-            after,
-        ))
+        let is_encrypted = end <= ENCRYPTED_BYTES_MAX && encrypted.contains('.');
+        is_encrypted.then_some((&text[..at], encrypted, after))
     })
 }
 
@@ -208,6 +208,6 @@ pub(crate) fn without_middle(error: &str, chars_max: usize) -> String {
     if chars <= chars_max {
         return error.to_owned();
     }
-    let beginning = error.chars().take(chars_max - end - 1);
-    beginning.chain(['…']).chain(error.chars().skip(chars - end)).collect()
+    let byte_of = |index| error.char_indices().nth(index).map_or(error.len(), |(at, _)| at);
+    format!("{}…{}", &error[..byte_of(chars_max - end - 1)], &error[byte_of(chars - end)..])
 }

@@ -2,9 +2,9 @@
 //!
 //! One task reads the new events for all of them. If each did, an event would cost as much as there are readers.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use catga_core::sorted::VecMap;
 use catga_core::{Offset, StreamName};
 use catga_host::AbortOnDrop;
 use catga_journal::{Filter, Journal, Watermark};
@@ -26,7 +26,7 @@ pub(crate) struct Followers(Arc<Mutex<Followed>>);
 #[derive(Debug, Default)]
 struct Followed {
     /// The number of followers of each stream, and the last offset at which it may have changed.
-    streams: BTreeMap<StreamName, (usize, Arc<Watermark>)>,
+    streams: VecMap<StreamName, (usize, Arc<Watermark>)>,
     /// How far the task has read. That may be ahead of the applied watermark.
     upto: Offset,
     /// Runs while there are streams.
@@ -45,21 +45,21 @@ impl Followers {
         while journal.applied().reach(after.next()).await {
             let page = journal.page(after, &Filter::All, PAGE).await;
             let upto = page.as_ref().map_or(journal.applied().get(), |page| page.upto);
-            let changed: Vec<_> = {
+            let mut changed = Vec::new();
+            {
                 let mut followed = self.0.lock();
                 followed.upto = followed.upto.max(upto);
-                match (page, &followed.streams) {
-                    (Ok(page), streams) if after.0 / QUIET_MAX == upto.0 / QUIET_MAX => page
-                        .events
-                        .iter()
-                        .filter_map(|it| streams.get(&it.meta.stream))
-                        .cloned()
-                        .collect(),
+                match page {
+                    Ok(page) if after.0 / QUIET_MAX == upto.0 / QUIET_MAX => {
+                        for event in &page.events {
+                            changed.extend(followed.streams.get(&event.meta.stream).cloned());
+                        }
+                    }
                     // After a fault, each reader finds out whether its stream is affected.
-                    (_, streams) => streams.values().cloned().collect(),
+                    _ => changed.extend(followed.streams.values().cloned()),
                 }
-            };
-            for (_, changed) in changed {
+            }
+            for (_, changed) in &changed {
                 changed.advance(upto);
             }
             after = upto;

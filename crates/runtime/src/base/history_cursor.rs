@@ -101,28 +101,18 @@ impl fmt::Display for HistoryCursor {
 }
 
 /// The text is not a valid history cursor.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "not a place in the history: expected a position such as `1a2b-0-ff`, or one with the number of \
+     an event such as `1a2b-0-ff.3`"
+)]
 pub struct ParseCursorError;
-
-impl fmt::Display for ParseCursorError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(
-            "not a place in the history: expected a position such as `1a2b-0-ff`, or one with the number of \
-             an event such as `1a2b-0-ff.3`",
-        )
-    }
-}
-
-impl std::error::Error for ParseCursorError {}
 
 impl FromStr for HistoryCursor {
     type Err = ParseCursorError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (position, index) = match text.split_once('.') {
-            Some((position, index)) => (position, Some(index)),
-            None => (text, None),
-        };
+        let (position, index) = text.split_once('.').map_or((text, None), |it| (it.0, Some(it.1)));
         // `parse` accepts a sign.
         let is_number = |index: &str| index.bytes().all(|byte| byte.is_ascii_digit());
         let index = match index {

@@ -1,5 +1,7 @@
 //! The registry of a node's metrics, and the metrics of its handlers.
 
+mod family;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,13 +9,12 @@ use catga_core::Context;
 use catga_journal::Journal;
 use catga_telemetry::{FaultTexts, NodeTracer};
 use parking_lot::Mutex;
-use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry, Unit};
 
+pub(crate) use self::family::Family;
 use crate::base::telemetry::{
     CommandObserver, CommandOrigin, CommandResult, SlowCommands, Stopwatch, TelemetryMetrics,
 };
@@ -22,20 +23,9 @@ use crate::base::telemetry::{
 pub(crate) struct Metrics {
     registry: Mutex<Registry>,
     pub(crate) telemetry: TelemetryMetrics,
-    commands: Family<OutcomeLabels, Counter>,
-    durations: Family<MessageLabel, Histogram>,
-    reruns: Family<MessageLabel, Counter>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OutcomeLabels {
-    message: &'static str,
-    outcome: &'static str,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct MessageLabel {
-    message: &'static str,
+    commands: Family<Counter>,
+    durations: Family<Histogram>,
+    reruns: Family<Counter>,
 }
 
 /// The metrics of one durable handler.
@@ -56,37 +46,27 @@ pub(crate) struct HandlerMetrics {
 impl Metrics {
     pub(crate) fn new(tracer: Option<Arc<NodeTracer>>, texts: FaultTexts) -> Self {
         let mut registry = Registry::with_prefix("catga");
-        let commands = Family::<OutcomeLabels, Counter>::default();
+        let (commands, reruns) = (Family::default(), Family::default());
         registry.register("commands", "Durable commands answered", commands.clone());
-        let durations = Family::<MessageLabel, Histogram>::new_with_constructor(|| {
-            // From 50 µs, an answer from memory, to 13 s, past the usual deadline.
-            Histogram::new(exponential_buckets(50e-6, 2.0, 19))
-        });
-        registry.register_with_unit(
-            "command_duration",
-            "Time from the call to the answer of a durable command",
-            Unit::Seconds,
-            durations.clone(),
-        );
-        let reruns = Family::<MessageLabel, Counter>::default();
-        registry.register(
-            "command_reruns",
-            "Handler runs that were repeated after a conflict",
-            reruns.clone(),
-        );
+        // From 50 µs, an answer from memory, to 13 s, past the usual deadline.
+        let durations = Family::new(|| Histogram::new(exponential_buckets(50e-6, 2.0, 19)));
+        let help = "Time from the call to the answer of a durable command";
+        registry.register_with_unit("command_duration", help, Unit::Seconds, durations.clone());
+        let help = "Handler runs that were repeated after a conflict";
+        registry.register("command_reruns", help, reruns.clone());
         let telemetry = TelemetryMetrics::new(&mut registry, tracer, texts);
         Self { registry: Mutex::new(registry), telemetry, commands, durations, reruns }
     }
 
     pub(crate) fn handler(&self, message: &'static str) -> HandlerMetrics {
-        let count =
-            |outcome| self.commands.get_or_create(&OutcomeLabels { message, outcome }).clone();
+        let label = ("message", message);
+        let count = |outcome| self.commands.get_or_create(&[label, ("outcome", outcome)]);
         HandlerMetrics {
             done: count("done"),
             rejected: count("refused"),
             failed: count("failed"),
-            reruns: self.reruns.get_or_create(&MessageLabel { message }).clone(),
-            duration: self.durations.get_or_create(&MessageLabel { message }).clone(),
+            reruns: self.reruns.get_or_create(&[label]),
+            duration: self.durations.get_or_create(&[label]),
             slow_threshold: SlowCommands::threshold(self.telemetry.tracer.as_deref()),
             texts: self.telemetry.texts,
             observer: self.telemetry.observer(message),

@@ -2,29 +2,26 @@
 
 use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
 use catga_journal::{Journal, KeptFrom};
-use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
 use crate::FindingCode;
 use crate::base::context::NodeContext;
+use crate::base::metrics::Family;
+
+/// Selects the events of a reader.
+pub(crate) type Wants<'a> = &'a (dyn Fn(&RecordedEvent) -> bool + Sync);
 
 /// Counts and logs the misses of the readers of one node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Misses(Family<Reader, Counter>);
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Reader {
-    kind: &'static str,
-    name: &'static str,
-}
+pub(crate) struct Misses(Family<Counter>);
 
 /// Checks the pages of one reader.
 #[derive(Debug)]
 pub(crate) struct MissCheck {
     misses: Misses,
-    reader: Reader,
+    kind: &'static str,
+    name: &'static str,
     /// None before the first page. False while the reader rebuilds, or catches up after a miss.
     expects_all: Option<bool>,
 }
@@ -37,12 +34,12 @@ impl Misses {
     }
 
     pub(crate) fn check_of(&self, kind: &'static str, name: &'static str) -> MissCheck {
-        MissCheck { misses: self.clone(), reader: Reader { kind, name }, expects_all: None }
+        MissCheck { misses: self.clone(), kind, name, expects_all: None }
     }
 
     /// Reports a wait of `saga` that began after events of `stream` were forgotten.
     pub(crate) fn report_saga(&self, node: &NodeContext, saga: &str, stream: &StreamName) {
-        self.0.get_or_create(&Reader { kind: "saga", name: "" }).inc();
+        self.0.get_or_create(&[("kind", "saga"), ("name", "")]).inc();
         let what = "may have missed the event that it waits for: earlier events of the stream are forgotten; \
                     check the saga, and choose a longer `ended`";
         tracing::warn!(saga, %stream, "the saga {what}");
@@ -71,7 +68,7 @@ impl MissCheck {
         &mut self,
         node: &NodeContext,
         range: (Offset, Offset),
-        wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
+        wants: Wants<'_>,
         may_be_own: impl Future<Output = bool>,
     ) {
         if !self.selected_page(&*node.journal, range, None, wants).await {
@@ -83,7 +80,7 @@ impl MissCheck {
             Ok(true) => return,
             Err(_) => "may have",
         };
-        let name = self.reader.name;
+        let name = self.name;
         let text = format!(
             "subscriber `{name}` {has} missed events that were forgotten before it read them; check its work for the \
              ended streams, and choose a longer `ended`"
@@ -99,7 +96,7 @@ impl MissCheck {
         journal: &dyn Journal,
         (after, mut upto): (Offset, Offset),
         stream: Option<&StreamName>,
-        wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
+        wants: Wants<'_>,
     ) -> bool {
         if !self.may_miss(journal, after) {
             return false;
@@ -131,8 +128,8 @@ impl MissCheck {
     ) -> bool {
         if has_forgotten.unwrap_or_else(|fault| fault.code() != FaultCode::ShuttingDown) {
             self.expects_all = Some(false);
-            self.misses.0.get_or_create(&self.reader).inc();
-            let Reader { kind, name } = self.reader;
+            let Self { kind, name, .. } = *self;
+            self.misses.0.get_or_create(&[("kind", kind), ("name", name)]).inc();
             tracing::warn!(
                 kind,
                 name,

@@ -28,7 +28,7 @@ pub fn payload_json(payload: &[u8]) -> Value {
     }
     let mut rest = payload;
     match rmpv::decode::read_value(&mut rest) {
-        Ok(value) if rest.is_empty() => from_msgpack(value),
+        Ok(value) if rest.is_empty() => from_msgpack(&value),
         _ => hex(payload),
     }
 }
@@ -51,8 +51,8 @@ fn with_wide_integers_quoted(json: &[u8]) -> Vec<u8> {
     let (mut quoted, mut is_in_text, mut is_escaped) = (Vec::new(), false, false);
     for token in json.chunk_by(|a, b| is_numeric(a) && is_numeric(b)) {
         let is_wide = !is_in_text && str::from_utf8(token).is_ok_and(is_wide_integer);
-        let quote = is_wide.then_some(&b'"');
-        quoted.extend(quote.into_iter().chain(token).chain(quote));
+        let quote: &[u8] = if is_wide { b"\"" } else { b"" };
+        [quote, token, quote].iter().for_each(|part| quoted.extend_from_slice(part));
         is_in_text ^= token == b"\"" && !is_escaped;
         is_escaped = token == b"\\" && !is_escaped;
     }
@@ -65,32 +65,33 @@ fn is_wide_integer(text: &str) -> bool {
     is_integer && text.parse::<u64>().is_err() && text.parse::<i64>().is_err()
 }
 
-fn from_msgpack(value: MsgPack) -> Value {
+fn from_msgpack(value: &MsgPack) -> Value {
     match value {
         MsgPack::Nil => Value::Null,
-        MsgPack::Boolean(value) => value.into(),
+        MsgPack::Boolean(value) => Value::Bool(*value),
         MsgPack::Integer(value) => match (value.as_u64(), value.as_i64()) {
             (Some(value), _) => value.into(),
             (_, Some(value)) => value.into(),
             _ => Value::Null,
         },
         // A conversion would add digits: 19.99 would become 19.989999771118164.
-        MsgPack::F32(value) => from_float(value.to_string().parse().unwrap_or(f64::from(value))),
-        MsgPack::F64(value) => from_float(value),
+        MsgPack::F32(value) => from_float(value.to_string().parse().unwrap_or(f64::from(*value))),
+        MsgPack::F64(value) => from_float(*value),
         MsgPack::String(value) => String::from_utf8_lossy(value.as_bytes()).into(),
-        MsgPack::Binary(bytes) => hex(&bytes),
-        MsgPack::Array(values) => values.into_iter().map(from_msgpack).collect(),
+        MsgPack::Binary(bytes) => hex(bytes),
+        MsgPack::Array(values) => values.iter().map(from_msgpack).collect(),
         MsgPack::Map(pairs) => {
-            let pairs = pairs.into_iter().map(|(key, value)| {
+            let mut fields = Map::new();
+            for (key, value) in pairs {
                 let key = match from_msgpack(key) {
                     Value::String(key) => key,
                     other => other.to_string(),
                 };
-                (key, from_msgpack(value))
-            });
-            Value::Object(pairs.collect::<Map<_, _>>())
+                fields.insert(key, from_msgpack(value));
+            }
+            Value::Object(fields)
         }
-        MsgPack::Ext(kind, bytes) => serde_json::json!({ "ext": kind, "bytes": hex(&bytes) }),
+        MsgPack::Ext(kind, bytes) => serde_json::json!({ "ext": kind, "bytes": hex(bytes) }),
     }
 }
 

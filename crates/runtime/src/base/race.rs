@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 /// Runs `future` unless `stop` is ready first.
 pub(crate) fn unless<S: Future, F: Future>(stop: S, future: F) -> Unless<S, F> {
@@ -28,7 +28,34 @@ impl<S: Future, F: Future> Future for Unless<S, F> {
         if this.stop.poll(cx).is_ready() {
             return Poll::Ready(None);
         }
-        this.future.poll(cx).map(Some)
+        Poll::Ready(Some(ready!(this.future.poll(cx))))
+    }
+}
+
+/// As [`unless`], and fails with the output of `stop`.
+pub(crate) fn race<S: Future, F: Future>(stop: S, future: F) -> Race<S, F> {
+    Race { stop, future }
+}
+
+pin_project_lite::pin_project! {
+    #[must_use = "futures do nothing unless polled"]
+    pub(crate) struct Race<S, F> {
+        #[pin]
+        stop: S,
+        #[pin]
+        future: F,
+    }
+}
+
+impl<S: Future, F: Future> Future for Race<S, F> {
+    type Output = Result<F::Output, S::Output>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.project();
+        match this.stop.poll(cx) {
+            Poll::Ready(stopped) => Poll::Ready(Err(stopped)),
+            Poll::Pending => Poll::Ready(Ok(ready!(this.future.poll(cx)))),
+        }
     }
 }
 

@@ -9,10 +9,13 @@ pub struct StartError {
 }
 
 /// One reason why a node could not start.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartFault {
     /// A message of a required contract has no handler.
+    #[error(
+        "`{message}` has no handler, but `{referred_by}` refers to it; add a service that handles it to the builder"
+    )]
     NoHandler {
         /// The message's name.
         message: &'static str,
@@ -20,6 +23,7 @@ pub enum StartFault {
         referred_by: &'static str,
     },
     /// Two services handle one message.
+    #[error("`{message}` has two handlers, in `{}` and in `{}`; keep one of them", .services[0], .services[1])]
     TwoHandlers {
         /// The message's name.
         message: &'static str,
@@ -27,6 +31,7 @@ pub enum StartFault {
         services: [&'static str; 2],
     },
     /// Two message types have the same name.
+    #[error("two messages are called `{name}`: `{}` and `{}`; names are stored, so each needs its own", .types[0], .types[1])]
     SharedName {
         /// The name.
         name: &'static str,
@@ -34,11 +39,16 @@ pub enum StartFault {
         types: [&'static str; 2],
     },
     /// Two subscribers have the same name.
+    #[error("two subscribers are called `{name}`; names are stored, so each needs its own")]
     TwoSubscribers {
         /// The name.
         name: &'static str,
     },
     /// A subscriber with `each = "cluster"` subscribes to an ephemeral event.
+    #[error(
+        "the subscriber `{name}` has `each = \"cluster\"`, but its event `{event}` is \
+         ephemeral and stays on one node; use `each = \"node\"`"
+    )]
     EphemeralInCluster {
         /// The subscriber's name.
         name: &'static str,
@@ -46,11 +56,13 @@ pub enum StartFault {
         event: &'static str,
     },
     /// Two projections have the same name.
+    #[error("two projections are called `{name}`; names are stored, so each needs its own")]
     TwoProjections {
         /// The name.
         name: &'static str,
     },
     /// A table could not be opened.
+    #[error("the table `{name}` cannot be opened: {reason}")]
     Table {
         /// The name of the table.
         name: &'static str,
@@ -58,6 +70,7 @@ pub enum StartFault {
         reason: String,
     },
     /// An outbox or an inbox is configured wrongly.
+    #[error("the bridge `{name}` is invalid: {reason}")]
     Bridge {
         /// Its name.
         name: &'static str,
@@ -65,6 +78,7 @@ pub enum StartFault {
         reason: String,
     },
     /// A service could not be built.
+    #[error("the service `{service}` could not be built: {reason}")]
     ServiceFailed {
         /// The Rust type of the service.
         service: &'static str,
@@ -72,6 +86,7 @@ pub enum StartFault {
         reason: String,
     },
     /// An option has an invalid value.
+    #[error("option `{option}` cannot be {value}: {why}")]
     BadOption {
         /// The option.
         option: &'static str,
@@ -81,6 +96,7 @@ pub enum StartFault {
         why: String,
     },
     /// A required option is not set.
+    #[error("`{option}` is not set: {why}")]
     Missing {
         /// The option.
         option: &'static str,
@@ -88,10 +104,13 @@ pub enum StartFault {
         why: String,
     },
     /// The journal could not be opened.
+    #[error("the journal could not be opened: {0}")]
     Journal(Fault),
     /// The process got a signal to stop.
+    #[error("the process got a signal to stop")]
     Stopped,
     /// The process has the argument `--help` before any `--`, or `-h` as its only argument. Nothing was opened.
+    #[error("{text}")]
     Help {
         /// What to show the user.
         text: String,
@@ -111,54 +130,6 @@ impl StartError {
     /// True if the start was aborted by a signal and there was no error.
     pub fn is_stopped(&self) -> bool {
         self.faults == [StartFault::Stopped]
-    }
-}
-
-impl fmt::Display for StartFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoHandler { message, referred_by } => write!(
-                f,
-                "`{message}` has no handler, but `{referred_by}` refers to it; add a service that \
-                 handles it to the builder"
-            ),
-            Self::TwoHandlers { message, services: [one, other] } => write!(
-                f,
-                "`{message}` has two handlers, in `{one}` and in `{other}`; keep one of them"
-            ),
-            Self::SharedName { name, types: [one, other] } => write!(
-                f,
-                "two messages are called `{name}`: `{one}` and `{other}`; names are stored, so \
-                 each needs its own"
-            ),
-            Self::TwoSubscribers { name } => write!(
-                f,
-                "two subscribers are called `{name}`; names are stored, so each needs its own"
-            ),
-            Self::EphemeralInCluster { name, event } => write!(
-                f,
-                "the subscriber `{name}` has `each = \"cluster\"`, but its event `{event}` is \
-                 ephemeral and stays on one node; use `each = \"node\"`"
-            ),
-            Self::TwoProjections { name } => write!(
-                f,
-                "two projections are called `{name}`; names are stored, so each needs its own"
-            ),
-            Self::Table { name, reason } => {
-                write!(f, "the table `{name}` cannot be opened: {reason}")
-            }
-            Self::Bridge { name, reason } => write!(f, "the bridge `{name}` is invalid: {reason}"),
-            Self::ServiceFailed { service, reason } => {
-                write!(f, "the service `{service}` could not be built: {reason}")
-            }
-            Self::BadOption { option, value, why } => {
-                write!(f, "option `{option}` cannot be {value}: {why}")
-            }
-            Self::Missing { option, why } => write!(f, "`{option}` is not set: {why}"),
-            Self::Journal(fault) => write!(f, "the journal could not be opened: {fault}"),
-            Self::Stopped => f.write_str("the process got a signal to stop"),
-            Self::Help { text } => f.write_str(text),
-        }
     }
 }
 

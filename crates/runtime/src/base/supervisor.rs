@@ -71,7 +71,7 @@ impl Supervisor {
         let known = works.entry((kind, name.to_owned())).or_default();
         let state = known.upgrade().unwrap_or_else(|| WorkState::new(self, kind, name));
         *known = Arc::downgrade(&state);
-        Work::new(state)
+        Work(state)
     }
 
     /// True if no job begins an attempt in this process.
@@ -81,9 +81,10 @@ impl Supervisor {
 
     /// The work that fails or stalls.
     pub(crate) fn findings(&self) -> Vec<Finding> {
-        let held = self.is_held.then(hold::finding);
-        let streaks = self.streaks.findings(self.host.now());
-        held.into_iter().chain(self.all().iter().filter_map(Work::finding)).chain(streaks).collect()
+        let mut found = Vec::from_iter(self.is_held.then(hold::finding));
+        self.all().iter().for_each(|work| found.extend(work.finding()));
+        found.extend(self.streaks.findings(self.host.now()));
+        found
     }
 
     /// Notes that the node stops in order, so that the next start suspects no attempt.
@@ -94,6 +95,6 @@ impl Supervisor {
     fn all(&self) -> Vec<Work> {
         let mut works = self.works.lock();
         works.retain(|_, state| state.strong_count() > 0);
-        works.values().filter_map(Weak::upgrade).map(Work::new).collect()
+        works.values().filter_map(Weak::upgrade).map(Work).collect()
     }
 }

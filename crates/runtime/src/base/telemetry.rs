@@ -8,7 +8,6 @@ mod finished;
 mod hot_streams;
 mod jobs;
 mod metrics;
-mod minute;
 mod profiler;
 mod recorder;
 mod slow_commands;

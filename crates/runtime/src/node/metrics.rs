@@ -1,16 +1,13 @@
 use std::sync::OnceLock;
-use std::sync::atomic::Ordering;
 
 use catga_journal::FillLevel;
 use parking_lot::Mutex;
-use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 
 use crate::Node;
-use crate::base::metrics::{Metrics, gauge_value};
+use crate::base::metrics::{Family, Metrics, gauge_value};
 use crate::base::supervisor::WorkMetrics;
 use crate::node::applications::ApplicationMetrics;
 use crate::node::health::disk_space::free_disk_bytes;
@@ -22,21 +19,21 @@ type Table = Box<dyn Fn() -> Option<FillLevel> + Send + Sync>;
 pub(crate) struct Gauges {
     work: WorkMetrics,
     applied: Gauge,
-    behind: Family<NameLabel, Gauge>,
-    checkpointed: Family<NameLabel, Gauge>,
-    paused: Family<NameLabel, Gauge>,
-    owned: Family<NameLabel, Gauge>,
-    dead_letters: Family<NameLabel, Gauge>,
-    subscriber_behind: Family<NameLabel, Gauge>,
-    parked: Family<NameLabel, Gauge>,
-    held: Family<TableLabel, Gauge>,
-    held_most: Family<TableLabel, Gauge>,
+    behind: Family<Gauge>,
+    checkpointed: Family<Gauge>,
+    paused: Family<Gauge>,
+    owned: Family<Gauge>,
+    dead_letters: Family<Gauge>,
+    subscriber_behind: Family<Gauge>,
+    parked: Family<Gauge>,
+    held: Family<Gauge>,
+    held_most: Family<Gauge>,
     /// External tables.
     pub(super) tables: Mutex<Vec<Table>>,
     /// Registered if the node has a data directory.
     disk_free: OnceLock<Gauge>,
     /// Registered if the log is on the disk of the node.
-    slow_syncs: OnceLock<Family<ThresholdLabel, Counter>>,
+    slow_syncs: OnceLock<Family<Counter>>,
     /// Registered if the node has a certificate.
     certificate: OnceLock<CertificateMetrics>,
     /// Registered if the node has an import or an export.
@@ -46,21 +43,6 @@ pub(crate) struct Gauges {
 struct CertificateMetrics {
     expires: Gauge,
     refused: Gauge,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct NameLabel {
-    name: &'static str,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct TableLabel {
-    what: &'static str,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct ThresholdLabel {
-    at_least: String,
 }
 
 impl Gauges {
@@ -90,12 +72,8 @@ impl Gauges {
                 "subscriber_parked",
                 "Events that wait behind the dead letters of a subscriber, as reported by its owner",
             ),
-            held: metrics.add("held", "Entries in each bounded table or queue of the node", None),
-            held_most: metrics.add(
-                "held_most",
-                "Limits of the bounded tables and queues of the node",
-                None,
-            ),
+            held: family("held", "Entries in each bounded table or queue of the node"),
+            held_most: family("held_most", "Limits of the bounded tables and queues of the node"),
             work: metrics.register(WorkMetrics::new),
             tables: Mutex::default(),
             disk_free: OnceLock::new(),
@@ -120,32 +98,28 @@ impl Gauges {
         self.applied.set(gauge_value(node.position().offset.0));
         self.work.update(&node.0.commands.node.supervisor, &node.health().findings);
         for projection in node.projections() {
-            let name = projection.name;
-            self.behind.get_or_create(&NameLabel { name }).set(gauge_value(projection.behind));
+            let name = &[("name", projection.name)];
+            self.behind.set(name, projection.behind);
             if let Some(offset) = projection.checkpointed {
-                self.checkpointed.get_or_create(&NameLabel { name }).set(gauge_value(offset.0));
+                self.checkpointed.set(name, offset.0);
             }
         }
         for subscriber in node.subscribers() {
             let paused = matches!(subscriber.state, crate::SubscriberState::Paused { .. });
-            let name = subscriber.name;
-            self.paused.get_or_create(&NameLabel { name }).set(i64::from(paused));
-            self.owned.get_or_create(&NameLabel { name }).set(i64::from(subscriber.is_owner));
+            let name = &[("name", subscriber.name)];
+            self.paused.set(name, paused.into());
+            self.owned.set(name, subscriber.is_owner.into());
             // Zero on other nodes, so that the values can be summed over the cluster.
-            let known =
-                |count: usize| if subscriber.is_owner { gauge_value(count as u64) } else { 0 };
-            let dead_letters = self.dead_letters.get_or_create(&NameLabel { name });
-            dead_letters.set(known(subscriber.dead_letters));
-            self.subscriber_behind
-                .get_or_create(&NameLabel { name })
-                .set(gauge_value(subscriber.behind));
-            self.parked.get_or_create(&NameLabel { name }).set(known(subscriber.parked));
+            let known = |count: usize| if subscriber.is_owner { count as u64 } else { 0 };
+            self.dead_letters.set(name, known(subscriber.dead_letters));
+            self.subscriber_behind.set(name, subscriber.behind);
+            self.parked.set(name, known(subscriber.parked));
         }
         for held in node.held() {
-            let what = TableLabel { what: held.what };
-            self.held.get_or_create(&what).set(gauge_value(held.count as u64));
+            let what = &[("what", held.what)];
+            self.held.set(what, held.count as u64);
             if let Some(most) = held.most {
-                self.held_most.get_or_create(&what).set(gauge_value(most as u64));
+                self.held_most.set(what, most as u64);
             }
         }
         if let Some(bytes) = free_disk_bytes(node) {
@@ -156,8 +130,7 @@ impl Gauges {
         for (threshold, count) in node.0.context.journal.slow_syncs() {
             let add = || metrics.add("disk_slow_syncs", "Syncs of the log that took long", None);
             let family = self.slow_syncs.get_or_init(add);
-            let threshold = ThresholdLabel { at_least: format!("{threshold:?}") };
-            family.get_or_create(&threshold).inner().fetch_max(count, Ordering::Relaxed);
+            family.raise_to(&[("at_least", &format!("{threshold:?}"))], count);
         }
         if let Some(certificate) =
             node.0.commands.node.peers.as_ref().and_then(|it| it.certificate())

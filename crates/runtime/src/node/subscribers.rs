@@ -1,6 +1,7 @@
 //! What operators ask of subscribers and tables: their state, dead letters, pauses and handovers.
 
 use catga_core::{Fault, Position};
+use catga_host::BoxFuture;
 
 use super::Node;
 use crate::jobs::calls::origin;
@@ -81,7 +82,7 @@ impl Node {
         position: Position,
         index: u32,
     ) -> Result<(), Fault> {
-        self.request(subscriber, position, index, DeadLetterRequest::Retry).await
+        self.request(subscriber, (position, index), DeadLetterRequest::Retry, None).await
     }
 
     /// Requests that the dead letter at `position` and `index` is discarded. The events that wait behind it
@@ -101,7 +102,7 @@ impl Node {
         position: Position,
         index: u32,
     ) -> Result<(), Fault> {
-        self.request(subscriber, position, index, DeadLetterRequest::Discard).await
+        self.request(subscriber, (position, index), DeadLetterRequest::Discard, None).await
     }
 
     /// As [`retry_dead_letter`](Self::retry_dead_letter), but only if the dead letter still has this number of
@@ -116,8 +117,8 @@ impl Node {
         index: u32,
         attempts: u32,
     ) -> Result<(), Fault> {
-        let expected = Expected { attempts: Some(attempts) };
-        self.request_if(subscriber, (position, index), DeadLetterRequest::Retry, expected).await
+        let expected = Some(Expected { attempts: Some(attempts) });
+        self.request(subscriber, (position, index), DeadLetterRequest::Retry, expected).await
     }
 
     /// As [`discard_dead_letter`](Self::discard_dead_letter), but only if the dead letter is not being
@@ -132,8 +133,8 @@ impl Node {
         index: u32,
         attempts: Option<u32>,
     ) -> Result<(), Fault> {
-        let expected = Expected { attempts };
-        self.request_if(subscriber, (position, index), DeadLetterRequest::Discard, expected).await
+        let expected = Some(Expected { attempts });
+        self.request(subscriber, (position, index), DeadLetterRequest::Discard, expected).await
     }
 
     /// Lists the dead letters whose discard is among the last 1,000 requests for `subscriber`, as positions with
@@ -147,15 +148,11 @@ impl Node {
     ) -> Result<Vec<(Position, Option<u32>)>, Fault> {
         let position = |offset| self.0.context.position(offset);
         if let Some(table) = self.table_requests(subscriber) {
-            return Ok(table
-                .discarded()
-                .await?
-                .into_iter()
-                .map(|it| (position(it), None))
-                .collect());
+            let effects = table.discarded().await?;
+            return Ok(effects.iter().map(|it| (position(*it), None)).collect());
         }
         let events = self.subscriber_admin().discarded(subscriber).await?;
-        Ok(events.into_iter().map(|(offset, index)| (position(offset), Some(index))).collect())
+        Ok(events.iter().map(|&(offset, index)| (position(offset), Some(index))).collect())
     }
 
     /// Lists the subscribers and bridges that have a cursor, and that neither this node nor a running balanced node
@@ -207,33 +204,19 @@ impl Node {
         self.subscriber_admin().hand_over_subscriber(name, successor).await
     }
 
-    async fn request(
-        &self,
-        subscriber: &str,
-        position: Position,
-        index: u32,
+    fn request<'a>(
+        &'a self,
+        name: &'a str,
+        event: (Position, u32),
         request: DeadLetterRequest,
-    ) -> Result<(), Fault> {
-        match self.table_requests(subscriber) {
-            Some(table) => {
-                table.record(position, index, matches!(request, DeadLetterRequest::Discard)).await
+        expected: Option<Expected>,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(async move {
+            match self.table_requests(name) {
+                Some(table) => table.record(event, request, expected).await,
+                None => self.subscriber_admin().request(name, event, request, expected).await,
             }
-            None => self.subscriber_admin().request(subscriber, position, index, request).await,
-        }
-    }
-
-    async fn request_if(
-        &self,
-        subscriber: &str,
-        (position, index): (Position, u32),
-        request: DeadLetterRequest,
-        expected: Expected,
-    ) -> Result<(), Fault> {
-        let Some(table) = self.table_requests(subscriber) else {
-            let admin = self.subscriber_admin();
-            return admin.request_if(subscriber, (position, index), request, expected).await;
-        };
-        table.record_if((position, index), request, expected).await
+        })
     }
 
     fn subscriber_admin(&self) -> SubscriberAdmin<'_> {

@@ -16,14 +16,15 @@ use catga_core::{
     Context, Event, Fault, FaultCode, Offset, RecordedEvent, Stream, StreamKey, StreamName, Tag,
     Timestamp,
 };
-use catga_journal::{EventScan, Journal, PAGE_BYTES, Search};
+use catga_host::BoxFuture;
+use catga_journal::{EventScan, Journal, PAGE_BYTES};
 
 pub use self::live::LiveEvents;
 pub(crate) use self::past_state::DELIVERY_WITH_TX;
 pub use self::past_state::{At, PastState, StateError, StateHistory};
 use self::selection::{EventKind, Selection};
 use crate::HistoryCursor;
-use crate::base::context::check_incarnation;
+use crate::base::context::{NodeContext, check_incarnation};
 use crate::base::followers::Follower;
 use crate::command::Running;
 
@@ -139,6 +140,10 @@ impl Events {
         self
     }
 
+    fn context(&self) -> &NodeContext {
+        &self.node.commands().node
+    }
+
     fn go_on(&mut self, next: HistoryCursor) {
         let bound = if self.is_back { &mut self.before } else { &mut self.after };
         *bound = Some(next);
@@ -165,14 +170,17 @@ impl Events {
     /// # Errors
     /// When the history cannot be read, or a cursor belongs to another incarnation of the journal. When it is read
     /// backwards from a place that this node has not applied, and the node cannot catch up with a leader.
-    pub async fn page(&self, limit: usize) -> Result<EventPage, Fault> {
-        let (journal, host) =
-            (&*self.node.commands().node.journal, &self.node.commands().node.host);
+    pub fn page(&self, limit: usize) -> BoxFuture<'_, Result<EventPage, Fault>> {
+        Box::pin(self.read_page(limit))
+    }
+
+    async fn read_page(&self, limit: usize) -> Result<EventPage, Fault> {
+        let (journal, host) = (&*self.context().journal, &self.context().host);
         let limit = limit.clamp(1, PAGE_EVENTS);
         let (mut low, mut high) = self.range(journal)?;
         if self.is_back && self.before.is_some_and(|before| before.offset_upto() > high) {
             // The cursor may come from a node that is ahead, and no later page returns to the events in between.
-            let node = &self.node.commands().node;
+            let node = self.context();
             Box::pin(node.confirmed_head(node.limits.deadline)).await?;
             (low, high) = self.range(journal)?;
         }
@@ -182,7 +190,7 @@ impl Events {
         }
         let at = if self.is_back { high.next() } else { low };
         let bound = if self.is_back { self.before } else { self.after };
-        let mut next = bound.unwrap_or_else(|| self.node.commands().node.position(at).into());
+        let mut next = bound.unwrap_or_else(|| self.context().position(at).into());
         let is_end = |at: Offset| if self.is_back { at <= low.next() } else { at >= high };
         let (mut events, mut bytes, mut read) = (Vec::<RecordedEvent>::new(), 0, limit);
         let search = self.selection.search();
@@ -194,7 +202,11 @@ impl Events {
         scan.index = bound.and_then(|bound| bound.index_for(&scan));
         while !is_end(scan.at) {
             let mut found = Vec::new();
-            match skips.then(|| self.skip(journal, scan.at, (low, high), &search)) {
+            let skip = || match self.is_back {
+                true => journal.skip_before(scan.at, &search).max(low.next()),
+                false => journal.skip_after(scan.at, &search).min(high),
+            };
+            match skips.then(skip) {
                 Some(upto) if upto != scan.at => (scan.at, scan.index) = (upto, None),
                 _ => found = journal.scan(&mut scan, read).await?,
             }
@@ -241,10 +253,8 @@ impl Events {
     /// # Errors
     /// When a cursor belongs to another incarnation, as after a restore.
     pub fn check_places(&self) -> Result<(), Fault> {
-        let mut places = [self.after, self.before].into_iter().flatten();
-        places.try_for_each(|place| {
-            check_incarnation(&*self.node.commands().node.journal, place.position())
-        })
+        let check = |it: HistoryCursor| check_incarnation(&*self.context().journal, it.position());
+        self.after.map_or(Ok(()), check).and(self.before.map_or(Ok(()), check))
     }
 
     /// Checks that the tenant of `reader` may read `stream`; called by a server that has admitted the reader.
@@ -273,20 +283,6 @@ impl Events {
         }
     }
 
-    /// Skips effects in `(low, high]` that have no matching event.
-    fn skip(
-        &self,
-        journal: &dyn Journal,
-        at: Offset,
-        (low, high): (Offset, Offset),
-        search: &Search,
-    ) -> Offset {
-        match self.is_back {
-            true => journal.skip_before(at, search).max(low.next()),
-            false => journal.skip_after(at, search).min(high),
-        }
-    }
-
     fn has(&self, event: &RecordedEvent, after: Option<HistoryCursor>) -> bool {
         after.is_none_or(|after| after.is_before(&event.meta))
             && self.before.is_none_or(|before| before.is_after(&event.meta))
@@ -301,7 +297,7 @@ impl Events {
         if self.before.is_some_and(|before| before.offset_upto() < next) {
             return false;
         }
-        let node = &self.node.commands().node;
+        let node = self.context();
         let (Some(stream), None) = (&self.selection.stream, self.before) else {
             return node.journal.applied().reach(next).await;
         };

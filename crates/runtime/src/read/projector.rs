@@ -11,7 +11,6 @@ mod forced_pace;
 mod refolding;
 mod restoring;
 
-use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
@@ -78,13 +77,8 @@ pub(crate) struct Projector {
 impl Projector {
     pub(crate) fn new<P: Projection>(cell: Arc<ViewCell<P>>) -> Self {
         let provenance = Arc::new(Provenance::of_projection::<P>());
-        Self {
-            cell,
-            folded: Arc::default(),
-            provenance,
-            checkpointer: Arc::default(),
-            is_refolding: Arc::default(),
-        }
+        let (folded, checkpointer, is_refolding) = Default::default();
+        Self { cell, folded, provenance, checkpointer, is_refolding }
     }
 
     pub(crate) fn name(&self) -> &'static str {
@@ -153,7 +147,7 @@ impl Projector {
                         work.advanced();
                     }
                     let range = (folded, page.upto);
-                    let has_forgotten = self.provenance.has_forgotten(&**journal, range, &wants);
+                    let has_forgotten = self.provenance.forgotten.any(&**journal, range, &wants);
                     check.view_page(&**journal, folded, has_forgotten).await;
                     if let Some(checkpointer) = self.checkpointer.get() {
                         checkpointer.folded(&page.events, page.upto.0 - folded.0);
@@ -178,11 +172,7 @@ impl Projector {
                     host.sleep(work.failed(&fault)).await;
                 }
                 Err(fault) => {
-                    let position = Position {
-                        incarnation: journal.incarnation(),
-                        partition: 0,
-                        offset: folded.next(),
-                    };
+                    let position = commands.node.position(folded.next());
                     return self.quarantine(position, fault.to_string());
                 }
             }
@@ -308,9 +298,8 @@ impl Projections {
 
     /// Writes the last checkpoints, once the projections have stopped.
     pub(crate) async fn finish(&self, host: &Arc<dyn Host>) {
-        let checkpointers = self.0.iter().filter_map(|projector| projector.checkpointer.get());
         let mut tasks: Vec<_> =
-            checkpointers.filter_map(|checkpointer| checkpointer.finish(host)).collect();
+            self.0.iter().filter_map(|it| it.checkpointer.get()?.finish(host)).collect();
         let written = async {
             for task in &mut tasks {
                 task.await;
@@ -336,38 +325,34 @@ impl Projections {
                 version: projector.cell.version(),
                 position: Position { incarnation: journal.incarnation(), partition: 0, offset },
                 behind: applied.0.saturating_sub(offset.0),
-                checkpointed: projector
-                    .checkpointer
-                    .get()
-                    .and_then(|checkpointer| checkpointer.checkpointed()),
+                checkpointed: projector.checkpointer.get().and_then(|it| it.checkpointed()),
                 quarantined: projector.cell.quarantined().cloned(),
             }
         };
         self.0.iter().map(status).collect()
     }
 
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = Finding> {
-        let failing = self.0.iter().filter_map(|projector| match projector.cell.quarantined() {
-            Some(why) => {
-                let (name, position) = (why.projection, why.position);
-                let message = format!("projection `{name}` stopped at {position}: {}; correct the fold and restart the node", why.reason);
-                Some(FindingCode::ProjectionStopped.finding(message).with("projection", name))
+    pub(crate) fn warnings(&self) -> Vec<Finding> {
+        let mut found = Vec::new();
+        for projector in &self.0 {
+            if let Some(Quarantined { projection, position, reason }) = projector.cell.quarantined()
+            {
+                let message = format!(
+                    "projection `{projection}` stopped at {position}: {reason}; correct the fold and restart the node"
+                );
+                let finding = FindingCode::ProjectionStopped.finding(message);
+                found.push(finding.with("projection", projection));
+            } else if let Some(checkpointer) = projector.checkpointer.get() {
+                found.extend(checkpointer.warning());
             }
-            None => projector.checkpointer.get().and_then(|checkpointer| checkpointer.warning()),
-        });
-        let failing = failing.chain(self.0.iter().filter_map(Projector::refolding));
-        failing.chain(self.0.iter().flat_map(|projector| projector.provenance.findings()))
+        }
+        self.0.iter().for_each(|projector| found.extend(projector.refolding()));
+        self.0.iter().for_each(|projector| projector.provenance.add_findings(&mut found));
+        found
     }
 }
 
-impl fmt::Debug for Projector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Projector")
-            .field("name", &self.name())
-            .field("folded", &self.folded)
-            .finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Projector { folded, .. });
 
 #[cfg(test)]
 mod tests {

@@ -16,6 +16,7 @@ use std::panic::catch_unwind;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
+use catga_core::sorted::VecSet;
 use catga_core::{
     EventVisitor, Fault, Offset, Projection, RecordedEvent, Stream, StreamEvent, StreamPlace,
     TableProjection,
@@ -28,9 +29,9 @@ pub(crate) use self::forgotten::ForgottenEvents;
 pub(crate) use self::proof::Proof;
 pub(crate) use self::statement_ranges::StatementRanges;
 pub(crate) use self::statements::StatementDigest;
-use crate::base::race::yield_now;
+use crate::base::misses::Wants;
 use crate::base::stamp::stamp;
-use crate::read::read_upto::read_upto;
+use crate::read::search::{find_event, read_upto};
 
 /// The most events of one read from the journal.
 const PAGE: usize = 1024;
@@ -52,7 +53,7 @@ pub(crate) struct Provenance {
     state_digest: Option<StateDigest>,
     /// The ids of the doubts that the program accepts. Each node may have another one.
     accept: &'static str,
-    forgotten: ForgottenEvents,
+    pub(crate) forgotten: ForgottenEvents,
     /// False if the view is complete without forgotten events.
     needs_forgotten: bool,
     /// What the view lacks. It is stored in the proof, so it lasts until the view is rebuilt.
@@ -81,19 +82,11 @@ pub(crate) enum Origin {
 
 /// Collects the categories of a view's events.
 #[derive(Default)]
-struct Categories(Vec<&'static str>);
-
-impl Categories {
-    fn add(&mut self, category: &'static str) {
-        if !self.0.contains(&category) {
-            self.0.push(category);
-        }
-    }
-}
+struct Categories(VecSet<&'static str>);
 
 impl EventVisitor for Categories {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
-        self.add(E::Stream::CATEGORY);
+        self.0.insert(E::Stream::CATEGORY);
     }
 }
 
@@ -125,12 +118,8 @@ macro_rules! provenance {
 impl Provenance {
     pub(crate) fn of_projection<P: Projection>() -> Self {
         let saved = || catch_unwind(|| P::default().save().ok()?).ok()?;
-        provenance!(
-            "projection",
-            P,
-            P::STATE_DIGEST,
-            P::STATE_DIGEST.and_then(|digest| Some(digest(&saved()?)))
-        )
+        let default_digest = P::STATE_DIGEST.and_then(|digest| Some(digest(&saved()?)));
+        provenance!("projection", P, P::STATE_DIGEST, default_digest)
     }
 
     pub(crate) fn of_table<T: TableProjection>() -> Self {
@@ -171,9 +160,10 @@ impl Provenance {
             return Origin::OtherJournal;
         }
         let Some(proof) = proof else { return Origin::Same };
-        let removed =
-            proof.events.iter().map(String::as_str).filter(|name| !self.events.contains(name));
-        let differing: Vec<_> = self.added_since(proof).chain(removed.clone()).collect();
+        let mut differing: Vec<_> = proof.events.iter().map(String::as_str).collect();
+        differing.retain(|name| !self.events.contains(name));
+        let removed = differing.len();
+        differing.extend(self.added_since(proof));
         let range = (Offset::ZERO, offset);
         let differs = |event: &RecordedEvent| differing.contains(&&*event.name);
         let has_other_folds = match self.first_named(journal, range, &differing).await {
@@ -183,7 +173,7 @@ impl Provenance {
             // one has no name, so that is only a doubt.
             Ok(None) => {
                 let gone = proof.fold_hashes.iter().filter(|it| !self.fold_hashes.contains(it));
-                gone.count() > removed.count()
+                gone.count() > removed
                     || self.needs_forgotten(journal, range, &differs).await != Ok(false)
             }
             Err(_) => true,
@@ -210,7 +200,7 @@ impl Provenance {
         let is_foreign = |event: &RecordedEvent| {
             !self.events.contains(&&*event.name) && !self.forgotten.watches(&event.meta.stream)
         };
-        read_upto(journal, (stored, needed), &Filter::All, is_foreign).await
+        read_upto(journal, (stored, needed), &Filter::All, &is_foreign).await
     }
 
     /// Checks the `range` that another node has folded into shared rows: its release may skip events of this one.
@@ -220,8 +210,7 @@ impl Provenance {
         range: (Offset, Offset),
         proof: &Proof,
     ) -> Result<(), Fault> {
-        let added: Vec<_> = self.added_since(proof).collect();
-        if let Some(name) = self.first_named(journal, range, &added).await? {
+        if let Some(name) = self.first_named(journal, range, &self.added_since(proof)).await? {
             self.set_lacks(format!(
                 "events `{name}`, which another release has skipped; raise its version"
             ));
@@ -234,48 +223,31 @@ impl Provenance {
         &self,
         journal: &dyn Journal,
         range: (Offset, Offset),
-        wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
+        wants: Wants<'_>,
     ) -> Result<bool, Fault> {
         Ok(self.needs_forgotten && self.forgotten.any(journal, range, wants).await?)
     }
 
-    /// As [`needs_forgotten`](Self::needs_forgotten), also for a view that is complete without them.
-    pub(crate) async fn has_forgotten(
-        &self,
-        journal: &dyn Journal,
-        range: (Offset, Offset),
-        wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
-    ) -> Result<bool, Fault> {
-        self.forgotten.any(journal, range, wants).await
-    }
-
     /// The events that these folds take, and those of `proof` did not.
-    fn added_since<'a>(&self, proof: &'a Proof) -> impl Iterator<Item = &'a str> {
-        let events: &'a [&'a str] = self.events;
-        events.iter().copied().filter(|name| !proof.events.iter().any(|it| it == name))
+    fn added_since(&self, proof: &Proof) -> Vec<&'static str> {
+        let mut added = self.events.to_vec();
+        added.retain(|name| !proof.events.iter().any(|it| it == name));
+        added
     }
 
     /// The name of the first event in `(after, upto]` that has one of `names`.
     async fn first_named(
         &self,
         journal: &dyn Journal,
-        (mut after, upto): (Offset, Offset),
+        (after, upto): (Offset, Offset),
         names: &[&str],
     ) -> Result<Option<String>, Fault> {
         let are_own = names.iter().all(|name| self.events.contains(name));
         let filter = if are_own { Filter::Names(self.events) } else { Filter::All };
-        while after < upto && !names.is_empty() {
-            let page = journal.page(after, &filter, PAGE).await?;
-            let mut events = page.events.iter().take_while(|it| it.meta.position.offset <= upto);
-            if let Some(event) = events.find(|event| names.contains(&&*event.name)) {
-                return Ok(Some(event.name.to_string()));
-            }
-            if page.upto <= after {
-                break;
-            }
-            after = page.upto;
-            yield_now().await;
-        }
-        Ok(None)
+        let end = if names.is_empty() { after } else { upto };
+        let wants =
+            |it: &RecordedEvent| it.meta.position.offset <= upto && names.contains(&&*it.name);
+        let (found, _) = find_event(journal, (after, end), (&filter, PAGE), &wants).await?;
+        Ok(found.map(|event| event.name.to_string()))
     }
 }

@@ -155,15 +155,10 @@ impl Subscription {
         let target =
             SubscriptionTarget::Subscriber(Box::new(LayeredSubscriber { subscriber, layers }));
         let events = <H::Event as Event>::NAMES;
-        let (from, on_failure, attempt_timeout) = (H::FROM, H::ON_FAILURE, H::ATTEMPT_TIMEOUT);
-        Self {
-            categories: <H::Event as Event>::CATEGORIES,
-            from,
-            on_failure,
-            attempt_timeout,
-            views,
-            ..Self::of(H::NAME, H::EACH, events, target)
-        }
+        let mut this = Self::of(H::NAME, H::EACH, events, target);
+        (this.from, this.on_failure, this.views) = (H::FROM, H::ON_FAILURE, views);
+        (this.categories, this.attempt_timeout) = (H::Event::CATEGORIES, H::ATTEMPT_TIMEOUT);
+        this
     }
 
     fn of(
@@ -207,6 +202,10 @@ impl Subscription {
             // `Each` is non-exhaustive, but core and runtime have the same version.
             _ => NodeSubscriber::run(&self, &commands, now).await,
         }
+    }
+
+    fn siblings(&self) -> &[String] {
+        self.siblings.get().map_or(&[], Vec::as_slice)
     }
 
     /// The cursor of a new subscriber, with the journal at `now`.
@@ -253,20 +252,14 @@ impl Subscription {
     }
 
     fn running(&self) {
-        self.set(|status| status.state = SubscriberState::Running);
+        self.status.lock().state = SubscriberState::Running;
     }
 
     fn retrying(&self, event: &RecordedEvent, attempt: u32, error: &str) {
         let position = event.meta.position;
         tracing::warn!(subscriber = self.name, %position, attempt, error, "delivery failed");
         let error = error.to_owned();
-        self.set(|status| {
-            status.state = SubscriberState::Retrying { attempts: attempt, error };
-        });
-    }
-
-    fn set(&self, change: impl FnOnce(&mut SubscriberStatus)) {
-        change(&mut self.status.lock());
+        self.status.lock().state = SubscriberState::Retrying { attempts: attempt, error };
     }
 }
 
@@ -323,9 +316,12 @@ impl Subscriptions {
     }
 
     pub(crate) fn warnings(&self) -> Vec<Finding> {
-        let warnings =
-            self.all.iter().flat_map(|subscription| subscription.status.lock().warnings());
-        warnings.chain(self.cursors.warnings()).collect()
+        let mut found = Vec::new();
+        for subscription in &self.all {
+            found.extend(subscription.status.lock().warnings());
+        }
+        self.cursors.all.iter().for_each(|cursor| found.extend(cursor.warning()));
+        found
     }
 
     pub(crate) fn resume(&self, name: &str) -> bool {

@@ -25,7 +25,6 @@ mod stop;
 mod transaction;
 mod varying;
 
-use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -39,6 +38,7 @@ use catga_journal::{Journal, Watermark};
 use parking_lot::Mutex;
 
 use self::dead_letters::DeadLetters;
+use self::notes::REBUILD;
 pub(crate) use self::opening::open;
 pub(crate) use self::projector::TableProjector;
 use self::queries::Queries;
@@ -89,7 +89,7 @@ pub(crate) struct TableState {
     /// How another program has changed the rows.
     foreign_change: Mutex<Option<String>>,
     writes_outside: Mutex<Option<Finding>>,
-    varying: Arc<VaryingSql>,
+    varying: VaryingSql,
     /// Set once the database is open.
     queries: OnceLock<Queries>,
 }
@@ -115,7 +115,7 @@ impl TableState {
             dead_letters: Mutex::default(),
             foreign_change: Mutex::default(),
             writes_outside: Mutex::default(),
-            varying: Arc::new(VaryingSql::new(T::SCHEMA, T::STATEMENTS, T::ACCEPT)),
+            varying: VaryingSql::new(T::SCHEMA, T::STATEMENTS, T::ACCEPT),
             queries: OnceLock::new(),
         }
     }
@@ -165,37 +165,32 @@ impl TableState {
         self.stored.store(offset.0, Ordering::Release);
     }
 
-    fn findings(&self) -> impl Iterator<Item = Finding> {
+    fn add_findings(&self, found: &mut Vec<Finding>) {
         let name = self.definition.name;
-        let stopped = self.stopped.get().map(|why| {
+        if let Some(why) = self.stopped.get() {
             let message = format!("table `{name}` stopped at {}: {}", why.position, why.reason);
-            FindingCode::TableStopped.finding(message).with("table", name)
-        });
-        let dead_letters = self.dead_letters().finding(name);
-        let changed = self.foreign_change.lock().as_ref().map(|how| {
-            let message =
-                format!("table `{name}` may be wrong: {how}; otherwise {}", notes::REBUILD);
-            FindingCode::ViewUnproven.finding(message).with("table", name)
-        });
-        let outside = self.writes_outside.lock().clone();
-        let own = [stopped, dead_letters, changed, outside, self.varying.finding(name)];
-        own.into_iter().flatten().chain(self.provenance.findings())
+            found.push(FindingCode::TableStopped.finding(message).with("table", name));
+        }
+        found.extend(self.dead_letters().finding(name));
+        if let Some(how) = &*self.foreign_change.lock() {
+            let message = format!("table `{name}` may be wrong: {how}; otherwise {REBUILD}");
+            found.push(FindingCode::ViewUnproven.finding(message).with("table", name));
+        }
+        found.extend(self.writes_outside.lock().clone());
+        found.extend(self.varying.finding(name));
+        self.provenance.add_findings(found);
     }
 }
 
 impl ReadTable for TableState {
     fn query(&self, query: TableQuery) -> TableFuture<'_, Result<RowSet, Fault>> {
         Box::pin(async move {
-            match self.queries.get() {
-                Some(queries) => queries.run(query).await,
-                None => Err(Fault::new(
-                    FaultCode::Starting,
-                    format!(
-                        "table `{}` is not open before the node has started",
-                        self.definition.name
-                    ),
-                )),
+            if let Some(queries) = self.queries.get() {
+                return queries.run(query).await;
             }
+            let name = self.definition.name;
+            let message = format!("table `{name}` is not open before the node has started");
+            Err(Fault::new(FaultCode::Starting, message))
         })
     }
 
@@ -236,8 +231,7 @@ impl Tables {
 
     /// Closes the databases, once the projectors have stopped.
     pub(crate) async fn close(&self, host: &Arc<dyn Host>) {
-        let queries = self.0.iter().filter_map(|table| table.queries.get());
-        let stores: Vec<_> = queries.filter_map(Queries::close).collect();
+        let stores: Vec<_> = self.0.iter().filter_map(|it| it.queries.get()?.close()).collect();
         if stores.is_empty() {
             return;
         }
@@ -269,17 +263,11 @@ impl Tables {
         self.0.iter().map(|table| (table.definition.name, table.dead_letters().counts().0))
     }
 
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = Finding> {
-        self.0.iter().flat_map(|table| table.findings())
+    pub(crate) fn warnings(&self) -> Vec<Finding> {
+        let mut found = Vec::new();
+        self.0.iter().for_each(|table| table.add_findings(&mut found));
+        found
     }
 }
 
-impl fmt::Debug for TableState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TableState")
-            .field("table", &self.definition.name)
-            .field("folded", &self.folded)
-            .field("stopped", &self.stopped.get())
-            .finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(TableState { folded, .. });

@@ -153,7 +153,7 @@ impl ViewStore {
 
     fn read_proof_at(&self, path: &Path) -> Result<Option<Proof>, ReadError> {
         let found = read_whole(&*self.0.files, path, FileKind::View)?;
-        Ok(found.map(|(_, content)| Proof::decode(content)).transpose()?)
+        Ok(found.map(|(_, content)| Proof::decode(&*content)).transpose()?)
     }
 
     /// Replaces the proof. It has a file of its own, so that earlier releases can read the checkpoint. Blocks.

@@ -1,9 +1,5 @@
 //! What the table declares about each finding.
 
-use std::collections::BTreeMap;
-
-use catga_core::Timestamp;
-
 use super::table::DECLARATIONS;
 use crate::{Finding, FindingClass, FindingCode};
 
@@ -68,16 +64,17 @@ impl FindingCode {
     }
 
     /// A finding with this code and its class.
+    #[inline(never)]
     pub fn finding(self, message: impl Into<String>) -> Finding {
         let Declaration { code, class, .. } = DECLARATIONS[self as usize];
-        let (parameters, since) = (BTreeMap::new(), Timestamp::from_millis(0));
-        let is_blocking = class == FindingClass::NotReady;
-        Finding { code, class, parameters, message: message.into(), since, is_blocking }
+        let mut finding = Finding::new(code, message);
+        (finding.class, finding.is_blocking) = (class, class == FindingClass::NotReady);
+        finding
     }
 
     /// True if a viewer may see this `parameter` of a finding with `code`.
     pub fn is_public(code: &str, parameter: &str) -> bool {
-        let mut declared = Declaration::of(code).into_iter().flat_map(|it| it.parameters);
-        declared.any(|(visibility, name)| *name == parameter && visibility.trim() == "pub")
+        let declared = Declaration::of(code).map_or(&[][..], |it| it.parameters);
+        declared.iter().any(|(visibility, name)| *name == parameter && visibility.trim() == "pub")
     }
 }

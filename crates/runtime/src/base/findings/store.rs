@@ -57,11 +57,13 @@ impl FindingStore {
 
     /// The findings that have not ended. Raised ones keep the order of their first cases.
     pub fn current(&self) -> Vec<Finding> {
-        let checked = Vec::from_iter(self.checked.lock().values().flatten().cloned());
+        let mut all = Vec::new();
+        self.checked.lock().values().for_each(|found| all.extend_from_slice(found));
         let expires = |code| Declaration::of(code).is_some_and(|it| it.lifetime == Lifetime::Day);
         let (now, mut raised) = (self.host.now(), self.raised.lock());
         raised.retain(|(it, at)| now < *at + DAY || !expires(it.code));
-        checked.into_iter().chain(raised.iter().map(|(it, _)| it.clone())).collect()
+        raised.iter().for_each(|(it, _)| all.push(it.clone()));
+        all
     }
 }
 

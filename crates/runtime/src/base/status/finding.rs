@@ -54,6 +54,7 @@ impl Finding {
 
     /// Adds a parameter. It should name the subject: a finding whose parameters change counts as a new one.
     #[must_use]
+    #[inline(never)]
     pub fn with(mut self, parameter: &'static str, value: impl fmt::Display) -> Self {
         self.parameters.insert(parameter, value.to_string());
         self

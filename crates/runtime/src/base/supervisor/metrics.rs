@@ -1,18 +1,16 @@
-use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 
 use super::Supervisor;
 use crate::Finding;
-
-type ByWork = Family<[(&'static str, String); 2], Gauge>;
+use crate::base::metrics::Family;
 
 /// The metrics of background work and of findings.
 #[derive(Debug, Default)]
 pub(crate) struct WorkMetrics {
-    waited: ByWork,
-    stalled: ByWork,
-    findings: Family<[(&'static str, &'static str); 1], Gauge>,
+    waited: Family<Gauge>,
+    stalled: Family<Gauge>,
+    findings: Family<Gauge>,
 }
 
 impl WorkMetrics {
@@ -30,14 +28,13 @@ impl WorkMetrics {
         self.waited.clear();
         self.stalled.clear();
         for work in supervisor.all() {
-            let waited = i64::try_from(work.waited().as_secs()).unwrap_or(i64::MAX);
-            self.waited.get_or_create(&work.labels()).set(waited);
-            self.stalled.get_or_create(&work.labels()).set(i64::from(work.is_stalled()));
+            self.waited.set(&work.labels(), work.waited().as_secs());
+            self.stalled.set(&work.labels(), work.is_stalled().into());
         }
         self.findings.clear();
         for finding in findings {
             let count = findings.iter().filter(|other| other.code == finding.code).count();
-            self.findings.get_or_create(&[("code", finding.code)]).set(count as i64);
+            self.findings.set(&[("code", finding.code)], count as u64);
         }
     }
 }

@@ -101,26 +101,28 @@ impl Streaks {
 
     /// Notes that an attempt has a result.
     pub(crate) fn end(&self, subject: Subject<'_>) {
-        self.retain(|it| it.subject() != subject);
+        self.retain(&|it| it.subject() != subject);
     }
 
     /// Forgets all, since another node may run the jobs.
     pub(crate) fn clear(&self) {
-        self.retain(|_| false);
+        self.retain(&|_| false);
     }
 
     pub(super) fn findings(&self, now: Duration) -> Vec<Finding> {
-        self.retain(|it| now.saturating_sub(it.next_turn) < KEPT_FOR);
+        self.retain(&|it| now.saturating_sub(it.next_turn) < KEPT_FOR);
         let all = self.all.lock();
-        let mut found: Vec<_> = all.iter().filter_map(|it| Some((it, it.finding(now)?))).collect();
+        let mut streaks = Vec::from_iter(all.iter());
         // The sends of a command have one finding, about all of them if possible.
-        sort_by_key(&mut found, |&(it, _)| &it.send);
-        let mut shown = VecSet::new();
-        found.retain(|&(it, _)| shown.insert((&it.command, &it.step)));
-        found.into_iter().map(|(_, finding)| finding).collect()
+        sort_by_key(&mut streaks, |&it| &it.send);
+        let (mut shown, mut found) = (VecSet::new(), Vec::new());
+        for it in &streaks {
+            found.extend(it.finding(now).filter(|_| shown.insert((&it.command, &it.step))));
+        }
+        found
     }
 
-    fn retain(&self, keeps: impl Fn(&Streak) -> bool) {
+    fn retain(&self, keeps: &dyn Fn(&Streak) -> bool) {
         if self.has_any() {
             let mut all = self.all.lock();
             all.retain(keeps);
@@ -146,12 +148,8 @@ impl Streak {
         let message =
             format!("{subject} has not succeeded in any attempt for {seconds} s: {error}");
         let kind = if self.step.is_some() { WorkKind::Saga } else { WorkKind::Send };
-        Some(
-            FindingCode::WorkFailing
-                .finding(message)
-                .with("kind", kind.word())
-                .with("name", &self.command),
-        )
+        let finding = FindingCode::WorkFailing.finding(message);
+        Some(finding.with("kind", kind.word()).with("name", &self.command))
     }
 }
 

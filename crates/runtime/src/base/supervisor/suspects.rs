@@ -27,7 +27,7 @@ use super::Interrupted;
 const FILE: &str = "attempts";
 
 /// The attempts of each piece of work that are written down after a crash. Unfinished items come first after a start.
-const PROBATION_ATTEMPTS: u32 = 16_384;
+pub(super) const PROBATION_ATTEMPTS: u32 = 16_384;
 
 /// An item that was running at this many crashes runs without other such items.
 const CRASHES_ALONE: u16 = 2;
@@ -61,10 +61,6 @@ struct Notes {
     slots: usize,
 }
 
-/// The number of attempts that a piece of work must still write down.
-#[derive(Debug)]
-pub(super) struct Probation(AtomicU32);
-
 /// An attempt that must be written down before it begins.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Suspicion {
@@ -92,20 +88,15 @@ impl Suspects {
         Self { files, path, notes: notes.map(Mutex::new), alone: tokio::sync::Mutex::new(()) }
     }
 
-    pub(super) fn probation(&self) -> Probation {
-        Probation(AtomicU32::new(PROBATION_ATTEMPTS))
+    pub(super) fn follows_crash(&self) -> bool {
+        self.notes.is_some()
     }
 
     /// None if the attempt at `item` need not be written down.
-    pub(super) fn suspicion(
-        &self,
-        probation: &Probation,
-        item: impl FnOnce() -> u64,
-    ) -> Option<Suspicion> {
-        let notes = self.notes.as_ref()?;
-        let (item, relaxed) = (item(), Ordering::Relaxed);
+    pub(super) fn suspicion(&self, probation: &AtomicU32, item: u64) -> Option<Suspicion> {
+        let (notes, relaxed) = (self.notes.as_ref()?, Ordering::Relaxed);
         let crashes = notes.lock().inherited.get(&item).map_or(0, |(_, crashes)| *crashes);
-        let is_early = probation.0.fetch_update(relaxed, relaxed, |it| it.checked_sub(1)).is_ok();
+        let is_early = probation.fetch_update(relaxed, relaxed, |it| it.checked_sub(1)).is_ok();
         (is_early || crashes > 0).then_some(Suspicion { item, crashes })
     }
 

@@ -1,6 +1,7 @@
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use catga_core::CatchPanic;
@@ -9,7 +10,7 @@ use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::ages::Ages;
-use super::suspects::{Noted, Probation, Suspicion};
+use super::suspects::{Noted, PROBATION_ATTEMPTS, Suspicion};
 use super::{Attempt, Interrupted, Supervisor};
 use crate::base::race::unless;
 use crate::base::telemetry::Timed;
@@ -63,14 +64,15 @@ impl WorkKind {
 
 /// The handle by which one piece of background work is supervised.
 #[derive(Clone, Debug)]
-pub(crate) struct Work(Arc<WorkState>);
+pub(crate) struct Work(pub(super) Arc<WorkState>);
 
 #[derive(Debug)]
 pub(super) struct WorkState {
     supervisor: Arc<Supervisor>,
     kind: WorkKind,
     name: String,
-    probation: Probation,
+    /// The number of attempts that it must still write down.
+    probation: AtomicU32,
     progress: Mutex<Progress>,
 }
 
@@ -106,16 +108,12 @@ impl Progress {
 impl WorkState {
     pub(super) fn new(supervisor: &Arc<Supervisor>, kind: WorkKind, name: &str) -> Arc<Self> {
         let (supervisor, name) = (Arc::clone(supervisor), name.to_owned());
-        let probation = supervisor.suspects.probation();
+        let probation = AtomicU32::new(PROBATION_ATTEMPTS);
         Arc::new(Self { supervisor, kind, name, probation, progress: Mutex::default() })
     }
 }
 
 impl Work {
-    pub(super) fn new(state: Arc<WorkState>) -> Self {
-        Self(state)
-    }
-
     /// Says whether there is work to do. A running attempt and an outage count as such too.
     pub(crate) fn set_waiting(&self, is_waiting: bool) {
         self.change(|progress| progress.is_waiting = is_waiting);
@@ -172,7 +170,7 @@ impl Work {
         time_limit: Duration,
         code: impl Future<Output = T>,
     ) -> Result<T, Interrupted> {
-        let (_attempt, turn) = self.admit(item).await?;
+        let (_attempt, turn) = self.admit_suspected(self.suspicion(item)).await?;
         let attempt = timeout(&*self.0.supervisor.host, time_limit, CatchPanic::new(code));
         match unless(turn, attempt).await.expect("passing the turn never ends") {
             Ok(done) => done.map_err(Interrupted::Panicked),
@@ -192,12 +190,19 @@ impl Work {
 
     /// Begins an [`attempt`](Self::attempt) that the caller runs itself. Beside it, the caller polls the returned
     /// future, which passes the turn to the next suspect and never ends.
-    pub(crate) async fn admit(
+    pub(crate) fn admit(
         &self,
         item: impl Hash,
+    ) -> impl Future<Output = Result<(Attempt, impl Future<Output = ()> + Send), Interrupted>> + Send
+    {
+        self.admit_suspected(self.suspicion(item))
+    }
+
+    async fn admit_suspected(
+        &self,
+        suspicion: Option<Suspicion>,
     ) -> Result<(Attempt, impl Future<Output = ()> + Send), Interrupted> {
         let supervisor = &*self.0.supervisor;
-        let suspicion = self.suspicion(item);
         if self.is_held() {
             std::future::pending::<()>().await;
         }
@@ -254,11 +259,18 @@ impl Work {
 
     /// None if the attempt need not be written down.
     fn suspicion(&self, item: impl Hash) -> Option<Suspicion> {
-        self.0.supervisor.suspects.suspicion(&self.0.probation, || {
-            let mut hasher = Xxh3Default::new();
-            (self.0.kind.word(), &self.0.name, item).hash(&mut hasher);
-            hasher.finish()
-        })
+        if !self.0.supervisor.suspects.follows_crash() {
+            return None;
+        }
+        self.suspicion_of(&|hasher| item.hash(hasher))
+    }
+
+    #[cold]
+    fn suspicion_of(&self, hash_item: &dyn Fn(&mut Xxh3Default)) -> Option<Suspicion> {
+        let mut hasher = Xxh3Default::new();
+        (self.0.kind.word(), &self.0.name).hash(&mut hasher);
+        hash_item(&mut hasher);
+        self.0.supervisor.suspects.suspicion(&self.0.probation, hasher.finish())
     }
 
     fn is_held(&self) -> bool {
@@ -292,8 +304,8 @@ impl Work {
         self.waited() >= self.0.supervisor.stall_wait
     }
 
-    pub(super) fn labels(&self) -> [(&'static str, String); 2] {
-        [("kind", self.0.kind.word().to_owned()), ("name", self.0.name.clone())]
+    pub(super) fn labels(&self) -> [(&'static str, &str); 2] {
+        [("kind", self.0.kind.word()), ("name", &self.0.name)]
     }
 
     /// None after a single failure, such as when a server closes an idle connection.
@@ -314,7 +326,7 @@ impl Work {
             }
             _ => return None,
         };
-        Some(self.labels().into_iter().fold(finding, |it, (label, value)| it.with(label, value)))
+        Some(finding.with("kind", self.0.kind.word()).with("name", &self.0.name))
     }
 }
 

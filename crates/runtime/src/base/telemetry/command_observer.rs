@@ -101,7 +101,9 @@ impl CommandObserver {
         let start = command.started + before + elsewhere / 2;
         let mut span = open.end(self.message, start, stages.total());
         (span.kind, span.node) = (SpanKind::Server, Some(node.clone()));
-        [span].into_iter().chain(self.stage_spans(open, start, stages, Some(node))).collect()
+        let mut spans = self.stage_spans(open, start, stages, Some(node));
+        spans.insert(0, span);
+        spans
     }
 
     fn stage_spans(
@@ -110,13 +112,15 @@ impl CommandObserver {
         mut start: Duration,
         stages: &Stages,
         node: Option<&NodeName>,
-    ) -> impl Iterator<Item = Span> {
-        stages.iter().filter_map(move |(name, took)| {
-            let mut span = self.tracer.open_child(Some(parent.trace()))?.end(name, start, took);
-            span.node = node.cloned();
-            start += took;
-            Some(span)
-        })
+    ) -> Vec<Span> {
+        let mut spans = Vec::new();
+        for &(name, took) in &stages.taken() {
+            let Some(open) = self.tracer.open_child(Some(parent.trace())) else { continue };
+            let mut span = open.end(name, start, took);
+            (span.node, start) = (node.cloned(), start + took);
+            spans.push(span);
+        }
+        spans
     }
 }
 

@@ -6,12 +6,13 @@ use catga_core::StreamName;
 use catga_core::sorted::{VecMap, sort_by_key};
 use parking_lot::Mutex;
 
-use super::minute::LastMinute;
 use crate::base::context::NodeContext;
 use crate::base::error_texts::ErrorWatch;
 
 /// The most streams in a part of the minute. A full part keeps its hotter half.
 const STREAMS_MAX: usize = 256;
+const PART_SECONDS: u64 = 10;
+const PARTS: u64 = 6;
 
 /// What commands queue for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,11 +54,14 @@ impl Contention {
     }
 }
 
+/// The parts of the last minute, oldest first. The newest is incomplete.
 #[derive(Debug, Default)]
-pub(crate) struct HotStreams(Mutex<LastMinute<Part>>);
+pub(crate) struct HotStreams(Mutex<Vec<Part>>);
 
 #[derive(Debug)]
 struct Part {
+    /// Counted from the start of the host.
+    number: u64,
     /// A key may name a person, so an erasure ends the part.
     since: ErrorWatch,
     total: Contention,
@@ -74,6 +78,12 @@ pub(crate) struct StreamWait<'a> {
 }
 
 impl HotStreams {
+    /// The time that the parts cover at `now`, if counting began at `since`.
+    pub(super) fn covered(since: Duration, now: Duration) -> Duration {
+        let first = (now.as_secs() / PART_SECONDS).saturating_sub(PARTS - 1);
+        now.saturating_sub(since.max(Duration::from_secs(first * PART_SECONDS)))
+    }
+
     #[cold]
     pub(crate) fn conflict(node: &NodeContext, subject: Contended, stream: &StreamName) {
         Self::add(node, subject, stream, &Contention { conflicts: 1, ..Contention::default() });
@@ -83,12 +93,14 @@ impl HotStreams {
         if !node.recorder.is_on() {
             return;
         }
-        let (now, mut minute) = (node.host.now(), node.recorder.hot_streams.0.lock());
-        let Part { total, streams, .. } = minute.current(now, || Part {
-            since: node.error_texts.watch(),
-            total: Contention::default(),
-            streams: VecMap::new(),
-        });
+        let number = node.host.now().as_secs() / PART_SECONDS;
+        let mut minute = node.recorder.hot_streams.0.lock();
+        if minute.last().is_none_or(|last| last.number < number) {
+            minute.retain(|part| part.number + PARTS > number);
+            let (total, streams) = Default::default();
+            minute.push(Part { number, since: node.error_texts.watch(), total, streams });
+        }
+        let Part { total, streams, .. } = minute.last_mut().expect("a part was just added");
         total.add(more);
         streams.entry((subject, stream.clone())).or_default().add(more);
         if streams.len() >= STREAMS_MAX {
@@ -99,7 +111,8 @@ impl HotStreams {
     /// The sum of all streams in the last minute, and the `most` hottest.
     pub(crate) fn read(node: &NodeContext, most: usize) -> (Contention, Vec<HotStream>) {
         let mut minute = node.recorder.hot_streams.0.lock();
-        minute.retain(node.host.now(), |part| !node.error_texts.has_erasure_after(part.since));
+        let (number, texts) = (node.host.now().as_secs() / PART_SECONDS, &node.error_texts);
+        minute.retain(|part| part.number + PARTS > number && !texts.has_erasure_after(part.since));
         let (mut total, mut streams) = (Contention::default(), VecMap::<_, Contention>::new());
         for part in minute.iter() {
             total.add(&part.total);

@@ -7,21 +7,19 @@ use catga_telemetry::{FaultTexts, NodeTracer};
 use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 
 use super::CommandObserver;
 use super::stages::STAGE_NAMES;
-
-type Label = (&'static str, &'static str);
+use crate::base::metrics::Family;
 
 /// The metrics of stages, of the telemetry itself, and of the leadership.
 #[derive(Debug, Default)]
 pub(crate) struct TelemetryMetrics {
     pub(crate) tracer: Option<Arc<NodeTracer>>,
     pub(crate) texts: FaultTexts,
-    stage_seconds: Family<[Label; 2], Counter<f64>>,
+    stage_seconds: Family<Counter<f64>>,
     lost_lines: Counter,
     lost_spans: Counter,
     is_leader: Gauge,
@@ -59,7 +57,7 @@ impl TelemetryMetrics {
     pub(crate) fn observer(&self, message: &'static str) -> Option<Arc<CommandObserver>> {
         let tracer = self.tracer.clone()?;
         let seconds = STAGE_NAMES.map(|stage| {
-            self.stage_seconds.get_or_create(&[("message", message), ("stage", stage)]).clone()
+            self.stage_seconds.get_or_create(&[("message", message), ("stage", stage)])
         });
         Some(Arc::new(CommandObserver { tracer, texts: self.texts, message, seconds }))
     }

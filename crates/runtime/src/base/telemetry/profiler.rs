@@ -103,11 +103,12 @@ impl Profiler {
     pub(crate) fn last(&self) -> Option<NodeProfile> {
         let last = self.last.lock();
         let Recording { id, host, began, until, frames } = last.as_ref()?;
-        let frames = frames.iter().flat_map(|(kind, frames)| {
-            frames.iter().map(|(name, frame)| (*kind, name.clone(), *frame.times.lock()))
-        });
+        let mut all = Vec::new();
+        for (kind, frames) in frames {
+            frames.iter().for_each(|(name, it)| all.push((*kind, name.clone(), *it.times.lock())));
+        }
         let (age, length) = (host.now().saturating_sub(*began), until.saturating_sub(*began));
-        Some(NodeProfile { id: *id, age, length, frames: frames.collect() })
+        Some(NodeProfile { id: *id, age, length, frames: all })
     }
 
     #[inline]

@@ -1,7 +1,6 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use super::minute::LastMinute;
 use super::{HotStreams, SlowCommands};
 
 /// What a node remembers of its recent commands, for operators. It records nothing until it is started.
@@ -23,6 +22,6 @@ impl Recorder {
 
     /// The time that the counts of the last minute cover.
     pub(crate) fn covered(&self, now: Duration) -> Duration {
-        self.since.get().map_or(Duration::ZERO, |since| LastMinute::<()>::length(*since, now))
+        self.since.get().map_or(Duration::ZERO, |since| HotStreams::covered(*since, now))
     }
 }

@@ -59,9 +59,9 @@ impl PeerStages {
 
 impl Stages {
     /// The name and the duration of each stage that took any time.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&'static str, Duration)> {
-        let all = STAGE_NAMES.into_iter().zip(self.0.map(Duration::from_micros));
-        all.filter(|(_, took)| !took.is_zero())
+    pub(super) fn taken(&self) -> Vec<(&'static str, Duration)> {
+        let taken = (0..self.0.len()).filter(|&at| self.0[at] > 0);
+        taken.map(|at| (STAGE_NAMES[at], Duration::from_micros(self.0[at]))).collect()
     }
 
     pub(super) fn total(&self) -> Duration {
@@ -72,7 +72,7 @@ impl Stages {
 /// Such as `admit:0.012ms,handler:301.5ms`.
 impl fmt::Display for Stages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.iter().enumerate().try_for_each(|(index, (name, took))| {
+        self.taken().iter().enumerate().try_for_each(|(index, (name, took))| {
             let comma = if index == 0 { "" } else { "," };
             write!(f, "{comma}{name}:{}ms", took.as_micros() as f64 / 1e3)
         })

@@ -52,13 +52,8 @@ impl Stopwatch {
         }
         let clock = StageClock::new(started);
         let state = State { clock, peer: None, has_run: false, is_saga: false, is_reported: false };
-        Box::new(Self {
-            observer: Arc::clone(observer),
-            origin,
-            started,
-            span,
-            state: state.into(),
-        })
+        let observer = Arc::clone(observer);
+        Box::new(Self { observer, origin, started, span, state: state.into() })
     }
 
     /// The call with the span of the command, so that what its handler does belongs to that span.
@@ -111,7 +106,7 @@ impl Stopwatch {
             *forward = forward.saturating_sub(peer.stages.0.iter().sum());
             stages.0.iter_mut().zip(peer.stages.0).for_each(|(own, there)| *own += there);
         }
-        (stages.iter().collect(), state.peer.as_ref().map(|(node, _)| node.clone()))
+        (stages.taken(), state.peer.as_ref().map(|(node, _)| node.clone()))
     }
 
     pub(crate) fn finish(&self, result: CommandResult<'_>, id: Option<MessageId>) {

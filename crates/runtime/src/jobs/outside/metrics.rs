@@ -1,17 +1,16 @@
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-type Label = (&'static str, &'static str);
+use crate::base::metrics::Family;
 
 /// The metrics of all systems that a node calls.
 #[derive(Debug, Default)]
 pub(super) struct MetricFamilies {
-    attempts: Family<[Label; 2], Counter>,
-    rejected: Family<[Label; 2], Counter>,
-    breaker_open: Family<[Label; 1], Gauge>,
-    waiting: Family<[Label; 1], Gauge>,
+    attempts: Family<Counter>,
+    rejected: Family<Counter>,
+    breaker_open: Family<Gauge>,
+    waiting: Family<Gauge>,
 }
 
 /// The metrics of one system.
@@ -31,8 +30,8 @@ pub(super) struct DependencyMetrics {
 impl MetricFamilies {
     pub(super) fn of(&self, name: &'static str) -> DependencyMetrics {
         let name = ("name", name);
-        let attempts = |outcome| self.attempts.get_or_create(&[name, ("outcome", outcome)]).clone();
-        let rejected = |reason| self.rejected.get_or_create(&[name, ("reason", reason)]).clone();
+        let attempts = |outcome| self.attempts.get_or_create(&[name, ("outcome", outcome)]);
+        let rejected = |reason| self.rejected.get_or_create(&[name, ("reason", reason)]);
         DependencyMetrics {
             succeeded: attempts("ok"),
             failed: attempts("error"),
@@ -40,8 +39,8 @@ impl MetricFamilies {
             rejected_by_breaker: rejected("breaker"),
             rejected_by_rate: rejected("rate"),
             rejected_by_concurrency: rejected("concurrency"),
-            breaker_open: self.breaker_open.get_or_create(&[name]).clone(),
-            waiting: self.waiting.get_or_create(&[name]).clone(),
+            breaker_open: self.breaker_open.get_or_create(&[name]),
+            waiting: self.waiting.get_or_create(&[name]),
         }
     }
 

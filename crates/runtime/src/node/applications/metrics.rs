@@ -4,22 +4,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use catga_core::sorted::VecMap;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 
 use super::Applications;
-use crate::base::metrics::Metrics;
-
-type Label = (&'static str, String);
+use crate::base::metrics::{Family, Metrics};
 
 /// Copies what the links and the exports count, each time that the metrics are asked for.
 pub(crate) struct ApplicationMetrics {
-    import_calls: Family<[Label; 2], Counter>,
-    import_down: Family<[Label; 1], Gauge>,
-    import_postponed: Family<[Label; 1], Counter>,
-    import_lag: Family<[Label; 1], Gauge<f64, AtomicU64>>,
-    export_calls: Family<[Label; 2], Counter>,
+    import_calls: Family<Counter>,
+    import_down: Family<Gauge>,
+    import_postponed: Family<Counter>,
+    import_lag: Family<Gauge<f64, AtomicU64>>,
+    export_calls: Family<Counter>,
 }
 
 impl ApplicationMetrics {
@@ -43,26 +40,17 @@ impl ApplicationMetrics {
     }
 
     pub(crate) fn update(&self, applications: &Applications) {
-        let set = |family: &Family<[Label; 2], Counter>, name: &str, counts: [u64; 2]| {
-            for (outcome, count) in ["answered", "faulted"].into_iter().zip(counts) {
-                let labels = [("application", name.to_owned()), ("outcome", outcome.to_owned())];
-                family.get_or_create(&labels).inner().fetch_max(count, Ordering::Relaxed);
-            }
+        let set = |family: &Family<Counter>, name: &str, [answered, faulted]: [u64; 2]| {
+            family.raise_to(&[("application", name), ("outcome", "answered")], answered);
+            family.raise_to(&[("application", name), ("outcome", "faulted")], faulted);
         };
         for import in &applications.imports {
             let (link, counts) = (&import.link, &import.link.counts);
-            let label = [("application", link.application.clone())];
-            set(
-                &self.import_calls,
-                &link.application,
-                [counts.answered.get(), counts.faulted.get()],
-            );
-            self.import_down.get_or_create(&label).set(link.is_down().into());
-            let postponed = link.postponed.get();
-            self.import_postponed
-                .get_or_create(&label)
-                .inner()
-                .fetch_max(postponed, Ordering::Relaxed);
+            let name = link.application.as_str();
+            let label = [("application", name)];
+            set(&self.import_calls, name, [counts.answered.get(), counts.faulted.get()]);
+            self.import_down.set(&label, link.is_down().into());
+            self.import_postponed.raise_to(&label, link.postponed.get());
             if let Some(copy) = &import.copy {
                 let lag_ms = copy.lag_ms.load(Ordering::Relaxed);
                 self.import_lag.get_or_create(&label).set(lag_ms as f64 / 1e3);

@@ -69,11 +69,12 @@ pub(super) fn is_from_outbox(message: &BrokerMessage) -> bool {
 
 /// The trace and the correlation of a received message.
 pub(super) fn context_of(message: &BrokerMessage) -> Context {
-    let traces = [message.header("traceparent"), message.attribute("traceparent")];
+    let parse = |text: Option<&str>| TraceContext::parse(text?.trim());
     let correlation =
         message.attribute("correlationid").or_else(|| message.header("correlation-id"));
     let mut context = Context::default();
-    context.trace = traces.into_iter().flatten().find_map(|text| TraceContext::parse(text.trim()));
+    context.trace =
+        parse(message.header("traceparent")).or(parse(message.attribute("traceparent")));
     let state = message.header("tracestate").or_else(|| message.attribute("tracestate"));
     context.trace_state = context.trace.and(state).and_then(TraceContext::parse_state);
     context.correlation = correlation

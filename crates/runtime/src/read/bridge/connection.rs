@@ -8,6 +8,7 @@ use futures_util::stream::BoxStream;
 
 use super::monitor::Lane;
 use super::{Intake, with_call_timeout};
+use crate::base::race::race;
 
 /// How long a new connection without messages must stay open to end an outage.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
@@ -34,12 +35,8 @@ pub(super) struct Connection<'a> {
 impl<'a> Connection<'a> {
     /// `partition` is none for a queue.
     pub(super) fn new(intake: &'a Intake<'a>, partition: Option<&str>) -> Self {
-        Self {
-            intake,
-            lane: intake.lane(partition),
-            opened_at: Duration::ZERO,
-            silence: Duration::ZERO,
-        }
+        let lane = intake.lane(partition);
+        Self { intake, lane, opened_at: Duration::ZERO, silence: Duration::ZERO }
     }
 
     pub(super) async fn open<T>(
@@ -47,7 +44,7 @@ impl<'a> Connection<'a> {
         open: impl Future<Output = Result<T, Unavailable>>,
     ) -> Result<T, Interruption> {
         self.opened_at = self.intake.host().now();
-        Ok(self.intake.while_owned(with_call_timeout(self.intake.host(), open)).await??)
+        Ok(race(self.intake.stopped(), with_call_timeout(self.intake.host(), open)).await??)
     }
 
     /// Waits for the next item. Silence ends an outage only if no message is known to wait.
@@ -66,7 +63,7 @@ impl<'a> Connection<'a> {
             items.next().await
         };
         let closed = || Err(Unavailable::new("the broker has closed the connection"));
-        Ok(self.intake.while_owned(next).await?.unwrap_or_else(closed)?)
+        Ok(race(self.intake.stopped(), next).await?.unwrap_or_else(closed)?)
     }
 
     /// Reports the end of a connection, and waits until the next one may be opened.

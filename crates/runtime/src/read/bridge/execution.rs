@@ -58,14 +58,9 @@ impl MessageEffect<'_> {
         if let Some(command) = command {
             let sends = [StagedSend::Send { command: command.clone(), due: Due::NOW, name: None }];
             check_unused(&*commands.node.journal, context, origin, &sends).await?;
-            let sender = SendOrigin {
-                context,
-                id: call.id,
-                origin: origin.to_owned(),
-                is_job: false,
-                cause: None,
-                replaced: None,
-            };
+            let (id, origin) = (call.id, origin.to_owned());
+            let sender =
+                SendOrigin { context, id, origin, is_job: false, cause: None, replaced: None };
             writes.append(commands.send_writes(&sends, &sender)?);
         }
         let mut effect =

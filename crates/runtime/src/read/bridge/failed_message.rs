@@ -4,7 +4,6 @@
 //! the data of a person of its own, and erases that person once the dead letter is retried or discarded.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
@@ -29,7 +28,7 @@ const SCHEMA: u32 = 1;
 const BYTES_MAX: usize = 4 << 20;
 
 /// A message that an inbox could not run. The owner of the inbox makes each such event a dead letter.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FailedMessage {
     /// None if it was too large to keep, or if this is about a partition.
     pub(crate) message: Option<BrokerMessage>,
@@ -96,11 +95,8 @@ impl FailedMessage {
         else {
             return Ok(Writes::default());
         };
-        let id: Arc<str> = person_id(&format!(
-            "{OF_FAILED_MESSAGE}{:016x}{:016x}",
-            commands.node.host.random(),
-            commands.node.host.random()
-        ));
+        let (high, low) = (commands.node.host.random(), commands.node.host.random());
+        let id = person_id(&format!("{OF_FAILED_MESSAGE}{high:016x}{low:016x}"));
         let failed = |error| Fault::internal(format!("cannot encrypt a failed message: {error}"));
         let key = cipher.create_key(&id).map_err(failed)?;
         message.body = cipher.encrypt(&id, &key, &message.body).map_err(failed)?;
@@ -143,13 +139,9 @@ impl FailedMessage {
     pub(super) fn into_event(self, stream: StreamName) -> NewEvent {
         let Self { message, attempts, error, partition, person, origin } = self;
         let bytes_max = if person.is_some() { BYTES_MAX / 3 * 4 } else { BYTES_MAX };
-        let mut payload = Payload {
-            message: message.map(|message| StoredMessage::of(message, person)),
-            attempts,
-            error: shortened(&error),
-            partition,
-            origin,
-        };
+        let message = message.map(|message| StoredMessage::of(message, person));
+        let mut payload =
+            Payload { message, attempts, error: shortened(&error), partition, origin };
         let encode = |payload: &Payload| serde_json::to_vec(payload).expect("all keys are text");
         let mut bytes = encode(&payload);
         if bytes.len() > bytes_max {

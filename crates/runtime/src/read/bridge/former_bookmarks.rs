@@ -6,6 +6,8 @@ use std::cmp::Reverse;
 use catga_broker::Bookmark;
 use catga_core::sorted::sort_by_key;
 
+use super::partition_record::PartitionRecord;
+
 /// Each message writes them again, so they are few.
 const BOOKMARKS_MAX: usize = 4;
 
@@ -14,14 +16,15 @@ const BOOKMARKS_MAX: usize = 4;
 pub(super) struct FormerBookmarks(Vec<Bookmark>);
 
 impl FormerBookmarks {
-    pub(super) fn from_stored(offsets: Vec<u64>, proofs: Vec<u64>) -> Self {
-        let pairs = offsets.into_iter().zip(proofs);
-        Self(pairs.map(|(offset, proof)| Bookmark { offset, proof }).collect())
+    pub(super) fn from_stored(record: &PartitionRecord) -> Self {
+        let pairs = record.former_offsets.iter().zip(&record.former_proofs);
+        Self(pairs.map(|(&offset, &proof)| Bookmark { offset, proof }).collect())
     }
 
-    /// The offsets and the proofs.
-    pub(super) fn to_stored(&self) -> (Vec<u64>, Vec<u64>) {
-        self.0.iter().map(|bookmark| (bookmark.offset, bookmark.proof)).unzip()
+    /// A record that has only them.
+    pub(super) fn to_stored(&self) -> PartitionRecord {
+        let (former_offsets, former_proofs) = self.0.iter().map(|it| (it.offset, it.proof)).unzip();
+        PartitionRecord { former_offsets, former_proofs, ..PartitionRecord::default() }
     }
 
     /// Adds `bookmark` if it can be recognized, and forgets the oldest one if there are too many.
@@ -29,7 +32,7 @@ impl FormerBookmarks {
         if is_proven(bookmark) {
             self.remove(bookmark);
             self.0.push(bookmark);
-            self.0.drain(..self.0.len().saturating_sub(BOOKMARKS_MAX));
+            self.0 = self.0.split_off(self.0.len().saturating_sub(BOOKMARKS_MAX));
         }
     }
 

@@ -71,13 +71,13 @@ impl MessageKey {
         let command = command.map(|(name, _)| name);
         let id = message.id.as_ref().filter(|id| !id.trim().is_empty())?;
         let key = key_of(scope, message.attribute("source").unwrap_or_default(), id);
-        let kind =
+        let [kind, command] =
             type_of(message).map_or([message.route.as_deref(), command], |it| [Some(it), None]);
-        let texts = kind.into_iter().chain([message.key.as_deref()]).map(Option::unwrap_or_default);
+        let texts = [kind, command, message.key.as_deref()].map(Option::unwrap_or_default);
         // The id of an outbox's event proves its content, whose sets change their order after a failover.
         let body = body_hash(&message.body, !is_from_outbox(message));
         let body = body.wrapping_add(long_numbers_hash(&message.body));
-        let content = texts.fold(body, |hash, it| xxh3_64_with_seed(it.as_bytes(), hash));
+        let content = texts.iter().fold(body, |hash, it| xxh3_64_with_seed(it.as_bytes(), hash));
         let headers = headers_hash(message);
         let half = |hash: u64| xxh3_64_with_seed(&hash.to_le_bytes(), content) & LOW_HALF;
         let halves = (half(headers) << 32) | half(mapped.unwrap_or(headers));

@@ -15,7 +15,7 @@ use super::monitor::Lane;
 use super::partition::moved;
 use super::{BridgeMonitor, FailedMessage, Inbox, MessageEffect, Retried};
 use crate::base::error_marks::{Marks, OTHER_CONTENT};
-use crate::base::race::unless;
+use crate::base::race::race;
 use crate::base::supervisor::{BACKOFF, Interrupted, Work, WorkKind};
 use crate::command::catalog::{Handlers, JoinedError};
 use crate::command::commit::Writes;
@@ -227,14 +227,8 @@ impl Intake<'_> {
         mut effect: MessageEffect<'_>,
     ) -> Result<Offset, Fault> {
         let (commands, message) = (&self.handlers.commands, Some(message.clone()));
-        let mut failed = FailedMessage {
-            message,
-            attempts,
-            error: String::new(),
-            partition: None,
-            person: None,
-            origin: (error != OTHER_CONTENT).then(|| effect.origin.to_owned()),
-        };
+        let origin = (error != OTHER_CONTENT).then(|| effect.origin.to_owned());
+        let mut failed = FailedMessage { message, attempts, origin, ..FailedMessage::default() };
         let watch = commands.node.error_texts.watch();
         let key = failed.encrypt(commands)?;
         failed.error = match error {
@@ -275,14 +269,13 @@ impl Intake<'_> {
     }
 
     pub(super) async fn sleep(&self, duration: Duration) -> Result<(), Interruption> {
-        self.while_owned(self.host().sleep(duration)).await
+        race(self.stopped(), self.host().sleep(duration)).await
     }
 
-    pub(super) async fn while_owned<T>(
-        &self,
-        future: impl Future<Output = T>,
-    ) -> Result<T, Interruption> {
-        unless(self.released.reach(Offset(1)), future).await.ok_or(Interruption::Stopped)
+    /// Ready when this node no longer owns the inbox.
+    pub(super) async fn stopped(&self) -> Interruption {
+        self.released.reach(Offset(1)).await;
+        Interruption::Stopped
     }
 
     pub(super) fn host(&self) -> &dyn Host {

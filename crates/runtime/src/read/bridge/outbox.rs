@@ -142,7 +142,9 @@ impl Outbox {
     /// The stored names of its events. The slice is leaked once per node start, since journal filters need `'static`
     /// names.
     pub(crate) fn event_names(&self) -> &'static [&'static str] {
-        self.mappings.iter().flat_map(|mapping| mapping.names).copied().collect::<Vec<_>>().leak()
+        let mut names = Vec::new();
+        self.mappings.iter().for_each(|mapping| names.extend_from_slice(mapping.names));
+        names.leak()
     }
 }
 

@@ -1,13 +1,11 @@
 use std::convert::Infallible;
 use std::future::pending;
-use std::pin::pin;
 use std::time::Duration;
 
 use catga_broker::{Bookmark, Divergence, Entry, Reading, Topic, Unavailable};
 use catga_core::{NO_CONTEXT, Offset, StreamName};
 use catga_host::timeout;
 use futures_util::StreamExt;
-use futures_util::future::{Either, select};
 
 use super::connection::{Connection, Interruption};
 use super::failed_message::PartitionNotice;
@@ -15,7 +13,7 @@ use super::former_bookmarks::{FormerBookmarks, is_proven};
 use super::intake::{MessageOrigin, MessageOutcome};
 use super::partition_record::{PartitionRecord, record_writes};
 use super::{FailedMessage, Intake, with_call_timeout};
-use crate::base::race::yield_now;
+use crate::base::race::{race, yield_now};
 use crate::command::commit::Writes;
 use crate::command::stored::read;
 use crate::read::subscription::is_settled;
@@ -126,16 +124,9 @@ impl<'a> PartitionIntake<'a> {
         let mut settled = None;
         loop {
             let (written, record) = read::<PartitionRecord>(journal, &self.key).await?.unzip();
-            let PartitionRecord {
-                offset,
-                proof,
-                is_halted,
-                halts,
-                notice,
-                former_offsets,
-                former_proofs,
-            } = record.unwrap_or_default();
-            self.former = FormerBookmarks::from_stored(former_offsets, former_proofs);
+            let record = record.unwrap_or_default();
+            let PartitionRecord { offset, proof, is_halted, halts, notice, .. } = record;
+            self.former = FormerBookmarks::from_stored(&record);
             (self.written, self.bookmark) = (written, Bookmark { offset, proof });
             (self.halts, self.is_unrecorded) = (halts, false);
             self.topic.recorded(&self.partition, offset);
@@ -183,24 +174,13 @@ impl<'a> PartitionIntake<'a> {
     async fn take(&mut self, entry: &Entry, after: Bookmark) -> Result<(), Interruption> {
         let (lane, host) = (self.connection.lane.clone(), self.intake.host());
         lane.set_behind(entry.behind.saturating_add(1));
-        let outcome = {
-            let name = format!("message `{}@{}`", self.partition, entry.offset);
-            let (fence, writes) = (Some((&self.key, self.written)), self.writes(after, false));
-            let origin = MessageOrigin {
-                work: &lane.work,
-                name,
-                halts: self.halts,
-                fence,
-                writes,
-                is_looping: false,
-            };
-            let take = pin!(self.intake.take(&entry.message, origin));
-            match select(take, pin!(self.watch_backlog(entry.offset))).await {
-                Either::Left((outcome, _)) => outcome?,
-                Either::Right((never, _)) => match never {},
-            }
-        };
-        match outcome {
+        let name = format!("message `{}@{}`", self.partition, entry.offset);
+        let (fence, writes) = (Some((&self.key, self.written)), self.writes(after, false));
+        let (work, halts) = (&lane.work, self.halts);
+        let origin = MessageOrigin { work, name, halts, fence, writes, is_looping: false };
+        let Err(outcome) =
+            race(self.intake.take(&entry.message, origin), self.watch_backlog(entry.offset)).await;
+        match outcome? {
             MessageOutcome::Recorded(at) => self.recorded(at, after),
             MessageOutcome::Ignored if host.now() < self.ignored_until => {
                 (self.bookmark, self.is_unrecorded) = (after, true);
@@ -291,14 +271,7 @@ impl<'a> PartitionIntake<'a> {
     ) -> Result<(), Interruption> {
         let partition =
             Some(PartitionNotice { name: self.partition.clone(), retry_from, halts: self.halts });
-        let failed = FailedMessage {
-            message: None,
-            attempts: 1,
-            error,
-            partition,
-            person: None,
-            origin: None,
-        };
+        let failed = FailedMessage { attempts: 1, error, partition, ..FailedMessage::default() };
         let mut writes = self.writes(next, retry_from.is_some());
         writes.events.push(failed.into_event(self.intake.target.inbox.stream()));
         self.commit(writes, next).await
@@ -320,16 +293,8 @@ impl<'a> PartitionIntake<'a> {
     }
 
     fn writes(&self, next: Bookmark, is_halted: bool) -> Writes {
-        let (former_offsets, former_proofs) = self.former.to_stored();
-        let record = PartitionRecord {
-            offset: next.offset,
-            proof: next.proof,
-            is_halted,
-            halts: self.halts,
-            notice: None,
-            former_offsets,
-            former_proofs,
-        };
+        let (Bookmark { offset, proof }, halts) = (next, self.halts);
+        let record = PartitionRecord { offset, proof, is_halted, halts, ..self.former.to_stored() };
         record_writes(self.key.clone(), self.written, &record)
     }
 

@@ -49,15 +49,9 @@ impl PartitionNotice {
         let key = inbox.partition_key(&self.name);
         let stored = read::<PartitionRecord>(journal, &key).await?;
         let halted = stored.filter(|(written, it)| it.notice_at(*written) == at);
-        let (written, halted) = halted.unwrap_or((at, PartitionRecord::default()));
-        let record = PartitionRecord {
-            offset,
-            proof: 0,
-            is_halted: false,
-            halts: self.halts,
-            notice: None,
-            ..halted
-        };
+        let (written, mut record) = halted.unwrap_or((at, PartitionRecord::default()));
+        (record.offset, record.proof) = (offset, 0);
+        (record.is_halted, record.halts, record.notice) = (false, self.halts, None);
         Ok(record_writes(key, Some(written), &record))
     }
 }

@@ -1,19 +1,19 @@
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::future::pending;
-use std::pin::pin;
 use std::time::Duration;
 
 use catga_broker::{Topic, Unavailable};
 use catga_core::NO_CONTEXT;
+use catga_core::sorted::VecSet;
+use catga_host::BoxFuture;
 use futures_util::StreamExt;
-use futures_util::future::{Either, select};
 use futures_util::stream::FuturesUnordered;
 
 use super::connection::Interruption;
 use super::partition::{PartitionIntake, moved};
 use super::partition_record::{PartitionRecord, record_writes};
 use super::{Intake, with_call_timeout};
+use crate::base::race::race;
 use crate::command::commit::Writes;
 use crate::command::stored::read;
 
@@ -23,27 +23,23 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_secs(30);
 impl Intake<'_> {
     /// Reads all partitions concurrently, and each in order.
     pub(super) async fn take_topic(&self, topic: &dyn Topic) {
-        let (mut known, mut readers) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut known = VecSet::new();
+        let mut readers = FuturesUnordered::<BoxFuture<'_, ()>>::new();
         loop {
             let wait = if known.is_empty() { Duration::ZERO } else { DISCOVERY_INTERVAL };
-            let discovered = {
-                let reading = async {
-                    readers.by_ref().count().await;
-                    pending::<Infallible>().await
-                };
-                match select(pin!(self.discover(topic, wait)), pin!(reading)).await {
-                    Either::Left((discovered, _)) => discovered,
-                    Either::Right((never, _)) => match never {},
-                }
+            let reading = async {
+                while readers.next().await.is_some() {}
+                pending::<Infallible>().await
             };
+            let Err(discovered) = race(self.discover(topic, wait), reading).await;
             let Ok(partitions) = discovered else { break };
             for partition in partitions {
                 if known.insert(partition.clone()) {
-                    readers.push(PartitionIntake::new(self, topic, partition).run());
+                    readers.push(Box::pin(PartitionIntake::new(self, topic, partition).run()));
                 }
             }
         }
-        readers.count().await;
+        while readers.next().await.is_some() {}
     }
 
     /// Returns at least one partition, after `wait`.
@@ -55,7 +51,7 @@ impl Intake<'_> {
         self.sleep(wait).await?;
         let work = self.lane(None).work;
         loop {
-            let error = match self.while_owned(self.partitions(topic)).await? {
+            let error = match race(self.stopped(), self.partitions(topic)).await? {
                 Ok(partitions) if partitions.is_empty() => "it has no partitions".to_owned(),
                 Ok(partitions) => {
                     work.recovered();

@@ -39,7 +39,7 @@ struct Reader {
 impl LiveEvents {
     pub(super) fn new(events: Events) -> Self {
         let read = VecDeque::new();
-        let miss_check = events.node.commands().node.misses.check_of("live", "");
+        let miss_check = events.context().misses.check_of("live", "");
         let reader = Reader {
             checked: events.after,
             follower: None,
@@ -74,8 +74,7 @@ impl Reader {
         if !events.is_back && !is_within {
             let checked = self.checked.replace(next);
             let after = checked.map_or(Offset::ZERO, HistoryCursor::offset_after);
-            let (journal, stream) =
-                (&*events.node.commands().node.journal, events.selection.stream.as_ref());
+            let (journal, stream) = (&*events.context().journal, events.selection.stream.as_ref());
             let range =
                 (after, next.position().offset.min(Offset(after.0.saturating_add(CHECKED_MAX))));
             self.miss_check
@@ -103,7 +102,7 @@ impl Reader {
                     self.events.go_on(page.next);
                 }
                 Err(fault) if is_retried_read(&fault) => {
-                    self.events.node.commands().node.host.sleep(HISTORY_RETRY_WAIT).await;
+                    self.events.context().host.sleep(HISTORY_RETRY_WAIT).await;
                 }
                 Err(fault) => {
                     self.has_ended = true;

@@ -24,7 +24,7 @@ const SKIPPED_BYTES: u64 = 32;
 ///
 /// So writing checkpoints costs at most one byte for each byte of events, however large the state is. With
 /// the [rest](REST_FACTOR) after each, they take at most a twentieth of a core.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct CheckpointSchedule {
     steps: u64,
     bytes: u64,
@@ -46,17 +46,7 @@ pub(super) struct CheckpointSchedule {
 impl CheckpointSchedule {
     /// `len` is the size of the last checkpoint, zero if there is none.
     pub(super) fn new(len: u64) -> Self {
-        Self {
-            steps: 0,
-            bytes: 0,
-            len,
-            len_at_start: len,
-            before: 0,
-            growth: 1.0,
-            not_before: Duration::ZERO,
-            retry: None,
-            last_event: Offset::ZERO,
-        }
+        Self { len, len_at_start: len, growth: 1.0, ..Self::default() }
     }
 
     /// Counts the folded `events` of the next `effects` effects.
@@ -81,11 +71,13 @@ impl CheckpointSchedule {
         self.retry = pause;
     }
 
-    /// Notes that a checkpoint begins or is still being written.
-    pub(super) fn begin(&mut self, now: Duration) {
+    /// Notes that a checkpoint begins or is still being written. Returns the estimated size of its state.
+    pub(super) fn begin(&mut self, now: Duration) -> u64 {
+        let len = self.estimated_len();
         self.before += self.bytes;
         (self.steps, self.bytes) = (0, 0);
         self.not_before = now + MIN_INTERVAL;
+        len
     }
 
     /// Notes that the checkpoint of a large state was written between `began` and `now`.
@@ -100,7 +92,7 @@ impl CheckpointSchedule {
     }
 
     /// Estimates the size of the state.
-    pub(super) fn estimated_len(&self) -> u64 {
+    fn estimated_len(&self) -> u64 {
         self.len.saturating_add((self.bytes as f64 * self.growth) as u64)
     }
 

@@ -4,17 +4,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use catga_core::{Offset, RecordedEvent, panic_message};
+use catga_core::{Offset, RecordedEvent};
 use catga_host::{Host, Task};
 use catga_journal::Journal;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, oneshot};
 
 use super::checkpoint_schedule::CheckpointSchedule;
-use super::erased::Saved;
+use super::erased::{Saved, unreadable};
 use super::forced_pace::ForcedPace;
 use super::restoring::{Stored, restore, unsaved_field};
 use super::{ErasedProjection, PAGE};
+use crate::read::panics::caught;
 use crate::read::provenance::{Doubt, Provenance};
 use crate::read::view_store::{CheckpointKey, ViewStore};
 use crate::{Finding, FindingCode};
@@ -110,7 +111,7 @@ impl Checkpointer {
     /// Why checkpoints keep failing, for the health of the node.
     pub(super) fn warning(&self) -> Option<Finding> {
         let lasting = self.failures.lock().clone().filter(|(count, _)| *count >= LASTING_FAILURES);
-        let why = self.save_error().clone().or(lasting.map(|(_, error)| error))?;
+        let why = self.save_error.lock().clone().or(lasting.map(|(_, error)| error))?;
         let since = match self.checkpointed() {
             Some(offset) => format!("everything after offset {offset}"),
             None => "everything".to_owned(),
@@ -124,12 +125,12 @@ impl Checkpointer {
 
     /// Counts the folded `events` of the next `effects` effects.
     pub(super) fn folded(&self, events: &[RecordedEvent], effects: u64) {
-        self.schedule().folded(events, effects);
+        self.schedule.lock().folded(events, effects);
     }
 
     /// The time until a checkpoint is due; none while more events must be folded first.
     pub(super) fn wait(&self, now: Duration) -> Option<Duration> {
-        if self.unsupported.load(Ordering::Relaxed) { None } else { self.schedule().wait(now) }
+        if self.unsupported.load(Ordering::Relaxed) { None } else { self.schedule.lock().wait(now) }
     }
 
     /// Begins a checkpoint and returns once folding may continue.
@@ -138,22 +139,17 @@ impl Checkpointer {
     /// and all readers. A [large](LARGE) state is not locked: its last checkpoint is restored into a copy, which folds
     /// the events since. That takes longer and doubles the memory use.
     pub(super) async fn save(self: &Arc<Self>, host: &Arc<dyn Host>) {
-        let len = {
-            let mut schedule = self.schedule();
-            let len = schedule.estimated_len();
-            schedule.begin(host.now());
-            len
-        };
+        let len = self.schedule.lock().begin(host.now());
         // The last checkpoint may still be being written.
         let Ok(lock) = Arc::clone(&self.write_lock).try_lock_owned() else { return };
         // Set before the result is known, since a failure does not wake an idle projector.
-        self.schedule().set_retry(Some(retry_pause(len)));
+        self.schedule.lock().set_retry(Some(retry_pause(len)));
         if len >= LARGE {
             let (this, clock, began) = (Arc::clone(self), Arc::clone(host), host.now());
             let task = async move {
                 Arc::clone(&this).save_copy(lock).await;
                 if this.failures.lock().is_none() {
-                    this.schedule().rest(began, clock.now());
+                    this.schedule.lock().rest(began, clock.now());
                 }
             };
             drop(host.spawn_behind("checkpoint", Box::pin(task)));
@@ -174,7 +170,7 @@ impl Checkpointer {
     /// Writes a checkpoint from a copy of the last one, while the projection goes on folding. Does nothing during the
     /// [pause](ForcedPace) after the last call.
     pub(super) async fn force(self: &Arc<Self>, host: &Arc<dyn Host>) {
-        if !self.forced().allows(host.now()) {
+        if !self.forced.lock().allows(host.now()) {
             return;
         }
         let lock = Arc::clone(&self.write_lock).lock_owned().await;
@@ -182,8 +178,8 @@ impl Checkpointer {
         let task = Arc::clone(self).save_copy(lock);
         host.spawn_behind("checkpoint", Box::pin(task)).await;
         let is_written = self.failures.lock().is_none();
-        let bytes = is_written.then(|| self.schedule().saved_len());
-        self.forced().attempted(began, host.now(), bytes);
+        let bytes = is_written.then(|| self.schedule.lock().saved_len());
+        self.forced.lock().attempted(began, host.now(), bytes);
     }
 
     /// Writes a last checkpoint, if it is useful, once the projection has stopped.
@@ -195,7 +191,7 @@ impl Checkpointer {
         let task = async move {
             let lock = Arc::clone(&this.write_lock).lock_owned().await;
             let checkpointed = Offset(this.checkpointed.load(Ordering::Acquire));
-            let is_useful = this.schedule().is_useful(this.cell.offset(), checkpointed);
+            let is_useful = this.schedule.lock().is_useful(this.cell.offset(), checkpointed);
             if is_useful {
                 this.save_live(lock, None).await;
             }
@@ -224,14 +220,14 @@ impl Checkpointer {
                 let Ok(Some((offset, state))) = self.store.read(&self.key) else {
                     return self.save_live(lock, None).await;
                 };
-                restored_copy(&*self.cell, offset, &state)
+                self.cell.restored(offset, &state)
             }
             None => Ok(Some(self.cell.empty())),
         };
         let state = match copy {
             Err(error) => {
-                self.schedule().checkpoint_lost();
-                *self.save_error() = Some(error.clone());
+                self.schedule.lock().checkpoint_lost();
+                *self.save_error.lock() = Some(error.clone());
                 Err(error)
             }
             Ok(None) => Ok(None),
@@ -261,18 +257,15 @@ impl Checkpointer {
     pub(super) fn restored(&self) -> Result<Option<Box<dyn ErasedProjection>>, String> {
         let found = self.store.read(&self.key).map_err(|error| unreadable(&error))?;
         let (offset, state) = found.ok_or_else(|| unreadable(&"the file is missing"))?;
-        restored_copy(&*self.cell, offset, &state)
+        self.cell.restored(offset, &state)
     }
 
     /// Encodes the state of `cell`; none if the projection has no checkpoints.
     pub(super) fn encode(&self, cell: &dyn ErasedProjection) -> Result<Option<Saved>, String> {
-        let state = match catch_unwind(AssertUnwindSafe(|| cell.save())) {
-            Ok(state) => state.map_err(|error| error.to_string()),
-            Err(panic) => Err(format!("its `save` panicked: {}", panic_message(&*panic))),
-        };
-        *self.save_error() = state.as_ref().err().cloned();
+        let state = caught("its `save`", || cell.save());
+        *self.save_error.lock() = state.as_ref().err().cloned();
         if state.is_err() {
-            self.schedule().save_failed();
+            self.schedule.lock().save_failed();
         }
         state
     }
@@ -283,28 +276,26 @@ impl Checkpointer {
             Ok(None) => return self.unsupported.store(true, Ordering::Relaxed),
             Err(error) => return self.note_failure(&error),
         };
-        self.schedule().saved(state.len() as u64);
+        self.schedule.lock().saved(state.len() as u64);
         let is_lossy = self.is_lossy.fetch_or(!is_faithful, Ordering::Relaxed) || !is_faithful;
-        let written = async {
-            let mut proof = self.provenance.proof(&*self.journal, offset).await;
-            proof.build = if is_inherited { Some(0) } else { self.build };
-            // The live view is right, so only a start from this checkpoint has the doubt. A field that the stored
-            // bytes reveal keeps its own doubt, which the program may have accepted.
-            if is_lossy && proof.doubt.is_none() && unsaved_field(&*self.cell, &state).is_none() {
-                proof.doubt = Some(Doubt::LossyCheckpoint.key());
-            }
-            match self.checkpointed() {
-                None => self.store.write_first(&self.key, &proof, &state).await,
-                Some(_) => self.store.write_next(&self.key, &proof, &state).await,
-            }
+        let mut proof = self.provenance.proof(&*self.journal, offset).await;
+        proof.build = if is_inherited { Some(0) } else { self.build };
+        // The live view is right, so only a start from this checkpoint has the doubt. A field that the stored
+        // bytes reveal keeps its own doubt, which the program may have accepted.
+        if is_lossy && proof.doubt.is_none() && unsaved_field(&*self.cell, &state).is_none() {
+            proof.doubt = Some(Doubt::LossyCheckpoint.key());
+        }
+        let written = match self.checkpointed() {
+            None => self.store.write_first(&self.key, &proof, &state).await,
+            Some(_) => self.store.write_next(&self.key, &proof, &state).await,
         };
-        match written.await {
+        match written {
             Ok(()) => {
                 self.checkpointed.store(offset.0, Ordering::Release);
                 self.synced.store(offset.0, Ordering::Release);
                 self.is_inherited.store(is_inherited, Ordering::Relaxed);
                 let projection = self.key.projection;
-                self.schedule().set_retry(None);
+                self.schedule.lock().set_retry(None);
                 if self.failures.lock().take().is_some() {
                     tracing::info!(projection, %offset, "checkpoints are written again");
                 } else {
@@ -317,9 +308,9 @@ impl Checkpointer {
 
     fn note_failure(&self, error: &dyn fmt::Display) {
         let projection = self.key.projection;
-        let pause = retry_pause(self.schedule().saved_len());
-        let retry = self.save_error().is_none().then_some(pause);
-        self.schedule().set_retry(retry);
+        let pause = retry_pause(self.schedule.lock().saved_len());
+        let retry = self.save_error.lock().is_none().then_some(pause);
+        self.schedule.lock().set_retry(retry);
         let before = self.failures.lock().as_ref().map_or(0, |(count, _)| *count);
         *self.failures.lock() = Some((before.saturating_add(1), error.to_string()));
         if before > 0 {
@@ -332,40 +323,10 @@ impl Checkpointer {
             );
         }
     }
-
-    fn forced(&self) -> MutexGuard<'_, ForcedPace> {
-        self.forced.lock()
-    }
-
-    fn save_error(&self) -> MutexGuard<'_, Option<String>> {
-        self.save_error.lock()
-    }
-
-    fn schedule(&self) -> MutexGuard<'_, CheckpointSchedule> {
-        self.schedule.lock()
-    }
 }
 
 fn retry_pause(state_bytes: u64) -> Duration {
     if state_bytes >= LARGE { LARGE_RETRY_PAUSE } else { Duration::ZERO }
-}
-
-fn unreadable(error: &dyn fmt::Display) -> String {
-    format!("cannot read the previous checkpoint: {error}")
-}
-
-/// Restores the `state` of a checkpoint into a new cell.
-fn restored_copy(
-    cell: &dyn ErasedProjection,
-    offset: Offset,
-    state: &[u8],
-) -> Result<Option<Box<dyn ErasedProjection>>, String> {
-    match catch_unwind(AssertUnwindSafe(|| cell.restored(offset, state))) {
-        Ok(restored) => restored.map_err(|error| unreadable(&error)),
-        Err(panic) => {
-            Err(format!("the projection's `restore` panicked: {}", panic_message(&*panic)))
-        }
-    }
 }
 
 /// Folds the events of the journal up to `upto` into `copy`. Returns false if one of them is forgotten or unreadable.
@@ -380,23 +341,11 @@ async fn fold(
     while copy.offset() < upto {
         let page = journal.page(copy.offset(), &filter, PAGE).await;
         let Ok(page) = page else { return Ok(false) };
-        let has_forgotten = provenance.has_forgotten(journal, (copy.offset(), page.upto), &wants);
+        let has_forgotten = provenance.forgotten.any(journal, (copy.offset(), page.upto), &wants);
         if has_forgotten.await.unwrap_or(true) {
             return Ok(false);
         }
-        match catch_unwind(AssertUnwindSafe(|| copy.fold(&page.events, page.upto))) {
-            Ok(folded) => folded.map_err(|(position, error)| format!("{position}: {error}"))?,
-            Err(panic) => return Err(format!("a fold panicked: {}", panic_message(&*panic))),
-        }
+        copy.fold_copy(&page.events, page.upto)?;
     }
     Ok(true)
-}
-
-impl fmt::Debug for Checkpointer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Checkpointer")
-            .field("key", &self.key)
-            .field("checkpointed", &self.checkpointed())
-            .finish_non_exhaustive()
-    }
 }

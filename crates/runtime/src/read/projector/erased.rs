@@ -5,6 +5,8 @@ use catga_core::{
 };
 use catga_journal::Filter;
 
+use crate::read::panics::caught;
+
 /// An encoded state.
 pub(super) struct Saved {
     pub(super) offset: Offset,
@@ -28,12 +30,6 @@ pub(super) trait ErasedProjection: Any + Send + Sync {
     fn swap(&self, copy: &mut dyn Any);
     /// A new cell without events.
     fn empty(&self) -> Box<dyn ErasedProjection>;
-    /// A new cell with the state in `bytes`; none if the projection has no checkpoints.
-    fn restored(
-        &self,
-        offset: Offset,
-        bytes: &[u8],
-    ) -> Result<Option<Box<dyn ErasedProjection>>, DecodeError>;
 }
 
 impl<P: Projection> ErasedProjection for ViewCell<P> {
@@ -86,13 +82,23 @@ impl<P: Projection> ErasedProjection for ViewCell<P> {
     fn empty(&self) -> Box<dyn ErasedProjection> {
         Box::new(Self::new(P::default()))
     }
+}
 
-    fn restored(
-        &self,
-        offset: Offset,
-        bytes: &[u8],
-    ) -> Result<Option<Box<dyn ErasedProjection>>, DecodeError> {
-        let restored = Self::restored(offset, bytes)?;
-        Ok(restored.map(|cell| Box::new(cell) as Box<dyn ErasedProjection>))
+impl dyn ErasedProjection {
+    /// A new cell with the state in `bytes`; none if the projection has no checkpoints.
+    pub(super) fn restored(&self, at: Offset, bytes: &[u8]) -> Result<Option<Box<Self>>, String> {
+        caught("the projection's `restore`", || {
+            let copy = self.empty();
+            copy.restore(at, bytes).map(|has| has.then_some(copy)).map_err(|it| unreadable(&it))
+        })
     }
+
+    /// Folds into a copy, which is not used after an error.
+    pub(super) fn fold_copy(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), String> {
+        caught("a fold", || self.fold(events, upto).map_err(|(at, error)| format!("{at}: {error}")))
+    }
+}
+
+pub(super) fn unreadable(error: &dyn std::fmt::Display) -> String {
+    format!("cannot read the previous checkpoint: {error}")
 }

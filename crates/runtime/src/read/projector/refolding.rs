@@ -3,12 +3,11 @@
 //! A copy folds the history in the background, and then replaces the view. A copy that lacks forgotten events never
 //! does, since the view may be their last trace. If the view declares that it needs none, the two are compared.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, panic_message};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
 use catga_host::{AbortOnDrop, timeout};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
@@ -162,36 +161,24 @@ impl Projector {
     async fn compare(&self, checkpointer: &Checkpointer, commands: &Commands) -> Result<(), Fault> {
         let Some(digest) = self.provenance.digest_to_compare() else { return Ok(()) };
         let digest_of = |copy: Box<dyn ErasedProjection>| {
-            checkpointer
-                .encode(&*copy)
-                .map(|it| it.map(|saved| digest(&saved.state)))
-                .map_err(unreadable)
+            let saved = checkpointer.encode(&*copy).map_err(unreadable)?;
+            Ok::<_, Fault>(saved.map(|saved| digest(&saved.state)))
         };
         let (copy, applied) = (self.cell.empty(), commands.node.journal.applied());
-        self.fold_upto(&*copy, applied.get(), commands).await?;
+        self.fold_pages(&*copy, (applied.get(), Forgotten::Skip), commands).await?;
         // Without a new checkpoint, no stream that ends after `end` is forgotten.
         let _lock = checkpointer.write_lock.lock().await;
         let end = applied.get();
-        self.fold_upto(&*copy, end, commands).await?;
+        self.fold_pages(&*copy, (end, Forgotten::Skip), commands).await?;
         let rebuilt = digest_of(copy)?;
         let Some(kept) = checkpointer.restored().map_err(Fault::internal)? else { return Ok(()) };
-        self.fold_upto(&*kept, end, commands).await?;
+        self.fold_pages(&*kept, (end, Forgotten::Skip), commands).await?;
         if digest_of(kept)? == rebuilt {
             checkpointer.adopt();
         } else {
             self.provenance.set_differs();
         }
         Ok(())
-    }
-
-    /// Folds the events that are left up to `end` into `copy`.
-    async fn fold_upto(
-        &self,
-        copy: &dyn ErasedProjection,
-        end: Offset,
-        commands: &Commands,
-    ) -> Result<(), Fault> {
-        self.fold_pages(copy, (end, Forgotten::Skip), commands).await.map(drop)
     }
 
     /// Folds `copy` up to the offset that the view has now. False if one of those events was forgotten meanwhile.
@@ -221,10 +208,7 @@ impl Projector {
                 return Ok(false);
             }
             let attempt = work.begin(after.0).map_err(|why| unreadable(why.to_string()))?;
-            catch_unwind(AssertUnwindSafe(|| copy.fold(&page.events, upto)))
-                .map_err(|panic| format!("a fold panicked: {}", panic_message(&*panic)))
-                .and_then(|folded| folded.map_err(|(at, error)| format!("{at}: {error}")))
-                .map_err(unreadable)?;
+            copy.fold_copy(&page.events, upto).map_err(unreadable)?;
             drop(attempt);
             yield_now().await;
         }
@@ -234,7 +218,7 @@ impl Projector {
     async fn lacks(&self, range: (Offset, Offset), commands: &Commands) -> Result<bool, Fault> {
         let filter = self.cell.filter();
         let wants = |event: &RecordedEvent| filter.wants(&event.name);
-        self.provenance.has_forgotten(&*commands.node.journal, range, &wants).await
+        self.provenance.forgotten.any(&*commands.node.journal, range, &wants).await
     }
 }
 

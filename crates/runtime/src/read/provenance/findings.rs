@@ -7,6 +7,7 @@ use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
 use super::{Doubt, Proof, Provenance, StateDigest};
+use crate::base::misses::Wants;
 use crate::command::releases::Namesakes;
 use crate::{Finding, FindingCode};
 
@@ -29,10 +30,10 @@ impl Provenance {
         &self,
         journal: &dyn Journal,
         range: (Offset, Offset),
-        wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
+        wants: Wants<'_>,
     ) -> Result<(), Fault> {
         let is_known = self.lacks.get().or(self.waived.get()).is_some();
-        if !is_known && self.has_forgotten(journal, range, wants).await? {
+        if !is_known && self.forgotten.any(journal, range, wants).await? {
             self.set_lacks(format!(
                 "{FORGOTTEN}; copy its files from a member that has it complete, unless the journal was restored since, or write `needs_forgotten = false` if \
                  `events check --without-ended` finds no difference"
@@ -94,21 +95,20 @@ impl Provenance {
         Doubt::id(key, self.folds_hash ^ self.default_digest.unwrap_or(0))
     }
 
-    pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> {
+    pub(crate) fn add_findings(&self, found: &mut Vec<Finding>) {
         let Self { kind, name, .. } = *self;
-        let lacks =
-            self.lacks.get().map(|what| (FindingCode::ViewIncomplete, format!("lacks {what}")));
-        let lacks = lacks.filter(|_| !Failpoint::IncompleteViewUnreported.is_active());
+        if let Some(what) = self.lacks.get()
+            && !Failpoint::IncompleteViewUnreported.is_active()
+        {
+            let text = format!("{kind} `{name}` lacks {what}");
+            found.push(FindingCode::ViewIncomplete.finding(text).with(kind, name));
+        }
         let differs = self.differs.load(Ordering::Relaxed).then(|| Doubt::OtherState.key());
-        let doubt = self.doubt.lock().clone().or(differs).map(|key| {
-            let (why, id) = (Doubt::message(&key), self.id_of(&key));
-            let text = format!(
-                "may be wrong: {why}; rebuild it, or write `accept = \"{id}\"` in its attribute if it is right"
-            );
-            (FindingCode::ViewUnproven, text)
-        });
-        lacks.into_iter().chain(doubt).map(move |(code, text)| {
-            code.finding(format!("{kind} `{name}` {text}")).with(kind, name)
-        })
+        let Some(key) = self.doubt.lock().clone().or(differs) else { return };
+        let (why, id) = (Doubt::message(&key), self.id_of(&key));
+        let text = format!(
+            "{kind} `{name}` may be wrong: {why}; rebuild it, or write `accept = \"{id}\"` in its attribute if it is right"
+        );
+        found.push(FindingCode::ViewUnproven.finding(text).with(kind, name));
     }
 }

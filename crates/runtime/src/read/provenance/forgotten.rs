@@ -1,7 +1,8 @@
-use catga_core::{Fault, Offset, RecordedEvent, StreamName};
+use catga_core::{Fault, Offset, StreamName};
 use catga_journal::{Journal, KeptFrom};
 use parking_lot::Mutex;
 
+use crate::base::misses::Wants;
 use crate::base::race::yield_now;
 
 /// The number of marks per read.
@@ -39,7 +40,7 @@ impl ForgottenEvents {
         &self,
         journal: &dyn Journal,
         range: (Offset, Offset),
-        wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
+        wants: Wants<'_>,
     ) -> Result<bool, Fault> {
         let forgotten_upto = journal.forgotten_upto();
         if range.0 >= forgotten_upto {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, SubscriberError};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
 use catga_telemetry::SpanKind;
 
 use super::Subscription;
@@ -34,14 +34,13 @@ impl Subscription {
         let time_limit = self.attempt_timeout.unwrap_or(commands.node.limits.attempt_timeout);
         let watch = commands.node.error_texts.watch();
         let attempted = work.attempt(item, time_limit, work.timed(delivery)).await;
-        let delivered = attempted.unwrap_or_else(|why| Err(self.interrupted(&why)));
-        let clean = |text: &str| {
-            let text = commands.node.error_texts.clean(watch, text);
-            error_marks::keeping_wait(&text, |text| without_middle(text, ERROR_CHARS_MAX))
-        };
-        let delivered = delivered.map_err(|error| error.map_text(clean));
+        let mut delivered = attempted.unwrap_or_else(|why| Err(self.interrupted(&why)));
+        let error = delivered.as_mut().err().map(DeliveryError::reason_mut).map(|error| {
+            let text = commands.node.error_texts.clean(watch, &error);
+            *error = error_marks::keeping_wait(&text, |text| without_middle(text, ERROR_CHARS_MAX));
+            error.as_str()
+        });
         let Some(tracer) = tracer else { return delivered };
-        let error = delivered.as_ref().err().map(DeliveryError::reason);
         if let Some(mut span) = job_span(tracer, self.name, (event.meta.trace, started), error) {
             span.kind = SpanKind::Consumer;
             span.set_text("catga.position", event.meta.position);
@@ -70,7 +69,7 @@ impl Subscription {
         commands.node.deadlines.by(until, reached).await.map_err(|_| {
             let message = format!("the views of its service did not reach offset {wanted} in time");
             let fault = Fault::new(FaultCode::PositionNotReached, message);
-            let error = SubscriberError::new(&fault);
+            let error = fault.to_string();
             // Every other event would wait for the views of the service too, but not for those of a guard.
             match has_tags {
                 true => DeliveryError::Failed(error),
@@ -83,13 +82,13 @@ impl Subscription {
 
     fn interrupted(&self, why: &Interrupted) -> DeliveryError {
         match why {
-            Interrupted::Crashed(_) => DeliveryError::Permanent(SubscriberError::new(why)),
+            Interrupted::Crashed(_) => DeliveryError::Permanent(why.to_string()),
             Interrupted::TimedOut(limit) if self.attempt_timeout.is_some() => {
-                DeliveryError::Failed(SubscriberError::new(format_args!(
+                DeliveryError::Failed(format!(
                     "the attempt timed out after {limit:?} (the subscriber's `attempt_timeout`)"
-                )))
+                ))
             }
-            _ => DeliveryError::Failed(SubscriberError::new(why)),
+            _ => DeliveryError::Failed(why.to_string()),
         }
     }
 }

@@ -123,7 +123,7 @@ impl CursorStore {
         let opened =
             SlotFile::open(&*self.cursors.files, &self.path(key), FileKind::Cursor).await?;
         let Some((slots, record)) = opened else { return Ok(None) };
-        let (cursor, stamp) = decode(record, key)?;
+        let (cursor, stamp) = decode(record, key.subscriber, key.incarnation)?;
         Ok(Some((CursorFile { key, slots, stamp }, cursor)))
     }
 
@@ -155,7 +155,7 @@ impl CursorStore {
         incarnation: u64,
     ) -> Result<Option<Cursor>, ReadError> {
         let record = SlotFile::read(&*self.cursors.files, path, FileKind::Cursor)?;
-        record.map(|record| Ok(decode_of(record, subscriber, incarnation)?.0)).transpose()
+        record.map(|record| Ok(decode(record, subscriber, incarnation)?.0)).transpose()
     }
 
     /// Deletes the cursor of `subscriber` at `path`, if it exists. One that `is_handed_over` stays known, so that it
@@ -203,16 +203,12 @@ fn encode(cursor: Cursor, stamp: Option<u64>, key: CursorKey) -> Vec<u8> {
     record.put_u64_le(payload_hash(key.subscriber.as_bytes()));
     record.put_u64_le(key.incarnation);
     record.put_u64_le(cursor.upto.0);
-    record.extend(stamp.into_iter().flat_map(u64::to_le_bytes));
+    stamp.into_iter().for_each(|stamp| record.put_u64_le(stamp));
     record
 }
 
-/// Returns the cursor and its stamp, if it belongs to `key`.
-fn decode(record: Bytes, key: CursorKey) -> Result<(Cursor, Option<u64>), ReadError> {
-    decode_of(record, key.subscriber, key.incarnation)
-}
-
-fn decode_of(
+/// Returns the cursor and its stamp, if it belongs to `subscriber` in the `expected` incarnation.
+fn decode(
     mut record: Bytes,
     subscriber: &str,
     expected: u64,
@@ -236,7 +232,8 @@ fn name_of(file: &str) -> String {
     let mut name = Vec::from(parts.next().unwrap_or_default());
     for part in parts {
         let (hex, rest) = part.split_at_checked(2).unwrap_or(("", part));
-        name.extend(u8::from_str_radix(hex, 16).ok().into_iter().chain(rest.bytes()));
+        name.extend(u8::from_str_radix(hex, 16).ok());
+        name.extend_from_slice(rest.as_bytes());
     }
     String::from_utf8_lossy(&name).into_owned()
 }

@@ -1,4 +1,5 @@
 use catga_core::{Fault, FaultCode, Offset, Position, StreamName, Timestamp};
+use catga_host::BoxFuture;
 
 use super::Subscriptions;
 use super::cursor::EventPosition;
@@ -97,63 +98,70 @@ pub(crate) struct SubscriberAdmin<'a> {
 }
 
 impl SubscriberAdmin<'_> {
-    pub(crate) async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
-        self.commands.node.confirmed_head(self.commands.node.limits.deadline).await?;
-        let journal = &*self.commands.node.journal;
-        let progress = read_progress(journal, subscriber).await?;
-        if !self.subscriptions.has_cluster_wide(subscriber) && progress.is_none() {
-            let message =
-                format!("no subscriber with `each = \"cluster\"` is called `{subscriber}`");
-            return Err(Fault::new(FaultCode::InvalidMessage, message));
-        }
-        let Some((_, progress)) = progress.filter(|(_, it)| !it.queue().is_empty()) else {
-            return Ok(Vec::new());
-        };
-        let is_run = self.subscriptions.is_run(subscriber, self.commands);
-        let (queue, is_outage) = (progress.queue(), progress.queue().is_outage());
-        let unhandled = requests_after(journal, subscriber, progress.requests_upto).await?;
-        let dead_letters = queue.entries.iter().filter_map(|entry| {
-            let failed = entry.dead_letter.as_ref().filter(|it| !(it.is_deferred && is_run))?;
-            let is_requested = |request| unhandled.contains(&(request, failed.position));
-            let is_retried = failed.attempts_left > 0 || is_requested(DeadLetterRequest::Retry);
-            Some(DeadLetter {
-                event: failed.event_name.clone(),
-                position: self.commands.node.position(failed.position.offset),
-                index: failed.position.index,
-                stream: entry.stream.clone(),
-                attempts: failed.attempts,
-                error: failed.last_error.clone(),
-                at: failed.at,
-                parked: entry.parked.count(),
-                is_retried: is_run && (is_retried || (failed.is_doubtful && is_outage)),
-                request: match is_requested(DeadLetterRequest::Discard) {
-                    true => Some(DeadLetterRequest::Discard),
-                    false => (is_run && is_retried).then_some(DeadLetterRequest::Retry),
-                },
-            })
-        });
-        Ok(dead_letters.collect())
+    pub(crate) fn dead_letters<'a>(
+        &'a self,
+        subscriber: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<DeadLetter>, Fault>> {
+        Box::pin(async move {
+            self.commands.node.confirmed_head(self.commands.node.limits.deadline).await?;
+            let journal = &*self.commands.node.journal;
+            let progress = read_progress(journal, subscriber).await?;
+            if !self.subscriptions.has_cluster_wide(subscriber) && progress.is_none() {
+                let message =
+                    format!("no subscriber with `each = \"cluster\"` is called `{subscriber}`");
+                return Err(Fault::new(FaultCode::InvalidMessage, message));
+            }
+            let Some((_, progress)) = progress.filter(|(_, it)| !it.queue().is_empty()) else {
+                return Ok(Vec::new());
+            };
+            let is_run = self.subscriptions.is_run(subscriber, self.commands);
+            let (queue, is_outage) = (progress.queue(), progress.queue().is_outage());
+            let unhandled = requests_after(journal, subscriber, progress.requests_upto).await?;
+            let dead_letters = queue.entries.iter().filter_map(|entry| {
+                let failed = entry.dead_letter.as_ref().filter(|it| !(it.is_deferred && is_run))?;
+                let is_requested = |request| unhandled.contains(&(request, failed.position));
+                let is_retried = failed.attempts_left > 0 || is_requested(DeadLetterRequest::Retry);
+                Some(DeadLetter {
+                    event: failed.event_name.clone(),
+                    position: self.commands.node.position(failed.position.offset),
+                    index: failed.position.index,
+                    stream: entry.stream.clone(),
+                    attempts: failed.attempts,
+                    error: failed.last_error.clone(),
+                    at: failed.at,
+                    parked: entry.parked.count(),
+                    is_retried: is_run && (is_retried || (failed.is_doubtful && is_outage)),
+                    request: match is_requested(DeadLetterRequest::Discard) {
+                        true => Some(DeadLetterRequest::Discard),
+                        false => (is_run && is_retried).then_some(DeadLetterRequest::Retry),
+                    },
+                })
+            });
+            Ok(dead_letters.collect())
+        })
     }
 
     /// The events whose discard is among the latest requests.
     pub(crate) async fn discarded(&self, subscriber: &str) -> Result<Vec<(Offset, u32)>, Fault> {
         let journal = self.commands.node.current_journal().await?;
         let events = latest_discards(journal, subscriber).await?;
-        Ok(events.into_iter().map(|it| (it.offset, it.index)).collect())
+        Ok(events.iter().map(|it| (it.offset, it.index)).collect())
     }
 
-    /// Records `request` if the dead letter is as `expected`, on condition that no other request has come between.
-    pub(crate) async fn request_if(
+    /// Records `request`. With `expected`, the dead letter must be so, and no other request may have come between.
+    pub(crate) async fn request(
         &self,
         subscriber: &str,
         (position, index): (Position, u32),
         request: DeadLetterRequest,
-        expected: Expected,
+        expected: Option<Expected>,
     ) -> Result<(), Fault> {
         let node = &self.commands.node;
-        check_incarnation(&*node.journal, position)?;
-        let event = request.event(subscriber, EventPosition { offset: position.offset, index });
+        let place = EventPosition { offset: position.offset, index };
+        let event = request.event(subscriber, place);
         for checks in 1.. {
+            let Some(expected) = expected else { break };
+            check_incarnation(&*node.journal, position)?;
             let unchanged = unchanged_requests(node.current_journal().await?, subscriber).await?;
             let letters = self.dead_letters(subscriber).await?;
             let letter = letters.iter().find(|it| it.position == position && it.index == index);
@@ -167,23 +175,12 @@ impl SubscriberAdmin<'_> {
             }
         }
         // This also says why there is no such dead letter.
-        self.request(subscriber, position, index, request).await
-    }
-
-    pub(crate) async fn request(
-        &self,
-        subscriber: &str,
-        position: Position,
-        index: u32,
-        request: DeadLetterRequest,
-    ) -> Result<(), Fault> {
-        self.commands.node.lifecycle.check()?;
-        check_incarnation(&*self.commands.node.journal, position)?;
-        let event = EventPosition { offset: position.offset, index };
+        node.lifecycle.check()?;
+        check_incarnation(&*node.journal, position)?;
         // The owner need not read the whole queue for each request.
         let is_known = (self.subscriptions.get(subscriber))
             .and_then(|it| it.queue.lock().upgrade())
-            .is_some_and(|queue| queue.get(event).is_some_and(|it| !it.is_deferred));
+            .is_some_and(|queue| queue.get(place).is_some_and(|it| !it.is_deferred));
         let is_it = |it: &DeadLetter| it.position == position && it.index == index;
         let exists = is_known || self.dead_letters(subscriber).await?.iter().any(is_it);
         if !self.subscriptions.is_run(subscriber, self.commands) {
@@ -197,6 +194,6 @@ impl SubscriberAdmin<'_> {
                 format!("`{subscriber}` has no dead letter at position {position}, index {index}");
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
-        self.commands.append_with_records(request.event(subscriber, event), Vec::new()).await
+        self.commands.append_with_records(event, Vec::new()).await
     }
 }

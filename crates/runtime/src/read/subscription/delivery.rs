@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultKind, Offset, RecordedEvent, Source, SubscriberError, Tx, ViewSet};
+use catga_core::{Fault, FaultKind, Offset, RecordedEvent, Source, Tx, ViewSet};
 
 use super::delivery_target::{DeliveryError, DeliveryTarget, SubscriptionTarget};
 use super::inbox::retry_failed_message;
@@ -22,7 +22,12 @@ use crate::command::views::{Decider, GuardedViews};
 use crate::read::events::DELIVERY_WITH_TX;
 
 /// What a run of the subscriber has staged; none if there is nothing to commit.
-pub(super) type Handled = Result<Option<Staged>, DeliveryError>;
+pub(super) type Handled = Result<Option<Staged>, Unhandled>;
+
+pub(super) enum Unhandled {
+    Failed(DeliveryError),
+    Stopped(StopReason),
+}
 
 pub(super) struct Staged {
     writes: Writes,
@@ -58,15 +63,10 @@ impl OwnershipEpoch<'_> {
             return Ok(DeliveryOutcome::Failed(permanent(why)));
         }
         let recorder = &mut self.recorder;
-        match &subscription.target {
-            SubscriptionTarget::Subscriber(_) => {}
-            SubscriptionTarget::Outbox(it) => {
-                return Box::pin(self.publishing.publish_one(recorder, it, event, next.clone()))
-                    .await;
-            }
-            SubscriptionTarget::Inbox(it) => {
-                return Box::pin(retry_failed_message(recorder, it, event, next.clone())).await;
-            }
+        if let Some(publishing) = &mut self.publishing {
+            return Box::pin(publishing.publish_one(recorder, event, next.clone())).await;
+        } else if let SubscriptionTarget::Inbox(it) = &subscription.target {
+            return Box::pin(retry_failed_message(recorder, it, event, next.clone())).await;
         }
         let (mut rerun, is_outage) = (Rerun::default(), recorder.progress.queue().is_outage());
         // An event that has failed before has had its rerun in line.
@@ -74,7 +74,8 @@ impl OwnershipEpoch<'_> {
         loop {
             let staged = match self.retries.run(owner, (event, attempt), rerun).await? {
                 None => return Ok(DeliveryOutcome::Running),
-                Some(Err(error)) => {
+                Some(Err(Unhandled::Stopped(reason))) => return Err(reason),
+                Some(Err(Unhandled::Failed(error))) => {
                     // The drain may be the cause, so the attempt does not count.
                     owner.check_not_draining()?;
                     return Ok(DeliveryOutcome::Failed(error));
@@ -139,7 +140,7 @@ pub(super) async fn handle(
     event: &RecordedEvent,
     attempt: u32,
     rerun: Rerun,
-) -> Result<Handled, StopReason> {
+) -> Handled {
     let Owner { subscription, commands, work, .. } = owner;
     let SubscriptionTarget::Subscriber(target) = &subscription.target else {
         unreachable!("a bridge makes its own attempts")
@@ -148,7 +149,7 @@ pub(super) async fn handle(
         return handle_with_tx(owner, &**target, (event, attempt), rerun).await;
     }
     let delivery = target.deliver(event, owner.origin(event), attempt, None);
-    Ok(subscription.attempt((commands, work), (event, attempt), delivery).await.map(|()| None))
+    Ok(subscription.attempt((commands, work), (event, attempt), delivery).await.map(|()| None)?)
 }
 
 async fn handle_with_tx(
@@ -156,12 +157,10 @@ async fn handle_with_tx(
     target: &dyn DeliveryTarget,
     (event, attempt): (&RecordedEvent, u32),
     rerun: Rerun,
-) -> Result<Handled, StopReason> {
+) -> Handled {
     let Owner { subscription, commands, work, .. } = owner;
     let wanted = event.meta.position.offset.max(rerun.last_conflict.unwrap_or_default());
-    if let Err(error) = subscription.catch_up((commands, work), wanted, rerun.had_tags).await {
-        return Ok(Err(error));
-    }
+    subscription.catch_up((commands, work), wanted, rerun.had_tags).await?;
     let guard = subscription.views.guarded.begin(commands.node.journal.applied().get());
     let source: Arc<dyn Source> = commands.streams.clone();
     let mut original = event.meta.clone();
@@ -171,28 +170,17 @@ async fn handle_with_tx(
     let delivery = target.deliver(event, (name, incarnation), attempt, Some(&mut tx));
     let delivery = subscription.attempt((commands, work), (event, attempt), delivery);
     let (delivered, read) = ViewSet::read_by(DELIVERY_WITH_TX.scope((), delivery)).await;
-    if let Err(error) = delivered {
-        return Ok(Err(error));
-    }
-    if let Err(fault) = check_begun(&*commands.node.journal, &tx.take_continued_streams()).await {
-        return Ok(Err(unrecorded(fault)));
-    }
-    if let Err(fault) = commands.streams.tenants.admit_appends(&tx).await {
-        return Ok(Err(unrecorded(fault)));
-    }
-    let mut staged = match tx.finish() {
-        Ok(staged) => staged,
-        Err(fault) => return Ok(Err(unrecorded(fault))),
-    };
-    let has_tags = match subscription.views.guarded.finish((guard, read), &mut staged.conditions) {
-        Ok(has_tags) => has_tags,
-        Err(fault) => return Ok(Err(failed(fault))),
-    };
+    delivered?;
+    check_begun(&*commands.node.journal, &tx.take_continued_streams()).await?;
+    commands.streams.tenants.admit_appends(&tx).await?;
+    let mut staged = tx.finish()?;
+    let has_tags =
+        subscription.views.guarded.finish((guard, read), &mut staged.conditions).map_err(failed)?;
     let decider = Decider::delivery(subscription.name, event.meta.message_id);
     if has_tags {
         subscription.views.guarded.check_tags(&commands.node, (decider, read), &mut staged);
         if subscription.views.guarded.distrust_incomplete(read, &mut staged) {
-            return Ok(Err(failed(GuardedViews::incomplete_view())));
+            return Err(failed(GuardedViews::incomplete_view()).into());
         }
     }
     subscription.views.guarded.check_caused(&commands.node, decider, &staged);
@@ -203,43 +191,34 @@ async fn handle_with_tx(
     let context = &event.meta.context();
     let (has_events, mut cause) = (!staged.events.is_empty(), None);
     if has_events || !staged.sends.is_empty() {
-        match Cause::of_delivery(&*commands.node.journal, subscription.name, &event.into()).await {
-            Ok(found) => cause = Some(found),
-            Err(fault) => return Ok(Err(failed(fault))),
-        }
+        let delivered = &event.into();
+        let found = Cause::of_delivery(owner.journal(), subscription.name, delivered).await;
+        cause = Some(found.map_err(failed)?);
     }
     if !staged.sends.is_empty() {
         // Wait instead of failing: a rolling upgrade must not cause dead letters.
-        owner.activated(Feature::Agenda).await?;
+        owner.activated(Feature::Agenda).await.map_err(Unhandled::Stopped)?;
         let meta = &event.meta;
         let origin = format!("{name}/{}/{}/{}", meta.stream, meta.version, meta.at);
         let replaced = check_replaced(&commands.node, context, &staged.sends, None, false).await;
         let (id, cause, replaced) = (meta.message_id, cause.as_ref(), Some(&replaced));
         let sender = SendOrigin { context, origin, id, is_job: false, cause, replaced };
-        match commands.send_writes(&staged.sends, &sender) {
-            Ok(writes) => records.extend(writes.records),
-            Err(fault) => return Ok(Err(unrecorded(fault))),
-        }
+        records.extend(commands.send_writes(&staged.sends, &sender)?.records);
     }
     if !staged.boundaries.is_empty() {
-        owner.activated(Feature::Forgetting).await?;
-        match boundary_writes(commands, &staged.boundaries) {
-            Ok(writes) => records.extend(writes.records),
-            Err(fault) => return Ok(Err(unrecorded(fault))),
-        }
+        owner.activated(Feature::Forgetting).await.map_err(Unhandled::Stopped)?;
+        records.extend(boundary_writes(commands, &staged.boundaries)?.records);
     }
     if rerun.last_conflict.is_some() {
         for event in &staged.events {
-            if let Err(fault) = commands.streams.check_not_ended(&event.stream).await {
-                return Ok(Err(unrecorded(fault)));
-            }
+            commands.streams.check_not_ended(&event.stream).await?;
         }
     }
     let appended = staged.appended_streams();
     staged.conditions.extend(appended.iter().map(not_ended));
     if staged.events.is_empty() && records.is_empty() && !has_tags {
         // Nothing is written, and no view that lags can be the reason.
-        return Ok(Ok(None));
+        return Ok(None);
     }
     let limit = commands.node.limits.answer_bytes;
     let largest = staged.events.iter().map(|event| event.payload.len()).max();
@@ -248,22 +227,30 @@ async fn handle_with_tx(
             "it emitted an event of {bytes} bytes; the limit is {limit} \
                      (`limits.answer_bytes`)"
         );
-        return Ok(Err(permanent(why)));
+        return Err(permanent(why).into());
     }
-    let events = staged.events.into_iter().chain(added).collect();
-    let writes = Writes { events, records, conditions: staged.conditions };
-    Ok(Ok(Some(Staged { writes, cause: cause.filter(|_| has_events), has_tags, rerun })))
+    staged.events.extend(added);
+    let writes = Writes { events: staged.events, records, conditions: staged.conditions };
+    Ok(Some(Staged { writes, cause: cause.filter(|_| has_events), has_tags, rerun }))
 }
 
 /// The error of a transaction that cannot be recorded.
-fn unrecorded(fault: Fault) -> DeliveryError {
-    if fault.is_permanent() { permanent(fault) } else { failed(fault) }
+impl From<Fault> for Unhandled {
+    fn from(fault: Fault) -> Self {
+        Self::Failed(if fault.is_permanent() { permanent(fault) } else { failed(fault) })
+    }
+}
+
+impl From<DeliveryError> for Unhandled {
+    fn from(error: DeliveryError) -> Self {
+        Self::Failed(error)
+    }
 }
 
 pub(super) fn permanent(why: impl std::fmt::Display) -> DeliveryError {
-    DeliveryError::Permanent(SubscriberError::new(why))
+    DeliveryError::Permanent(why.to_string())
 }
 
 pub(super) fn failed(why: impl std::fmt::Display) -> DeliveryError {
-    DeliveryError::Failed(SubscriberError::new(why))
+    DeliveryError::Failed(why.to_string())
 }

@@ -73,11 +73,11 @@ impl dyn DeliveryTarget + '_ {
             let context = event.meta.context();
             let delivered = self.call(event, &delivery, &context, tx)?;
             let delivered = CurrentJob::of_delivery(self.name(), event).handle().scope(delivered);
-            let delivered = delivered.map_err(|error| (error, CallSite::has_called()));
+            let delivered = delivered.map_err(|error| (error.to_string(), CallSite::has_called()));
             let (delivered, postponed) = CallSite::Attempt.scope(delivered).await;
             delivered.map_err(|(error, has_called)| match postponed {
                 Some(wait) => {
-                    let wait = wait.max(Marks::of(error.reason()).wait);
+                    let wait = wait.max(Marks::of(&error).wait);
                     DeliveryError::Postponed { error, wait, has_called }
                 }
                 None if is_permanent_fault(&error) => DeliveryError::Permanent(error),
@@ -90,36 +90,21 @@ impl dyn DeliveryTarget + '_ {
 /// Why an event was not delivered.
 pub(super) enum DeliveryError {
     /// The subscriber failed; another attempt may succeed.
-    Failed(SubscriberError),
+    Failed(String),
     /// The subscriber failed, and another attempt would fail in the same way.
-    Permanent(SubscriberError),
+    Permanent(String),
     /// A dependency is unavailable, or the views of the service lag. The attempt does not count, and is repeated
     /// after `wait`.
-    Postponed { error: SubscriberError, wait: Duration, has_called: bool },
+    Postponed { error: String, wait: Duration, has_called: bool },
     /// The event cannot be decoded; another attempt is useless.
     Unreadable(String),
 }
 
 impl DeliveryError {
-    pub(super) fn reason(&self) -> &str {
+    pub(super) fn reason_mut(&mut self) -> &mut String {
         match self {
-            Self::Failed(error) | Self::Permanent(error) | Self::Postponed { error, .. } => {
-                error.reason()
-            }
-            Self::Unreadable(error) => error,
-        }
-    }
-
-    pub(super) fn map_text(self, map: impl FnOnce(&str) -> String) -> Self {
-        match self {
-            Self::Failed(error) => Self::Failed(SubscriberError::new(map(error.reason()))),
-            Self::Permanent(error) => Self::Permanent(SubscriberError::new(map(error.reason()))),
-            Self::Postponed { error, wait, has_called } => Self::Postponed {
-                error: SubscriberError::new(map(error.reason())),
-                wait,
-                has_called,
-            },
-            Self::Unreadable(error) => Self::Unreadable(map(&error)),
+            Self::Failed(error) | Self::Permanent(error) | Self::Unreadable(error) => error,
+            Self::Postponed { error, .. } => error,
         }
     }
 }
@@ -163,7 +148,7 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
 /// True if the subscriber has returned a permanent fault.
 ///
 /// `denied` does not count: the errors of other systems begin with that word too, and may be an outage.
-fn is_permanent_fault(error: &SubscriberError) -> bool {
-    let code = Marks::of(error.reason()).code;
+fn is_permanent_fault(error: &str) -> bool {
+    let code = Marks::of(error).code;
     code.is_some_and(|code| code != FaultCode::Denied && Fault::new(code, "").is_permanent())
 }

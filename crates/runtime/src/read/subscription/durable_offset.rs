@@ -4,11 +4,12 @@ use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
 
 use super::cursor::{Cursor, EventPosition};
+use super::ownerless::runs_on_balanced_node;
 use super::progress::read_queue;
 use super::records::RecordKeys;
 use super::{Subscription, recorded_subscribers};
 use crate::command::Commands;
-use crate::read::read_upto::read_upto;
+use crate::read::search::read_upto;
 
 impl Subscription {
     /// The offset up to which no restart or failover redelivers an event. The search stops once it reaches `needed`.
@@ -37,7 +38,7 @@ impl Subscription {
             let position = EventPosition::of(event);
             cursor.is_past(position) || ahead.iter().any(|range| range.contains(position))
         };
-        read_upto(journal, (cursor.upto, needed), &Filter::Names(self.events), is_read).await
+        read_upto(journal, (cursor.upto, needed), &Filter::Names(self.events), &is_read).await
     }
 }
 
@@ -47,10 +48,9 @@ pub(crate) async fn ownerless_cursors(
     commands: &Commands,
     own: &[String],
 ) -> Result<Vec<(String, Offset)>, Fault> {
-    let (journal, balance) = (&*commands.node.journal, commands.balancer.balance.as_ref());
-    let mut cursors = Vec::new();
+    let (journal, mut cursors) = (&*commands.node.journal, Vec::new());
     for name in recorded_subscribers(journal).await? {
-        if own.contains(&name) || balance.is_some_and(|it| it.directory.has_subscriber(&name)) {
+        if own.contains(&name) || runs_on_balanced_node(commands, &name) {
             continue;
         }
         let keys = RecordKeys::of(&name);

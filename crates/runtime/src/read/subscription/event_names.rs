@@ -35,7 +35,7 @@ impl EventNames {
         let current = subscription.events.iter().map(|it| (*it).to_owned()).collect();
         let topic = subscription.target.inbox().and_then(Inbox::topic);
         let mut names = Self { current, topic, ..Self::default() };
-        let siblings = subscription.siblings.get().into_iter().flatten();
+        let siblings = subscription.siblings().iter();
         siblings.filter(|it| *it != subscription.name).for_each(|it| names.add_distinct(it));
         names
     }

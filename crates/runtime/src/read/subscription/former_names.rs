@@ -1,8 +1,7 @@
 //! The name under which each event was first attempted. The keys and the ids of a delivery derive from it, so a
 //! handover changes none of them.
 
-use std::collections::BTreeSet;
-
+use catga_core::sorted::VecSet;
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::Journal;
 use parking_lot::Mutex;
@@ -68,9 +67,10 @@ impl FormerNames {
 
 /// A delivery has a static name. Programs have declared these names, so there are few.
 fn interned(name: &str) -> &'static str {
-    static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+    static NAMES: Mutex<VecSet<&'static str>> = Mutex::new(VecSet::new());
     let mut names = NAMES.lock();
-    let name = names.get(name).copied().unwrap_or_else(|| name.to_owned().leak());
+    let name =
+        names.iter().copied().find(|it| *it == name).unwrap_or_else(|| name.to_owned().leak());
     names.insert(name);
     name
 }

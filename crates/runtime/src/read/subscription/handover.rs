@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_core::sorted::VecSet;
 use catga_core::{Fault, FaultCode, Offset, StreamName};
+use catga_host::BoxFuture;
 use catga_journal::Journal;
 
 use super::cursor::EventPosition;
@@ -20,6 +21,7 @@ use super::inbox::discard_all;
 use super::inheritance::Inheritance;
 use super::outcome::StopReason;
 use super::owner::Owner;
+use super::ownerless::runs_on_balanced_node;
 use super::progress::read_progress;
 use super::recording::Recorder;
 use super::records::RecordKeys;
@@ -31,54 +33,63 @@ use crate::command::forward::subscribers_of;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl SubscriberAdmin<'_> {
-    pub(crate) async fn remove_subscriber(&self, name: &str) -> Result<(), Fault> {
-        if let Some(files) = self.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name)) {
-            return files.remove(self.commands, name, None).await;
-        }
-        let cursor_at = self.check_ownerless(name).await?;
-        let mut writes = removal(&*self.commands.node.journal, name, cursor_at).await?;
-        writes.put(RecordKeys::of(name).successor, Bytes::new());
-        writes.append(Box::pin(discard_all(self.commands, name)).await?);
-        self.commands.request_writes(writes).await
+    pub(crate) fn remove_subscriber<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(async move {
+            if let Some(files) =
+                self.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name))
+            {
+                return files.remove(self.commands, name, None).await;
+            }
+            let cursor_at = self.check_ownerless(name).await?;
+            let mut writes = removal(&*self.commands.node.journal, name, cursor_at).await?;
+            writes.put(RecordKeys::of(name).successor, Bytes::new());
+            writes.append(Box::pin(discard_all(self.commands, name)).await?);
+            self.commands.request_writes(writes).await
+        })
     }
 
-    pub(crate) async fn hand_over_subscriber(
-        &self,
-        name: &str,
-        successor: &str,
-    ) -> Result<(), Fault> {
-        let journal = &*self.commands.node.journal;
-        let Some(subscription) = self.subscriptions.get(successor) else {
-            let message =
-                format!("this node has no subscriber `{successor}`; ask a node that has it");
-            return Err(Fault::new(FaultCode::NotFound, message));
-        };
-        let files = self.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name));
-        if !subscription.is_cluster_wide() {
-            let files = files.ok_or_else(|| {
+    pub(crate) fn hand_over_subscriber<'a>(
+        &'a self,
+        name: &'a str,
+        successor: &'a str,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(async move {
+            let journal = &*self.commands.node.journal;
+            let Some(subscription) = self.subscriptions.get(successor) else {
+                let message =
+                    format!("this node has no subscriber `{successor}`; ask a node that has it");
+                return Err(Fault::new(FaultCode::NotFound, message));
+            };
+            let files = self.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name));
+            if !subscription.is_cluster_wide() {
+                let files = files.ok_or_else(|| {
                 wrong_state(format!(
                     "`{successor}` has `each = \"node\"`, and this node has no ownerless cursor of `{name}`"
                 ))
             })?;
-            return files.remove(self.commands, name, Some(subscription.clone())).await;
-        }
-        let cursor_at = self.check_ownerless(name).await?;
-        if let Some((_, progress)) = read_progress(journal, name).await? {
-            let former = Inheritance { name: name.to_owned(), cursor_at, progress };
-            Box::pin(check_events(journal, &former, subscription)).await?;
-        }
-        let key = RecordKeys::of(successor).predecessor;
-        if journal.record(&key).await?.is_some() {
-            return Err(wrong_state(format!(
-                "`{successor}` has not finished a handover; try again once it runs"
-            )));
-        }
-        let mut writes = Writes::default();
-        writes.require(RecordKeys::of(name).cursor, Some(cursor_at));
-        writes.require(key.clone(), None);
-        writes.put(key, name.to_owned().into());
-        writes.put(RecordKeys::of(name).successor, successor.to_owned().into());
-        self.commands.request_writes(writes).await
+                return files.remove(self.commands, name, Some(subscription.clone())).await;
+            }
+            let cursor_at = self.check_ownerless(name).await?;
+            if let Some((_, progress)) = read_progress(journal, name).await? {
+                let former = Inheritance { name: name.to_owned(), cursor_at, progress };
+                Box::pin(check_events(journal, &former, subscription)).await?;
+            }
+            let key = RecordKeys::of(successor).predecessor;
+            if journal.record(&key).await?.is_some() {
+                return Err(wrong_state(format!(
+                    "`{successor}` has not finished a handover; try again once it runs"
+                )));
+            }
+            let mut writes = Writes::default();
+            writes.require(RecordKeys::of(name).cursor, Some(cursor_at));
+            writes.require(key.clone(), None);
+            writes.put(key, name.to_owned().into());
+            writes.put(RecordKeys::of(name).successor, successor.to_owned().into());
+            self.commands.request_writes(writes).await
+        })
     }
 
     async fn check_ownerless(&self, name: &str) -> Result<Offset, Fault> {
@@ -90,18 +101,10 @@ impl SubscriberAdmin<'_> {
         if self.subscriptions.has_cluster_wide(name) {
             return Err(has_it(&"this node"));
         }
-        let cursor = self
-            .commands
-            .node
-            .current_journal()
-            .await?
-            .record(&RecordKeys::of(name).cursor)
-            .await?;
-        let Some(cursor) = cursor else {
-            return Err(Fault::new(
-                FaultCode::NotFound,
-                format!("no ownerless subscriber is called `{name}`"),
-            ));
+        let journal = self.commands.node.current_journal().await?;
+        let Some(cursor) = journal.record(&RecordKeys::of(name).cursor).await? else {
+            let message = format!("no ownerless subscriber is called `{name}`");
+            return Err(Fault::new(FaultCode::NotFound, message));
         };
         let Some(peers) = &self.commands.node.peers else { return Ok(cursor.offset) };
         for member in peers.members().into_iter().filter(|it| it.name != self.commands.node.name) {
@@ -186,14 +189,10 @@ async fn find_predecessor(
         let onward = RecordKeys::of(&name).successor;
         // A subscriber that has returned too has a new cursor until it has followed its own link.
         let has_link = follows && journal.record(&onward).await?.is_some();
-        if let Some((cursor_at, former)) = read_progress(journal, &name).await?
-            && !(has_link && former.is_at_beginning())
+        if let Some((cursor_at, progress)) = read_progress(journal, &name).await?
+            && !(has_link && progress.is_at_beginning())
         {
-            return Ok(Some(Predecessor::Recorded(Inheritance {
-                name,
-                cursor_at,
-                progress: former,
-            })));
+            return Ok(Some(Predecessor::Recorded(Inheritance { name, cursor_at, progress })));
         }
         next = journal.record(&onward).await?.filter(|_| follows);
         if has_link && next.is_none() {
@@ -213,7 +212,7 @@ pub(super) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
     let former_names = FormerNames::read(&*commands.node.journal, subscription.name).await?;
     *owner.former_names.lock() = former_names;
     // A returning subscriber of this program copies the cursor, which must not move before that.
-    for sibling in subscription.siblings.get().into_iter().flatten() {
+    for sibling in subscription.siblings() {
         let link = RecordKeys::of(sibling).successor;
         while let Some(Predecessor::Recorded(former)) =
             find_predecessor(&*commands.node.journal, (sibling, &link), true).await?
@@ -236,7 +235,6 @@ async fn take_linked(
     let Some(request) = journal.record(&key).await? else { return Ok(()) };
     let (mut next, mut writes) = (recorder.progress.clone(), Writes::default());
     let (subscriber, is_new) = (subscription.name, next.is_at_beginning());
-    let siblings = subscription.siblings.get().map_or(&[][..], Vec::as_slice);
     match find_predecessor(journal, (subscriber, &key), follows).await {
         Ok(Some(Predecessor::Removed { at })) => {
             if next.cursor.upto < at {
@@ -249,7 +247,9 @@ async fn take_linked(
             }
         }
         // The program has both names, so each keeps its records.
-        Ok(Some(Predecessor::Recorded(former))) if siblings.contains(&former.name) => {
+        Ok(Some(Predecessor::Recorded(former)))
+            if subscription.siblings().contains(&former.name) =>
+        {
             if follows {
                 tracing::warn!(
                     subscriber,
@@ -261,12 +261,7 @@ async fn take_linked(
         }
         Ok(Some(Predecessor::Recorded(former))) => {
             let name = former.name.as_str();
-            if commands
-                .balancer
-                .balance
-                .as_ref()
-                .is_some_and(|it| it.directory.has_subscriber(name))
-            {
+            if runs_on_balanced_node(commands, name) {
                 let message = format!(
                     "`{subscriber}` continues the work of `{name}`, which another node still runs; start the same \
                      release there"

@@ -19,7 +19,7 @@ use super::recording::Recorder;
 use super::{PAGE, SIGNALLED, Subscription};
 use crate::base::context::Feature;
 use crate::base::error_marks::Marks;
-use crate::base::race::unless;
+use crate::base::race::{race, unless};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::streams::retention_queue::RetentionQueue;
@@ -78,7 +78,7 @@ pub(super) async fn retry_failed_message(
 ) -> Result<DeliveryOutcome, StopReason> {
     let owner @ Owner { commands, work, .. } = recorder.owner;
     let (inbox, meta) = (&target.inbox, &event.meta);
-    let handlers = owner.unless_stopped(target.handlers.wait()).await?;
+    let handlers = race(owner.stopped(), target.handlers.wait()).await?;
     let mut writes = recorder.writes(&mut next);
     writes.records.extend(FailedMessage::erasure(event));
     let origin = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
@@ -95,11 +95,8 @@ pub(super) async fn retry_failed_message(
                     let effect = MessageEffect { handlers, context, origin, key: None, writes };
                     let mut first = failed.origin;
                     if first.is_none() {
-                        let derived = effect.derived_origin(
-                            inbox,
-                            (event, &message, &failed.error),
-                            &command,
-                        );
+                        let kept = (event, &message, &*failed.error);
+                        let derived = effect.derived_origin(inbox, kept, &command);
                         first = derived.await.map_err(|fault| fault.to_string())?;
                     }
                     let ran = effect.rerun(first.as_deref(), &command).await;
@@ -112,10 +109,8 @@ pub(super) async fn retry_failed_message(
                 writes.append(retry.await.map_err(|fault| fault.to_string())?);
             }
             (None, None) => {
-                return Err(format!(
-                    "the message was too large to keep; discard it: {}",
-                    failed.error
-                ));
+                let error = failed.error;
+                return Err(format!("the message was too large to keep; discard it: {error}"));
             }
         }
         let committed = commands.committer.commit_writes(writes, &NO_CONTEXT).await;
@@ -124,7 +119,7 @@ pub(super) async fn retry_failed_message(
     };
     let attempt = work.attempt(origin, commands.node.limits.attempt_timeout, Box::pin(run));
     // If the outcome is unknown, either this effect or the next one of the epoch conflicts.
-    match owner.unless_stopped(attempt).await?.unwrap_or_else(|why| Err(why.to_string())) {
+    match race(owner.stopped(), attempt).await?.unwrap_or_else(|why| Err(why.to_string())) {
         Ok(offset) => recorder.adopt(offset, next),
         Err(error) => {
             let error = commands.node.error_texts.clean(watch, error);
@@ -142,7 +137,7 @@ pub(super) async fn discard_failed_message(
     position: EventPosition,
     next: SubscriberProgress,
 ) -> Result<(), StopReason> {
-    let event = position.read(&*recorder.owner.commands.node.journal).await?;
+    let event = position.read(recorder.owner.journal()).await?;
     let writes = event.as_ref().map(FailedMessage::final_erasure).unwrap_or_default();
     recorder.record_with(writes, next).await?;
     match event {
@@ -164,14 +159,11 @@ pub(super) async fn forget_settled(
     if !progress.cursor.is_past(EventPosition::of(&last)) {
         return Ok(());
     }
-    writes
-        .conditions
-        .push(Condition::StreamAt { stream: stream.clone(), version: last.meta.version });
+    let version = last.meta.version;
+    writes.conditions.push(Condition::StreamAt { stream: stream.clone(), version });
     // After a conflict there is a new dead letter, whose end comes here again.
-    recorder
-        .commit(writes, (recorder.owner.wall_time(), &NO_CONTEXT, None), progress.clone())
-        .await
-        .map(drop)
+    let caused = (recorder.owner.wall_time(), &NO_CONTEXT, None);
+    recorder.commit(writes, caused, progress.clone()).await.map(drop)
 }
 
 /// The last failed message in `stream`, and the writes after which the journal forgets all up to it.
@@ -232,12 +224,12 @@ pub(super) async fn unlisted_failures(
     inbox: &str,
     cursor: Cursor,
 ) -> Result<Vec<QueueChange>, Fault> {
-    let change = |message: RecordedEvent| {
-        let (attempts, error) = failure_of(&message);
-        let event = FailedEvent::new(&message, attempts, &error, message.meta.at);
-        QueueChange::Failed { stream: message.meta.stream, parks: false, event }
+    let change = |message: &RecordedEvent| {
+        let (attempts, error) = failure_of(message);
+        let event = FailedEvent::new(message, attempts, &error, message.meta.at);
+        QueueChange::Failed { stream: message.meta.stream.clone(), parks: false, event }
     };
-    Ok(failed_after(journal, inbox, cursor).await?.into_iter().map(change).collect())
+    Ok(failed_after(journal, inbox, cursor).await?.iter().map(change).collect())
 }
 
 /// The failed messages of `inbox` after its `cursor`, which are no dead letters yet.
@@ -249,9 +241,9 @@ async fn failed_after(
     let (stream, mut failed) = (Inbox::stream_of(inbox), Vec::new());
     let (mut after, head) = (cursor.upto, journal.applied().get());
     while after < head {
-        let page = journal.stream_page(&stream, after, PAGE).await?;
-        let events = page.events.into_iter().filter(|it| &*it.name == FAILED);
-        failed.extend(events.filter(|it| !cursor.is_past(EventPosition::of(it))));
+        let mut page = journal.stream_page(&stream, after, PAGE).await?;
+        page.events.retain(|it| &*it.name == FAILED && !cursor.is_past(EventPosition::of(it)));
+        failed.append(&mut page.events);
         after = page.upto;
     }
     Ok(failed)

@@ -15,8 +15,8 @@ use super::owner::Owner;
 use super::progress::SubscriberProgress;
 use super::recording::Recorder;
 use super::{PAGE, turns};
-use crate::base::race::yield_now;
 use crate::command::commit::Writes;
+use crate::read::search::find_event;
 
 /// The records of a predecessor.
 pub(super) struct Inheritance {
@@ -44,7 +44,7 @@ impl Inheritance {
         let Some(since) = EventNames::recorded_at(journal, successor).await? else {
             return Ok(None);
         };
-        let (mut after, until) = (self.progress.cursor.upto, self.ran_until(journal, since));
+        let (after, until) = (self.progress.cursor.upto, self.ran_until(journal, since));
         let is_passed_over = |event: &RecordedEvent| {
             let position = EventPosition::of(event);
             let is_owed = position.offset <= until
@@ -52,15 +52,8 @@ impl Inheritance {
                 && self.progress.is_due(position);
             is_owed && !own.includes(event) && has_passed(position)
         };
-        while after < until && !own.takes_all_of(&former) {
-            let page = journal.page(after, &Filter::All, PAGE).await?;
-            if let Some(event) = page.events.into_iter().find(is_passed_over) {
-                return Ok(Some(event));
-            }
-            after = page.upto;
-            yield_now().await;
-        }
-        Ok(None)
+        let range = (after, if own.takes_all_of(&former) { after } else { until });
+        Ok(find_event(journal, range, (&Filter::All, PAGE), &is_passed_over).await?.0)
     }
 
     /// Moves the successor past what the predecessor has processed: the cursor in `next`, or the offsets of an inbox in
@@ -74,7 +67,7 @@ impl Inheritance {
             next.inherit(&self.progress);
             return Ok(Writes::default());
         };
-        let journal = &*owner.commands.node.journal;
+        let journal = owner.journal();
         let topic = EventNames::read(journal, &self.name).await?.topic;
         Ok(inbox.offsets_ahead(journal, &self.name, topic.as_ref()).await?.writes)
     }

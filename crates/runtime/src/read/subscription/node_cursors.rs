@@ -11,7 +11,6 @@ use tokio::sync::Notify;
 use super::Subscription;
 use super::cursor_store::{CursorKey, CursorStore};
 use super::node_cursor::NodeCursor;
-use crate::Finding;
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -24,7 +23,7 @@ const FINAL_WRITE_WAIT: Duration = Duration::from_secs(10);
 /// Writes the cursors of all subscribers with `each = "node"` to disk.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeCursors {
-    all: Vec<Arc<NodeCursor>>,
+    pub(super) all: Vec<Arc<NodeCursor>>,
     /// Notified when a cursor has moved.
     moved: Arc<Notify>,
 }
@@ -114,10 +113,6 @@ impl NodeCursors {
             );
             saved.abort();
         }
-    }
-
-    pub(super) fn warnings(&self) -> impl Iterator<Item = Finding> {
-        self.all.iter().filter_map(|cursor| cursor.warning())
     }
 
     /// Writes the cursors that have moved, and syncs them if `syncs`. Returns true if all are durable.

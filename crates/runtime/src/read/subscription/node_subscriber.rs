@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 
-use catga_core::{Offset, RecordedEvent, SubscriberError};
+use catga_core::{Offset, RecordedEvent};
 use catga_journal::Filter;
 
 use super::cursor::{Cursor, EventPosition};
@@ -10,7 +10,7 @@ use super::delivery_target::{DeliveryError, SubscriptionTarget};
 use super::pause::{HELD, resting};
 use super::{PAGE, SIGNALLED, Subscription};
 use crate::base::error_marks::Marks;
-use crate::base::race::unless;
+use crate::base::race::{race, unless};
 use crate::base::supervisor::{BACKOFF, Work};
 use crate::command::Commands;
 use crate::read::projector::is_outage_of_reads;
@@ -43,14 +43,12 @@ impl<'a> NodeSubscriber<'a> {
         let forgotten = ForgottenEvents::of(subscription.categories);
         'pages: loop {
             cursor = stored.and_then(|stored| stored.take_inherited()).unwrap_or(cursor);
-            subscription.set(|status| status.cursor = cursor.upto);
-            let more = unless(
-                subscription.resumed.notified(),
-                journal.applied().reach(cursor.upto.next()),
-            );
+            subscription.status.lock().cursor = cursor.upto;
+            let effect = journal.applied().reach(cursor.upto.next());
+            let more = unless(subscription.resumed.notified(), effect);
             let is_open = match journal.applied().get() > cursor.upto {
-                true => self.unless_draining(more).await?,
-                false => self.unless_draining(resting(work, more)).await?,
+                true => race(self.stopped(), more).await?,
+                false => race(self.stopped(), resting(work, more)).await?,
             };
             match is_open {
                 Some(true) => work.set_waiting(true),
@@ -79,7 +77,7 @@ impl<'a> NodeSubscriber<'a> {
                         self.deliver_or_pause(event).await?;
                         work.advanced();
                         cursor = Cursor::after(position);
-                        subscription.set(|status| status.cursor = cursor.upto);
+                        subscription.status.lock().cursor = cursor.upto;
                         if stored.is_some_and(|stored| !stored.advance(cursor)) {
                             continue 'pages;
                         }
@@ -91,10 +89,10 @@ impl<'a> NodeSubscriber<'a> {
                     }
                 }
                 Err(fault) if is_outage_of_reads(&fault) => {
-                    self.unless_draining(host.sleep(work.failed(&fault))).await?;
+                    race(self.stopped(), host.sleep(work.failed(&fault))).await?;
                 }
                 Err(fault) => {
-                    self.unless_draining(subscription.pause(work, fault.to_string())).await?
+                    race(self.stopped(), subscription.pause(work, fault.to_string())).await?
                 }
             }
         }
@@ -116,7 +114,7 @@ impl<'a> NodeSubscriber<'a> {
                     "its cursor is unusable, so it is unknown which events it has processed; \
                      once resumed, it begins with {begins}: {error}"
                 );
-                self.unless_draining(subscription.pause(work, why)).await?;
+                race(self.stopped(), subscription.pause(work, why)).await?;
                 stored.advance(beginning);
                 Ok(beginning)
             }
@@ -140,12 +138,12 @@ impl<'a> NodeSubscriber<'a> {
             }
             let delivery = target.deliver(event, origin, attempt, None);
             let delivered = match commands.node.supervisor.is_held() {
-                true => Err(DeliveryError::Permanent(SubscriberError::new(HELD))),
+                true => Err(DeliveryError::Permanent(HELD.to_owned())),
                 false => subscription.attempt((commands, work), (event, attempt), delivery).await,
             };
             let delivered = delivered.map_err(|error| match error {
-                DeliveryError::Failed(error) if Marks::of(error.reason()).outage().is_some() => {
-                    let wait = work.failed(&error).max(Marks::of(error.reason()).wait);
+                DeliveryError::Failed(error) if Marks::of(&error).outage().is_some() => {
+                    let wait = work.failed(&error).max(Marks::of(&error).wait);
                     DeliveryError::Postponed { error, wait, has_called: false }
                 }
                 error => error,
@@ -156,18 +154,17 @@ impl<'a> NodeSubscriber<'a> {
                     return Ok(());
                 }
                 Err(DeliveryError::Failed(error)) if attempt < attempts => {
-                    subscription.retrying(event, attempt, error.reason());
+                    subscription.retrying(event, attempt, &error);
                     // All later events wait, as during an outage.
                     work.failed(&error);
                     let wait = BACKOFF.delay(attempt - 1, host.random());
-                    self.unless_draining(host.sleep(wait.max(Marks::of(error.reason()).wait)))
-                        .await?;
+                    race(self.stopped(), host.sleep(wait.max(Marks::of(&error).wait))).await?;
                     attempt += 1;
                     continue;
                 }
                 Err(DeliveryError::Postponed { error, wait, .. }) => {
                     let postponed = subscription.postpone(attempt - 1, &error, host.sleep(wait));
-                    if self.unless_draining(postponed).await? {
+                    if race(self.stopped(), postponed).await? {
                         subscription.running();
                         return Ok(());
                     }
@@ -176,17 +173,17 @@ impl<'a> NodeSubscriber<'a> {
                 Err(DeliveryError::Failed(error)) => {
                     format!("it failed {attempt} times; last error: {error}")
                 }
-                Err(DeliveryError::Permanent(error)) => error.to_string(),
-                Err(DeliveryError::Unreadable(error)) => error,
+                Err(DeliveryError::Permanent(error) | DeliveryError::Unreadable(error)) => error,
             };
-            if self.unless_draining(subscription.pause_at(work, event, &why)).await? {
+            if race(self.stopped(), subscription.pause_at(work, event, &why)).await? {
                 return Ok(());
             }
             attempt = 1;
         }
     }
 
-    async fn unless_draining<T>(&self, future: impl Future<Output = T>) -> Result<T, Stopped> {
-        unless(self.subscription.draining.reach(SIGNALLED), future).await.ok_or(Stopped)
+    async fn stopped(&self) -> Stopped {
+        self.subscription.draining.reach(SIGNALLED).await;
+        Stopped
     }
 }

@@ -16,13 +16,14 @@ use super::event_names::EventNames;
 use super::handover::take_over;
 use super::outcome::StopReason;
 use super::owner::Owner;
-use super::ownerless::recorded_subscribers;
+use super::ownerless::{recorded_subscribers, runs_on_balanced_node};
 use super::pause::resting;
 use super::progress::read_progress;
 use super::recording::Recorder;
 use super::records::RecordKeys;
 use super::{PAGE, turns};
-use crate::base::race::{unless, yield_now};
+use crate::base::race::{race, unless};
+use crate::read::search::find_event;
 
 /// How often a paused subscriber looks for a handover or a removal.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -40,11 +41,10 @@ pub(super) async fn settle(recorder: &mut Recorder<'_>) -> Result<(), StopReason
             ));
             let wait =
                 unless(subscription.resumed.notified(), commands.node.host.sleep(POLL_INTERVAL));
-            if owner.unless_stopped(resting(work, wait)).await?.is_none() {
+            if race(owner.stopped(), resting(work, wait)).await?.is_none() {
                 recorder.names.add_distinct(other);
-                recorder
-                    .record_with(recorder.names.writes(name), recorder.progress.clone())
-                    .await?;
+                let writes = recorder.names.writes(name);
+                recorder.record_with(writes, recorder.progress.clone()).await?;
             }
             // On balanced nodes the other name runs during the pause.
             recorder.idle_until = commands.node.journal.applied().get();
@@ -66,7 +66,7 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
     }
     let names = EventNames::read(journal, other).await?;
     let balance = commands.balancer.balance.as_ref();
-    let is_run = balance.is_some_and(|it| it.directory.has_subscriber(other));
+    let is_run = runs_on_balanced_node(commands, other);
     let is_newer = EventNames::recorded_at(journal, other).await?
         < EventNames::recorded_at(journal, subscription.name).await?;
     if let Some(inbox) = subscription.target.inbox() {
@@ -104,14 +104,11 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
             let position = EventPosition::of(event);
             own.is_due(position) && range.contains(position) && names.includes(event)
         };
-        let mut after = range.after.max(own.cursor.upto);
-        while after <= range.end.upto && after < journal.applied().get() {
-            let page = journal.page(after, &Filter::Names(subscription.events), PAGE).await?;
-            if page.events.iter().any(is_repeated) {
-                return Ok(true);
-            }
-            after = page.upto;
-            yield_now().await;
+        let (after, upto) = (range.after.max(own.cursor.upto), range.end.upto.next());
+        let (searched, filter) =
+            ((after, upto.min(journal.applied().get())), Filter::Names(subscription.events));
+        if find_event(journal, searched, (&filter, PAGE), &is_repeated).await?.0.is_some() {
+            return Ok(true);
         }
     }
     Ok(false)

@@ -12,13 +12,15 @@ use catga_core::sorted::VecSet;
 use super::WINDOW;
 use super::cursor::EventPosition;
 use super::delivery::permanent;
-use super::delivery_target::DeliveryError;
+use super::delivery_target::{DeliveryError, SubscriptionTarget};
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::owner::Owner;
 use super::progress::SubscriberProgress;
 use super::recording::Recorder;
 use crate::base::error_marks::Marks;
 use crate::base::error_texts::ErrorWatch;
+use crate::base::race::race;
+use crate::base::supervisor::Work;
 use crate::read::bridge::{OutboxTarget, Retried, Unpublishable};
 
 /// The state of an event in the window.
@@ -34,8 +36,9 @@ enum PublishState {
 type Window<'e> = VecDeque<(&'e RecordedEvent, PublishState)>;
 
 /// The connection of an outbox.
-#[derive(Default)]
-pub(super) struct Publishing {
+pub(super) struct Publishing<'o> {
+    owner: &'o Owner,
+    outbox: &'o OutboxTarget,
     /// The event at which the last page has ended, and why it cannot be decoded.
     pub(super) unreadable: Option<(RecordedEvent, String)>,
     publisher: Option<Box<dyn Publisher>>,
@@ -44,20 +47,26 @@ pub(super) struct Publishing {
     round_max: Option<usize>,
 }
 
-impl Publishing {
+impl<'o> Publishing<'o> {
+    /// None unless `owner` runs an outbox.
+    pub(super) fn of(owner: &'o Owner) -> Option<Self> {
+        let SubscriptionTarget::Outbox(outbox) = &owner.subscription.target else { return None };
+        Some(Self { owner, outbox, unreadable: None, publisher: None, round_max: None })
+    }
+
+    fn work(&self) -> Work {
+        self.outbox.work(&self.owner.commands.node.supervisor)
+    }
+
     /// Connects before the first event, so that wrong options show in the node's health. After a failure, waits for
     /// the backoff and returns false.
-    pub(super) async fn connect_early(
-        &mut self,
-        owner: &Owner,
-        outbox: &OutboxTarget,
-    ) -> Result<bool, StopReason> {
+    pub(super) async fn connect_early(&mut self) -> Result<bool, StopReason> {
         if self.publisher.is_some() {
             return Ok(true);
         }
-        let is_connected = self.connect(owner, outbox).await?;
+        let is_connected = self.connect().await?;
         if is_connected {
-            outbox.work(&owner.commands.node.supervisor).recovered();
+            self.work().recovered();
         }
         Ok(is_connected)
     }
@@ -66,49 +75,47 @@ impl Publishing {
     pub(super) async fn publish_page(
         &mut self,
         recorder: &mut Recorder<'_>,
-        outbox: &OutboxTarget,
+
         events: &[RecordedEvent],
     ) -> Result<bool, StopReason> {
-        let (mut window, watch) = (Window::new(), recorder.owner.commands.node.error_texts.watch());
+        let (mut window, watch) = (Window::new(), self.owner.commands.node.error_texts.watch());
         for event in events {
             if recorder.progress.cursor.is_past(EventPosition::of(event)) {
                 continue;
             }
             let state = match recorder.progress.queue().blocks(&event.meta.stream) {
                 true => PublishState::Blocked,
-                false => Self::prepare(recorder.owner, outbox, event).await?,
+                false => self.prepare(event).await?,
             };
             let is_last = matches!(state, PublishState::Unreadable(_));
             window.push_back((event, state));
             if is_last {
-                return self.publish_window(recorder, outbox, window, watch).await.map(|_| false);
+                return self.publish_window(recorder, window, watch).await.map(|_| false);
             }
         }
-        self.publish_window(recorder, outbox, window, watch).await
+        self.publish_window(recorder, window, watch).await
     }
 
     /// Publishes a dead letter, or an event that has waited behind one, and adopts `next` as the progress.
     pub(super) async fn publish_one(
         &mut self,
         recorder: &mut Recorder<'_>,
-        outbox: &OutboxTarget,
+
         event: &RecordedEvent,
         next: SubscriberProgress,
     ) -> Result<DeliveryOutcome, StopReason> {
-        let watch = recorder.owner.commands.node.error_texts.watch();
-        let mut window =
-            Window::from([(event, Self::prepare(recorder.owner, outbox, event).await?)]);
+        let watch = self.owner.commands.node.error_texts.watch();
+        let mut window = Window::new();
+        window.push_back((event, self.prepare(event).await?));
         loop {
             match &window[0].1 {
-                PublishState::Unconfirmed(_) => {
-                    self.publish_round(recorder.owner, outbox, &mut window, &[0]).await?
-                }
+                PublishState::Unconfirmed(_) => self.publish_round(&mut window, &[0]).await?,
                 PublishState::Confirmed | PublishState::Blocked => {
                     recorder.advance(next);
                     return Ok(DeliveryOutcome::Delivered);
                 }
                 PublishState::Failed(error) => {
-                    let error = recorder.owner.commands.node.error_texts.clean(watch, error);
+                    let error = self.owner.commands.node.error_texts.clean(watch, error);
                     return Ok(DeliveryOutcome::Failed(permanent(error)));
                 }
                 PublishState::Unreadable(error) => {
@@ -121,7 +128,7 @@ impl Publishing {
     async fn publish_window(
         &mut self,
         recorder: &mut Recorder<'_>,
-        outbox: &OutboxTarget,
+
         mut window: Window<'_>,
         watch: ErrorWatch,
     ) -> Result<bool, StopReason> {
@@ -134,21 +141,20 @@ impl Publishing {
             match state {
                 PublishState::Confirmed => recorder.advance(recorder.progress.after(position)),
                 PublishState::Failed(error) if !is_blocked => {
-                    let error = recorder.owner.commands.node.error_texts.clean(watch, error);
-                    recorder
-                        .dead_letter(event, (1, &error), recorder.progress.after(position))
-                        .await?
+                    let error = self.owner.commands.node.error_texts.clean(watch, error);
+                    let next = recorder.progress.after(position);
+                    recorder.dead_letter(event, (1, &error), next).await?
                 }
                 PublishState::Unreadable(error) if !is_blocked => {
                     self.unreadable = Some(((*event).clone(), error.clone()));
                     return Ok(false);
                 }
                 PublishState::Unconfirmed(_) if !is_blocked => {
-                    recorder.owner.check_active()?;
+                    self.owner.check_active()?;
                     recorder.record_if_due().await?;
                     let mut round = Self::next_round(recorder, &window);
                     round.truncate(self.round_max.unwrap_or(WINDOW));
-                    self.publish_round(recorder.owner, outbox, &mut window, &round).await?;
+                    self.publish_round(&mut window, &round).await?;
                     continue;
                 }
                 _ => recorder.park(event),
@@ -178,21 +184,18 @@ impl Publishing {
     /// Makes one attempt at the events of `round`, and waits after an outage.
     async fn publish_round(
         &mut self,
-        owner: &Owner,
-        outbox: &OutboxTarget,
         window: &mut Window<'_>,
         round: &[usize],
     ) -> Result<(), StopReason> {
         let Some(publisher) = &mut self.publisher else {
-            return self.connect(owner, outbox).await.map(drop);
+            return self.connect().await.map(drop);
         };
         let messages = round.iter().filter_map(|&index| match &window[index].1 {
             PublishState::Unconfirmed(message) => Some((**message).clone()),
             _ => None,
         });
         let messages: Vec<_> = messages.collect();
-        let results =
-            OutboxTarget::publish(&*owner.commands.node.host, &mut **publisher, &messages).await;
+        let results = OutboxTarget::publish(self.owner.host(), &mut **publisher, &messages).await;
         let mut outage = None;
         for (&index, result) in round.iter().zip(results) {
             match result {
@@ -204,28 +207,23 @@ impl Publishing {
             }
         }
         let Some(error) = outage else {
-            outbox.work(&owner.commands.node.supervisor).advanced();
+            self.work().advanced();
             self.round_max = self.round_max.map(|it| WINDOW.min(it * 2));
             return Ok(());
         };
         (self.publisher, self.round_max) = (None, Some(1));
-        Self::wait_after(owner, outbox, error.to_string()).await
+        self.wait_after(error.to_string()).await
     }
 
-    async fn prepare(
-        owner: &Owner,
-        outbox: &OutboxTarget,
-        event: &RecordedEvent,
-    ) -> Result<PublishState, StopReason> {
-        if let Err(why) = owner.subscription.check_taken(event) {
+    async fn prepare(&mut self, event: &RecordedEvent) -> Result<PublishState, StopReason> {
+        if let Err(why) = self.owner.subscription.check_taken(event) {
             return Ok(PublishState::Failed(why));
         }
-        let (work, host) =
-            (outbox.work(&owner.commands.node.supervisor), &owner.commands.node.host);
-        let period = owner.commands.node.limits.retry_period;
+        let (work, host) = (self.work(), self.owner.host());
+        let period = self.owner.commands.node.limits.retry_period;
         let (mut give_up_at, mut retried) = (host.now().saturating_add(period), None);
         loop {
-            match owner.unless_stopped(outbox.message(&work, event)).await? {
+            match race(self.owner.stopped(), self.outbox.message(&work, event)).await? {
                 Ok(Some(message)) => return Ok(PublishState::Unconfirmed(Box::new(message))),
                 Ok(None) => return Ok(PublishState::Confirmed),
                 Err(Unpublishable::Failed(error)) => return Ok(PublishState::Failed(error)),
@@ -240,31 +238,27 @@ impl Publishing {
                     return Ok(PublishState::Failed(error));
                 }
                 Err(Unpublishable::NotNow(error)) => {
-                    retried.get_or_insert_with(|| outbox.monitor.retried());
+                    retried.get_or_insert_with(|| self.outbox.monitor.retried());
                     if Marks::of(&error).is_awaited() {
                         give_up_at = host.now().saturating_add(period);
                     }
-                    Self::wait_after(owner, outbox, error).await?;
+                    self.wait_after(error).await?;
                 }
             }
         }
     }
 
     /// Makes one attempt to connect. After a failure, waits for the backoff and returns false.
-    async fn connect(&mut self, owner: &Owner, outbox: &OutboxTarget) -> Result<bool, StopReason> {
-        match owner.unless_stopped(outbox.connect(&*owner.commands.node.host)).await? {
+    async fn connect(&mut self) -> Result<bool, StopReason> {
+        match race(self.owner.stopped(), self.outbox.connect(self.owner.host())).await? {
             Ok(publisher) => self.publisher = Some(publisher),
-            Err(error) => Self::wait_after(owner, outbox, error.to_string()).await?,
+            Err(error) => self.wait_after(error.to_string()).await?,
         }
         Ok(self.publisher.is_some())
     }
 
-    async fn wait_after(
-        owner: &Owner,
-        outbox: &OutboxTarget,
-        error: String,
-    ) -> Result<(), StopReason> {
-        let wait = outbox.failed(&outbox.work(&owner.commands.node.supervisor), &error);
-        owner.sleep(wait).await
+    async fn wait_after(&mut self, error: String) -> Result<(), StopReason> {
+        let wait = self.outbox.failed(&self.work(), &error);
+        self.owner.sleep(wait).await
     }
 }

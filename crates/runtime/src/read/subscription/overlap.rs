@@ -40,10 +40,8 @@ impl Overlap {
             "subscriber `{own}` gets events that `{other}`, which no node runs, has processed; if it was renamed, it \
              repeats that work with other keys: use `subscribers hand-over {other} {own}`, and check what it has called"
         );
-        FindingCode::SubscribersOverlap
-            .finding(message)
-            .with("subscriber", own)
-            .with("other", other)
+        let finding = FindingCode::SubscribersOverlap.finding(message);
+        finding.with("subscriber", own).with("other", other)
     }
 }
 

@@ -1,15 +1,13 @@
 //! Runs a subscriber with `each = "cluster"` while this node owns it.
 
 use std::convert::Infallible;
-use std::future::{pending, poll_fn};
-use std::pin::pin;
+use std::future::pending;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use catga_core::{Offset, RecordedEvent, Timestamp};
-use catga_host::timeout;
-use catga_journal::Watermark;
+use catga_host::{Host, timeout};
+use catga_journal::{Journal, Watermark};
 use parking_lot::Mutex;
 
 use super::delivery_target::SubscriptionTarget;
@@ -21,6 +19,7 @@ use super::pause::resting;
 use super::{SIGNALLED, Subscription, beginning};
 use crate::SubscriberState;
 use crate::base::context::Feature;
+use crate::base::race::race;
 use crate::base::supervisor::Work;
 use crate::command::Commands;
 use crate::command::balance::Workload;
@@ -41,13 +40,8 @@ impl Owner {
     /// Delivers events while this node owns the subscriber. `now` is the head of the journal when the node started.
     pub(super) async fn run(subscription: Arc<Subscription>, commands: Arc<Commands>, now: Offset) {
         let work = subscription.work(&commands);
-        let mut owner = Self {
-            subscription,
-            commands,
-            work,
-            former_names: Arc::default(),
-            changes: Offset::ZERO,
-        };
+        let (former_names, changes) = Default::default();
+        let mut owner = Self { subscription, commands, work, former_names, changes };
         let mut follows_fault = false;
         loop {
             // Read before the role, so that no change in between is missed.
@@ -79,21 +73,19 @@ impl Owner {
             let wait = owner.work.failed(&error);
             let attempts = owner.work.outage().map_or(1, |(failures, _)| failures);
             owner.idle(SubscriberState::Retrying { attempts, error });
-            let _ =
-                timeout(&*owner.commands.node.host, wait, owner.unless_stopped(pending::<()>()))
-                    .await;
+            let _ = timeout(owner.host(), wait, owner.stopped()).await;
         }
     }
 
     /// Waits until this node may own the subscriber.
     async fn stand_by(&self, now: Offset) -> Result<Infallible, StopReason> {
         self.idle(SubscriberState::Idle);
-        let recorded = self.unless_stopped(Box::pin(beginning::record(self, now))).await?;
+        let recorded = race(self.stopped(), Box::pin(beginning::record(self, now))).await?;
         if !recorded.as_ref().is_err_and(|fault| fault.is_retryable()) {
             self.subscription.cursor_recorded.advance(SIGNALLED);
         }
         recorded?;
-        self.unless_stopped(resting(&self.work, pending())).await
+        race(self.stopped(), resting(&self.work, pending())).await
     }
 
     /// The name and the incarnation from which the keys of the deliveries of `event` derive.
@@ -106,10 +98,8 @@ impl Owner {
         if let Some(monitor) = self.subscription.target.monitor() {
             monitor.clear();
         }
-        self.subscription.set(|status| {
-            status.is_owner = false;
-            status.state = state;
-        });
+        let mut status = self.subscription.status.lock();
+        (status.is_owner, status.state) = (false, state);
     }
 
     /// # Errors
@@ -129,40 +119,34 @@ impl Owner {
         Ok(())
     }
 
-    /// Runs `future` until the node drains or ownership changes.
-    pub(super) async fn unless_stopped<T>(
-        &self,
-        future: impl Future<Output = T>,
-    ) -> Result<T, StopReason> {
-        let mut future = pin!(future);
-        let mut draining = pin!(self.subscription.draining.reach(SIGNALLED));
-        let mut changed =
-            pin!(self.commands.balancer.ownership_changes().reach(self.changes.next()));
-        poll_fn(|cx| {
-            if draining.as_mut().poll(cx).is_ready() {
-                return Poll::Ready(Err(StopReason::Draining));
-            }
-            if let Poll::Ready(is_open) = changed.as_mut().poll(cx) {
-                return Poll::Ready(Err(match is_open {
-                    true => StopReason::LeadershipChanged,
-                    false => StopReason::JournalClosed,
-                }));
-            }
-            future.as_mut().poll(cx).map(Ok)
-        })
-        .await
+    /// Ready when the node drains or ownership changes.
+    pub(super) async fn stopped(&self) -> StopReason {
+        let changed = self.commands.balancer.ownership_changes().reach(self.changes.next());
+        match race(self.subscription.draining.reach(SIGNALLED), changed).await {
+            Err(_) => StopReason::Draining,
+            Ok(true) => StopReason::LeadershipChanged,
+            Ok(false) => StopReason::JournalClosed,
+        }
+    }
+
+    pub(super) fn journal(&self) -> &dyn Journal {
+        &*self.commands.node.journal
+    }
+
+    pub(super) fn host(&self) -> &dyn Host {
+        &*self.commands.node.host
     }
 
     /// Waits for `feature`. An active feature is no error while the node drains, so that a delivery can complete.
     pub(super) async fn activated(&self, feature: Feature) -> Result<(), StopReason> {
         match self.commands.node.has(feature) {
             true => Ok(()),
-            false => self.unless_stopped(self.commands.node.activated(feature)).await,
+            false => race(self.stopped(), self.commands.node.activated(feature)).await,
         }
     }
 
     pub(super) async fn sleep(&self, time: Duration) -> Result<(), StopReason> {
-        self.unless_stopped(self.commands.node.host.sleep(time)).await
+        race(self.stopped(), self.commands.node.host.sleep(time)).await
     }
 
     pub(super) fn wall_time(&self) -> Timestamp {

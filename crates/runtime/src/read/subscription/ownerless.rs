@@ -48,7 +48,7 @@ impl SubscriberAdmin<'_> {
             (self.commands.node.current_journal().await?, self.subscriptions);
         let is_run = |name: &str| subscriptions.is_run(name, self.commands);
         let mut ownerless = read_others(journal, &is_run).await?;
-        ownerless.extend(subscriptions.ownerless_on_disk());
+        subscriptions.add_ownerless_on_disk(&mut ownerless);
         Ok(ownerless)
     }
 }
@@ -81,12 +81,7 @@ impl ForeignCursors {
 impl Subscriptions {
     /// True if this node or a running balanced node has the subscriber `name`, with `each = "cluster"`.
     pub(super) fn is_run(&self, name: &str, commands: &Commands) -> bool {
-        self.has_cluster_wide(name)
-            || commands
-                .balancer
-                .balance
-                .as_ref()
-                .is_some_and(|it| it.directory.has_subscriber(name))
+        self.has_cluster_wide(name) || runs_on_balanced_node(commands, name)
     }
 
     /// The kind, the name and the key of the cursor of each subscriber with `each = "cluster"`.
@@ -105,7 +100,9 @@ impl Subscriptions {
     pub(crate) fn ownerless_findings(&self, commands: &Commands) -> Vec<Finding> {
         let mut ownerless = self.foreign.all.lock().clone();
         ownerless.retain(|it| commands.node.leads() && !self.is_run(&it.name, commands));
-        let finding = |OwnerlessSubscriber { name, each, dead_letters, parked }| {
+        self.add_ownerless_on_disk(&mut ownerless);
+        let mut found = Vec::new();
+        for OwnerlessSubscriber { name, each, dead_letters, parked } in &ownerless {
             let (each, state) = match each {
                 Each::Cluster => (
                     "cluster",
@@ -120,23 +117,22 @@ impl Subscriptions {
                  such a subscriber, or drop its undelivered events with `subscribers remove`; if its module is moving out, \
                  run `imports hand-over` before that"
             );
-            FindingCode::SubscriberWithoutOwner
-                .finding(message)
-                .with("subscriber", name)
-                .with("each", each)
-        };
-        let overlaps = self.foreign.overlaps.lock();
-        let overlaps = overlaps.iter().filter(|it| {
-            commands.balancer.owns(Workload::Subscriber(&it.own))
-                && !self.is_run(&it.other, commands)
-        });
-        let ownerless = ownerless.into_iter().chain(self.ownerless_on_disk()).map(finding);
-        ownerless.chain(overlaps.map(Overlap::finding)).collect()
+            let finding = FindingCode::SubscriberWithoutOwner.finding(message);
+            found.push(finding.with("subscriber", name).with("each", each));
+        }
+        for it in &*self.foreign.overlaps.lock() {
+            let is_owned = commands.balancer.owns(Workload::Subscriber(&it.own));
+            if is_owned && !self.is_run(&it.other, commands) {
+                found.push(it.finding());
+            }
+        }
+        found
     }
 
-    fn ownerless_on_disk(&self) -> impl Iterator<Item = OwnerlessSubscriber> {
-        let names = self.ownerless_files.iter().flat_map(|files| files.names());
-        names.map(|name| OwnerlessSubscriber { name, each: Each::Node, dead_letters: 0, parked: 0 })
+    fn add_ownerless_on_disk(&self, all: &mut Vec<OwnerlessSubscriber>) {
+        for name in self.ownerless_files.as_ref().map(|files| files.names()).unwrap_or_default() {
+            all.push(OwnerlessSubscriber { name, each: Each::Node, dead_letters: 0, parked: 0 });
+        }
     }
 }
 
@@ -162,7 +158,7 @@ async fn overlaps(
 
 /// The names of all subscribers that have a cursor in the journal.
 pub(crate) async fn recorded_subscribers(journal: &dyn Journal) -> Result<Vec<String>, Fault> {
-    Ok(read_others(journal, &|_| false).await?.into_iter().map(|it| it.name).collect())
+    Ok(read_others(journal, &|_| false).await?.iter().map(|it| it.name.clone()).collect())
 }
 
 /// Reads the subscribers with a cursor in the journal, except the `known` ones.
@@ -185,4 +181,8 @@ async fn read_others(
         next = page.next;
     }
     Ok(others)
+}
+
+pub(super) fn runs_on_balanced_node(commands: &Commands, name: &str) -> bool {
+    commands.balancer.balance.as_ref().is_some_and(|it| it.directory.has_subscriber(name))
 }

@@ -1,13 +1,13 @@
 //! The loop of an owner: requests of operators, due retries, released events, and the events after the cursor.
 
 use std::convert::Infallible;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Offset, RecordedEvent};
+use catga_host::BoxFuture;
 use catga_journal::{Filter, RecordWatch, Watermark};
-use futures_util::future::{Either, select};
+use futures_util::FutureExt;
 
 use super::cursor::EventPosition;
 use super::delivery_target::SubscriptionTarget;
@@ -17,13 +17,13 @@ use super::other_names;
 use super::outbox::Publishing;
 use super::outcome::StopReason;
 use super::owner::Owner;
-use super::pause::{Skippable, resting};
+use super::pause::{Skip, Skippable, resting};
 use super::recording::Recorder;
 use super::records::RecordKeys;
 use super::retries::Retries;
 use super::{PAGE, SIGNALLED, WINDOW};
 use crate::base::misses::MissCheck;
-use crate::base::race::{unless, yield_now};
+use crate::base::race::{race, unless, yield_now};
 use crate::read::projector::is_outage_of_reads;
 
 /// One period in which this node owns a subscriber.
@@ -31,7 +31,7 @@ pub(super) struct OwnershipEpoch<'o> {
     pub(super) owner: &'o Owner,
     pub(super) recorder: Recorder<'o>,
     pub(super) retries: Retries,
-    pub(super) publishing: Publishing,
+    pub(super) publishing: Option<Publishing<'o>>,
     /// Reports that a subscriber was handed over to this one.
     handovers: Arc<RecordWatch>,
     miss_check: MissCheck,
@@ -61,7 +61,7 @@ impl<'o> OwnershipEpoch<'o> {
             owner,
             recorder,
             retries: Retries::default(),
-            publishing: Publishing::default(),
+            publishing: Publishing::of(owner),
             handovers,
             miss_check: commands.node.misses.check_of("subscriber", subscriber),
         };
@@ -131,7 +131,7 @@ impl<'o> OwnershipEpoch<'o> {
     async fn serve_queue(&mut self) -> Result<(), StopReason> {
         self.handle_requests().await?;
         match self.retries.next(&self.recorder) {
-            Some((at, position)) if at <= self.owner.commands.node.host.now() => {
+            Some((at, position)) if at <= self.owner.host().now() => {
                 Box::pin(self.retry(position)).await
             }
             _ => Ok(()),
@@ -145,7 +145,7 @@ impl<'o> OwnershipEpoch<'o> {
         error: &str,
     ) -> Result<bool, StopReason> {
         let Owner { subscription, work, .. } = self.owner;
-        let is_skipped = self.paused(subscription.pause_at(work, event, error)).await?;
+        let is_skipped = self.paused(Box::pin(subscription.pause_at(work, event, error))).await?;
         if is_skipped {
             let next = self.recorder.progress.after(EventPosition::of(event));
             self.recorder.dead_letter(event, (1, error), next).await?;
@@ -154,18 +154,16 @@ impl<'o> OwnershipEpoch<'o> {
     }
 
     /// Serves the queue until `pause` ends, since its events are before the one that cannot be read.
-    async fn paused<T>(&mut self, pause: impl Future<Output = T>) -> Result<T, StopReason> {
+    async fn paused(&mut self, mut pause: BoxFuture<'_, bool>) -> Result<bool, StopReason> {
         self.recorder.flush().await?;
-        let (owner, mut pause, mut seen) = (self.owner, pin!(pause), Offset::ZERO);
+        let (owner, mut seen) = (self.owner, Offset::ZERO);
         while self.recorder.progress.queue().failed().next().is_some() {
             let due = self.retries.next(&self.recorder).map(|(at, _)| at);
-            {
-                let woken = pin!(woken(owner, seen, due, self.retries.finished()));
-                match owner.unless_stopped(select(pause.as_mut(), woken)).await? {
-                    Either::Left((ended, _)) => return Ok(ended),
-                    Either::Right((Some(false), _)) => return Err(StopReason::JournalClosed),
-                    Either::Right(_) => seen = owner.commands.node.journal.applied().get(),
-                }
+            let woken = woken(owner, seen, due, self.retries.finished());
+            match race(owner.stopped(), race(&mut pause, woken)).await? {
+                Err(ended) => return Ok(ended),
+                Ok(Some(false)) => return Err(StopReason::JournalClosed),
+                Ok(_) => seen = owner.journal().applied().get(),
             }
             // An outdated release runs no job.
             if Box::pin(owner.commands.releases.confirm_release()).await.is_err() {
@@ -173,7 +171,7 @@ impl<'o> OwnershipEpoch<'o> {
             }
             self.serve_queue().await?;
         }
-        owner.unless_stopped(pause).await
+        race(owner.stopped(), pause).await
     }
 
     /// Delivers the next events, or waits for them.
@@ -181,8 +179,8 @@ impl<'o> OwnershipEpoch<'o> {
         let owner @ Owner { subscription, commands, work, .. } = self.owner;
         let (journal, target) = (&*commands.node.journal, &subscription.target);
         let (cursor, mut limit) = (self.recorder.progress.cursor, PAGE);
-        if let SubscriptionTarget::Outbox(outbox) = target {
-            if !Box::pin(self.publishing.connect_early(owner, outbox)).await? {
+        if let Some(publishing) = &mut self.publishing {
+            if !Box::pin(publishing.connect_early()).await? {
                 return Ok(());
             }
             limit = WINDOW;
@@ -199,7 +197,8 @@ impl<'o> OwnershipEpoch<'o> {
                 return owner.sleep(work.failed(&fault)).await;
             }
             Err(fault) => {
-                return Box::pin(self.paused(subscription.pause(work, fault.to_string()))).await;
+                let pause = subscription.pause(work, fault.to_string()).map(|()| false);
+                return Box::pin(self.paused(Box::pin(pause))).await.map(drop);
             }
         };
         if has_former {
@@ -215,11 +214,10 @@ impl<'o> OwnershipEpoch<'o> {
         // A cursor in the journal holds forgetting up, but may stay behind the compacted events of others.
         let range = (cursor.upto, page.upto);
         self.miss_check.subscribed_page(&commands.node, range, &wants, async { false }).await;
-        if let SubscriptionTarget::Outbox(outbox) = target
-            && !Box::pin(self.publishing.publish_page(&mut self.recorder, outbox, &page.events))
-                .await?
+        if let Some(publishing) = &mut self.publishing
+            && !Box::pin(publishing.publish_page(&mut self.recorder, &page.events)).await?
         {
-            if let Some((event, error)) = self.publishing.unreadable.take() {
+            if let Some((event, error)) = publishing.unreadable.take() {
                 Box::pin(self.pause_at(&event, &error)).await?;
             }
             return Ok(());
@@ -268,8 +266,8 @@ impl<'o> OwnershipEpoch<'o> {
         let other = unless(self.handovers.changed(), other);
         let probe = self.retries.last_probe.and_then(|at| self.recorder.progress.queue().get(at));
         let probe = probe.filter(|it| it.is_deferred);
-        let skippable = probe.map(|_| Skippable::new(&owner.subscription.skip));
-        let woken = owner.unless_stopped(resting(work, woken(owner, seen, due, other))).await?;
+        let skippable = probe.map(|_| Skippable::new(&owner.subscription.skip, Skip::Possible));
+        let woken = race(owner.stopped(), resting(work, woken(owner, seen, due, other))).await?;
         if let Some(probe) = probe.filter(|_| skippable.is_some_and(Skippable::end)).cloned()
             && let Some(event) = Box::pin(probe.position.read(&*commands.node.journal)).await?
         {

@@ -53,10 +53,10 @@ impl ParkedRange {
         }
         let Recorder { owner, names, .. } = recorder;
         // An earlier build has recorded no names.
-        let first = self.first.read(&*owner.commands.node.journal).await?;
+        let first = self.first.read(owner.journal()).await?;
         let (mut found, mut after) = (vec![self.first], Cursor::after(self.first).upto);
         while found.len() == 1 && after < self.last.offset {
-            let page = owner.commands.node.journal.stream_page(stream, after, PAGE).await?;
+            let page = owner.journal().stream_page(stream, after, PAGE).await?;
             let taken = page.events.iter().filter(|it| {
                 names.includes(it) || first.as_ref().is_some_and(|first| first.name == it.name)
             });

@@ -1,6 +1,6 @@
 //! Pauses a subscriber until an operator resumes it or skips its event.
 
-use catga_core::{RecordedEvent, SubscriberError};
+use catga_core::RecordedEvent;
 use parking_lot::Mutex;
 
 use super::SubscriberAdmin;
@@ -26,13 +26,8 @@ pub(super) enum Skip {
 pub(super) struct Skippable<'a>(&'a Mutex<Skip>);
 
 impl<'a> Skippable<'a> {
-    pub(super) fn new(skip: &'a Mutex<Skip>) -> Self {
-        *skip.lock() = Skip::Possible;
-        Self(skip)
-    }
-
-    fn paused_at(skip: &'a Mutex<Skip>, event: HistoryCursor) -> Self {
-        *skip.lock() = Skip::PausedAt(event);
+    pub(super) fn new(skip: &'a Mutex<Skip>, state: Skip) -> Self {
+        *skip.lock() = state;
         Self(skip)
     }
 
@@ -108,10 +103,8 @@ impl Subscription {
             if error == HELD { "start it without the hold" } else { "resume the subscriber" };
         let stream = &event.meta.stream;
         let why = format!("{error}; {resume}, or skip its event {place} of `{stream}`");
-        let skippable = Skippable::paused_at(&self.skip, HistoryCursor::from(&event.meta));
-        self.paused(why);
-        resting(work, self.resumed.notified()).await;
-        self.running();
+        let skippable = Skippable::new(&self.skip, Skip::PausedAt(event.into()));
+        self.pause(work, why).await;
         let is_skipped = skippable.end();
         if is_skipped {
             tracing::warn!(subscriber = self.name, event = place, "an operator skips the event");
@@ -120,15 +113,10 @@ impl Subscription {
     }
 
     /// Awaits `wait`, after which a dependency may be available. True if an operator skips the event instead.
-    pub(super) async fn postpone(
-        &self,
-        attempts: u32,
-        error: &SubscriberError,
-        wait: impl Future,
-    ) -> bool {
-        let (error, skippable) = (error.to_string(), Skippable::new(&self.skip));
+    pub(super) async fn postpone(&self, attempts: u32, error: &str, wait: impl Future) -> bool {
+        let (error, skippable) = (error.to_string(), Skippable::new(&self.skip, Skip::Possible));
         tracing::debug!(subscriber = self.name, error, "delivery postponed");
-        self.set(|status| status.state = SubscriberState::Retrying { attempts, error });
+        self.status.lock().state = SubscriberState::Retrying { attempts, error };
         unless(self.resumed.notified(), wait).await;
         let is_skipped = skippable.end();
         if is_skipped {
@@ -150,7 +138,7 @@ impl Subscription {
 
     fn paused(&self, error: String) {
         tracing::error!(subscriber = self.name, error, "subscriber paused");
-        self.set(|status| status.state = SubscriberState::Paused { error });
+        self.status.lock().state = SubscriberState::Paused { error };
     }
 }
 

@@ -17,11 +17,13 @@ use super::pause::HELD;
 use super::progress::SubscriberProgress;
 use super::retries::IN_LINE;
 use crate::base::error_marks::{Marks, Outage};
+use crate::base::race::race;
 use crate::base::supervisor::BACKOFF;
 use crate::command::commit::Writes;
 
 /// The delay between the attempts at a deferred event during an outage of the node.
 const OUTAGE_INTERVAL: Duration = Duration::from_secs(5);
+const STILL_RUNNING: &str = "an attempt has not returned yet, or keeps conflicting";
 
 impl OwnershipEpoch<'_> {
     /// Processes the event after the cursor.
@@ -32,9 +34,8 @@ impl OwnershipEpoch<'_> {
             return Ok(());
         }
         if Failpoint::CursorBeforeDelivery.is_active() {
-            self.recorder
-                .record_with(Writes::default(), self.recorder.progress.after(position))
-                .await?;
+            let next = self.recorder.progress.after(position);
+            self.recorder.record_with(Writes::default(), next).await?;
         }
         loop {
             let why = match self.owner.commands.node.supervisor.is_held() {
@@ -62,15 +63,14 @@ impl OwnershipEpoch<'_> {
             if !range.is_single() {
                 let (found, rest) = Box::pin(range.split(&self.recorder, &stream)).await?;
                 for range in rest.into_iter().chain(found.into_iter().map(ParkedRange::single)) {
-                    self.recorder
-                        .progress
-                        .change(QueueChange::Parked { stream: stream.clone(), range });
+                    let stream = stream.clone();
+                    self.recorder.progress.change(QueueChange::Parked { stream, range });
                 }
                 self.recorder.record().await?;
             }
             let position = range.first;
             let next = self.recorder.progress.without(position);
-            let Some(event) = position.read(&*self.owner.commands.node.journal).await? else {
+            let Some(event) = position.read(self.owner.journal()).await? else {
                 self.recorder.advance(next);
                 continue;
             };
@@ -99,46 +99,39 @@ impl OwnershipEpoch<'_> {
                     subscription.running();
                     return Ok(None);
                 }
-                DeliveryOutcome::Running => {
-                    break (
-                        "an attempt has not returned yet, or keeps conflicting".to_owned(),
-                        true,
-                    );
-                }
+                DeliveryOutcome::Running => break (STILL_RUNNING.to_owned(), true),
                 DeliveryOutcome::Failed(DeliveryError::Unreadable(why)) => return Ok(Some(why)),
                 DeliveryOutcome::Failed(DeliveryError::Postponed { error, wait, has_called }) => {
                     // The event may be why its probe has failed, so another one makes the next.
                     if std::mem::replace(&mut was_postponed, true) && has_called {
                         self.retries.last_probe = Some(EventPosition::of(event));
-                        break (error.reason().to_owned(), true);
+                        break (error, true);
                     }
-                    if owner
-                        .unless_stopped(subscription.postpone(attempts, &error, host.sleep(wait)))
-                        .await?
-                    {
+                    let postponed = subscription.postpone(attempts, &error, host.sleep(wait));
+                    if race(owner.stopped(), postponed).await? {
                         attempts += 1;
-                        break (error.reason().to_owned(), false);
+                        break (error, false);
                     }
                 }
                 DeliveryOutcome::Failed(DeliveryError::Permanent(error)) => {
                     attempts += 1;
-                    break (error.reason().to_owned(), false);
+                    break (error, false);
                 }
                 DeliveryOutcome::Failed(DeliveryError::Failed(error)) => {
-                    subscription.retrying(event, attempts + 1, error.reason());
-                    let is_outage = Marks::of(error.reason()).outage().is_some();
+                    subscription.retrying(event, attempts + 1, &error);
+                    let is_outage = Marks::of(&error).outage().is_some();
                     let wait = match is_outage {
                         true => work.failed(&error),
                         false => BACKOFF.delay(attempts, host.random()),
                     };
-                    let wait = wait.max(Marks::of(error.reason()).wait);
+                    let wait = wait.max(Marks::of(&error).wait);
                     attempts += u32::from(!is_outage);
                     // Once an event is deferred, waiting no longer keeps the order of the streams.
                     if attempts >= attempts_max
                         || host.now().saturating_sub(started) + wait > IN_LINE
                         || next.queue().failed().any(|it| it.is_deferred)
                     {
-                        break (error.reason().to_owned(), true);
+                        break (error, true);
                     }
                     owner.sleep(wait).await?;
                 }
@@ -161,23 +154,16 @@ impl OwnershipEpoch<'_> {
             return Ok(());
         };
         let without = self.recorder.progress.without(position);
-        let Some(event) = position.read(&*self.owner.commands.node.journal).await? else {
-            let (last_error, attempts) =
-                ("the event is not in the journal".to_owned(), before.attempts + 1);
-            let failed = FailedEvent { last_error, attempts, attempts_left: 0, ..before };
-            self.recorder.progress.update(FailedEvent {
-                is_deferred: false,
-                is_doubtful: false,
-                ..failed
-            });
+        let Some(event) = position.read(self.owner.journal()).await? else {
+            let mut failed = FailedEvent { attempts: before.attempts + 1, ..before };
+            failed.last_error = "the event is not in the journal".to_owned();
+            (failed.attempts_left, failed.is_deferred, failed.is_doubtful) = (0, false, false);
+            self.recorder.progress.update(failed);
             return self.recorder.record().await;
         };
         let attempt = before.attempts.saturating_add(1);
-        let waited = || {
-            Duration::from_millis(
-                owner.wall_time().as_millis().saturating_sub(before.at.as_millis()),
-            )
-        };
+        let failed_ms = before.at.as_millis();
+        let waited = || Duration::from_millis(owner.host().wall_ms().saturating_sub(failed_ms));
         let (error, is_transient) = match self.attempt(&event, attempt, &without).await? {
             DeliveryOutcome::Delivered => {
                 self.retries.forget(position);
@@ -193,19 +179,18 @@ impl OwnershipEpoch<'_> {
                 return Ok(());
             }
             DeliveryOutcome::Failed(DeliveryError::Failed(error))
-                if Marks::of(error.reason()).outage().is_some_and(|outage| {
+                if Marks::of(&error).outage().is_some_and(|outage| {
                     outage == Outage::Unavailable || waited() < commands.node.limits.retry_period
                 }) =>
             {
                 self.retries.last_probe = Some(position);
                 tracing::debug!(subscriber = owner.subscription.name, %error, "delivery postponed");
-                let wait = OUTAGE_INTERVAL.max(Marks::of(error.reason()).wait);
+                let wait = OUTAGE_INTERVAL.max(Marks::of(&error).wait);
                 self.retries.postpone(position, commands.node.host.now().saturating_add(wait));
                 return Ok(());
             }
-            DeliveryOutcome::Failed(error) => {
-                (error.reason().to_owned(), matches!(error, DeliveryError::Failed(_)))
-            }
+            DeliveryOutcome::Failed(DeliveryError::Failed(error)) => (error, true),
+            DeliveryOutcome::Failed(mut error) => (error.reason_mut().clone(), false),
         };
         let mut failed = FailedEvent::new(&event, attempt, &error, owner.wall_time());
         if is_transient {

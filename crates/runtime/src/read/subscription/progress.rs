@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 
 use catga_core::sorted::sort;
 use catga_core::{Fault, Offset, StreamName};
+use catga_host::BoxFuture;
 use catga_journal::Journal;
 
 use super::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
@@ -112,7 +113,7 @@ impl SubscriberProgress {
     pub(super) fn ranges(&self) -> Vec<ProcessedRange> {
         let own =
             ProcessedRange { after: self.coverage.began.unwrap_or_default(), end: self.cursor };
-        self.coverage.ahead.iter().copied().chain([own]).collect()
+        [&self.coverage.ahead[..], &[own]].concat()
     }
 
     pub(super) fn queue(&self) -> &DeadLetterQueue {
@@ -141,11 +142,8 @@ impl SubscriberProgress {
     /// Replaces the failed event at the position of `event`.
     pub(super) fn update(&mut self, event: FailedEvent) {
         if let Some(entry) = self.queue.entries.iter().find(|it| it.has_failed(event.position)) {
-            self.change(QueueChange::Failed {
-                stream: entry.stream.clone(),
-                parks: entry.parks,
-                event,
-            });
+            let (stream, parks) = (entry.stream.clone(), entry.parks);
+            self.change(QueueChange::Failed { stream, parks, event });
         }
     }
 
@@ -191,49 +189,54 @@ impl SubscriberProgress {
 }
 
 /// The recorded progress of `subscriber`, and the offset at which its cursor was written.
-pub(super) async fn read_progress(
-    journal: &dyn Journal,
-    subscriber: &str,
-) -> Result<Option<(Offset, SubscriberProgress)>, Fault> {
-    let (keys, mut former) = (RecordKeys::of(subscriber), None);
-    // The owner may rewrite the queue between two reads. It then writes the cursor too.
-    'read: while let Some(head) = journal.record(&keys.cursor).await? {
-        if former.replace(head.offset) == Some(head.offset) {
-            return Err(unreadable(
-                &keys.queue,
-                "it does not belong to the cursor, or lacks changes",
-            ));
-        }
-        let StoredCursor { cursor, requests_upto, coverage, changes } =
-            keys.decode_cursor(&head.value)?;
-        let (mut queue, mut allowance) = (DeadLetterQueue::default(), None);
-        if let Some(record) = journal.record(&keys.queue).await? {
-            if record.offset > head.offset {
-                continue;
+pub(super) fn read_progress<'a>(
+    journal: &'a dyn Journal,
+    subscriber: &'a str,
+) -> BoxFuture<'a, Result<Option<(Offset, SubscriberProgress)>, Fault>> {
+    Box::pin(async move {
+        let (keys, mut former) = (RecordKeys::of(subscriber), None);
+        // The owner may rewrite the queue between two reads. It then writes the cursor too.
+        'read: while let Some(head) = journal.record(&keys.cursor).await? {
+            if former.replace(head.offset) == Some(head.offset) {
+                let why = "it does not belong to the cursor, or lacks changes";
+                return Err(unreadable(&keys.queue, why));
             }
-            let with_changes;
-            (queue, with_changes) = keys.decode_queue(&record.value)?;
-            allowance = with_changes.then_some(record.value.len());
+            let StoredCursor { cursor, requests_upto, coverage, changes } =
+                keys.decode_cursor(&head.value)?;
+            let (mut queue, mut allowance) = (DeadLetterQueue::default(), None);
+            if let Some(record) = journal.record(&keys.queue).await? {
+                if record.offset > head.offset {
+                    continue;
+                }
+                let with_changes;
+                (queue, with_changes) = keys.decode_queue(&record.value)?;
+                allowance = with_changes.then_some(record.value.len());
+            }
+            for number in 0..changes {
+                let record = journal.record(&keys.changes(number)).await?;
+                let Some(record) = record.filter(|it| it.offset <= head.offset) else {
+                    continue 'read;
+                };
+                keys.decode_changes(&record.value)?
+                    .into_iter()
+                    .for_each(|change| queue.apply(change));
+                allowance =
+                    allowance.map(|it| it.saturating_sub(record.value.len() + RECORD_BYTES));
+            }
+            let progress = SubscriberProgress {
+                cursor,
+                requests_upto,
+                coverage,
+                unbroken_from: cursor,
+                queue: Arc::new(queue),
+                stored_changes: changes,
+                allowance,
+                ..SubscriberProgress::default()
+            };
+            return Ok(Some((head.offset, progress)));
         }
-        for number in 0..changes {
-            let record = journal.record(&keys.changes(number)).await?;
-            let Some(record) = record.filter(|it| it.offset <= head.offset) else { continue 'read };
-            keys.decode_changes(&record.value)?.into_iter().for_each(|change| queue.apply(change));
-            allowance = allowance.map(|it| it.saturating_sub(record.value.len() + RECORD_BYTES));
-        }
-        let progress = SubscriberProgress {
-            cursor,
-            requests_upto,
-            coverage,
-            unbroken_from: cursor,
-            queue: Arc::new(queue),
-            stored_changes: changes,
-            allowance,
-            ..SubscriberProgress::default()
-        };
-        return Ok(Some((head.offset, progress)));
-    }
-    Ok(None)
+        Ok(None)
+    })
 }
 
 /// The recorded queue of `subscriber`; none if it has no cursor.

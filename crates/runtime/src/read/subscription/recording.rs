@@ -15,6 +15,7 @@ use super::owner::Owner;
 use super::progress::{SubscriberProgress, read_progress};
 use super::records::RecordKeys;
 use crate::SubscriberState;
+use crate::base::race::race;
 use crate::command::commit::{InternalEffect, Writes};
 use crate::command::faults::invalid_effect;
 use crate::command::lineage::Lineage;
@@ -56,8 +57,8 @@ impl<'o> Recorder<'o> {
     pub(super) async fn acquire(owner: &'o Owner, now: Offset) -> Result<Self, StopReason> {
         let Owner { subscription, commands, work, .. } = owner;
         let journal = &*commands.node.journal;
-        let head = owner.unless_stopped(Box::pin(commands.node.linearizable_head())).await??;
-        if !owner.unless_stopped(journal.applied().reach(head.offset)).await? {
+        let head = race(owner.stopped(), Box::pin(commands.node.linearizable_head())).await??;
+        if !race(owner.stopped(), journal.applied().reach(head.offset)).await? {
             return Err(StopReason::JournalClosed);
         }
         // This node may have joined before the restore was recorded.
@@ -67,8 +68,7 @@ impl<'o> Recorder<'o> {
             match read_progress(journal, subscription.name).await {
                 Err(fault) if fault.code() == FaultCode::Unreadable => {
                     subscription.cursor_recorded.advance(SIGNALLED);
-                    owner
-                        .unless_stopped(subscription.pause(work, fault.message().to_owned()))
+                    race(owner.stopped(), subscription.pause(work, fault.message().to_owned()))
                         .await?;
                 }
                 read => break read?.unzip(),
@@ -106,10 +106,9 @@ impl<'o> Recorder<'o> {
     /// Shows that this node delivers the events.
     pub(super) fn announce(&self) {
         self.owner.subscription.cursor_recorded.advance(SIGNALLED);
-        self.owner.subscription.set(|status| {
-            status.is_owner = true;
-            status.state = SubscriberState::Running;
-        });
+        let mut status = self.owner.subscription.status.lock();
+        (status.is_owner, status.state) = (true, SubscriberState::Running);
+        drop(status);
         self.update_status();
     }
 
@@ -128,7 +127,7 @@ impl<'o> Recorder<'o> {
 
     fn processed(&mut self) {
         self.unrecorded += 1;
-        self.record_at.get_or_insert(self.owner.commands.node.host.now().saturating_add(LINGER));
+        self.record_at.get_or_insert(self.owner.host().now().saturating_add(LINGER));
         self.owner.work.advanced();
         self.update_status();
     }
@@ -180,11 +179,8 @@ impl<'o> Recorder<'o> {
             next = self.progress.clone();
         }
         let parks = failed.is_deferred || subscription.on_failure == OnFailure::Park;
-        next.change(QueueChange::Failed {
-            stream: event.meta.stream.clone(),
-            parks,
-            event: failed,
-        });
+        let stream = event.meta.stream.clone();
+        next.change(QueueChange::Failed { stream, parks, event: failed });
         self.record_with(Writes::default(), next).await.inspect(|()| work.advanced())
     }
 
@@ -197,7 +193,7 @@ impl<'o> Recorder<'o> {
     }
 
     pub(super) async fn record_if_due(&mut self) -> Result<(), StopReason> {
-        let is_due = |at| self.owner.commands.node.host.now() >= at;
+        let is_due = |at| self.owner.host().now() >= at;
         if self.unrecorded >= BATCH || self.record_at.is_some_and(is_due) {
             self.record().await?;
         }
@@ -219,11 +215,8 @@ impl<'o> Recorder<'o> {
         writes: Writes,
         next: SubscriberProgress,
     ) -> Result<(), StopReason> {
-        match self.commit(writes, (self.owner.wall_time(), &Context::default(), None), next).await?
-        {
-            None => Ok(()),
-            Some(_) => Err(StopReason::Fenced),
-        }
+        let caused = (self.owner.wall_time(), &Context::default(), None);
+        self.commit(writes, caused, next).await?.map_or(Ok(()), |_| Err(StopReason::Fenced))
     }
 
     /// Commits `own` together with `next` and adopts it as the progress. Returns the offset of the conflict if a
@@ -281,10 +274,9 @@ impl<'o> Recorder<'o> {
         let (dead_letters, parked) = (queue.dead_letters(), queue.parked());
         let deferred = queue.failed().filter(|event| event.is_deferred);
         let retry_error = queue.failed().rfind(|it| it.is_deferred).map(|it| it.last_error.clone());
-        self.owner.subscription.set(|status| {
-            (status.deferred, status.deferred_error) = (deferred.count(), retry_error);
-            status.cursor = self.progress.cursor.upto;
-            (status.dead_letters, status.parked) = (dead_letters, parked);
-        });
+        let mut status = self.owner.subscription.status.lock();
+        (status.deferred, status.deferred_error) = (deferred.count(), retry_error);
+        status.cursor = self.progress.cursor.upto;
+        (status.dead_letters, status.parked) = (dead_letters, parked);
     }
 }

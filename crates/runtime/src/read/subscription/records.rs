@@ -78,22 +78,7 @@ pub(super) struct StoredCursor {
 #[derive(Clone, PartialEq, Message)]
 struct ChangesRecord {
     #[prost(message, repeated, tag = "1")]
-    changes: Vec<ChangeRecord>,
-}
-
-/// Has one of the last three fields.
-#[derive(Clone, PartialEq, Message)]
-struct ChangeRecord {
-    #[prost(string, tag = "1")]
-    stream: String,
-    #[prost(bool, tag = "2")]
-    parks: bool,
-    #[prost(message, optional, tag = "3")]
-    failed: Option<FailedEventRecord>,
-    #[prost(message, optional, tag = "4")]
-    parked: Option<ParkedRecord>,
-    #[prost(message, optional, tag = "5")]
-    removed: Option<PositionRecord>,
+    changes: Vec<EntryRecord>,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -114,6 +99,7 @@ struct QueueRecord {
     entries: Vec<EntryRecord>,
 }
 
+/// An entry of a queue, or a change, which has one of the last three fields once.
 #[derive(Clone, PartialEq, Message)]
 struct EntryRecord {
     #[prost(string, tag = "1")]
@@ -124,6 +110,8 @@ struct EntryRecord {
     dead_letter: Option<FailedEventRecord>,
     #[prost(message, repeated, tag = "4")]
     parked: Vec<ParkedRecord>,
+    #[prost(message, optional, tag = "5")]
+    removed: Option<PositionRecord>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -172,10 +160,9 @@ struct ParkedRecord {
 impl RecordKeys {
     pub(super) fn of(subscriber: &str) -> Self {
         let key = |record: &str| StreamName::new(CATEGORY, &(subscriber, record));
-        let (cursor, queue) = (key("cursor"), key("dead-letters"));
         Self {
-            cursor,
-            queue,
+            cursor: key("cursor"),
+            queue: key("dead-letters"),
             predecessor: key("predecessor"),
             successor: key("successor"),
             events: key("events"),
@@ -198,11 +185,11 @@ impl RecordKeys {
         let record =
             CursorRecord::decode(value).map_err(|error| unreadable(&self.cursor, error))?;
         check_version(&self.cursor, record.version, VERSION)?;
-        let range = |RangeRecord { after, upto, done }| ProcessedRange {
+        let range = |&RangeRecord { after, upto, done }: &RangeRecord| ProcessedRange {
             after: Offset(after),
             end: Cursor { upto: Offset(upto), done },
         };
-        let ahead = record.ahead.into_iter().map(range).collect();
+        let ahead = record.ahead.iter().map(range).collect();
         Ok(StoredCursor {
             cursor: Cursor { upto: Offset(record.upto), done: record.done },
             requests_upto: Offset(record.requests_upto),
@@ -222,20 +209,17 @@ impl RecordKeys {
     pub(super) fn decode_changes(&self, value: &[u8]) -> Result<Vec<QueueChange>, Fault> {
         let record =
             ChangesRecord::decode(value).map_err(|error| unreadable(&self.queue, error))?;
-        let change = |ChangeRecord { stream, parks, failed, parked, removed }| {
+        let mut changes = Vec::new();
+        for EntryRecord { stream, parks, dead_letter, parked, removed } in record.changes {
             let stream = StreamName::from_stored(stream);
-            match (failed, parked, removed) {
-                (Some(it), None, None) => {
-                    Ok(QueueChange::Failed { stream, parks, event: FailedEvent::from(it) })
-                }
-                (None, Some(it), None) => {
-                    Ok(QueueChange::Parked { stream, range: ParkedRange::from(it) })
-                }
-                (None, None, Some(it)) => Ok(QueueChange::Removed(EventPosition::from(it))),
-                _ => Err(unreadable(&self.queue, "it has a change of an unknown kind")),
-            }
-        };
-        record.changes.into_iter().map(change).collect()
+            changes.push(match (dead_letter, &*parked, removed) {
+                (Some(it), [], None) => QueueChange::Failed { stream, parks, event: it.into() },
+                (None, &[it], None) => QueueChange::Parked { stream, range: it.into() },
+                (None, [], Some(it)) => QueueChange::Removed(it.into()),
+                _ => return Err(unreadable(&self.queue, "it has a change of an unknown kind")),
+            });
+        }
+        Ok(changes)
     }
 }
 
@@ -272,15 +256,15 @@ pub(super) fn queue_value(queue: &DeadLetterQueue, with_changes: bool) -> Bytes 
 
 pub(super) fn changes_value(changes: &[QueueChange]) -> Bytes {
     let record = |change: &QueueChange| {
-        let mut record = ChangeRecord::default();
+        let mut record = EntryRecord::default();
         match change {
             QueueChange::Failed { stream, parks, event } => {
                 (record.stream, record.parks) = (stream.as_str().to_owned(), *parks);
-                record.failed = Some(event.into());
+                record.dead_letter = Some(event.into());
             }
             QueueChange::Parked { stream, range } => {
                 (record.stream, record.parked) =
-                    (stream.as_str().to_owned(), Some((*range).into()));
+                    (stream.as_str().to_owned(), vec![(*range).into()]);
             }
             QueueChange::Removed(position) => record.removed = Some((*position).into()),
         }
@@ -375,6 +359,7 @@ impl From<&StreamEntry> for EntryRecord {
             parks: entry.parks,
             dead_letter: entry.dead_letter.as_ref().map(Into::into),
             parked: entry.parked.iter().map(Into::into).collect(),
+            removed: None,
         }
     }
 }
@@ -385,7 +370,7 @@ impl From<EntryRecord> for StreamEntry {
             stream: StreamName::from_stored(entry.stream),
             parks: entry.parks,
             dead_letter: entry.dead_letter.map(Into::into),
-            parked: entry.parked.into_iter().map(ParkedRange::from).collect(),
+            parked: entry.parked.iter().map(|it| ParkedRange::from(*it)).collect(),
         }
     }
 }

@@ -90,7 +90,7 @@ pub(super) async fn unchanged_requests(
 impl OwnershipEpoch<'_> {
     /// Handles the new requests, as long as there are dead letters.
     pub(super) async fn handle_requests(&mut self) -> Result<(), StopReason> {
-        let (journal, name) = (&*self.owner.commands.node.journal, self.owner.subscription.name);
+        let (journal, name) = (self.owner.journal(), self.owner.subscription.name);
         while self.recorder.progress.queue().failed().next().is_some()
             && self.recorder.progress.requests_upto < journal.applied().get()
         {

@@ -15,7 +15,7 @@ use tokio::sync::{Notify, oneshot};
 
 use super::cursor::EventPosition;
 use super::dead_letter_queue::FailedEvent;
-use super::delivery::{Handled, Rerun, handle};
+use super::delivery::{Handled, Rerun, Unhandled, handle};
 use super::outcome::StopReason;
 use super::owner::Owner;
 use super::recording::Recorder;
@@ -42,7 +42,7 @@ pub(super) struct Retries {
 }
 
 /// Receives the result of an attempt, and how long it took.
-type Timed = oneshot::Receiver<(Result<Handled, StopReason>, Duration)>;
+type Timed = oneshot::Receiver<(Handled, Duration)>;
 
 impl Retries {
     /// The next event to attempt, and when it is due.
@@ -119,7 +119,7 @@ impl Retries {
         (event, attempt): (&RecordedEvent, u32),
         rerun: Rerun,
     ) -> Result<Option<Handled>, StopReason> {
-        let (host, position) = (&*owner.commands.node.host, EventPosition::of(event));
+        let (host, position) = (owner.host(), EventPosition::of(event));
         let (running, started) = (self.running.remove(&position), host.now());
         if rerun.since.is_some_and(|since| started >= since + IN_LINE) {
             self.running.insert(position, self.spawn(owner, event, attempt, rerun));
@@ -137,10 +137,9 @@ impl Retries {
             };
             ended.map_err(|_| Fault::internal("the task of a delivery was aborted"))?
         };
-        let handled = handled?;
         if handled.is_ok() {
             self.slowest_success = self.slowest_success.max(took);
-        } else if took > IN_LINE {
+        } else if took > IN_LINE && matches!(handled, Err(Unhandled::Failed(_))) {
             // Beyond the end of the next attempt at this event.
             let until =
                 host.now().saturating_add(took).saturating_add(2 * BACKOFF.longest(u32::MAX));
@@ -156,12 +155,12 @@ impl Retries {
         attempt: u32,
         rerun: Rerun,
     ) -> (Timed, AbortOnDrop) {
-        let (host, (sender, result)) = (&owner.commands.node.host, oneshot::channel());
+        let (host, (sender, result)) = (owner.host(), oneshot::channel());
         let (owner, event, finished) = (owner.clone(), event.clone(), self.finished.clone());
         let run = async move {
-            let started = owner.commands.node.host.now();
+            let started = owner.host().now();
             let handled = handle(&owner, &event, attempt, rerun).await;
-            let _ = sender.send((handled, owner.commands.node.host.now().saturating_sub(started)));
+            let _ = sender.send((handled, owner.host().now().saturating_sub(started)));
             finished.notify_one();
         };
         (result, AbortOnDrop(host.spawn("delivery", Box::pin(run))))

@@ -21,7 +21,7 @@ pub(super) async fn take(
 ) -> Result<(), StopReason> {
     let Owner { subscription, commands, former_names, .. } = recorder.owner;
     let (journal, name) = (&*commands.node.journal, subscription.name);
-    let siblings = subscription.siblings.get().map_or(&[][..], Vec::as_slice);
+    let siblings = subscription.siblings();
     for other in recorded.iter().filter(|it| *it != name && !siblings.contains(it)) {
         if commands.releases.outdated().is_none()
             && is_rival(recorder.owner, other).await?

@@ -41,19 +41,12 @@ impl Audit {
     /// Goes on from a database at `position`. Without a digest of its statements, a new one begins.
     pub(super) fn move_to(&mut self, position: Offset, proof: Option<&Proof>) {
         let proof = proof.filter(|it| it.offset >= position.0);
-        (self.digest, self.upto, self.build) = proof
-            .and_then(|it| {
-                Some((
-                    StatementRanges::of(it.statements?, &it.statement_ranges),
-                    Offset(it.offset),
-                    it.build,
-                ))
-            })
-            .unwrap_or((
-                StatementRanges::of(StatementDigest::empty(position), &[]),
-                position,
-                None,
-            ));
+        (self.digest, self.upto, self.build) = match proof {
+            Some(it @ Proof { statements: Some(whole), .. }) => {
+                (StatementRanges::of(*whole, &it.statement_ranges), Offset(it.offset), it.build)
+            }
+            _ => (StatementRanges::of(StatementDigest::empty(position), &[]), position, None),
+        };
     }
 
     /// Notes that another node has stored `proof`. A start has already reported other folds, so their digest ends.
@@ -136,8 +129,7 @@ impl Check {
     /// None if the statements are the same, or cannot be compared.
     async fn difference(&self) -> Result<Option<u64>, Fault> {
         let (journal, definition) = (&*self.commands.node.journal, &self.table.definition);
-        let requests = Request::all(journal, definition).await?.into_iter();
-        let discarded = requests.filter_map(|(_, it)| it.is_discard.then_some(it.effect)).collect();
+        let discarded = VecSet::from_iter(Request::discarded(journal, definition).await?);
         let Some(made) = self.digest(&discarded, 1).await?.filter(|it| *it != self.stored) else {
             return Ok(None);
         };
@@ -150,7 +142,7 @@ impl Check {
             let range = (Offset(stored[at].after), upto);
             if made[at].places == stored[at].places
                 || (discarded.is_empty()
-                    && !self.table.provenance.has_forgotten(journal, range, &wants).await?)
+                    && !self.table.provenance.forgotten.any(journal, range, &wants).await?)
             {
                 differing.push(at);
             }

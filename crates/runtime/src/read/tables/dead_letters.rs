@@ -1,6 +1,6 @@
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use catga_core::sorted::VecSet;
+use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Offset, Position, RecordedEvent, StreamName, Tag, Timestamp, payload_hash};
 use prost::Message;
 
@@ -94,17 +94,19 @@ pub(super) struct FailedEvent {
 impl HeldEffect {
     pub(super) fn new(at: Offset, events: &[RecordedEvent], failure: Option<FailedEvent>) -> Self {
         let streams: VecSet<_> = events.iter().map(|event| event.meta.stream.as_str()).collect();
-        let streams = streams.into_iter().map(str::to_owned).collect();
-        let tags = events.iter().flat_map(|event| &*event.tags).map(hash_of).collect();
+        let streams = streams.iter().map(|it| (*it).to_owned()).collect();
+        let mut tags = Vec::new();
+        events.iter().for_each(|event| tags.extend(event.tags.iter().map(hash_of)));
         Self { offset: at.0, streams, failure, tags, has_tags: true, ..Self::default() }
     }
 
     /// This effect as the first that a release of the `listed` ones leaves for its next transaction.
     pub(super) fn resuming(self, streams: BTreeSet<String>, listed: &[Self]) -> Self {
-        let tags: VecSet<_> = listed.iter().flat_map(|it| &it.tags).copied().collect();
+        let mut tags = Vec::new();
+        listed.iter().for_each(|it| tags.extend_from_slice(&it.tags));
         Self {
             streams: streams.into_iter().collect(),
-            tags: tags.into_iter().collect(),
+            tags: VecSet::from_iter(tags).to_vec(),
             has_tags: listed.iter().all(|it| it.has_tags),
             precedes_unlisted: true,
             resumes_release: true,
@@ -154,10 +156,8 @@ impl DeadLetters {
         let is_base = self.rewrites_base(change);
         let kept = &self.effects[if is_base { 0 } else { self.base_len }..];
         let kept = if change.replaces { &[] } else { kept };
-        (
-            Part { changed_at: change.at, effects: [kept, &change.added.effects[..]].concat() },
-            is_base,
-        )
+        let effects = [kept, &change.added.effects[..]].concat();
+        (Part { changed_at: change.at, effects }, is_base)
     }
 
     /// Applies `change`, once it is stored.
@@ -212,15 +212,20 @@ impl DeadLetters {
     }
 
     pub(super) fn list(&self, incarnation: u64) -> Vec<DeadLetter> {
-        let mut parked = BTreeMap::<&String, Vec<u64>>::new();
+        let failed = self.effects.iter().filter(|it| it.failure.is_some());
+        let mut parked: VecMap<_, _> =
+            failed.flat_map(|it| &it.streams).map(|it| (it, Vec::new())).collect();
         for effect in self.effects.iter().filter(|it| it.failure.is_none()) {
             for stream in &effect.streams {
-                parked.entry(stream).or_default().push(effect.offset);
+                if let Some(behind) = parked.get_mut(&stream) {
+                    behind.push(effect.offset);
+                }
             }
         }
         let letter = |effect: &HeldEffect| {
             let failure = effect.failure.as_ref()?;
-            let behind = effect.streams.iter().filter_map(|it| parked.get(it)).flatten();
+            let mut behind = Vec::new();
+            effect.streams.iter().for_each(|it| behind.extend_from_slice(&parked[&it]));
             Some(DeadLetter {
                 event: failure.name.clone(),
                 position: Position { incarnation, partition: 0, offset: Offset(effect.offset) },
@@ -229,7 +234,7 @@ impl DeadLetters {
                 attempts: failure.attempts,
                 error: failure.error.clone(),
                 at: Timestamp::from_millis(failure.at_ms),
-                parked: behind.collect::<VecSet<_>>().len(),
+                parked: VecSet::from_iter(behind).len(),
                 is_retried: false,
                 request: None,
             })

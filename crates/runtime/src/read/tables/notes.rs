@@ -52,12 +52,14 @@ impl Notes {
         change: &Change,
     ) -> Vec<(&'static str, Vec<u8>)> {
         proof.dead_letters_at = known.changed_at.max(change.at);
-        let changed = (change.at > 0).then(|| {
+        let mut notes = vec![(PROOF, proof.encode_to_vec())];
+        if change.at > 0 {
             let (part, is_base) = known.part_with(change);
             let mark = if part.has_unlisted() { HAS_UNLISTED } else { &[] };
-            (if is_base { DEAD_LETTERS } else { TAIL }, [mark, &part.encode_to_vec()].concat())
-        });
-        [(PROOF, proof.encode_to_vec())].into_iter().chain(changed).collect()
+            let name = if is_base { DEAD_LETTERS } else { TAIL };
+            notes.push((name, [mark, &part.encode_to_vec()].concat()));
+        }
+        notes
     }
 }
 

@@ -64,7 +64,7 @@ pub(crate) async fn open(
                 let queries = Queries::new(table.definition.name, store.clone(), host, limits);
                 // Cannot fail, since a table is opened once.
                 let _ = table.queries.set(queries);
-                projectors.push(TableProjector::new(table.clone(), store, folder, notes));
+                projectors.push(TableProjector::new(store, folder, notes));
             }
             Ok(Err(error)) => faults.push(fault(table, error.to_string())),
             Err(_) => faults.push(fault(table, format!("its thread has ended: {ended:?}"))),

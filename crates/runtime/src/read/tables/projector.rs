@@ -68,12 +68,8 @@ pub(crate) struct TableProjector {
 }
 
 impl TableProjector {
-    pub(super) fn new(
-        table: Arc<TableState>,
-        store: Arc<dyn TableStore>,
-        folder: Folder,
-        opened: Notes,
-    ) -> Self {
+    pub(super) fn new(store: Arc<dyn TableStore>, folder: Folder, opened: Notes) -> Self {
+        let table = folder.table.clone();
         let filter = Filter::Names(with_requests(table.definition.events));
         let [folded, last_stored, looked_ahead] = [Offset::ZERO; 3];
         Self {
@@ -103,7 +99,8 @@ impl TableProjector {
                 notes.proof.iter_mut().for_each(|proof| proof.statements = None);
                 // Taken out of the proof, so that it does not replace the new doubt when that is adopted.
                 let former = notes.proof.as_mut().and_then(|proof| proof.doubt.take());
-                former.into_iter().chain([why.key()]).for_each(|key| provenance.set_doubt(key));
+                former.into_iter().for_each(|key| provenance.set_doubt(key));
+                provenance.set_doubt(why.key());
             }
             Origin::OtherEvents(name) => {
                 let reason = format!(
@@ -204,7 +201,7 @@ impl TableProjector {
                     self.table.provenance.check_page(journal, range, &wants).await?;
                     let namesakes = commands.releases.namesakes.get();
                     self.table.provenance.check_names(namesakes, &page.events);
-                    let has_forgotten = self.table.provenance.has_forgotten(journal, range, &wants);
+                    let has_forgotten = self.table.provenance.forgotten.any(journal, range, &wants);
                     check.view_page(journal, batch.upto, has_forgotten).await;
                     batch.add(page.events, page.upto);
                 }
@@ -261,12 +258,10 @@ impl TableProjector {
                         if index < transaction.steps.len() =>
                     {
                         let Transaction { statements, steps, .. } = transaction;
+                        let sql = statements[index].sql;
                         match is_commit {
                             true => batch.fail_commit(&steps, reason),
-                            false => batch.fail(
-                                steps[index],
-                                format!("{reason}; in `{}`", statements[index].sql),
-                            ),
+                            false => batch.fail(steps[index], format!("{reason}; in `{sql}`")),
                         }
                         continue;
                     }
@@ -327,13 +322,8 @@ impl TableProjector {
             Ok(true) => {}
             Ok(false) => return Err(Setback::Closed),
             Err(_) => {
-                let head = timeout(
-                    host,
-                    commands.node.limits.deadline,
-                    journal.head(ReadLevel::Linearizable),
-                )
-                .await;
-                if !matches!(head, Ok(Ok(_))) {
+                let head = journal.head(ReadLevel::Linearizable);
+                if !matches!(timeout(host, commands.node.limits.deadline, head).await, Ok(Ok(_))) {
                     // A node that is cut off goes on serving local reads, but passes no dead letter that it does not know.
                     let complete = notes.dead_letters.and_then(|it| it.complete_upto());
                     let upto = position.min(complete.unwrap_or(position));
@@ -381,11 +371,8 @@ impl TableProjector {
     }
 
     fn stop(&self, reason: String, journal: &dyn Journal) {
-        let position = Position {
-            incarnation: journal.incarnation(),
-            partition: 0,
-            offset: self.folded.next(),
-        };
+        let (incarnation, offset) = (journal.incarnation(), self.folded.next());
+        let position = Position { incarnation, partition: 0, offset };
         let why = Quarantined { projection: self.table.definition.name, position, reason };
         self.table.stopped.set(why, &self.table.folded);
     }

@@ -1,11 +1,11 @@
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use catga_core::{Cancelled, Fault, FaultCode, RowSet, TableError, TableQuery, TableStore};
 use catga_host::{Host, timeout};
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::Limits;
 use crate::base::lifecycle::shutting_down;
@@ -24,7 +24,8 @@ pub(super) struct Queries {
     time_max: Duration,
     /// One permit for each thread that may be used.
     permits: Arc<Semaphore>,
-    waiting: AtomicUsize,
+    /// One permit for each query that may wait.
+    waiting: Semaphore,
     /// The second in which a failed query was last logged.
     logged_in: AtomicU64,
     shared: Arc<Mutex<Shared>>,
@@ -34,7 +35,7 @@ struct Shared {
     /// None once the table is closed.
     store: Option<Arc<dyn TableStore>>,
     /// The threads that wait for a query.
-    idle: Vec<mpsc::Sender<Job>>,
+    idle: Vec<oneshot::Sender<Job>>,
 }
 
 /// A query that is sent to a thread.
@@ -43,8 +44,6 @@ struct Job {
     cancelled: Cancelled,
     store: Arc<dyn TableStore>,
     result: oneshot::Sender<Result<RowSet, TableError>>,
-    /// The thread's own sender, which it returns to `idle` after the query.
-    thread: mpsc::Sender<Job>,
     permit: OwnedSemaphorePermit,
 }
 
@@ -69,7 +68,7 @@ impl Queries {
             host: host.clone(),
             time_max: limits.deadline,
             permits: Arc::new(Semaphore::new(THREADS)),
-            waiting: AtomicUsize::new(0),
+            waiting: Semaphore::new(WAITING_MAX),
             logged_in: AtomicU64::new(0),
             shared: Arc::new(Mutex::new(Shared { store: Some(store), idle: Vec::new() })),
         }
@@ -88,16 +87,13 @@ impl Queries {
         let store = self.shared.lock().store.clone().ok_or("it is closed")?;
         let (result, received) = oneshot::channel();
         let sync = async move {
-            let synced = store.sync().await;
+            let synced = store.sync().await.map_err(|error| error.to_string());
             drop(store);
             // Fails if the caller has gone.
             let _ = result.send(synced);
         };
         drop(self.host.spawn_thread("table sync", Box::pin(sync)));
-        match received.await {
-            Ok(synced) => synced.map_err(|error| error.to_string()),
-            Err(_) => Err("its thread has ended".to_owned()),
-        }
+        received.await.unwrap_or_else(|_| Err("its thread has ended".to_owned()))
     }
 
     pub(super) async fn run(&self, query: TableQuery) -> Result<RowSet, Fault> {
@@ -108,10 +104,8 @@ impl Queries {
         let cancelled = CancelOnDrop(Cancelled::default());
         let result = timeout(&*self.host, self.time_max, self.run_on_thread(query, &cancelled.0));
         let Ok(result) = result.await else {
-            let what = format!(
-                "took longer than {:?} (`limits.deadline`); an index may help",
-                self.time_max
-            );
+            let limit = self.time_max;
+            let what = format!("took longer than {limit:?} (`limits.deadline`); an index may help");
             return Err(self.fault(FaultCode::DeadlineBeforeStart, &what, &sql, ""));
         };
         result?.map_err(|error| match error {
@@ -137,11 +131,9 @@ impl Queries {
             (shared.store.clone().ok_or_else(shutting_down)?, shared.idle.pop())
         };
         let thread = idle.unwrap_or_else(|| self.start_thread());
-        let sender = thread.clone();
-        let job = Job { query, cancelled: cancelled.clone(), store, result, thread, permit };
-        // An idle thread has room for a query.
-        let _ = sender.try_send(job);
-        drop(sender);
+        let job = Job { query, cancelled: cancelled.clone(), store, result, permit };
+        // If the thread has ended, the result says so.
+        let _ = thread.send(job);
         received.await.map_err(|_| {
             Fault::internal(format!("the thread of a query of table `{}` has ended", self.table))
         })
@@ -151,33 +143,25 @@ impl Queries {
         if let Ok(permit) = self.permits.clone().try_acquire_owned() {
             return Ok(permit);
         }
-        /// Counts a waiting query until it has a thread or its caller has gone.
-        struct WaitingGuard<'a>(&'a AtomicUsize);
-        impl Drop for WaitingGuard<'_> {
-            fn drop(&mut self) {
-                self.0.fetch_sub(1, Ordering::Relaxed);
-            }
-        }
-        let before = self.waiting.fetch_add(1, Ordering::Relaxed);
-        let _waiting = WaitingGuard(&self.waiting);
-        if before >= WAITING_MAX {
-            return Err(Fault::new(
-                FaultCode::Overloaded,
-                format!("{WAITING_MAX} queries wait for table `{}`; try again later", self.table),
-            ));
-        }
+        let Ok(_waiting) = self.waiting.try_acquire() else {
+            let table = self.table;
+            let message =
+                format!("{WAITING_MAX} queries wait for table `{table}`; try again later");
+            return Err(Fault::new(FaultCode::Overloaded, message));
+        };
         self.permits.clone().acquire_owned().await.map_err(|_| shutting_down())
     }
 
     /// Starts a thread, which ends when the table is closed.
-    fn start_thread(&self) -> mpsc::Sender<Job> {
-        let (sender, mut jobs) = mpsc::channel::<Job>(1);
+    fn start_thread(&self) -> oneshot::Sender<Job> {
+        let (sender, mut next) = oneshot::channel();
         let shared = Arc::downgrade(&self.shared);
         let serve = async move {
-            while let Some(job) = jobs.recv().await {
-                let Job { query, cancelled, store, result, thread, permit } = job;
+            while let Ok(Job { query, cancelled, store, result, permit }) = next.await {
                 let rows = store.query(&query, &cancelled).await;
                 drop(store);
+                let thread;
+                (thread, next) = oneshot::channel();
                 if let Some(shared) = shared.upgrade() {
                     let mut shared = shared.lock();
                     if shared.store.is_some() {

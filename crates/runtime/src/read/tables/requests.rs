@@ -3,14 +3,14 @@
 
 use bytes::Buf;
 use catga_core::{Fault, FaultCode, NewEvent, Offset, Position, RecordedEvent, StreamName};
-use catga_host::timeout;
+use catga_host::{BoxFuture, timeout};
 use catga_journal::Journal;
 use parking_lot::Mutex;
 
 use super::dead_letters::HeldEffect;
 use super::{TableDefinition, TableState};
 use crate::DeadLetter;
-use crate::base::context::{check_incarnation, unchanged};
+use crate::base::context::{NodeContext, check_incarnation, unchanged};
 use crate::command::Commands;
 use crate::read::subscription::{CHECKS_MAX, DeadLetterRequest, Expected};
 
@@ -53,6 +53,14 @@ impl Request {
         let recorded = journal.stream(&StreamName::new(CATEGORY, table.name)).await?;
         let decode = |it: &RecordedEvent| Some((it.meta.position.offset, Self::decode(it, table)?));
         Ok(recorded.events.iter().filter_map(decode).collect())
+    }
+
+    pub(super) async fn discarded(
+        journal: &dyn Journal,
+        table: &TableDefinition,
+    ) -> Result<Vec<Offset>, Fault> {
+        let all = Self::all(journal, table).await?;
+        Ok(all.iter().filter_map(|(_, it)| it.is_discard.then_some(it.effect)).collect())
     }
 
     /// The offset of the newest request for `table`; zero if there is none.
@@ -99,38 +107,36 @@ pub(crate) struct TableRequests<'a> {
 
 impl TableRequests<'_> {
     /// Lists the dead letters, once the table has handled all requests that were recorded before.
-    pub(crate) async fn list(&self) -> Result<Vec<DeadLetter>, Fault> {
-        let commands = self.commands;
-        let head = commands.node.confirmed_head(commands.node.limits.deadline).await?;
-        // While the database is down, the last known ones are listed.
-        let _ = timeout(
-            &*commands.node.host,
-            commands.node.limits.visible_wait,
-            self.table.folded.reach(head.offset),
-        )
-        .await;
-        Ok(self.table.dead_letters().list(head.incarnation))
+    pub(crate) fn list(&self) -> BoxFuture<'_, Result<Vec<DeadLetter>, Fault>> {
+        Box::pin(async move {
+            let NodeContext { host, limits, .. } = &*self.commands.node;
+            let head = self.commands.node.confirmed_head(limits.deadline).await?;
+            // While the database is down, the last known ones are listed.
+            let _ =
+                timeout(&**host, limits.visible_wait, self.table.folded.reach(head.offset)).await;
+            Ok(self.table.dead_letters().list(head.incarnation))
+        })
     }
 
     /// The effects whose discard was requested.
     pub(crate) async fn discarded(&self) -> Result<Vec<Offset>, Fault> {
         let journal = self.commands.node.current_journal().await?;
-        let requests = Request::all(journal, &self.table.definition).await?.into_iter();
-        Ok(requests.filter_map(|(_, it)| it.is_discard.then_some(it.effect)).collect())
+        Request::discarded(journal, &self.table.definition).await
     }
 
-    /// Records `request` if the dead letter is as `expected`, on condition that no other request has come between.
-    pub(crate) async fn record_if(
+    /// Records `request`. With `expected`, the dead letter must be so, and no other request may have come between.
+    pub(crate) async fn record(
         &self,
         (position, index): (Position, u32),
         request: DeadLetterRequest,
-        expected: Expected,
+        expected: Option<Expected>,
     ) -> Result<(), Fault> {
         let (commands, table) = (self.commands, &self.table.definition);
-        check_incarnation(&*commands.node.journal, position)?;
         let is_discard = request == DeadLetterRequest::Discard;
         let event = Request { effect: position.offset, is_discard }.event(table);
         for checks in 1.. {
+            let Some(expected) = expected else { break };
+            check_incarnation(&*commands.node.journal, position)?;
             let journal = commands.node.current_journal().await?;
             let unchanged = unchanged(journal, event.stream.clone()).await?;
             // The list waits for the earlier requests, unless the database is down.
@@ -158,27 +164,14 @@ impl TableRequests<'_> {
             }
         }
         // This also says why there is no such dead letter.
-        self.record(position, index, is_discard).await
-    }
-
-    /// Records the request to retry or to discard a dead letter.
-    pub(crate) async fn record(
-        &self,
-        position: Position,
-        index: u32,
-        is_discard: bool,
-    ) -> Result<(), Fault> {
-        let (commands, table) = (self.commands, &self.table.definition);
         commands.node.lifecycle.check()?;
         check_incarnation(&*commands.node.journal, position)?;
         if !self.list().await?.iter().any(|it| it.position == position && it.index == index) {
-            let message = format!(
-                "`{}` has no dead letter at position {position}, index {index}",
-                table.name
-            );
+            let name = table.name;
+            let message =
+                format!("`{name}` has no dead letter at position {position}, index {index}");
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
-        let request = Request { effect: position.offset, is_discard };
-        commands.append_with_records(request.event(table), Vec::new()).await
+        commands.append_with_records(event, Vec::new()).await
     }
 }

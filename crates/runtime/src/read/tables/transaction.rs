@@ -72,13 +72,13 @@ impl<'a> Transaction<'a> {
         if known.is_releasing && batch.upto.0 >= known.changed_at {
             this.release(None, Offset(known.changed_at)).await?;
         }
-        for events in batch.events.chunk_by(|one, next| offset(one) == offset(next)) {
+        for events in batch.events.chunk_by(is_same_effect) {
             let at = offset(&events[0]);
             if at > this.upto {
                 break;
             } else if !Request::is(&events[0]) {
                 this.store_or_hold(events, at, can_keep).await?;
-            } else if let Some(request) = Request::decode(&events[0], &folder.definition) {
+            } else if let Some(request) = Request::decode(&events[0], &folder.table.definition) {
                 this.handle(request, at).await?;
             }
         }
@@ -92,15 +92,14 @@ impl<'a> Transaction<'a> {
         at: Offset,
         can_keep: bool,
     ) -> Result<(), Fault> {
-        let (journal, table) = (&*self.commands.node.journal, &self.folder.definition);
+        let (journal, table) = (&*self.commands.node.journal, &self.folder.table.definition);
         while at <= self.upto {
             let failure = if events.iter().any(|event| self.is_held(event.meta.stream.as_str())) {
                 None
             } else {
                 let Err(failure) = self.add_effect(events, at, 1) else { break };
                 // So that a rebuild stores the later effects of its streams in their order.
-                let requests = Request::all(journal, table).await?;
-                if requests.iter().any(|(_, it)| it.is_discard && it.effect == at) {
+                if Request::discarded(journal, table).await?.contains(&at) {
                     break;
                 }
                 Some(failure)
@@ -166,7 +165,7 @@ impl<'a> Transaction<'a> {
 
     /// Retries or discards a dead letter, if the table has it.
     async fn handle(&mut self, request: Request, at: Offset) -> Result<(), Fault> {
-        if self.held().into_iter().flat_map(DeadLetters::effects).any(|it| request.is_for(it)) {
+        if self.held().iter().any(|held| held.effects().iter().any(|it| request.is_for(it))) {
             self.release(Some(request), at).await?;
         }
         Ok(())
@@ -175,7 +174,8 @@ impl<'a> Transaction<'a> {
     /// Folds the effects that no longer wait after `request`, or goes on with that. If they are more than a batch, the
     /// transaction ends before `at`.
     async fn release(&mut self, request: Option<Request>, at: Offset) -> Result<(), Fault> {
-        let all: Vec<_> = self.held().into_iter().flat_map(DeadLetters::effects).cloned().collect();
+        let mut all = Vec::new();
+        self.held().iter().for_each(|held| all.extend_from_slice(held.effects()));
         self.check_held(request, at).await?;
         self.change = Change { at: at.0, replaces: true, ..Change::default() };
         let (mut listed, mut streams) = (all.iter().cloned().peekable(), BTreeSet::new());
@@ -188,13 +188,14 @@ impl<'a> Transaction<'a> {
         }
         // From here on, only the history has all held effects.
         let mut after = listed.peek().map_or(at, |it| Offset(it.offset.saturating_sub(1)));
-        let (commands, filter) = (self.commands, Filter::Names(self.folder.definition.events));
+        let (commands, filter) =
+            (self.commands, Filter::Names(self.folder.table.definition.events));
         let is_forgotten = |it: &HeldEffect| it.offset <= commands.node.journal.forgotten_upto().0;
         while after < at {
             let mut page =
                 commands.releases.page(&*commands.node.journal, after, &filter, PAGE).await?;
             page.events.retain(|event| offset(event) < at);
-            for events in page.events.chunk_by(|one, next| offset(one) == offset(next)) {
+            for events in page.events.chunk_by(is_same_effect) {
                 let next = offset(&events[0]).0;
                 while let Some(effect) = listed.next_if(|it| it.offset < next && is_forgotten(it)) {
                     streams.extend(effect.streams.iter().cloned());
@@ -206,7 +207,8 @@ impl<'a> Transaction<'a> {
                 {
                     let HeldEffect { failure, streams: waiting, .. } = known.unwrap_or_default();
                     let effect = HeldEffect::new(offset(&events[0]), events, failure);
-                    streams.extend(effect.streams.iter().cloned().chain(waiting));
+                    streams.extend(effect.streams.iter().cloned());
+                    streams.extend(waiting.iter().cloned());
                     if self.is_full() && request.is_none_or(|it| it.effect.0 < effect.offset) {
                         self.change.added.push(effect.resuming(streams, &all));
                         listed.for_each(|it| self.change.added.push(it));
@@ -232,14 +234,14 @@ impl<'a> Transaction<'a> {
 
     /// Notes if held events are forgotten, unless `request` discards them. That happens while no node runs the table.
     async fn check_held(&self, request: Option<Request>, at: Offset) -> Result<(), Fault> {
-        let first = self.held().into_iter().flat_map(DeadLetters::effects).next();
-        let after = first.map_or(at, |it| Offset(it.offset.saturating_sub(1)));
+        let after = self.held().iter().find_map(|held| held.complete_upto()).unwrap_or(at);
         let wants = |event: &RecordedEvent| {
             self.is_held(event.meta.stream.as_str())
                 && request.is_none_or(|it| !it.is_discard || it.effect != offset(event))
                 && self.folder.needs(event)
         };
-        self.folder.provenance.check_page(&*self.commands.node.journal, (after, at), &wants).await
+        let journal = &*self.commands.node.journal;
+        self.folder.table.provenance.check_page(journal, (after, at), &wants).await
     }
 
     /// True if it has released a batch. Without stored unlisted effects, the list and `batch` bound a release.
@@ -264,7 +266,7 @@ impl<'a> Transaction<'a> {
         let is_released =
             effect.failure.is_none() && !effect.streams.iter().any(|it| self.is_held(it));
         if request.is_some() || is_released {
-            let filter = Filter::Names(self.folder.definition.events);
+            let filter = Filter::Names(self.folder.table.definition.events);
             let before = Offset(effect.offset.saturating_sub(1));
             let mut events = self.commands.node.journal.page(before, &filter, 1).await?.events;
             events.retain(|event| offset(event).0 == effect.offset);
@@ -317,11 +319,8 @@ impl<'a> Transaction<'a> {
 
     /// The effects that the rows lack so far, oldest first.
     fn held(&self) -> Vec<&DeadLetters> {
-        (!self.change.replaces)
-            .then_some(self.known)
-            .into_iter()
-            .chain([&self.change.added])
-            .collect()
+        let added = &self.change.added;
+        if self.change.replaces { vec![added] } else { vec![self.known, added] }
     }
 
     /// The numbers of failed and of listed parked effects.
@@ -338,4 +337,8 @@ impl<'a> Transaction<'a> {
 
 fn offset(event: &RecordedEvent) -> Offset {
     event.meta.position.offset
+}
+
+fn is_same_effect(one: &RecordedEvent, next: &RecordedEvent) -> bool {
+    offset(one) == offset(next)
 }

@@ -44,7 +44,7 @@ fn a_damaged_cursor_is_not_used() {
             assert!(bytes != good, "{read:?}");
             return;
         };
-        match decode(record, key) {
+        match decode(record, key.subscriber, key.incarnation) {
             Ok((cursor, _)) if !has_checksums => assert!(key == MAIL && written.contains(&cursor)),
             Ok(_) => {}
             Err(why) => assert!(has_checksums || key != MAIL, "{why}"),
