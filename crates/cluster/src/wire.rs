@@ -28,6 +28,8 @@ pub(crate) use self::leader_lost::*;
 pub(crate) use self::read_index::*;
 pub(crate) use self::transfer::*;
 pub(crate) use self::vote::*;
+use crate::raft::records::{self, LogIdRecord, VoteRecord, log_id_record, vote_record};
+use crate::{LogId, Vote};
 
 /// Limits encoded fields and memberships. Decoded, they take up to a hundred times as much, because a member of
 /// two bytes becomes a struct with a name and an address.
@@ -36,101 +38,64 @@ const FIELDS_MAX: usize = 1 << 20;
 /// The current version of all messages.
 const VERSION: u8 = 1;
 
-/// The kind of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub(crate) enum MessageKind {
-    Append = 1,
-    AppendResponse = 2,
-    Vote = 3,
-    PreVote = 4,
-    VoteResponse = 5,
-    Transfer = 6,
-    TransferResponse = 7,
-    ReadIndex = 8,
-    ReadIndexResponse = 9,
-    LeaderLost = 10,
-    LeaderLostResponse = 11,
+/// Declares each kind of message once: its number, and its name in errors.
+macro_rules! message_kinds {
+    ($($kind:ident = $number:literal, $name:literal;)*) => {
+        /// The kind of a message.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[repr(u8)]
+        pub(crate) enum MessageKind {
+            $($kind = $number,)*
+        }
+
+        const KINDS: &[MessageKind] = &[$(MessageKind::$kind),*];
+
+        impl fmt::Display for MessageKind {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(match self {
+                    $(Self::$kind => $name,)*
+                })
+            }
+        }
+    };
+}
+
+message_kinds! {
+    Append = 1, "an append";
+    AppendResponse = 2, "an append response";
+    Vote = 3, "a vote request";
+    PreVote = 4, "a pre-vote request";
+    VoteResponse = 5, "a vote response";
+    Transfer = 6, "a leadership transfer";
+    TransferResponse = 7, "a response to a leadership transfer";
+    ReadIndex = 8, "a read index request";
+    ReadIndexResponse = 9, "a read index response";
+    LeaderLost = 10, "a leader loss report";
+    LeaderLostResponse = 11, "a response to a leader loss report";
     // Earlier builds use 12 and 13 for snapshots in memory, so no other message may have these numbers.
-    SnapshotOffer = 14,
-    SnapshotChunk = 15,
-    SnapshotChunkResponse = 16,
-    Introduction = 17,
-    InitialMembership = 18,
-    InitialMembershipResponse = 19,
-    Join = 20,
-    JoinResponse = 21,
-    HistoryRequest = 22,
-    HistoryResponse = 23,
-    Change = 24,
-    ChangeResponse = 25,
+    SnapshotOffer = 14, "a snapshot offer";
+    SnapshotChunk = 15, "a snapshot chunk";
+    SnapshotChunkResponse = 16, "a response to a snapshot chunk";
+    Introduction = 17, "a member introduction";
+    InitialMembership = 18, "an initial membership";
+    InitialMembershipResponse = 19, "a response to an initial membership";
+    Join = 20, "a join request";
+    JoinResponse = 21, "a join response";
+    HistoryRequest = 22, "a history request";
+    HistoryResponse = 23, "a history response";
+    Change = 24, "a membership change";
+    ChangeResponse = 25, "a response to a membership change";
 }
 
 impl MessageKind {
-    const ALL: [Self; 23] = [
-        Self::Append,
-        Self::AppendResponse,
-        Self::Vote,
-        Self::PreVote,
-        Self::VoteResponse,
-        Self::Transfer,
-        Self::TransferResponse,
-        Self::ReadIndex,
-        Self::ReadIndexResponse,
-        Self::LeaderLost,
-        Self::LeaderLostResponse,
-        Self::Introduction,
-        Self::InitialMembership,
-        Self::InitialMembershipResponse,
-        Self::Join,
-        Self::JoinResponse,
-        Self::SnapshotOffer,
-        Self::SnapshotChunk,
-        Self::SnapshotChunkResponse,
-        Self::HistoryRequest,
-        Self::HistoryResponse,
-        Self::Change,
-        Self::ChangeResponse,
-    ];
-
     /// Reads the kind of `message` and checks its version.
     pub(crate) fn of(message: &[u8]) -> Result<Self, WireError> {
         let [kind, version, ..] = *message else {
             return Err(WireError::NoHead(message.len()));
         };
-        let known = Self::ALL.into_iter().find(|known| *known as u8 == kind);
+        let known = KINDS.iter().copied().find(|known| *known as u8 == kind);
         let known = known.ok_or(WireError::UnknownKind(kind))?;
         if version == VERSION { Ok(known) } else { Err(WireError::Version(known, version)) }
-    }
-}
-
-impl fmt::Display for MessageKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Append => "an append",
-            Self::AppendResponse => "an append response",
-            Self::Vote => "a vote request",
-            Self::PreVote => "a pre-vote request",
-            Self::VoteResponse => "a vote response",
-            Self::Transfer => "a leadership transfer",
-            Self::TransferResponse => "a response to a leadership transfer",
-            Self::ReadIndex => "a read index request",
-            Self::ReadIndexResponse => "a read index response",
-            Self::LeaderLost => "a leader loss report",
-            Self::LeaderLostResponse => "a response to a leader loss report",
-            Self::Introduction => "a member introduction",
-            Self::InitialMembership => "an initial membership",
-            Self::InitialMembershipResponse => "a response to an initial membership",
-            Self::Join => "a join request",
-            Self::JoinResponse => "a join response",
-            Self::SnapshotOffer => "a snapshot offer",
-            Self::SnapshotChunk => "a snapshot chunk",
-            Self::SnapshotChunkResponse => "a response to a snapshot chunk",
-            Self::HistoryRequest => "a history request",
-            Self::HistoryResponse => "a history response",
-            Self::Change => "a membership change",
-            Self::ChangeResponse => "a response to a membership change",
-        })
     }
 }
 
@@ -149,6 +114,13 @@ pub(crate) enum WireError {
     Malformed(MessageKind, &'static str),
     #[error("cannot encode {0}: {1}")]
     Unsendable(MessageKind, &'static str),
+}
+
+/// The reason with which a request is rejected.
+impl From<WireError> for String {
+    fn from(error: WireError) -> Self {
+        error.to_string()
+    }
 }
 
 /// Encodes a message that consists of `record`.
@@ -216,4 +188,28 @@ fn decode_head<R: prost::Message + Default>(
     }
     let fields = rest.split_to(length);
     Ok((decode_fields(kind, fields)?, rest))
+}
+
+/// The vote of a leader and a log id, of which several messages consist.
+#[derive(Clone, PartialEq, prost::Message)]
+struct LeaderRecord {
+    #[prost(message, optional, tag = "1")]
+    vote: Option<VoteRecord>,
+    #[prost(message, optional, tag = "2")]
+    log_id: Option<LogIdRecord>,
+}
+
+fn encode_leader(kind: MessageKind, leader: &Vote, log_id: Option<&LogId>) -> Bytes {
+    let (vote, log_id) = (Some(vote_record(leader)), log_id.map(log_id_record));
+    encode(kind, &LeaderRecord { vote, log_id })
+}
+
+fn decode_leader(kind: MessageKind, message: Bytes) -> Result<(Vote, Option<LogId>), WireError> {
+    let LeaderRecord { vote, log_id } = decode(kind, message)?;
+    Ok((leader_vote(kind, vote.as_ref())?, log_id.as_ref().map(records::log_id)))
+}
+
+fn leader_vote(kind: MessageKind, record: Option<&VoteRecord>) -> Result<Vote, WireError> {
+    let given = record.map(records::vote).filter(|vote| vote.committed);
+    given.ok_or(WireError::Malformed(kind, "it has no committed vote"))
 }

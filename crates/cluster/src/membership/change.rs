@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode};
-use catga_host::{BoxFuture, Host};
+use catga_host::Host;
 use catga_journal::{MembershipChange, MembershipError, PeerError};
 
-use self::messages::StepOutcome;
+use self::messages::{Members, StepOutcome};
 use crate::raft::leader_retry::{STEP_INTERVAL, STEP_TIMEOUT, remote_leader};
 use crate::storage::full_peers::PeersWithoutSpace;
-use crate::{Peer, Peers, Raft, RaftLog, Serve, Topic};
+use crate::{Peer, Peers, Raft, RaftLog, Topic};
 
 /// Makes membership changes as the leader, or requests them from the leader.
 #[derive(Clone)]
@@ -97,19 +97,19 @@ impl MembershipChanger {
         progress: &mut Attempts,
     ) -> Option<Result<(), MembershipError>> {
         match self.next_step(change).await {
-            Ok(StepOutcome::Done) => return Some(Ok(())),
-            Ok(StepOutcome::NoSuchMember { .. })
+            Ok(StepOutcome::Done(())) => return Some(Ok(())),
+            Ok(StepOutcome::NoSuchMember(_))
                 if progress.may_be_done && matches!(change, MembershipChange::Remove(_)) =>
             {
                 return Some(Ok(()));
             }
-            Ok(StepOutcome::NoSuchMember { members }) => {
+            Ok(StepOutcome::NoSuchMember(Members { members })) => {
                 let name = change.member().clone();
                 return Some(Err(MembershipError::NoSuchMember { name, members }));
             }
-            Ok(StepOutcome::Rejected { why }) => return Some(Err(MembershipError::Refused(why))),
-            Ok(StepOutcome::NotLeader) => "no leader is known".clone_into(&mut progress.why),
-            Ok(StepOutcome::Again { why }) => *progress = Attempts { why, may_be_done: true },
+            Ok(StepOutcome::Rejected(why)) => return Some(Err(MembershipError::Refused(why))),
+            Ok(StepOutcome::NotLeader(())) => "no leader is known".clone_into(&mut progress.why),
+            Ok(StepOutcome::Again(why)) => *progress = Attempts { why, may_be_done: true },
             Err(PeerError::NotSent(why)) => progress.why = why,
             Err(error) => *progress = Attempts { why: error.to_string(), may_be_done: true },
         }
@@ -123,20 +123,11 @@ impl MembershipChanger {
         let answer = self.peers.call(&to, Topic::Membership, request, STEP_TIMEOUT).await?;
         StepOutcome::read(answer).map_err(|error| PeerError::Unknown(error.to_string()))
     }
-}
 
-impl Serve for MembershipChanger {
-    fn serve(
-        &self,
-        from: &Peer,
-        _: Topic,
-        request: Bytes,
-    ) -> BoxFuture<'static, Result<Bytes, String>> {
-        let (this, from) = (self.clone(), from.name.clone());
-        Box::pin(async move {
-            let change = messages::read_change(request).map_err(|error| error.to_string())?;
-            tracing::info!(%change, %from, "membership change requested");
-            Ok(this.step(&change).await.encode())
-        })
+    /// Answers a request of another member.
+    pub(crate) async fn serve(self, from: Peer, request: Bytes) -> Result<Bytes, String> {
+        let change = messages::read_change(request)?;
+        tracing::info!(%change, from = %from.name, "membership change requested");
+        Ok(self.step(&change).await.into_bytes())
     }
 }

@@ -9,11 +9,11 @@ mod client;
 mod fuzz;
 mod messages;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_host::BoxFuture;
+use catga_core::sorted::VecSet;
 use catga_journal::EngineVersions;
 use catga_journal::failpoints::Failpoint;
 use openraft::async_runtime::WatchReceiver;
@@ -22,11 +22,12 @@ use openraft::metrics::RaftMetrics;
 use openraft::{AsyncRuntime, ChangeMembers};
 
 pub(crate) use self::client::{JoinClient, JoinedRole};
-use self::messages::{JoinAnswer, JoinRequest};
+use self::messages::{JoinAnswer, JoinRequest, Progress};
 use crate::raft::leader_retry::STEP_TIMEOUT;
 use crate::raft::leadership::leadership_confirmed;
+use crate::raft::records::{LogIdRecord, log_id};
 use crate::storage::disk_space::DiskSpace;
-use crate::{Address, LogId, Node, NodeId, Peer, Raft, Rt, Serve, Topic, TypeConfig};
+use crate::{Address, LogId, Node, NodeId, Peer, Raft, Rt, TypeConfig};
 
 /// The maximum lag, in entries, at which a learner is promoted. A lagging voter could stall the quorum.
 const LAG_MAX: u64 = 1024;
@@ -34,26 +35,21 @@ const LAG_MAX: u64 = 1024;
 /// Answers join requests. On the leader, it also adds the joining nodes.
 #[derive(Clone)]
 pub(crate) struct JoinHandler {
-    raft: Raft,
+    pub(crate) raft: Raft,
     /// The addresses of the configured members, which become voters.
-    members: Vec<String>,
-    incarnation: u64,
-    engine: EngineVersionsOf,
-    disk_space: DiskSpace,
+    pub(crate) members: Vec<String>,
+    pub(crate) incarnation: u64,
+    pub(crate) engine: EngineVersionsOf,
+    pub(crate) disk_space: DiskSpace,
 }
 
 /// Reads the engine versions of this node's journal; none once the journal is closed.
 pub(crate) type EngineVersionsOf = Arc<dyn Fn() -> Option<EngineVersions> + Send + Sync>;
 
 impl JoinHandler {
-    pub(crate) fn new(
-        raft: Raft,
-        members: Vec<String>,
-        incarnation: u64,
-        engine: EngineVersionsOf,
-        disk_space: DiskSpace,
-    ) -> Self {
-        Self { raft, members, incarnation, engine, disk_space }
+    /// Answers a request of `peer`.
+    pub(crate) async fn serve(self, peer: Peer, request: Bytes) -> Result<Bytes, String> {
+        Ok(self.admit(peer, messages::read_join(request)?).await?.into_bytes())
     }
 
     /// Makes one step to add `peer`.
@@ -61,11 +57,11 @@ impl JoinHandler {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let answer = self.step(&metrics, peer, request).await?;
         // A deposed leader must not decide whether a node is a member.
-        let is_inconclusive = matches!(answer, JoinAnswer::NotLeader { .. } | JoinAnswer::Retry);
+        let is_inconclusive = matches!(answer, JoinAnswer::NotLeader(_) | JoinAnswer::Retry(()));
         if is_inconclusive || leadership_confirmed(&self.raft, &metrics).await {
             return Ok(answer);
         }
-        Ok(JoinAnswer::Retry)
+        Ok(JoinAnswer::Retry(()))
     }
 
     /// Makes one step according to `metrics`, which are stale if this leader was deposed.
@@ -79,16 +75,16 @@ impl JoinHandler {
         if metrics.current_leader != Some(metrics.id) {
             let leader = metrics.current_leader.and_then(|id| members.get_node(&id));
             let leader = leader.map(|node| node.address.clone()).unwrap_or_default();
-            return Ok(JoinAnswer::NotLeader { leader });
+            return Ok(JoinAnswer::NotLeader(leader));
         }
         let JoinRequest { address, incarnation, was_member, member_since, version, disk_full } =
             request;
         if incarnation != 0 && incarnation != self.incarnation {
-            return Ok(JoinAnswer::WrongIncarnation);
+            return Ok(JoinAnswer::WrongIncarnation(()));
         }
         let engine = (self.engine)().ok_or("the node is stopping")?;
         if version.max(EngineVersions::FIRST) < engine.active {
-            return Ok(JoinAnswer::EngineTooOld { active: engine.active });
+            return Ok(JoinAnswer::EngineTooOld(engine.active));
         }
         match disk_full {
             _ if peer.id == metrics.id => {}
@@ -101,51 +97,51 @@ impl JoinHandler {
             Some((id, known))
                 if (*id, known.store, &known.name) != (peer.id, peer.store, &peer.name) =>
             {
-                return Ok(JoinAnswer::DataLost);
+                return Ok(JoinAnswer::DataLost(()));
             }
             Some((id, known)) if (&known.address, known.version) != (&address, version) => {
-                ChangeMembers::SetNodes(BTreeMap::from([(*id, node)]))
+                ChangeMembers::SetNodes(node.into_map(*id))
             }
             Some((id, _)) if members.voter_ids().any(|voter| voter == *id) => {
-                return Ok(JoinAnswer::Member);
+                return Ok(JoinAnswer::Member(()));
             }
-            Some(_) if !self.members.contains(&address) => return Ok(JoinAnswer::Learner),
+            Some(_) if !self.members.contains(&address) => return Ok(JoinAnswer::Learner(())),
             Some((id, _)) => match lag(metrics, *id) {
-                Some((has, last)) => return Ok(JoinAnswer::CatchingUp { has, last }),
+                Some((has, last)) => return Ok(JoinAnswer::CatchingUp(Progress { has, last })),
                 None => ChangeMembers::AddVoterIds(BTreeSet::from([*id])),
             },
             None if was_member && Failpoint::RemovedBelongs.is_active() => {
-                return Ok(JoinAnswer::Learner);
+                return Ok(JoinAnswer::Learner(()));
             }
             // A removed node cannot rejoin under its old id.
             None if was_member && self.may_be_committed(member_since).await? => {
-                return Ok(JoinAnswer::Removed);
+                return Ok(JoinAnswer::Removed(()));
             }
             // Only new nodes are checked: two members that both move may briefly have the same address.
             None => match members.nodes().find(|(_, other)| other.address == address) {
                 Some((_, other)) => {
-                    return Ok(JoinAnswer::AddressTaken { owner: other.name.to_string() });
+                    return Ok(JoinAnswer::AddressTaken(other.name.to_string()));
                 }
-                None => ChangeMembers::AddNodes(BTreeMap::from([(peer.id, node)])),
+                None => ChangeMembers::AddNodes(node.into_map(peer.id)),
             },
         };
         tracing::info!(node = %peer.name, address, ?change, "changing the membership");
         let changed = self.raft.change_membership(change, true);
         // A leader that is deposed meanwhile may never get an answer.
         match Rt::timeout(STEP_TIMEOUT, changed).await {
-            Ok(Ok(_)) | Err(_) => Ok(JoinAnswer::Retry),
+            Ok(Ok(_)) | Err(_) => Ok(JoinAnswer::Retry(())),
             // Another change or an election is in progress; the node asks again.
             Ok(Err(RaftError::APIError(
                 ClientWriteError::ChangeMembershipError(_) | ClientWriteError::ForwardToLeader(_),
-            ))) => Ok(JoinAnswer::Retry),
+            ))) => Ok(JoinAnswer::Retry(())),
             Ok(Err(error)) => Err(error.to_string()),
         }
     }
 
     /// False if this leader's log has another entry at the index of `id`: then `id` comes from a
     /// deposed leader and was never committed.
-    async fn may_be_committed(&self, id: Option<LogId>) -> Result<bool, String> {
-        let Some(id) = id else { return Ok(true) };
+    async fn may_be_committed(&self, id: Option<LogIdRecord>) -> Result<bool, String> {
+        let Some(id) = id.as_ref().map(log_id) else { return Ok(true) };
         let may_be = self.raft.with_raft_state(move |state| {
             let ids = &state.log_ids;
             let is_purged = ids.purged().is_some_and(|purged| id.index < purged.index);
@@ -191,7 +187,7 @@ impl JoinHandler {
     }
 
     /// The addresses of the members, according to the local log.
-    fn member_addresses(&self) -> BTreeSet<Address> {
+    fn member_addresses(&self) -> VecSet<Address> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let nodes = metrics.membership_config.membership().nodes();
@@ -207,21 +203,5 @@ pub(crate) fn lag(metrics: &RaftMetrics<TypeConfig>, id: NodeId) -> Option<(u64,
     match has {
         Some(has) => (has.index + LAG_MAX < last).then_some((has.index, last)),
         None => Some((0, last)),
-    }
-}
-
-impl Serve for JoinHandler {
-    fn serve(
-        &self,
-        from: &Peer,
-        _: Topic,
-        request: Bytes,
-    ) -> BoxFuture<'static, Result<Bytes, String>> {
-        let (this, peer) = (self.clone(), from.clone());
-        Box::pin(async move {
-            let request = messages::read_join(request).map_err(|error| error.to_string())?;
-            let answer = this.admit(peer, request).await?;
-            Ok(answer.encode())
-        })
     }
 }

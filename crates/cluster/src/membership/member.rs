@@ -7,18 +7,18 @@
 mod options;
 mod peer_request_router;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::pin::pin;
 use std::sync::Arc;
 
+use catga_core::sorted::VecSet;
 use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host};
 use catga_journal::{Journal, Log, Replica};
 use futures_util::future::select;
 
 pub use self::options::MemberOptions;
-use self::peer_request_router::PeerRequestRouter;
+use self::peer_request_router::{LogHandlers, PeerRequestRouter};
 #[cfg(feature = "tls")]
 use crate::Credentials;
 use crate::membership::bootstrap::{Bootstrap, agree_on_membership};
@@ -42,7 +42,7 @@ pub struct Member {
     options: MemberOptions,
     dir: DataDir,
     me: Peer,
-    bootstrap: Bootstrap,
+    bootstrap: Arc<Bootstrap>,
     transport: PeerTransport,
     router: Arc<PeerRequestRouter>,
 }
@@ -195,7 +195,7 @@ impl Member {
     }
 
     /// The configured addresses, and those of the first members.
-    fn known_addresses(&self, initial: &InitialMembership) -> BTreeSet<Address> {
+    fn known_addresses(&self, initial: &InitialMembership) -> VecSet<Address> {
         let first = initial.members.values().map(|member| Address::from(&*member.address));
         self.options.members.iter().cloned().chain(first).collect()
     }
@@ -213,15 +213,16 @@ impl Member {
         let journal = Arc::downgrade(replica);
         let engine = move || journal.upgrade().map(|journal| journal.engine());
         let raft = log.raft().clone();
-        let join_handler = JoinHandler::new(
+        let join_handler = JoinHandler {
             raft,
             members,
-            initial.incarnation,
-            Arc::new(engine),
-            log.disk_space(),
-        );
+            incarnation: initial.incarnation,
+            engine: Arc::new(engine),
+            disk_space: log.disk_space(),
+        };
         let changer = MembershipChanger::of(log);
-        self.router.set_log(log.serve.clone(), join_handler.clone(), changer.clone());
+        let (log_handler, join) = (log.serve.clone(), join_handler.clone());
+        self.router.set_log(LogHandlers { log: log_handler, join, changer: changer.clone() });
         let (first, known) = (self.bootstrap.clone(), join_handler.clone());
         self.transport.proofs().set_membership(Arc::new(move |peer| {
             match known.membership_log_id() {
@@ -232,10 +233,10 @@ impl Member {
         if initial.is_initialized_by(me) {
             log.initialize_if_new(initial.nodes()).await?;
         }
-        let configured: BTreeSet<Address> = options.members.iter().cloned().collect();
+        let configured: VecSet<Address> = options.members.iter().cloned().collect();
         let others = self.known_addresses(initial);
         // A node with a log knows the other members from it.
-        let linked = if has_log { BTreeSet::new() } else { configured };
+        let linked = if has_log { VecSet::new() } else { configured };
         let (host, transport) = (Arc::clone(&self.host), self.transport.clone());
         let own = (me.clone(), options.address.clone());
         let is_initial = initial.contains(me);

@@ -1,4 +1,3 @@
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use catga_core::NodeName;
@@ -9,12 +8,11 @@ use catga_journal::{
 };
 use openraft::AsyncRuntime;
 use openraft::async_runtime::{Select2, WatchReceiver};
-use openraft::errors::Fatal;
 
 use super::bootstrap::BootstrapError;
 use super::change::MembershipChanger;
 use super::join::lag;
-use crate::{Address, LinkState, NodeId, RaftLog, Recipient, Rt, TypeConfig};
+use crate::{Address, LinkState, NodeId, RaftLog, Recipient, Rt};
 
 impl RaftLog {
     /// The members as this node sees them, itself included, sorted by name.
@@ -111,15 +109,6 @@ impl RaftLog {
         let metrics = self.raft().server_metrics();
         let metrics = metrics.borrow_watched();
         metrics.membership_config.membership().get_joint_config().len() > 1
-    }
-
-    /// The voters according to the last membership in the log, committed or not.
-    pub(crate) async fn voters(&self) -> Result<BTreeSet<NodeId>, Fatal<TypeConfig>> {
-        let voters = self.raft.with_raft_state(|state| {
-            let members = state.membership_state.effective();
-            members.voter_ids().collect()
-        });
-        voters.await
     }
 
     /// The address and id of the member `name`; none if there is no such member.

@@ -1,7 +1,7 @@
 use std::io;
 use std::sync::Arc;
 
-use catga_host::{Host, Task};
+use catga_host::{AbortOnDrop, Host};
 use catga_journal::{Applier, LogIndex, LogSnapshot, PendingSnapshot};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -14,9 +14,10 @@ const WAITING_MAX: usize = 4;
 /// An applier on a thread of its own. Applying may take long or wait for the disk, and Raft must
 /// answer its peers meanwhile.
 pub(crate) struct ApplierThread {
+    /// Aborted first, so that queued calls do not run on a state that is no longer in use. Never locked: openraft
+    /// requires a `Sync` state machine, and a task is not `Sync`.
+    _task: Mutex<AbortOnDrop>,
     calls: mpsc::Sender<Call>,
-    /// Never locked: openraft requires a `Sync` state machine, and a task is not `Sync`.
-    task: Mutex<Task>,
 }
 
 enum Call {
@@ -30,7 +31,7 @@ impl ApplierThread {
     pub(crate) fn start(host: &Arc<dyn Host>, applier: Box<dyn Applier>) -> Self {
         let (calls, queue) = mpsc::channel(WAITING_MAX);
         let task = host.spawn_thread("apply", Box::pin(run(applier, queue)));
-        Self { calls, task: Mutex::new(task) }
+        Self { _task: Mutex::new(AbortOnDrop(task)), calls }
     }
 
     /// Applies the entries of the batch, then answers their callers.
@@ -56,13 +57,6 @@ impl ApplierThread {
         let (answer, answered) = oneshot::channel();
         self.calls.send(call(answer)).await.map_err(|_| stopped())?;
         answered.await.map_err(|_| stopped())
-    }
-}
-
-impl Drop for ApplierThread {
-    fn drop(&mut self) {
-        // Otherwise the queued calls would still run on a state that is no longer in use.
-        self.task.get_mut().abort();
     }
 }
 

@@ -17,18 +17,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use openraft::AsyncRuntime;
 use openraft::async_runtime::{Instant, Watch, WatchSender};
 use parking_lot::Mutex;
 
 pub(crate) use self::storage::ObservedVotes;
-use crate::{FifoWatch, NodeId, Receiver, Rt, Sender, Vote};
+use crate::raft::runtime::Now;
+use crate::{FifoWatch, NodeId, Receiver, Sender, Vote};
 
 /// How long a node waits for a write of the log, its own or that of a peer whose link is up. Such a write may wait
 /// for a running sync before its own, and syncs of 2 s must not stop a cluster.
 pub(crate) const SYNC_WAIT_MAX: Duration = Duration::from_secs(10);
-
-type Now = <Rt as AsyncRuntime>::Instant;
 
 /// The part of one node in the current election.
 ///

@@ -1,5 +1,3 @@
-use std::fmt;
-
 use bytes::Bytes;
 
 /// The bytes of one entry.
@@ -8,14 +6,6 @@ pub struct Entry(pub Bytes);
 
 // openraft logs entries, so they show their size instead of their content.
 
-impl fmt::Debug for Entry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Entry({} bytes)", self.0.len())
-    }
-}
+catga_host::format_as!(Debug for Entry, |it| "Entry({} bytes)", it.0.len());
 
-impl fmt::Display for Entry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes", self.0.len())
-    }
-}
+catga_host::format_as!(Display for Entry, |it| "{} bytes", it.0.len());

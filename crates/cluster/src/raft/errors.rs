@@ -66,6 +66,11 @@ pub(crate) fn no_read_index(why: impl std::fmt::Display) -> Fault {
     )
 }
 
+#[cold]
+pub(crate) fn stopped(why: impl std::fmt::Display) -> Fault {
+    Fault::new(FaultCode::LogUnavailable, format!("the log has stopped: {why}"))
+}
+
 fn forwarded<E>(forward: &ForwardToLeader<TypeConfig>, error: E) -> AttemptError<E> {
     match forward.reason {
         ForwardReason::LeaseExpired => AttemptError::Retry(error),

@@ -6,6 +6,7 @@ use openraft::AsyncRuntime;
 use openraft::async_runtime::{Instant, WatchReceiver};
 
 use crate::raft::errors::AttemptError;
+use crate::raft::runtime::Now;
 use crate::{Raft, Recipient, Rt};
 
 /// How soon a leader with an expired lease tries again: about one round trip.
@@ -38,7 +39,7 @@ pub(crate) async fn retry_with_lease<T, E, F>(
 where
     F: Future<Output = Result<T, AttemptError<E>>>,
 {
-    let start = <Rt as AsyncRuntime>::Instant::now();
+    let start = Now::now();
     loop {
         match attempt().await {
             Ok(done) => return Ok(done),

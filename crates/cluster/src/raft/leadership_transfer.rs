@@ -6,7 +6,8 @@ use openraft::async_runtime::{Instant, Select2, WatchReceiver};
 use openraft::metrics::RaftMetrics;
 use openraft::{AsyncRuntime, ServerState};
 
-use crate::raft::log::stopped;
+use crate::raft::errors::stopped;
+use crate::raft::runtime::Now;
 use crate::{LinkState, LogId, Membership, NodeId, Peers, Raft, RaftLog, Rt, TypeConfig};
 
 /// The outcome of a leadership transfer.
@@ -37,10 +38,13 @@ impl RaftLog {
         Box::pin(async {
             let timeout = self.options.answer_timeout;
             let transfer = LeadershipTransfer { raft: &self.raft, peers: &*self.peers, timeout };
-            transfer.run(|_| true).await
+            transfer.run(&|_| true).await
         })
     }
 }
+
+/// True if a voter may become the successor.
+pub(crate) type Eligible<'a> = &'a (dyn Fn(NodeId) -> bool + Sync);
 
 /// Transfers the leadership of this node to another voter.
 pub(crate) struct LeadershipTransfer<'a> {
@@ -53,10 +57,7 @@ pub(crate) struct LeadershipTransfer<'a> {
 impl LeadershipTransfer<'_> {
     /// Transfers the leadership to the voter with the longest log among the `eligible` ones. See
     /// [`RaftLog::transfer_leadership`].
-    pub(crate) async fn run(
-        &self,
-        eligible: impl Fn(NodeId) -> bool,
-    ) -> Result<TransferOutcome, Fault> {
+    pub(crate) async fn run(&self, eligible: Eligible<'_>) -> Result<TransferOutcome, Fault> {
         let chosen = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -75,7 +76,7 @@ impl LeadershipTransfer<'_> {
         })?;
         let _paused = PausedElections::of(self.raft);
         self.raft.trigger().transfer_leader(to).await.map_err(stopped)?;
-        let deadline = <Rt as AsyncRuntime>::Instant::now() + self.timeout;
+        let deadline = Now::now() + self.timeout;
         match Rt::select2(self.led_by_another(), Rt::sleep_until(deadline)).await {
             Select2::First(led) => led.map(TransferOutcome::Transferred),
             Select2::Second(()) => Err(unable(format!(
@@ -89,7 +90,7 @@ impl LeadershipTransfer<'_> {
     fn best_voter(
         &self,
         metrics: &RaftMetrics<TypeConfig>,
-        eligible: impl Fn(NodeId) -> bool,
+        eligible: Eligible<'_>,
     ) -> Option<(LogId, NodeId)> {
         let members = &metrics.membership_config;
         let voters = members.voter_ids().filter(|id| *id != metrics.id);

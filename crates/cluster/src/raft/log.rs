@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use catga_core::{Fault, FaultCode};
+use catga_core::Fault;
 use catga_host::Host;
 use catga_journal::{Applier, Log};
 use openraft::ConfigError;
@@ -20,6 +20,7 @@ use tokio::sync::{Semaphore, oneshot, watch};
 
 use crate::raft::config::raft_config;
 use crate::raft::election::Election;
+use crate::raft::errors::stopped;
 use crate::raft::quorum::QuorumMonitor;
 use crate::raft::read_index::ReadIndexer;
 use crate::raft::serve::RaftRequestHandler;
@@ -226,7 +227,11 @@ impl RaftLog {
 
     /// Starts an election at once if this node is the only voter. A restarted leader never resumes its old term.
     async fn elect_if_only_voter(&self) -> Result<(), Fatal<TypeConfig>> {
-        if self.voters().await?.iter().eq([&self.options.id]) {
+        let me = self.options.id;
+        let is_alone = self
+            .raft
+            .with_raft_state(move |state| state.membership_state.effective().voter_ids().eq([me]));
+        if is_alone.await? {
             self.raft.trigger().elect(false).await?;
         }
         Ok(())
@@ -239,7 +244,7 @@ impl RaftLog {
         if self.stopped.load(Ordering::Acquire) {
             return std::future::pending().await;
         }
-        Fault::new(FaultCode::LogUnavailable, format!("the log has stopped: {error}"))
+        stopped(error)
     }
 
     /// Waits until Raft fails, and returns the reason. Waits forever if the log was stopped on purpose.
@@ -253,17 +258,12 @@ impl RaftLog {
     }
 }
 
-#[cold]
-pub(crate) fn stopped(error: Fatal<TypeConfig>) -> Fault {
-    Fault::new(FaultCode::LogUnavailable, format!("the log has stopped: {error}"))
-}
-
 /// Why Raft no longer runs.
 #[cold]
 pub(crate) fn failure(raft: &Raft) -> Fault {
     match raft.metrics().borrow_watched().running_state.clone() {
         Err(fatal) => stopped(fatal),
-        Ok(()) => stopped(Fatal::Stopped),
+        Ok(()) => stopped(Fatal::<TypeConfig>::Stopped),
     }
 }
 

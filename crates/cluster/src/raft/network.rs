@@ -38,6 +38,7 @@ use crate::wire::{self, AppendOutcome, WireError};
 use crate::{LogId, Node, NodeId, Peers, Recipient, Rt, Snapshot, Topic, TypeConfig, Vote};
 
 /// Creates the clients of one node for its peers.
+#[derive(Clone)]
 pub(crate) struct PeerNetwork {
     pub(crate) me: NodeId,
     pub(crate) peers: Arc<dyn Peers>,
@@ -54,18 +55,11 @@ pub(crate) struct PeerNetwork {
 impl PeerNetwork {
     fn client(&self, to: NodeId, node: &Node, append_topic: Topic) -> PeerClient {
         PeerClient {
-            me: self.me,
+            network: self.clone(),
             id: to,
             to: Recipient { address: node.address.as_str().into(), id: Some(to) },
             append_topic,
-            peers: Arc::clone(&self.peers),
-            snapshot_transfer: Arc::clone(&self.snapshot_transfer),
             append_timeout: AppendTimeout::new(self.append_timeout),
-            lease: self.lease,
-            full_peers: self.full_peers.clone(),
-            own_log: self.own_log.clone(),
-            waiting_peers: self.waiting_peers.clone(),
-            election: self.election.clone(),
             acknowledged: FollowerAck::default(),
         }
     }
@@ -86,19 +80,12 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetwork {
 
 /// Sends openraft's requests to one peer.
 pub(crate) struct PeerClient {
-    me: NodeId,
+    network: PeerNetwork,
     id: NodeId,
     to: Recipient,
     /// The topic of appends: entries and heartbeats use different ones.
     append_topic: Topic,
-    peers: Arc<dyn Peers>,
-    snapshot_transfer: Arc<ChunkedTransfer>,
     append_timeout: AppendTimeout,
-    lease: Duration,
-    full_peers: PeersWithoutSpace,
-    own_log: OwnLog,
-    waiting_peers: WaitingPeers,
-    election: Election,
     acknowledged: FollowerAck,
 }
 
@@ -122,8 +109,8 @@ impl PeerClient {
             Ok(pieces) => pieces,
             Err(error) => return Box::pin(ready(Err(invalid_answer(&error)))),
         };
-        let nodes = (self.me, self.id);
-        let call = self.peers.call(&self.to, self.append_topic, pieces, timeout);
+        let nodes = (self.network.me, self.id);
+        let call = self.network.peers.call(&self.to, self.append_topic, pieces, timeout);
         if Failpoint::AckBeforeQuorum.is_active() && !request.entries.is_empty() {
             // Treats sent entries as acknowledged.
             drop(Rt::spawn(call));
@@ -153,7 +140,7 @@ impl PeerClient {
         match outcome {
             AppendOutcome::Stored => {
                 if sent.has_entries() {
-                    self.full_peers.remove(self.id);
+                    self.network.full_peers.remove(self.id);
                 }
                 Ok(Ok(sent.last))
             }
@@ -165,7 +152,7 @@ impl PeerClient {
             }
             AppendOutcome::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote))),
             AppendOutcome::DiskFull => {
-                self.full_peers.add(self.id);
+                self.network.full_peers.add(self.id);
                 Err(Unreachable::from_string("the disk of the peer is full").into())
             }
         }
@@ -179,9 +166,9 @@ impl PeerClient {
         timeout: Duration,
         read: fn(Bytes) -> Result<T, WireError>,
     ) -> Result<T, RPCError<TypeConfig>> {
-        let answer = self.peers.call(&self.to, topic, request, timeout).await;
-        let answer =
-            answer.map_err(|error| rpc_error(action, (self.me, self.id), timeout, error))?;
+        let answer = self.network.peers.call(&self.to, topic, request, timeout).await;
+        let answer = answer
+            .map_err(|error| rpc_error(action, (self.network.me, self.id), timeout, error))?;
         read(answer).map_err(|error| invalid_answer(&error))
     }
 
@@ -190,7 +177,7 @@ impl PeerClient {
     fn append_timeout(&self) -> Duration {
         match self.append_topic {
             // A later answer would not renew the lease, and the next heartbeat waits for this one.
-            Topic::Raft => self.lease,
+            Topic::Raft => self.network.lease,
             _ => self.append_timeout.get(),
         }
     }
@@ -275,9 +262,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        if self.election.is_campaigning() {
+        if self.network.election.is_campaigning() {
             // A pre-vote that is not granted, with a vote that changes nothing.
-            return Ok(VoteResponse::new(Vote::new(0, self.me), None, false));
+            return Ok(VoteResponse::new(Vote::new(0, self.network.me), None, false));
         }
         let (pieces, within) = (vec![wire::encode_pre_vote(&request)], option.hard_ttl());
         self.call(RPCTypes::Vote, Topic::Raft, pieces, within, wire::decode_vote_response).await
@@ -290,13 +277,15 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let (peers, within) = (Arc::clone(&self.peers), option.hard_ttl());
-        let send = self.snapshot_transfer.send(peers, self.to.clone(), vote, snapshot, within);
+        let (peers, within) = (Arc::clone(&self.network.peers), option.hard_ttl());
+        let send =
+            self.network.snapshot_transfer.send(peers, self.to.clone(), vote, snapshot, within);
         match Rt::select2(cancel, send).await {
             Select2::First(closed) => Err(closed.into()),
             Select2::Second(Ok(vote)) => Ok(SnapshotResponse::new(vote)),
             Select2::Second(Err(SnapshotSendError::Call(error))) => {
-                Err(rpc_error(RPCTypes::InstallSnapshot, (self.me, self.id), within, error).into())
+                Err(rpc_error(RPCTypes::InstallSnapshot, (self.network.me, self.id), within, error)
+                    .into())
             }
             Select2::Second(Err(error)) => Err(Unreachable::new(&error).into()),
         }

@@ -18,6 +18,7 @@ use self::checks::QuorumChecks;
 use self::commits::{LAG_MAX, RecentCommits};
 use crate::raft::election::Election;
 use crate::raft::read_index::ReadIndexer;
+use crate::raft::runtime::Now;
 use crate::raft::server_changes::server_changes;
 use crate::{FifoWatch, Raft, Receiver, Rt, Sender, TypeConfig};
 
@@ -34,8 +35,6 @@ const ELECTION_IN_GRACES: u32 = 6;
 
 /// The number of checks per grace period.
 const CHECKS: u32 = 10;
-
-type Now = <Rt as AsyncRuntime>::Instant;
 
 /// Monitors whether this node has a quorum.
 ///

@@ -17,9 +17,8 @@ use crate::raft::batch::log_index;
 use crate::raft::election::SYNC_WAIT_MAX;
 use crate::raft::errors;
 use crate::raft::leader_retry::{READ_INTERVAL, remote_leader, retry_with_lease};
+use crate::raft::runtime::Now;
 use crate::{LogId, Options, Peers, Raft, Rt, StorageContext, Topic, TypeConfig, Vote, wire};
-
-type Now = <Rt as AsyncRuntime>::Instant;
 
 /// A caller that waits for the next request to the leader.
 type Waiter = oneshot::Sender<Result<LogId, Fault>>;

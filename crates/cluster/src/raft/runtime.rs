@@ -13,6 +13,9 @@ use crate::{FifoWatch, Tasks};
 
 type Inner = DeterministicRng<TokioRuntime>;
 
+/// A moment on the clock of [`Rt`].
+pub(crate) type Now = <Rt as AsyncRuntime>::Instant;
+
 /// The runtime of openraft: tokio, made deterministic.
 ///
 /// Random numbers derive from the seed of [`seeded`](Self::seeded), and tasks that wait are woken in FIFO order. So
@@ -105,8 +108,7 @@ fn spawn_boxed<T: Send + 'static>(future: BoxFuture<'static, T>) -> JoinHandle<T
     let Some(tasks) = Tasks::current() else {
         return Inner::spawn(future);
     };
-    let future: BoxFuture<'static, T> = Box::pin(tasks.enter(future));
-    let task = Inner::spawn(future);
+    let task = Inner::spawn(tasks.enter(future));
     tasks.add(task.abort_handle());
     task
 }

@@ -10,7 +10,6 @@ use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 use openraft::alias::EntryOf;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{Fatal, RaftError};
 use openraft::raft::VoteResponse;
 use openraft::{AsyncRuntime, EntryPayload};
 use tokio::sync::{mpsc, watch};
@@ -23,7 +22,7 @@ use crate::raft::network::WaitingPeers;
 use crate::raft::read_index::ReadIndexer;
 use crate::snapshots::ChunkedTransfer;
 use crate::storage::repair::HistoryRepair;
-use crate::wire::{self, AppendOutcome, LeaderLostResponse, MessageKind, WireError};
+use crate::wire::{self, AppendOutcome, LeaderLostResponse, MessageKind};
 use crate::{LogId, NodeId, Peer, Peers, Raft, Rt, Serve, StorageContext, Topic, TypeConfig, Vote};
 
 /// Handles the peers' requests to the Raft log.
@@ -74,7 +73,7 @@ impl Serve for RaftRequestHandler {
     ) -> BoxFuture<'static, Result<Bytes, String>> {
         let (context, from) = (Arc::clone(&self.0), from.id);
         let serving = Box::pin(async move {
-            let kind = MessageKind::of(&request).map_err(wire_error)?;
+            let kind = MessageKind::of(&request)?;
             match (topic, kind) {
                 (Topic::Append | Topic::Raft, MessageKind::Append) => {
                     context.append(from, topic, request).await
@@ -123,7 +122,7 @@ fn begin(
 impl RaftRequestContext {
     /// Must not wait before it has passed the request to Raft; see [`begin`].
     async fn append(&self, from: NodeId, topic: Topic, request: Bytes) -> Result<Bytes, String> {
-        let mut request = wire::decode_append(request).map_err(wire_error)?;
+        let mut request = wire::decode_append(request)?;
         check_sender(from, &request.vote)?;
         if let Err(fault) = lost_entries::check_leader(&self.raft, &request) {
             let why = fault.to_string();
@@ -160,7 +159,7 @@ impl RaftRequestContext {
     async fn vote(&self, from: NodeId, kind: MessageKind, request: Bytes) -> Result<Bytes, String> {
         let pre = kind == MessageKind::PreVote;
         let read = if pre { wire::decode_pre_vote } else { wire::decode_vote };
-        let mut request = read(request).map_err(wire_error)?;
+        let mut request = read(request)?;
         check_sender(from, &request.vote)?;
         if let Some(leader) = &mut request.leadership_transfer_from {
             // Ends the lease of whichever leader this node follows. No read relies on that lease.
@@ -182,7 +181,7 @@ impl RaftRequestContext {
     }
 
     async fn transfer(&self, from: NodeId, request: Bytes) -> Result<Bytes, String> {
-        let request = wire::decode_transfer(request).map_err(wire_error)?;
+        let request = wire::decode_transfer(request)?;
         let leader = request.from_leader().leader_id.node_id;
         // A leader may transfer its leadership. Another node may do so only if this node has lost
         // the leader too.
@@ -194,24 +193,27 @@ impl RaftRequestContext {
                  reachable"
             ));
         }
-        let answer = self.raft.handle_transfer_leader(request).await.map_err(fatal)?;
+        let answer = self.raft.handle_transfer_leader(request).await.map_err(stopped)?;
         Ok(wire::encode_transfer_response(&answer))
     }
 
     async fn leader_lost(&self, from: NodeId, request: Bytes) -> Result<Bytes, String> {
-        let request = wire::decode_leader_lost(request).map_err(wire_error)?;
+        let request = wire::decode_leader_lost(request)?;
         // A dropped report is repeated soon.
         let _ = self.leader_reports.try_send(LeaderLostReport { from, lost: request });
         let lost = early_election::has_lost(&self.raft, &*self.peers, &request.vote);
         // Read only after the link was seen down: by then all entries that the leader sent have
         // arrived.
-        let last =
-            if lost { early_election::last_log_id(&self.raft).await.map_err(fatal)? } else { None };
+        let last = if lost {
+            early_election::last_log_id(&self.raft).await.map_err(stopped)?
+        } else {
+            None
+        };
         Ok(wire::encode_leader_lost_response(&LeaderLostResponse { lost, last }))
     }
 
     async fn read_index(&self, request: Bytes) -> Result<Bytes, String> {
-        let requested = wire::decode_read_index(request).map_err(wire_error)?;
+        let requested = wire::decode_read_index(request)?;
         if requested.leader_id.node_id != self.me {
             return Err(format!(
                 "this is node {}, and the leader {requested} was requested",
@@ -237,14 +239,6 @@ fn check_sender(from: NodeId, vote: &Vote) -> Result<(), String> {
     }
 }
 
-fn wire_error(error: WireError) -> String {
-    error.to_string()
-}
-
-fn stopped(error: RaftError<TypeConfig>) -> String {
-    format!("the log has stopped: {error}")
-}
-
-fn fatal(error: Fatal<TypeConfig>) -> String {
+fn stopped(error: impl std::fmt::Display) -> String {
     format!("the log has stopped: {error}")
 }

@@ -60,37 +60,26 @@ impl Tasks {
     ///
     /// Returns the output of `future`. If the host stops it, the process counts as crashed, and all
     /// tasks of the group are aborted.
-    pub(crate) fn enter<F>(&self, future: F) -> impl Future<Output = F::Output> + Send + use<F>
-    where
-        F: Future + Send + 'static,
-        F::Output: Send + 'static,
-    {
+    pub(crate) fn enter<T: Send + 'static>(
+        &self,
+        future: BoxFuture<'static, T>,
+    ) -> BoxFuture<'static, T> {
         let tasks = self.clone();
         let future = async move { tasks.scope(future).await };
-        let tasks = self.clone();
+        let Some(host) = &self.0.host else { return Box::pin(future) };
+        let (output, mut outcome) = oneshot::channel();
         // The host adopts the task before it is spawned, so that a crash in between stops it too.
-        let task = match &self.0.host {
-            None => GroupTask::Plain(future),
-            Some(host) => {
-                let (output, outcome) = oneshot::channel();
-                // The waiting task may have been aborted.
-                let task = host.adopt(Box::pin(async move { drop(output.send(future.await)) }));
-                GroupTask::Adopted(task, outcome)
+        // The waiting task may have been aborted.
+        let task = host.adopt(Box::pin(async move { drop(output.send(future.await)) }));
+        let tasks = self.clone();
+        Box::pin(async move {
+            task.await;
+            if let Ok(output) = outcome.try_recv() {
+                return output;
             }
-        };
-        async move {
-            match task {
-                GroupTask::Plain(future) => future.await,
-                GroupTask::Adopted(task, mut outcome) => {
-                    task.await;
-                    if let Ok(output) = outcome.try_recv() {
-                        return output;
-                    }
-                    tasks.abort();
-                    pending().await
-                }
-            }
-        }
+            tasks.abort();
+            pending().await
+        })
     }
 
     /// The group of the current task.
@@ -109,12 +98,6 @@ impl Tasks {
         }
         running.tasks.push(task);
     }
-}
-
-/// A task to be spawned, and how its output is returned.
-enum GroupTask<F: Future> {
-    Plain(F),
-    Adopted(BoxFuture<'static, ()>, oneshot::Receiver<F::Output>),
 }
 
 #[cfg(test)]

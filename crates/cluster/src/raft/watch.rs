@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
-use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
-use std::task::{Poll, Waker};
+use std::task::{Context, Poll, Waker};
 
 use openraft_rt::watch::{RecvError, SendError};
 use openraft_rt::{OptionalSend, OptionalSync, Watch, WatchReceiver, WatchSender};
@@ -40,18 +40,16 @@ struct WatchState {
 }
 
 impl<T> Shared<T> {
-    fn state(&self) -> MutexGuard<'_, WatchState> {
-        self.state.lock()
-    }
-
     fn read(&self) -> RwLockReadGuard<'_, T> {
         self.value.read().unwrap_or_else(PoisonError::into_inner)
     }
+}
 
-    /// Wakes the waiters after a change or once the last sender is gone.
-    fn wake(waiting: BTreeMap<u64, Waker>) {
-        waiting.into_values().for_each(Waker::wake);
-    }
+/// Unlocks `state` and wakes its waiters, after a change or once the last sender is gone.
+fn wake(mut state: MutexGuard<'_, WatchState>) {
+    let waiting = std::mem::take(&mut state.waiting);
+    drop(state);
+    waiting.into_values().for_each(Waker::wake);
 }
 
 impl Watch for FifoWatch {
@@ -71,7 +69,7 @@ impl Watch for FifoWatch {
 
 impl<T: OptionalSend + OptionalSync> WatchSender<FifoWatch, T> for Sender<T> {
     fn send(&self, value: T) -> Result<(), SendError<T>> {
-        if self.0.state().receivers == 0 {
+        if self.0.state.lock().receivers == 0 {
             return Err(SendError(value));
         }
         self.send_if_modified(|current| {
@@ -85,16 +83,14 @@ impl<T: OptionalSend + OptionalSync> WatchSender<FifoWatch, T> for Sender<T> {
     where
         F: FnOnce(&mut T) -> bool,
     {
-        let waiting = {
-            let mut value = self.0.value.write().unwrap_or_else(PoisonError::into_inner);
-            if !modify(&mut value) {
-                return false;
-            }
-            let mut state = self.0.state();
-            state.version += 1;
-            std::mem::take(&mut state.waiting)
-        };
-        Shared::<T>::wake(waiting);
+        let mut value = self.0.value.write().unwrap_or_else(PoisonError::into_inner);
+        if !modify(&mut value) {
+            return false;
+        }
+        let mut state = self.0.state.lock();
+        state.version += 1;
+        drop(value);
+        wake(state);
         true
     }
 
@@ -103,33 +99,15 @@ impl<T: OptionalSend + OptionalSync> WatchSender<FifoWatch, T> for Sender<T> {
     }
 
     fn subscribe(&self) -> Receiver<T> {
-        let mut state = self.0.state();
+        let mut state = self.0.state.lock();
         state.receivers += 1;
         Receiver { seen: state.version, shared: Arc::clone(&self.0) }
     }
 }
 
 impl<T: OptionalSend + OptionalSync> WatchReceiver<FifoWatch, T> for Receiver<T> {
-    async fn changed(&mut self) -> Result<(), RecvError> {
-        let mut wait = Wait { shared: &*self.shared, ticket: None };
-        let seen = self.seen;
-        self.seen = poll_fn(|cx| {
-            let mut state = wait.shared.state();
-            if state.version != seen {
-                return Poll::Ready(Ok(state.version));
-            }
-            if state.senders == 0 {
-                return Poll::Ready(Err(RecvError(())));
-            }
-            let ticket = *wait.ticket.get_or_insert_with(|| {
-                state.next_ticket += 1;
-                state.next_ticket
-            });
-            state.waiting.insert(ticket, cx.waker().clone());
-            Poll::Pending
-        })
-        .await?;
-        Ok(())
+    fn changed(&mut self) -> impl Future<Output = Result<(), RecvError>> + Send {
+        Wait { state: &self.shared.state, seen: &mut self.seen, ticket: None }
     }
 
     fn borrow_watched(&self) -> RwLockReadGuard<'_, T> {
@@ -139,56 +117,74 @@ impl<T: OptionalSend + OptionalSync> WatchReceiver<FifoWatch, T> for Receiver<T>
     fn borrow_and_update(&mut self) -> RwLockReadGuard<'_, T> {
         let value = self.shared.read();
         // Read under the lock on the value, so that a later version is not marked as seen.
-        self.seen = self.shared.state().version;
+        self.seen = self.shared.state.lock().version;
         value
     }
 }
 
-/// Removes its waker when the wait is dropped.
-struct Wait<'a, T> {
-    shared: &'a Shared<T>,
+/// Waits for a version after `seen`, and removes its waker when it is dropped.
+struct Wait<'a> {
+    state: &'a Mutex<WatchState>,
+    seen: &'a mut u64,
     ticket: Option<u64>,
 }
 
-impl<T> Drop for Wait<'_, T> {
+impl Future for Wait<'_> {
+    type Output = Result<(), RecvError>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let mut state = self.state.lock();
+        if state.version != *self.seen {
+            *self.seen = state.version;
+            return Poll::Ready(Ok(()));
+        }
+        if state.senders == 0 {
+            return Poll::Ready(Err(RecvError(())));
+        }
+        let ticket = *self.ticket.get_or_insert_with(|| {
+            state.next_ticket += 1;
+            state.next_ticket
+        });
+        state.waiting.insert(ticket, cx.waker().clone());
+        Poll::Pending
+    }
+}
+
+impl Drop for Wait<'_> {
     fn drop(&mut self) {
         if let Some(ticket) = self.ticket {
-            self.shared.state().waiting.remove(&ticket);
+            self.state.lock().waiting.remove(&ticket);
         }
     }
 }
 
 impl<T> Clone for Sender<T> {
     fn clone(&self) -> Self {
-        self.0.state().senders += 1;
+        self.0.state.lock().senders += 1;
         Self(Arc::clone(&self.0))
     }
 }
 
 impl<T> Drop for Sender<T> {
     fn drop(&mut self) {
-        let waiting = {
-            let mut state = self.0.state();
-            state.senders -= 1;
-            if state.senders > 0 {
-                return;
-            }
-            std::mem::take(&mut state.waiting)
-        };
-        Shared::<T>::wake(waiting);
+        let mut state = self.0.state.lock();
+        state.senders -= 1;
+        if state.senders == 0 {
+            wake(state);
+        }
     }
 }
 
 impl<T> Clone for Receiver<T> {
     fn clone(&self) -> Self {
-        self.shared.state().receivers += 1;
+        self.shared.state.lock().receivers += 1;
         Self { shared: Arc::clone(&self.shared), seen: self.seen }
     }
 }
 
 impl<T> Drop for Receiver<T> {
     fn drop(&mut self) {
-        self.shared.state().receivers -= 1;
+        self.shared.state.lock().receivers -= 1;
     }
 }
 
@@ -206,7 +202,7 @@ mod tests {
     fn change_is_seen_once_and_dropped_wait_leaves_no_waker() {
         let (sender, mut receiver) = FifoWatch::channel(1);
         assert!(receiver.changed().now_or_never().is_none());
-        assert!(sender.0.state().waiting.is_empty());
+        assert!(sender.0.state.lock().waiting.is_empty());
         sender.send(2).expect("there is a receiver");
         assert_eq!(receiver.changed().now_or_never(), Some(Ok(())));
         assert!(receiver.changed().now_or_never().is_none());

@@ -3,12 +3,11 @@
 //! It runs on the thread of the log's writer. It stores what openraft stores for a cluster of one voter: the
 //! membership as entry 0, and at each start a committed vote for a new term and a blank entry of that term.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode};
+use catga_core::Fault;
 use catga_journal::{Applier, Delivered, LogIndex, PendingSnapshot};
 use openraft::alias::{EntryOf, SnapshotMetaOf};
 use openraft::storage::RaftLogStorage;
@@ -17,6 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::raft::batch::log_index;
+use crate::raft::errors::stopped;
 use crate::raft::records::id_of;
 use crate::{Entry, LogId, LogStorage, Membership, Node, NodeId, Store, TypeConfig, Vote};
 
@@ -141,7 +141,7 @@ impl Committer {
     }
 
     async fn initialize(&mut self, node: Node) -> Result<(), Fault> {
-        let (voters, nodes) = (BTreeSet::from([self.me]), BTreeMap::from([(self.me, node)]));
+        let (voters, nodes) = (BTreeSet::from([self.me]), node.into_map(self.me));
         let members = openraft::Membership::new(vec![voters], nodes);
         let members = members.map_err(|error| Fault::internal(error.to_string()))?;
         let entry = self.next_entry(EntryPayload::Membership(members.clone()));
@@ -231,9 +231,4 @@ impl Committer {
             SnapshotMeta { last_log_id: self.last, last_membership: self.membership.clone() };
         Ok((meta, self.applier.snapshot()?))
     }
-}
-
-#[cold]
-pub(super) fn stopped(why: io::Error) -> Fault {
-    Fault::new(FaultCode::LogUnavailable, format!("the log has stopped: {why}"))
 }

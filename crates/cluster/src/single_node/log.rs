@@ -1,4 +1,3 @@
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -14,8 +13,9 @@ use openraft::storage::RaftLogStorage;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Mutex, mpsc, oneshot};
 
-use super::committer::{Committer, CommitterRequest, CommitterStatus, SingleNodeError, stopped};
+use super::committer::{Committer, CommitterRequest, CommitterStatus, SingleNodeError};
 use crate::raft::batch::log_index;
+use crate::raft::errors::stopped;
 use crate::{LogProgress, LogStorage, Node, Options, Snapshot, Store};
 
 /// The log of a node without peers. It leads from its start to its stop.
@@ -94,7 +94,7 @@ impl SingleNodeLog {
     #[cold]
     fn why_stopped(&self) -> Fault {
         let failure = self.status.failure.borrow().clone();
-        failure.unwrap_or_else(|| stopped(io::Error::other("its writer has ended")))
+        failure.unwrap_or_else(|| stopped("its writer has ended"))
     }
 
     /// Makes a snapshot, unless the stored one covers the entry at `index`. A failure stops the log.

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::Fault;
-use catga_host::{Host, Task};
+use catga_host::{AbortOnDrop, Host};
 use catga_journal::{LogSnapshot, Outgoing, PieceOffset, SnapshotChunks};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -12,9 +12,9 @@ use super::whole::OutgoingState;
 
 /// Reads the files of a snapshot on a thread of its own: Raft must not wait for the disk.
 pub(super) struct ChunkReader {
-    requests: mpsc::Sender<ReadRequest>,
     /// Never locked: the sending future must be `Sync`.
-    task: Mutex<Task>,
+    _task: Mutex<AbortOnDrop>,
+    requests: mpsc::Sender<ReadRequest>,
 }
 
 enum ReadRequest {
@@ -50,8 +50,8 @@ impl ChunkReader {
                 }
             }
         };
-        let task = Mutex::new(host.spawn_thread("snapshot-send", Box::pin(run)));
-        let reader = Self { requests, task };
+        let task = AbortOnDrop(host.spawn_thread("snapshot-send", Box::pin(run)));
+        let reader = Self { _task: Mutex::new(task), requests };
         let snapshot = open.await.map_err(|_| stopped())?.map_err(SnapshotSendError::Read)?;
         Ok((reader, snapshot))
     }
@@ -70,12 +70,6 @@ impl ChunkReader {
     /// Checks a file whose chunk arrived corrupted.
     pub(super) async fn check(&self, piece: u32) -> Result<(), SnapshotSendError> {
         self.requests.send(ReadRequest::Check(piece)).await.map_err(|_| stopped())
-    }
-}
-
-impl Drop for ChunkReader {
-    fn drop(&mut self) {
-        self.task.get_mut().abort();
     }
 }
 

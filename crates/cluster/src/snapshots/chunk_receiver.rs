@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use catga_host::{Host, Task};
+use catga_host::{AbortOnDrop, Host};
 use catga_journal::{Incoming, LogSnapshot, SnapshotChunks};
 use openraft::alias::SnapshotMetaOf;
 use parking_lot::Mutex;
@@ -13,16 +13,16 @@ use crate::{NodeId, Raft, Snapshot, TypeConfig, Vote};
 /// Receives the files of snapshots and installs the complete ones, on a thread of its own: it waits
 /// for the disk, and continues when a caller is dropped. Dropping it stops the thread.
 pub(super) struct ChunkReceiver {
-    requests: mpsc::Sender<ReceiveRequest>,
     /// Never locked: it only makes the receiver `Sync`.
-    task: Mutex<Task>,
+    _task: Mutex<AbortOnDrop>,
+    requests: mpsc::Sender<ReceiveRequest>,
 }
 
 /// A message, and the channel for its answer.
 pub(super) struct ReceiveRequest {
-    from: NodeId,
-    message: LeaderMessage,
-    answer: oneshot::Sender<Result<SnapshotChunkResponse, String>>,
+    pub(super) from: NodeId,
+    pub(super) message: LeaderMessage,
+    pub(super) answer: oneshot::Sender<Result<SnapshotChunkResponse, String>>,
 }
 
 /// A message from a leader.
@@ -37,16 +37,6 @@ impl LeaderMessage {
             Self::Offer(offer) => &offer.vote,
             Self::Part(part) => &part.vote,
         }
-    }
-}
-
-impl ReceiveRequest {
-    pub(super) fn new(
-        from: NodeId,
-        message: LeaderMessage,
-    ) -> (Self, oneshot::Receiver<Result<SnapshotChunkResponse, String>>) {
-        let (answer, answered) = oneshot::channel();
-        (Self { from, message, answer }, answered)
     }
 }
 
@@ -65,8 +55,8 @@ impl ChunkReceiver {
                 let _ = answer.send(receiver.handle(from, message).await);
             }
         };
-        let task = Mutex::new(host.spawn_thread("snapshot-receive", Box::pin(run)));
-        Self { requests, task }
+        let task = AbortOnDrop(host.spawn_thread("snapshot-receive", Box::pin(run)));
+        Self { _task: Mutex::new(task), requests }
     }
 
     /// Queues a request; false if the receiver is busy.
@@ -78,12 +68,6 @@ impl ChunkReceiver {
                 Err("the thread that receives snapshots has stopped".to_owned())
             }
         }
-    }
-}
-
-impl Drop for ChunkReceiver {
-    fn drop(&mut self) {
-        self.task.get_mut().abort();
     }
 }
 

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use catga_host::{BoxFuture, Host};
 use catga_journal::{Applier, PieceOffset, SnapshotChunks};
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 use super::SnapshotSendError;
 use super::chunk_reader::ChunkReader;
@@ -148,7 +149,8 @@ impl ChunkedTransfer {
             if own_vote > vote {
                 return Ok(Err(SnapshotChunkResponse::Done(own_vote)));
             }
-            let (request, answered) = ReceiveRequest::new(from, message);
+            let (answer, answered) = oneshot::channel();
+            let request = ReceiveRequest { from, message, answer };
             Ok(self.forward(request, raft)?.then_some(answered).ok_or(SnapshotChunkResponse::Busy))
         });
         let (host, busy_after) = (Arc::clone(&self.host), self.busy_after);
@@ -173,11 +175,10 @@ impl ChunkedTransfer {
 }
 
 fn read(request: Bytes) -> Result<LeaderMessage, String> {
-    let read = match MessageKind::of(&request) {
+    Ok(match MessageKind::of(&request) {
         Ok(MessageKind::SnapshotOffer) => {
-            wire::decode_snapshot_offer(request).map(LeaderMessage::Offer)
+            LeaderMessage::Offer(wire::decode_snapshot_offer(request)?)
         }
-        _ => wire::decode_snapshot_chunk(request).map(LeaderMessage::Part),
-    };
-    read.map_err(|error| error.to_string())
+        _ => LeaderMessage::Part(wire::decode_snapshot_chunk(request)?),
+    })
 }

@@ -23,7 +23,7 @@ use crate::raft::records::{
     LogIdRecord, MembersRecord, log_id, log_id_record, stored_members, stored_members_record,
 };
 use crate::storage::log::FULL_DISK_RETRY;
-use crate::{LogId, Membership, Snapshot, SnapshotStore};
+use crate::{LogId, Snapshot, SnapshotStore};
 
 pub(crate) use self::verify::{verify_log_continues, verify_snapshots};
 
@@ -176,21 +176,6 @@ struct SnapshotRecord {
     data: Bytes,
 }
 
-impl SnapshotRecord {
-    fn new(last: Option<LogId>, members: &Membership) -> Self {
-        let members = Some(stored_members_record(members));
-        Self { last: last.as_ref().map(log_id_record), members, ..Self::default() }
-    }
-
-    fn last(&self) -> Option<LogId> {
-        self.last.as_ref().map(log_id)
-    }
-
-    fn members(&self) -> Option<Membership> {
-        stored_members(self.members.as_ref()?)
-    }
-}
-
 impl Inner {
     fn newest(&self) -> Option<Snapshot> {
         self.newest.lock().clone()
@@ -203,11 +188,15 @@ impl Inner {
             return Ok(());
         }
         let meta = &snapshot.meta;
-        let mut record = SnapshotRecord::new(meta.last_log_id, &meta.last_membership);
         let upto = snapshot.snapshot.upto.unwrap_or_default();
-        (record.upto_term, record.upto_index) = (upto.term, upto.index);
-        record.has_upto = snapshot.snapshot.upto.is_some();
-        record.data = snapshot.snapshot.data.clone();
+        let record = SnapshotRecord {
+            last: meta.last_log_id.as_ref().map(log_id_record),
+            members: Some(stored_members_record(&meta.last_membership)),
+            upto_term: upto.term,
+            upto_index: upto.index,
+            has_upto: snapshot.snapshot.upto.is_some(),
+            data: snapshot.snapshot.data.clone(),
+        };
         let index = meta.last_log_id.as_ref().map_or(0, |last| last.index);
         let path = self.dir.join(format!("{index:016x}{EXTENSION}"));
         let bytes = record.encode_to_vec();
@@ -249,10 +238,11 @@ fn read(files: &dyn Files, path: &Path) -> Result<Snapshot, SegmentError> {
     let (_, payload) = found.ok_or_else(|| corrupt("the file has disappeared"))?;
     let unreadable = || corrupt("it does not contain a snapshot");
     let record = SnapshotRecord::decode(payload).map_err(|_| unreadable())?;
-    let last_membership = record.members().ok_or_else(unreadable)?;
+    let last_membership =
+        record.members.as_ref().and_then(stored_members).ok_or_else(unreadable)?;
     let upto = LogIndex { term: record.upto_term, index: record.upto_index };
     Ok(Snapshot {
-        meta: SnapshotMeta { last_log_id: record.last(), last_membership },
+        meta: SnapshotMeta { last_log_id: record.last.as_ref().map(log_id), last_membership },
         snapshot: LogSnapshot { upto: record.has_upto.then_some(upto), data: record.data },
     })
 }
@@ -280,6 +270,7 @@ mod fuzz;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Membership;
     use crate::raft::records::id_of;
 
     const DIR: &str = "/snapshots";

@@ -87,14 +87,10 @@ struct Inner {
     beside_writer: Mutex<Option<oneshot::Sender<BoxFuture<'static, ()>>>>,
 }
 
-impl Debug for Inner {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Inner").field("dir", &self.dir).finish_non_exhaustive()
-    }
-}
+catga_host::debug_fields!(Inner { dir, .. });
 
 /// The state shared by readers and the writer.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct LogShared {
     /// Never locked while waiting for the disk, except to read entries that are not cached.
     entries: Mutex<Entries>,
@@ -174,17 +170,8 @@ impl LogStorage {
         let made = files.create_dir(dir).await;
         made.map_err(|source| StorageError::Directory { path: dir.to_owned(), source })?;
         let recovered = recover::recover(host, files, dir, &options, existed).await?;
-        let shared = Arc::new(LogShared {
-            entries: Mutex::new(recovered.entries),
-            is_full: AtomicBool::new(false),
-            too_many_open_files: AtomicBool::new(false),
-            removal_error: Mutex::default(),
-            is_stopping: AtomicBool::new(false),
-            failure: OnceLock::new(),
-            busy_since: Mutex::default(),
-            sync_times: SyncTimes::default(),
-            slow_syncs: SlowSyncs::default(),
-        });
+        let entries = Mutex::new(recovered.entries);
+        let shared = Arc::new(LogShared { entries, ..LogShared::default() });
         let (jobs, queue) = mpsc::unbounded_channel();
         let writer = recovered.writer.run(Arc::clone(&shared), queue);
         let (beside_writer, task) = oneshot::channel();

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::sorted;
-use catga_host::{BoxFuture, Host, Task, timeout};
+use catga_host::{AbortOnDrop, BoxFuture, Host, timeout};
 use catga_journal::Repairable;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
@@ -35,7 +35,7 @@ pub(crate) struct HistoryRepair {
     /// Set by `start`.
     raft: OnceLock<Raft>,
     /// The repair task; it stops when this is dropped.
-    task: Mutex<Option<Task>>,
+    task: Mutex<Option<AbortOnDrop>>,
 }
 
 impl HistoryRepair {
@@ -68,12 +68,12 @@ impl HistoryRepair {
         };
         // On a thread of its own, since it waits for the disk.
         let task = self.host.spawn_behind("history-repair", Box::pin(run.run()));
-        *self.task.lock() = Some(task);
+        *self.task.lock() = Some(AbortOnDrop(task));
     }
 
     pub(crate) fn stop(&self) {
         let task = self.task.lock().take();
-        task.inspect(Task::abort);
+        drop(task);
     }
 
     /// Answers a request for a part of the history.
@@ -102,12 +102,6 @@ impl HistoryRepair {
         Box::pin(async move {
             answered.await.unwrap_or_else(|_| Err("reading the history was aborted".to_owned()))
         })
-    }
-}
-
-impl Drop for HistoryRepair {
-    fn drop(&mut self) {
-        self.stop();
     }
 }
 

@@ -5,7 +5,7 @@
 //! not valid here. Its log is empty and begins after the backup, so nodes that join start with a
 //! snapshot.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -66,22 +66,15 @@ pub fn restore<'a>(
     name: &'a NodeName,
 ) -> BoxFuture<'a, Result<Identity, RestoreError>> {
     // Boxed, so that it is compiled once here instead of in each application.
-    Box::pin(restore_into(host, backup, dir, name))
-}
-
-async fn restore_into(
-    host: &Arc<dyn Host>,
-    backup: &WholeBackup,
-    dir: &Path,
-    name: &NodeName,
-) -> Result<Identity, RestoreError> {
-    let restoring = RestoringDir::begin(&**host, dir, name).await?;
-    let data = restoring.data();
-    let (files, incarnation) = (data.files(), data.identity().incarnation);
-    backup.prepare_first_start(&*files, data.path(), incarnation).await?;
-    let snapshot = backup.restore(&files, &data.journal(), incarnation).await?;
-    create_log(host, data, snapshot).await?;
-    Ok(restoring.complete().await?)
+    Box::pin(async move {
+        let restoring = RestoringDir::begin(&**host, dir, name).await?;
+        let data = restoring.data();
+        let (files, incarnation) = (data.files(), data.identity().incarnation);
+        backup.prepare_first_start(&*files, data.path(), incarnation).await?;
+        let snapshot = backup.restore(&files, &data.journal(), incarnation).await?;
+        create_log(host, data, snapshot).await?;
+        Ok(restoring.complete().await?)
+    })
 }
 
 /// Creates the empty log of a cluster of one whose state is `snapshot`.
@@ -94,7 +87,7 @@ async fn create_log(
     let Identity { id, name, store, .. } = data.identity().clone();
     let LogIndex { term, index } = snapshot.upto.unwrap_or_default();
     let last = id_of(term, id, index);
-    let node = BTreeMap::from([(id, Node::new(name, "", store))]);
+    let node = Node::new(name, "", store).into_map(id);
     let members = Members::new(vec![BTreeSet::from([id])], node);
     let members = members.map_err(|error| io_error(io::Error::other(error.to_string())))?;
     let last_membership = Membership::new(Some(last), members);

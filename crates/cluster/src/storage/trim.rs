@@ -7,7 +7,7 @@ use openraft::async_runtime::Select2;
 use openraft::errors::Fatal;
 use openraft::{AsyncRuntime, LogIdOptionExt};
 
-use crate::raft::log::stopped;
+use crate::raft::errors::stopped;
 use crate::{LogId, Raft, Rt, TypeConfig};
 
 /// Makes snapshots, and purges the log below them.
@@ -29,7 +29,7 @@ impl LogTrimmer {
             let built = snapshots.wait_until(covers);
             match Rt::select2(built, Rt::sleep(self.timeout)).await {
                 Select2::First(Ok(_)) => break,
-                Select2::First(Err(_)) => return Err(stopped(Fatal::Stopped)),
+                Select2::First(Err(_)) => return Err(stopped(Fatal::<TypeConfig>::Stopped)),
                 Select2::Second(()) => {}
             }
             if is_stopped.load(Ordering::Acquire) {

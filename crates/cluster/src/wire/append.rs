@@ -2,7 +2,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use prost::Message;
 
-use super::{FIELDS_MAX, MessageKind, WireError, decode, decode_head, encode, encode_head};
+use super::{
+    FIELDS_MAX, MessageKind, WireError, decode, decode_head, encode, encode_head, leader_vote,
+};
 use crate::raft::records::{
     ENTRY_HEAD, EntryKind, LogIdRecord, VoteRecord, entry, entry_record, log_id, log_id_record,
     vote, vote_record,
@@ -89,8 +91,7 @@ pub(crate) fn encode_append(
 pub(crate) fn decode_append(bytes: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, WireError> {
     let malformed = |what| WireError::Malformed(MessageKind::Append, what);
     let (fields, mut rest) = decode_head::<AppendHead>(MessageKind::Append, bytes)?;
-    let given = fields.vote.as_ref().map(vote).filter(|vote| vote.committed);
-    let given = given.ok_or_else(|| malformed("it has no committed vote"))?;
+    let given = leader_vote(MessageKind::Append, fields.vote.as_ref())?;
     let prev = fields.prev.as_ref().map(log_id);
     let table = (fields.entries as usize).checked_mul(ROW).filter(|table| *table <= rest.len());
     let mut table = rest.split_to(table.ok_or_else(|| malformed("it ends before its entries"))?);

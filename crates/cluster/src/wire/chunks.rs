@@ -4,7 +4,7 @@ use openraft::SnapshotMeta;
 use openraft::alias::SnapshotMetaOf;
 use prost::Message;
 
-use super::{MessageKind, WireError, decode, decode_head, encode, encode_head};
+use super::{MessageKind, WireError, decode, decode_head, encode, encode_head, leader_vote};
 use crate::raft::records::{
     LogIdRecord, MembersRecord, VoteRecord, log_id, log_id_record, stored_members,
     stored_members_record, vote, vote_record,
@@ -164,11 +164,6 @@ pub(crate) fn decode_snapshot_chunk_response(
         (None, None) if unknown => SnapshotChunkResponse::Unknown,
         (None, None) => SnapshotChunkResponse::Busy,
     })
-}
-
-fn leader_vote(kind: MessageKind, record: Option<&VoteRecord>) -> Result<Vote, WireError> {
-    let given = record.map(vote).filter(|vote| vote.committed);
-    given.ok_or(WireError::Malformed(kind, "it has no committed vote"))
 }
 
 fn encode_with_data(kind: MessageKind, fields: &impl Message, bytes: &Bytes) -> Vec<Bytes> {

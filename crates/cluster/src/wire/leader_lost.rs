@@ -1,8 +1,8 @@
 use bytes::Bytes;
 use prost::Message;
 
-use super::{MessageKind, WireError, decode, encode};
-use crate::raft::records::{LogIdRecord, VoteRecord, log_id, log_id_record, vote, vote_record};
+use super::{MessageKind, WireError, decode, decode_leader, encode, encode_leader};
+use crate::raft::records::{LogIdRecord, log_id, log_id_record};
 use crate::{LogId, Vote};
 
 /// Reports that a follower has lost the connection to the leader, and asks whether the receiver has too.
@@ -23,14 +23,6 @@ pub(crate) struct LeaderLostResponse {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct LostRecord {
-    #[prost(message, optional, tag = "1")]
-    vote: Option<VoteRecord>,
-    #[prost(message, optional, tag = "2")]
-    last: Option<LogIdRecord>,
-}
-
-#[derive(Clone, PartialEq, Message)]
 struct ResponseRecord {
     #[prost(bool, tag = "1")]
     lost: bool,
@@ -39,16 +31,12 @@ struct ResponseRecord {
 }
 
 pub(crate) fn encode_leader_lost(message: &LeaderLost) -> Bytes {
-    let (vote, last) = (Some(vote_record(&message.vote)), message.last.as_ref().map(log_id_record));
-    encode(MessageKind::LeaderLost, &LostRecord { vote, last })
+    encode_leader(MessageKind::LeaderLost, &message.vote, message.last.as_ref())
 }
 
 pub(crate) fn decode_leader_lost(bytes: Bytes) -> Result<LeaderLost, WireError> {
-    let lost: LostRecord = decode(MessageKind::LeaderLost, bytes)?;
-    let vote = lost.vote.as_ref().map(vote).filter(|vote| vote.committed);
-    let vote =
-        vote.ok_or(WireError::Malformed(MessageKind::LeaderLost, "it has no committed vote"))?;
-    Ok(LeaderLost { vote, last: lost.last.as_ref().map(log_id) })
+    let (vote, last) = decode_leader(MessageKind::LeaderLost, bytes)?;
+    Ok(LeaderLost { vote, last })
 }
 
 pub(crate) fn encode_leader_lost_response(message: &LeaderLostResponse) -> Bytes {

@@ -2,7 +2,7 @@ use bytes::Bytes;
 use openraft::raft::{TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse};
 use prost::Message;
 
-use super::{MessageKind, WireError, decode, encode};
+use super::{MessageKind, WireError, decode, encode, leader_vote};
 use crate::TypeConfig;
 use crate::raft::records::{LogIdRecord, VoteRecord, log_id, log_id_record, vote, vote_record};
 
@@ -48,9 +48,7 @@ pub(crate) fn decode_transfer(
     bytes: Bytes,
 ) -> Result<TransferLeaderRequest<TypeConfig>, WireError> {
     let request: RequestRecord = decode(MessageKind::Transfer, bytes)?;
-    let from = request.from.as_ref().map(vote).filter(|vote| vote.committed);
-    let from =
-        from.ok_or(WireError::Malformed(MessageKind::Transfer, "it has no committed vote"))?;
+    let from = leader_vote(MessageKind::Transfer, request.from.as_ref())?;
     Ok(TransferLeaderRequest::new(from, request.to, request.last.as_ref().map(log_id)))
 }
 

@@ -1,11 +1,13 @@
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
-use catga_host::{Host, timeout};
+use catga_core::sorted::VecMap;
+use catga_host::{Host, join_all, timeout};
 use catga_journal::PeerError;
-use futures_util::future::join_all;
+use futures_util::FutureExt;
 
 use super::messages::{self, Introduction};
 use super::participant::Bootstrap;
@@ -37,13 +39,13 @@ const REJECTED_MAX: Duration = Duration::from_secs(3);
 pub(crate) async fn agree_on_membership(
     host: &dyn Host,
     peers: &dyn Peers,
-    bootstrap: &Bootstrap,
+    bootstrap: &Arc<Bootstrap>,
     own: &str,
     has_log: bool,
     wait_max: Duration,
 ) -> Result<InitialMembership, BootstrapError> {
     let mut progress = Progress::since(host.now());
-    let mut adopted = bootstrap.adopted();
+    let mut adopted = bootstrap.adopted.subscribe();
     loop {
         adopted.mark_unchanged();
         let mut missing = Vec::new();
@@ -52,7 +54,7 @@ pub(crate) async fn agree_on_membership(
             None => ask_members(host, peers, bootstrap, own, &mut missing).await?,
         };
         if let Some(initial) = initial {
-            if has_log || !initial.is_initialized_by(bootstrap.me()) {
+            if has_log || !initial.is_initialized_by(&bootstrap.me) {
                 return Ok(initial);
             }
             missing = replicate(peers, &initial).await;
@@ -71,16 +73,16 @@ pub(crate) async fn agree_on_membership(
 async fn ask_members(
     host: &dyn Host,
     peers: &dyn Peers,
-    bootstrap: &Bootstrap,
+    bootstrap: &Arc<Bootstrap>,
     own: &str,
     missing: &mut Vec<MissingMember>,
 ) -> Result<Option<InitialMembership>, BootstrapError> {
     let introduction = bootstrap.introduction().encode();
-    let others = bootstrap.members().iter().filter(|member| *member != own);
-    let answers = others.map(|address| introduce(peers, address, introduction.clone()));
-    let is_member = bootstrap.members().iter().any(|member| member == own);
+    let others = bootstrap.members.iter().filter(|member| *member != own);
+    let answers = others.map(|address| introduce(peers, address, introduction.clone()).boxed());
+    let is_member = bootstrap.members.iter().any(|member| member == own);
     let mut members = BTreeMap::new();
-    for answer in join_all(answers).await {
+    for answer in join_all(answers.collect()).await {
         let (peer, answer, address) = match answer {
             Ok(answer) => answer,
             Err(why) => {
@@ -100,17 +102,17 @@ async fn ask_members(
             });
             continue;
         }
-        if answer.members != bootstrap.members() {
-            let (theirs, ours) = (answer.members, bootstrap.members().to_vec());
+        if answer.members != bootstrap.members {
+            let (theirs, ours) = (answer.members, bootstrap.members.clone());
             return Err(BootstrapError::MembersDiffer { name: peer.name, theirs, ours });
         }
         add(&mut members, &peer, &address, answer.version)?;
     }
-    add(&mut members, bootstrap.me(), own, bootstrap.version())?;
-    if !missing.is_empty() || members.keys().next() != Some(&bootstrap.me().name) {
+    add(&mut members, &bootstrap.me, own, bootstrap.version)?;
+    if !missing.is_empty() || members.keys().next() != Some(&bootstrap.me.name) {
         return Ok(None);
     }
-    let (cluster, incarnation) = (bootstrap.cluster().to_owned(), host.random());
+    let (cluster, incarnation) = (bootstrap.cluster.clone(), host.random());
     let initial = InitialMembership { cluster, incarnation, members };
     bootstrap.adopt(&initial).await?;
     Ok(Some(initial))
@@ -172,8 +174,9 @@ async fn replicate(peers: &dyn Peers, initial: &InitialMembership) -> Vec<Missin
             };
             answer.err().map(missing)
         }
+        .boxed()
     });
-    join_all(others).await.into_iter().flatten().collect()
+    join_all(others.collect()).await.into_iter().flatten().collect()
 }
 
 /// A member that did not take part yet.
@@ -189,12 +192,12 @@ struct Progress {
     started: Duration,
     logged: Duration,
     /// When each member began to reject this node.
-    rejected: BTreeMap<String, Duration>,
+    rejected: VecMap<String, Duration>,
 }
 
 impl Progress {
     fn since(now: Duration) -> Self {
-        Self { started: now, logged: now, rejected: BTreeMap::new() }
+        Self { started: now, logged: now, rejected: VecMap::new() }
     }
 
     /// Logs the missing members from time to time; fails once this node has waited long enough.

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, NodeName};
@@ -11,8 +10,8 @@ pub enum BootstrapError {
     /// Another member was given different members.
     #[error(
         "node {name} was given the members {}, and this node {}: give every node the same members",
-        CommaSeparated(theirs),
-        CommaSeparated(ours)
+        theirs.join(", "),
+        ours.join(", ")
     )]
     MembersDiffer {
         /// The other member.
@@ -106,7 +105,7 @@ pub enum BootstrapError {
     #[error(
         "this node already has another initial membership of cluster `{cluster}`, with the members \
          {}",
-        CommaSeparated(members)
+        members.join(", ")
     )]
     AlreadyBootstrapped {
         /// The cluster's id.
@@ -125,14 +124,6 @@ pub enum BootstrapError {
     /// The initial membership cannot be read or written.
     #[error(transparent)]
     File(#[from] SegmentError),
-}
-
-struct CommaSeparated<'a>(&'a [String]);
-
-impl fmt::Display for CommaSeparated<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.join(", "))
-    }
 }
 
 impl From<BootstrapError> for Fault {

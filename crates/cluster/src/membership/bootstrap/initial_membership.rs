@@ -90,16 +90,18 @@ impl InitialMembership {
     ) -> Self {
         let address = address.to_owned();
         let member = FirstMember { id: me.id, store: me.store, address, version };
-        let members = BTreeMap::from([(me.name.clone(), member)]);
+        let mut members = BTreeMap::new();
+        members.insert(me.name.clone(), member);
         Self { cluster: cluster.to_owned(), incarnation, members }
     }
 
     pub(crate) fn nodes(&self) -> BTreeMap<NodeId, Node> {
-        let node = |(name, member): (&NodeName, &FirstMember)| {
+        let mut nodes = BTreeMap::new();
+        for (name, member) in &self.members {
             let node = Node::new(name.clone(), member.address.clone(), member.store);
-            (member.id, node.with_version(member.version))
-        };
-        self.members.iter().map(node).collect()
+            nodes.insert(member.id, node.with_version(member.version));
+        }
+        nodes
     }
 
     /// Reads the file at `path`; none if it does not exist.

@@ -56,12 +56,9 @@ pub(super) fn read_adopt(message: Bytes) -> Result<InitialMembership, WireError>
 
 /// Confirms that the initial membership is durable.
 pub(super) fn adopted() -> Bytes {
-    wire::encode(MessageKind::InitialMembershipResponse, &Empty {})
+    wire::encode(MessageKind::InitialMembershipResponse, &())
 }
 
 pub(super) fn read_adopted(message: Bytes) -> Result<(), WireError> {
-    wire::decode(MessageKind::InitialMembershipResponse, message).map(|Empty {}| ())
+    wire::decode(MessageKind::InitialMembershipResponse, message)
 }
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct Empty {}

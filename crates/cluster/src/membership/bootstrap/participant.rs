@@ -4,29 +4,27 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use catga_core::sorted;
-use catga_host::{BoxFuture, Files, Host};
+use catga_host::{Files, Host};
+use catga_journal::segment::SegmentError;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::messages::{self, Introduction};
 use super::{BootstrapError, InitialMembership};
+use crate::Peer;
 use crate::wire::MessageKind;
-use crate::{Peer, Serve, Topic};
 
 /// A node's part in the bootstrap: the initial membership that it adopted, and its answers to other
 /// members.
-#[derive(Clone, Debug)]
-pub(crate) struct Bootstrap(Arc<Inner>);
-
 #[derive(Debug)]
-struct Inner {
+pub(crate) struct Bootstrap {
     host: Arc<dyn Host>,
-    me: Peer,
-    cluster: String,
+    pub(super) me: Peer,
+    pub(super) cluster: String,
     /// The addresses of all members, sorted.
-    members: Vec<String>,
+    pub(super) members: Vec<String>,
     /// The newest engine version that this node supports.
-    version: u32,
+    pub(super) version: u32,
     files: Arc<dyn Files>,
     path: PathBuf,
     /// The initial membership on disk. Locked only to read or replace it.
@@ -36,7 +34,7 @@ struct Inner {
     /// Held while the initial membership is written.
     write_lock: Arc<tokio::sync::Mutex<()>>,
     /// Notifies when an initial membership was adopted.
-    adopted: watch::Sender<()>,
+    pub(super) adopted: watch::Sender<()>,
 }
 
 impl Bootstrap {
@@ -52,12 +50,14 @@ impl Bootstrap {
         cluster: String,
         mut members: Vec<String>,
         version: u32,
-    ) -> Result<Self, BootstrapError> {
+    ) -> Result<Arc<Self>, BootstrapError> {
         sorted::sort(&mut members);
         members.dedup();
         let initial = InitialMembership::read(&*files, &path)?;
-        let (write_lock, adopted) = (Arc::default(), watch::Sender::default());
-        let inner = Inner {
+        let (has_log, write_lock, adopted) = Default::default();
+        initial.iter().try_for_each(|initial| check_cluster(initial, &cluster))?;
+        let initial = Mutex::new(initial);
+        Ok(Arc::new(Self {
             host,
             me,
             cluster,
@@ -65,60 +65,33 @@ impl Bootstrap {
             version,
             files,
             path,
-            initial: Mutex::default(),
-            has_log: AtomicBool::new(false),
+            initial,
+            has_log,
             write_lock,
             adopted,
-        };
-        if let Some(initial) = initial {
-            inner.check(&initial)?;
-            *inner.initial.lock() = Some(initial);
-        }
-        Ok(Self(Arc::new(inner)))
+        }))
     }
 
     /// Makes this node refuse the bootstrap of others until it has its initial membership. They would take it for a new
     /// node, and found an empty cluster.
     pub(crate) fn note_log(&self) {
-        self.0.has_log.store(true, Ordering::Relaxed);
-    }
-
-    pub(crate) fn me(&self) -> &Peer {
-        &self.0.me
-    }
-
-    pub(super) fn cluster(&self) -> &str {
-        &self.0.cluster
-    }
-
-    /// The newest engine version that this node supports.
-    pub(super) fn version(&self) -> u32 {
-        self.0.version
-    }
-
-    pub(crate) fn members(&self) -> &[String] {
-        &self.0.members
+        self.has_log.store(true, Ordering::Relaxed);
     }
 
     /// The initial membership, if one was adopted.
     pub(crate) fn initial(&self) -> Option<InitialMembership> {
-        self.0.initial.lock().clone()
+        self.initial.lock().clone()
     }
 
     /// True if the adopted initial membership contains `peer`.
     pub(crate) fn contains(&self, peer: &Peer) -> bool {
-        self.0.initial.lock().as_ref().is_some_and(|initial| initial.contains(peer))
+        self.initial.lock().as_ref().is_some_and(|initial| initial.contains(peer))
     }
 
     /// The introduction of this node to the others.
     pub(super) fn introduction(&self) -> Introduction {
-        let (members, version) = (self.0.members.clone(), self.0.version);
+        let (members, version) = (self.members.clone(), self.version);
         Introduction { members, initial: self.initial(), version }
-    }
-
-    /// Notifies when an initial membership was adopted.
-    pub(super) fn adopted(&self) -> watch::Receiver<()> {
-        self.0.adopted.subscribe()
     }
 
     /// Adopts an initial membership; it is durable when this returns.
@@ -128,11 +101,13 @@ impl Bootstrap {
     ///
     /// # Cancel safety
     /// After dropping the future, it may or may not be adopted.
-    pub(crate) async fn adopt(&self, initial: &InitialMembership) -> Result<(), BootstrapError> {
-        let inner = &self.0;
-        inner.check(initial)?;
-        let guard = Arc::clone(&inner.write_lock).lock_owned().await;
-        let held = inner.initial.lock().clone();
+    pub(crate) async fn adopt(
+        self: &Arc<Self>,
+        initial: &InitialMembership,
+    ) -> Result<(), BootstrapError> {
+        check_cluster(initial, &self.cluster)?;
+        let guard = Arc::clone(&self.write_lock).lock_owned().await;
+        let held = self.initial.lock().clone();
         match held {
             Some(held) if held == *initial => return Ok(()),
             Some(held) => {
@@ -142,61 +117,45 @@ impl Bootstrap {
             None => {}
         }
         let (done, written) = oneshot::channel();
-        let (this, new) = (Arc::clone(inner), initial.clone());
+        let (this, new) = (Arc::clone(self), initial.clone());
         let write = async move {
             // The caller may have been dropped. The lock is held until the write ends even then.
             let _ = done.send((new.write(&*this.files, &this.path).await, guard));
         };
         // On a thread of its own, since it waits for the disk and peers must get answers meanwhile.
-        drop(inner.host.spawn_thread("bootstrap", Box::pin(write)));
-        let aborted = |_| std::io::Error::other("writing the initial membership was aborted");
-        let (written, _guard) = written.await.map_err(aborted).map_err(|error| inner.io(error))?;
+        drop(self.host.spawn_thread("bootstrap", Box::pin(write)));
+        let (written, _guard) = written.await.map_err(|_| SegmentError::Io {
+            path: self.path.clone(),
+            source: std::io::Error::other("writing the initial membership was aborted"),
+        })?;
         written?;
-        *inner.initial.lock() = Some(initial.clone());
-        inner.adopted.send_replace(());
+        *self.initial.lock() = Some(initial.clone());
+        self.adopted.send_replace(());
         Ok(())
     }
-}
 
-impl Inner {
-    /// Fails if the initial membership belongs to another cluster.
-    fn check(&self, initial: &InitialMembership) -> Result<(), BootstrapError> {
-        if initial.cluster != self.cluster {
-            return Err(BootstrapError::WrongCluster {
-                found: initial.cluster.clone(),
-                expected: self.cluster.clone(),
-            });
+    /// Answers a request of another member.
+    pub(crate) async fn serve(self: Arc<Self>, request: Bytes) -> Result<Bytes, String> {
+        if self.has_log.load(Ordering::Relaxed) && self.initial().is_none() {
+            return Err("it has a journal, and has not stored its membership yet".to_owned());
         }
-        Ok(())
-    }
-
-    fn io(&self, error: std::io::Error) -> catga_journal::segment::SegmentError {
-        catga_journal::segment::SegmentError::Io { path: self.path.clone(), source: error }
+        match MessageKind::of(&request)? {
+            MessageKind::Introduction => Ok(self.introduction().encode()),
+            MessageKind::InitialMembership => {
+                let initial = messages::read_adopt(request)?;
+                self.adopt(&initial).await.map_err(|error| error.to_string())?;
+                Ok(messages::adopted())
+            }
+            kind => Err(format!("{kind} is not a bootstrap message")),
+        }
     }
 }
 
-impl Serve for Bootstrap {
-    fn serve(
-        &self,
-        _: &Peer,
-        _: Topic,
-        request: Bytes,
-    ) -> BoxFuture<'static, Result<Bytes, String>> {
-        let this = self.clone();
-        Box::pin(async move {
-            let text = |error: &dyn std::fmt::Display| error.to_string();
-            if this.0.has_log.load(Ordering::Relaxed) && this.initial().is_none() {
-                return Err("it has a journal, and has not stored its membership yet".to_owned());
-            }
-            match MessageKind::of(&request).map_err(|error| text(&error))? {
-                MessageKind::Introduction => Ok(this.introduction().encode()),
-                MessageKind::InitialMembership => {
-                    let initial = messages::read_adopt(request).map_err(|error| text(&error))?;
-                    this.adopt(&initial).await.map_err(|error| text(&error))?;
-                    Ok(messages::adopted())
-                }
-                kind => Err(format!("{kind} is not a bootstrap message")),
-            }
-        })
+/// Fails if the initial membership belongs to another cluster.
+fn check_cluster(initial: &InitialMembership, cluster: &str) -> Result<(), BootstrapError> {
+    if initial.cluster != cluster {
+        let (found, expected) = (initial.cluster.clone(), cluster.to_owned());
+        return Err(BootstrapError::WrongCluster { found, expected });
     }
+    Ok(())
 }

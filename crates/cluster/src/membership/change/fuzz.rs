@@ -2,19 +2,19 @@ use bytes::Bytes;
 use catga_core::NodeName;
 use catga_fuzz::{Choices, allocated};
 
-use super::messages::{StepOutcome, change, read_change};
+use super::messages::{Members, StepOutcome, change, read_change};
 use catga_journal::MembershipChange;
 
 fn outcome(choices: &mut Choices<'_>) -> StepOutcome {
     match choices.byte() % 5 {
-        0 => StepOutcome::NotLeader,
-        1 => StepOutcome::Again { why: choices.text(40) },
-        2 => StepOutcome::Done,
+        0 => StepOutcome::NotLeader(()),
+        1 => StepOutcome::Again(choices.text(40)),
+        2 => StepOutcome::Done(()),
         3 => {
             let members = (0..choices.below(6)).map(|_| choices.text(9)).collect();
-            StepOutcome::NoSuchMember { members }
+            StepOutcome::NoSuchMember(Members { members })
         }
-        _ => StepOutcome::Rejected { why: choices.text(40) },
+        _ => StepOutcome::Rejected(choices.text(40)),
     }
 }
 
@@ -24,8 +24,8 @@ fn change_messages_round_trip_or_error() {
         let mut choices = Choices::new(input);
         let mut bytes = if choices.flip() {
             let outcome = outcome(&mut choices);
-            assert_eq!(StepOutcome::read(outcome.clone().encode()), Ok(outcome.clone()));
-            outcome.encode()
+            assert_eq!(StepOutcome::read(outcome.clone().into_bytes()), Ok(outcome.clone()));
+            outcome.into_bytes()
         } else {
             let member = NodeName::new(choices.text(20));
             let kinds =
@@ -41,7 +41,9 @@ fn change_messages_round_trip_or_error() {
         match read {
             (Ok(_), Ok(_)) => panic!("both decoders accept it"),
             (Ok(read), Err(_)) => assert_eq!(read_change(change(&read)), Ok(read)),
-            (Err(_), Ok(read)) => assert_eq!(StepOutcome::read(read.clone().encode()), Ok(read)),
+            (Err(_), Ok(read)) => {
+                assert_eq!(StepOutcome::read(read.clone().into_bytes()), Ok(read))
+            }
             (Err(error), Err(_)) => assert!(!error.to_string().is_empty()),
         }
     });

@@ -12,11 +12,13 @@ use openraft::metrics::RaftMetrics;
 use openraft::{AsyncRuntime, ChangeMembers};
 
 use super::MembershipChanger;
-use super::messages::StepOutcome;
+use super::messages::{Members, StepOutcome};
 use crate::membership::join::lag;
 use crate::raft::leader_retry::STEP_TIMEOUT;
 use crate::raft::leadership::leadership_confirmed;
-use crate::raft::leadership_transfer::{LeadershipTransfer, TransferOutcome, is_reachable};
+use crate::raft::leadership_transfer::{
+    Eligible, LeadershipTransfer, TransferOutcome, is_reachable,
+};
 use crate::{NodeId, Rt, TypeConfig};
 
 impl MembershipChanger {
@@ -25,9 +27,9 @@ impl MembershipChanger {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let stepped = self.step_with(&metrics, change).await;
         match stepped {
-            StepOutcome::NotLeader | StepOutcome::Again { .. } => stepped,
+            StepOutcome::NotLeader(()) | StepOutcome::Again(_) => stepped,
             _ if leadership_confirmed(&self.raft, &metrics).await => stepped,
-            _ => StepOutcome::Again { why: "this node may have lost its leadership".to_owned() },
+            _ => StepOutcome::Again("this node may have lost its leadership".to_owned()),
         }
     }
 
@@ -40,72 +42,70 @@ impl MembershipChanger {
         let stored = Arc::clone(&metrics.membership_config);
         let members = stored.membership();
         if metrics.current_leader != Some(metrics.id) {
-            return StepOutcome::NotLeader;
+            return StepOutcome::NotLeader(());
         }
-        let again = |why: &str| StepOutcome::Again { why: why.to_owned() };
+        let again = |why: &str| StepOutcome::Again(why.to_owned());
         let Some((id, _)) = members.nodes().find(|(_, node)| node.name == *change.member()) else {
             let mut names: Vec<_> =
                 members.nodes().map(|(_, node)| node.name.to_string()).collect();
             sorted::sort(&mut names);
-            return StepOutcome::NoSuchMember { members: names };
+            return StepOutcome::NoSuchMember(Members { members: names });
         };
         if members.get_joint_config().len() > 1 {
             return again("another change is in progress");
         }
         let (id, votes) = (*id, members.voter_ids().any(|voter| voter == *id));
         let (change, retain) = match change {
-            MembershipChange::Promote(_) if votes => return StepOutcome::Done,
-            MembershipChange::Lead(_) if id == metrics.id => return StepOutcome::Done,
+            MembershipChange::Promote(_) if votes => return StepOutcome::Done(()),
+            MembershipChange::Lead(_) if id == metrics.id => return StepOutcome::Done(()),
             MembershipChange::Promote(_) if !is_reachable(&*self.peers, &stored, id) => {
                 return again("the leader cannot reach the learner");
             }
             MembershipChange::Promote(_) => match lag(metrics, id) {
                 Some((has, last)) => {
                     let why = format!("the learner has {has} of {last} entries and is catching up");
-                    return StepOutcome::Again { why };
+                    return StepOutcome::Again(why);
                 }
                 None => (ChangeMembers::AddVoterIds(BTreeSet::from([id])), true),
             },
             MembershipChange::Lead(name) if !votes => {
                 let why = format!("{name} is not a voter and cannot lead: promote it first");
-                return StepOutcome::Rejected { why };
+                return StepOutcome::Rejected(why);
             }
             // A leader with a full disk would transfer the leadership away again.
             MembershipChange::Lead(name) if self.full_peers.contains(id) => {
                 let why = format!("the disk of {name} is full: free some space there first");
-                return StepOutcome::Rejected { why };
+                return StepOutcome::Rejected(why);
             }
             MembershipChange::Lead(_) if lag(metrics, id).is_some() => {
                 return again("the member is still catching up with the leader's log");
             }
             MembershipChange::Lead(_) => {
-                return self.transfer_leadership(|other| other == id).await;
+                return self.transfer_leadership(&|other| other == id).await;
             }
             MembershipChange::Remove(_) if !votes => {
                 (ChangeMembers::RemoveNodes(BTreeSet::from([id])), false)
             }
             MembershipChange::Remove(name) => {
                 if let Some(why) = self.reason_to_keep(metrics, id, name) {
-                    return StepOutcome::Rejected { why };
+                    return StepOutcome::Rejected(why);
                 }
                 if id == metrics.id {
-                    return self.transfer_leadership(|_| true).await;
+                    return self.transfer_leadership(&|_| true).await;
                 }
                 (ChangeMembers::RemoveVoters(BTreeSet::from([id])), false)
             }
             unknown => {
-                return StepOutcome::Rejected {
-                    why: format!("this build does not support {unknown}"),
-                };
+                return StepOutcome::Rejected(format!("this build does not support {unknown}"));
             }
         };
         tracing::info!(?change, "changing the membership");
         match Rt::timeout(STEP_TIMEOUT, self.raft.change_membership(change, retain)).await {
-            Ok(Ok(_)) => StepOutcome::Done,
+            Ok(Ok(_)) => StepOutcome::Done(()),
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
                 again("the leader has changed")
             }
-            Ok(Err(error)) => StepOutcome::Again { why: error.to_string() },
+            Ok(Err(error)) => StepOutcome::Again(error.to_string()),
             Err(_) => again("the change was not committed in time"),
         }
     }
@@ -137,10 +137,10 @@ impl MembershipChanger {
     }
 
     /// Transfers the leadership to another voter that is `eligible`.
-    async fn transfer_leadership(&self, eligible: impl Fn(NodeId) -> bool) -> StepOutcome {
+    async fn transfer_leadership(&self, eligible: Eligible<'_>) -> StepOutcome {
         match self.leadership_transfer().run(eligible).await {
-            Ok(outcome) => StepOutcome::Again { why: format!("leadership transfer: {outcome:?}") },
-            Err(fault) => StepOutcome::Again { why: fault.to_string() },
+            Ok(outcome) => StepOutcome::Again(format!("leadership transfer: {outcome:?}")),
+            Err(fault) => StepOutcome::Again(fault.to_string()),
         }
     }
 
@@ -150,7 +150,7 @@ impl MembershipChanger {
 
     /// Transfers the leadership to a voter with disk space, if there is one. Called when the local disk is full.
     pub(crate) async fn yield_leadership(&self) {
-        match self.leadership_transfer().run(|id| !self.full_peers.contains(id)).await {
+        match self.leadership_transfer().run(&|id| !self.full_peers.contains(id)).await {
             Ok(TransferOutcome::Transferred(to)) => {
                 tracing::warn!(%to, "the leader's disk is full: leadership transferred")
             }

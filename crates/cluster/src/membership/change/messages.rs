@@ -5,18 +5,23 @@ use crate::wire::{self, MessageKind, WireError};
 use catga_journal::MembershipChange;
 
 /// The outcome of one step of a change.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, prost::Oneof)]
 pub(super) enum StepOutcome {
     /// The node is not the leader.
-    NotLeader,
+    #[prost(message, tag = "1")]
+    NotLeader(()),
     /// The change is not complete; request the next step.
-    Again { why: String },
+    #[prost(string, tag = "2")]
+    Again(String),
     /// The change is complete.
-    Done,
-    /// The cluster has no member of that name, only `members`.
-    NoSuchMember { members: Vec<String> },
+    #[prost(message, tag = "3")]
+    Done(()),
+    /// The cluster has no member of that name, only these.
+    #[prost(message, tag = "4")]
+    NoSuchMember(Members),
     /// The change is rejected.
-    Rejected { why: String },
+    #[prost(string, tag = "5")]
+    Rejected(String),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -37,31 +42,14 @@ enum ChangeKind {
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct StepRecord {
-    #[prost(oneof = "Outcome", tags = "1, 2, 3, 4, 5")]
-    outcome: Option<Outcome>,
+    #[prost(oneof = "StepOutcome", tags = "1, 2, 3, 4, 5")]
+    outcome: Option<StepOutcome>,
 }
-
-#[derive(Clone, PartialEq, prost::Oneof)]
-enum Outcome {
-    #[prost(message, tag = "1")]
-    NotLeader(Empty),
-    #[prost(string, tag = "2")]
-    Again(String),
-    #[prost(message, tag = "3")]
-    Done(Empty),
-    #[prost(message, tag = "4")]
-    NoSuchMember(Members),
-    #[prost(string, tag = "5")]
-    Rejected(String),
-}
-
-#[derive(Clone, Copy, PartialEq, prost::Message)]
-struct Empty {}
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct Members {
+pub(super) struct Members {
     #[prost(string, repeated, tag = "1")]
-    names: Vec<String>,
+    pub(super) members: Vec<String>,
 }
 
 pub(super) fn change(change: &MembershipChange) -> Bytes {
@@ -86,28 +74,12 @@ pub(super) fn read_change(message: Bytes) -> Result<MembershipChange, WireError>
 }
 
 impl StepOutcome {
-    pub(super) fn encode(self) -> Bytes {
-        let outcome = match self {
-            Self::NotLeader => Outcome::NotLeader(Empty {}),
-            Self::Again { why } => Outcome::Again(why),
-            Self::Done => Outcome::Done(Empty {}),
-            Self::NoSuchMember { members } => Outcome::NoSuchMember(Members { names: members }),
-            Self::Rejected { why } => Outcome::Rejected(why),
-        };
-        wire::encode(MessageKind::ChangeResponse, &StepRecord { outcome: Some(outcome) })
+    pub(super) fn into_bytes(self) -> Bytes {
+        wire::encode(MessageKind::ChangeResponse, &StepRecord { outcome: Some(self) })
     }
 
     pub(super) fn read(message: Bytes) -> Result<Self, WireError> {
         let StepRecord { outcome } = wire::decode(MessageKind::ChangeResponse, message)?;
-        match outcome {
-            Some(Outcome::NotLeader(_)) => Ok(Self::NotLeader),
-            Some(Outcome::Again(why)) => Ok(Self::Again { why }),
-            Some(Outcome::Done(_)) => Ok(Self::Done),
-            Some(Outcome::NoSuchMember(Members { names })) => {
-                Ok(Self::NoSuchMember { members: names })
-            }
-            Some(Outcome::Rejected(why)) => Ok(Self::Rejected { why }),
-            None => Err(WireError::Malformed(MessageKind::ChangeResponse, "its outcome")),
-        }
+        outcome.ok_or(WireError::Malformed(MessageKind::ChangeResponse, "its outcome"))
     }
 }

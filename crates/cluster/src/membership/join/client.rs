@@ -1,14 +1,15 @@
 //! Sends join requests: first to join the cluster, later to check that this node is still a member.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_core::sorted::VecSet;
 use catga_host::Host;
 
 use super::JoinHandler;
 use super::messages::{self, JoinAnswer, JoinRequest};
 use crate::raft::leader_retry::{STEP_INTERVAL, STEP_TIMEOUT, remote_leader};
+use crate::raft::records::log_id_record;
 use crate::{Address, BootstrapError, LogId, Peer, PeerTransport, Peers, Recipient, Topic};
 
 /// How long a node may take to answer if there is no link to it yet.
@@ -35,10 +36,10 @@ pub(crate) struct JoinClient {
     /// The address of this node.
     address: Address,
     /// The configured addresses of other nodes.
-    configured: BTreeSet<Address>,
+    configured: VecSet<Address>,
     handler: JoinHandler,
     /// The addresses that this node keeps links to and sends its requests to.
-    linked: BTreeSet<Address>,
+    linked: VecSet<Address>,
     requests: usize,
     leader: Option<Address>,
     /// When a leader last confirmed the membership, or when this client started.
@@ -58,8 +59,8 @@ impl JoinClient {
         host: Arc<dyn Host>,
         transport: PeerTransport,
         (me, address): (Peer, Address),
-        configured: BTreeSet<Address>,
-        linked: BTreeSet<Address>,
+        configured: VecSet<Address>,
+        linked: VecSet<Address>,
         handler: JoinHandler,
         initial_member: bool,
     ) -> Self {
@@ -90,7 +91,7 @@ impl JoinClient {
         if wanted == self.linked {
             return;
         }
-        self.transport.connect_to(&wanted.iter().cloned().collect::<Vec<_>>());
+        self.transport.connect_to(&wanted);
         self.transport
             .disconnect_from(&self.linked.difference(&wanted).cloned().collect::<Vec<_>>());
         self.linked = wanted;
@@ -102,7 +103,7 @@ impl JoinClient {
     ///
     /// Connections to configured addresses are kept while a member is unreachable at its stored
     /// address: the member may have moved to one of them.
-    fn wanted_links(&self) -> BTreeSet<Address> {
+    fn wanted_links(&self) -> VecSet<Address> {
         let mut wanted = self.handler.member_addresses();
         let is_connected = |address: &Address| {
             self.transport.is_connected_to(&Recipient { address: address.clone(), id: None })
@@ -110,7 +111,7 @@ impl JoinClient {
         if wanted.is_empty() || self.is_unconfirmed() {
             wanted.extend(self.configured.iter().cloned());
         } else if wanted.iter().any(|stored| *stored != self.address && !is_connected(stored)) {
-            let linked = self.configured.intersection(&self.linked);
+            let linked = self.configured.iter().filter(|it| self.linked.contains(*it));
             wanted.extend(linked.filter(|address| is_connected(address)).cloned());
         }
         wanted.extend(self.leader.clone());
@@ -149,29 +150,29 @@ impl JoinClient {
         let answer = self.answer().await;
         let name = || self.me.name.clone();
         match answer {
-            Ok(JoinAnswer::Member) => Ok(Some(self.joined(JoinedRole::Voter))),
-            Ok(JoinAnswer::Learner) => Ok(Some(self.joined(JoinedRole::Learner))),
-            Ok(JoinAnswer::DataLost) => Err(BootstrapError::DataLost { name: name() }),
-            Ok(JoinAnswer::Removed) => Err(BootstrapError::Removed { name: name() }),
-            Ok(JoinAnswer::WrongIncarnation) => {
+            Ok(JoinAnswer::Member(())) => Ok(Some(self.joined(JoinedRole::Voter))),
+            Ok(JoinAnswer::Learner(())) => Ok(Some(self.joined(JoinedRole::Learner))),
+            Ok(JoinAnswer::DataLost(())) => Err(BootstrapError::DataLost { name: name() }),
+            Ok(JoinAnswer::Removed(())) => Err(BootstrapError::Removed { name: name() }),
+            Ok(JoinAnswer::WrongIncarnation(())) => {
                 Err(BootstrapError::WrongIncarnation { name: name() })
             }
-            Ok(JoinAnswer::EngineTooOld { active }) => {
+            Ok(JoinAnswer::EngineTooOld(active)) => {
                 let supported = self.handler.supported();
                 Err(BootstrapError::EngineTooOld { name: name(), supported, active })
             }
-            Ok(JoinAnswer::AddressTaken { owner }) => {
+            Ok(JoinAnswer::AddressTaken(owner)) => {
                 let address = self.address.to_string();
                 Err(BootstrapError::AddressTaken { name: name(), address, owner })
             }
-            Ok(JoinAnswer::NotLeader { leader }) => {
+            Ok(JoinAnswer::NotLeader(leader)) => {
                 self.leader = (!leader.is_empty()).then(|| leader.as_str().into());
                 Ok(None)
             }
             Ok(answer) => {
                 tracing::debug!(?answer, "joining");
                 // `Retry` is no progress: a leader without a quorum gives no other answer.
-                if matches!(answer, JoinAnswer::CatchingUp { .. }) {
+                if matches!(answer, JoinAnswer::CatchingUp(_)) {
                     self.confirm_membership();
                     self.progress_at = self.host.now();
                 }
@@ -206,7 +207,7 @@ impl JoinClient {
             address: self.address.to_string(),
             incarnation: self.handler.incarnation,
             was_member: self.was_member,
-            member_since: self.member_since,
+            member_since: self.member_since.as_ref().map(log_id_record),
             version: self.handler.supported(),
             disk_full: self.handler.disk_space.is_full(),
         };
@@ -233,7 +234,7 @@ impl JoinClient {
         if named.is_none() && known.is_some() {
             return known;
         }
-        let in_turn = self.linked.iter().nth(self.requests / 2 % self.linked.len().max(1));
+        let in_turn = self.linked.get(self.requests / 2 % self.linked.len().max(1));
         let address = named.or_else(|| in_turn.cloned())?;
         (address != self.address).then_some(Recipient { address, id: None })
     }

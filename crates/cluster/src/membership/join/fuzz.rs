@@ -1,22 +1,22 @@
 use bytes::Bytes;
 use catga_fuzz::{Choices, allocated};
 
-use crate::raft::records::id_of;
+use crate::raft::records::{id_of, log_id_record};
 
-use super::messages::{JoinAnswer, JoinRequest, join, read_join};
+use super::messages::{JoinAnswer, JoinRequest, Progress, join, read_join};
 
 fn answer(choices: &mut Choices<'_>) -> JoinAnswer {
     match choices.byte() % 10 {
-        0 => JoinAnswer::NotLeader { leader: choices.text(30) },
-        1 => JoinAnswer::Retry,
-        2 => JoinAnswer::CatchingUp { has: choices.number(), last: choices.number() },
-        3 => JoinAnswer::Learner,
-        4 => JoinAnswer::Member,
-        5 => JoinAnswer::DataLost,
-        6 => JoinAnswer::Removed,
-        8 => JoinAnswer::AddressTaken { owner: choices.text(30) },
-        7 => JoinAnswer::EngineTooOld { active: u32::from(choices.byte()) },
-        _ => JoinAnswer::WrongIncarnation,
+        0 => JoinAnswer::NotLeader(choices.text(30)),
+        1 => JoinAnswer::Retry(()),
+        2 => JoinAnswer::CatchingUp(Progress { has: choices.number(), last: choices.number() }),
+        3 => JoinAnswer::Learner(()),
+        4 => JoinAnswer::Member(()),
+        5 => JoinAnswer::DataLost(()),
+        6 => JoinAnswer::Removed(()),
+        8 => JoinAnswer::AddressTaken(choices.text(30)),
+        7 => JoinAnswer::EngineTooOld(u32::from(choices.byte())),
+        _ => JoinAnswer::WrongIncarnation(()),
     }
 }
 
@@ -26,15 +26,15 @@ fn join_messages_round_trip_or_error() {
         let mut choices = Choices::new(input);
         let mut bytes = if choices.flip() {
             let answer = answer(&mut choices);
-            assert_eq!(JoinAnswer::read(answer.clone().encode()), Ok(answer.clone()));
-            answer.encode()
+            assert_eq!(JoinAnswer::read(answer.clone().into_bytes()), Ok(answer.clone()));
+            answer.into_bytes()
         } else {
             let (address, incarnation) = (choices.text(30), choices.number());
             let (was_member, disk_full) = (choices.flip(), choices.flip());
             let version = u32::from(choices.byte());
             let member_since = choices.flip().then(|| {
                 let leader = (choices.number(), choices.number());
-                id_of(leader.0, leader.1, choices.number())
+                log_id_record(&id_of(leader.0, leader.1, choices.number()))
             });
             join(&JoinRequest {
                 address,
@@ -59,9 +59,16 @@ fn join_messages_round_trip_or_error() {
                 assert_eq!(read_join(join(&request)), Ok(request));
             }
             (Err(_), Ok(answer)) => {
-                assert_eq!(JoinAnswer::read(answer.clone().encode()), Ok(answer))
+                assert_eq!(JoinAnswer::read(answer.clone().into_bytes()), Ok(answer))
             }
             (Err(error), Err(_)) => assert!(!error.to_string().is_empty()),
         }
     });
+}
+
+#[test]
+fn answers_have_the_bytes_that_other_releases_read() {
+    assert_eq!(*JoinAnswer::Member(()).into_bytes(), [21, 1, 0x2a, 0]);
+    let catching_up = JoinAnswer::CatchingUp(Progress { has: 1, last: 2 });
+    assert_eq!(*catching_up.into_bytes(), [21, 1, 0x1a, 4, 8, 1, 16, 2]);
 }

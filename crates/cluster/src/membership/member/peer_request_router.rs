@@ -2,6 +2,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use catga_host::BoxFuture;
+use futures_util::FutureExt;
 
 use crate::membership::bootstrap::Bootstrap;
 use crate::membership::change::MembershipChanger;
@@ -12,30 +13,25 @@ use crate::{Peer, Serve, Topic};
 
 /// Routes each request of a peer to its handler, once the handler is set.
 pub(super) struct PeerRequestRouter {
-    bootstrap: Bootstrap,
+    bootstrap: Arc<Bootstrap>,
     log: OnceLock<LogHandlers>,
     application: OnceLock<Arc<dyn Serve>>,
 }
 
 /// The handlers that need the log.
-struct LogHandlers {
-    log: RaftRequestHandler,
-    join_handler: JoinHandler,
-    changer: MembershipChanger,
+pub(super) struct LogHandlers {
+    pub(super) log: RaftRequestHandler,
+    pub(super) join: JoinHandler,
+    pub(super) changer: MembershipChanger,
 }
 
 impl PeerRequestRouter {
-    pub(super) fn new(bootstrap: Bootstrap) -> Self {
+    pub(super) fn new(bootstrap: Arc<Bootstrap>) -> Self {
         Self { bootstrap, log: OnceLock::new(), application: OnceLock::new() }
     }
 
-    pub(super) fn set_log(
-        &self,
-        log: RaftRequestHandler,
-        join_handler: JoinHandler,
-        changer: MembershipChanger,
-    ) {
-        if self.log.set(LogHandlers { log, join_handler, changer }).is_err() {
+    pub(super) fn set_log(&self, handlers: LogHandlers) {
+        if self.log.set(handlers).is_err() {
             tracing::error!("the handlers of the log are already set");
         }
     }
@@ -55,28 +51,29 @@ impl Serve for PeerRequestRouter {
         request: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, String>> {
         let log = self.log.get();
-        let is_member = || log.is_none_or(|log| log.join_handler.is_member(from));
-        let handler: Option<&dyn Serve> = match topic {
+        let is_member = || log.is_none_or(|log| log.join.is_member(from));
+        let serving = match topic {
             Topic::Membership => match MessageKind::of(&request) {
-                Ok(MessageKind::Join) => log.map(|log| &log.join_handler as &dyn Serve),
+                Ok(MessageKind::Join) => {
+                    log.map(|log| log.join.clone().serve(from.clone(), request).boxed())
+                }
                 Ok(MessageKind::Change) if !is_member() => return reject_non_member(from),
-                Ok(MessageKind::Change) => log.map(|log| &log.changer as &dyn Serve),
-                _ => Some(&self.bootstrap),
+                Ok(MessageKind::Change) => {
+                    log.map(|log| log.changer.clone().serve(from.clone(), request).boxed())
+                }
+                _ => Some(Arc::clone(&self.bootstrap).serve(request).boxed()),
             },
             Topic::Application if !is_member() => return reject_non_member(from),
             Topic::Application => {
                 log.inspect(|it| it.log.note_waiting(from.id));
-                self.application.get().map(|handler| &**handler)
+                self.application.get().map(|handler| handler.serve(from, topic, request))
             }
-            _ if log.is_some_and(|log| log.join_handler.has_id_of_other(from)) => {
+            _ if log.is_some_and(|log| log.join.has_id_of_other(from)) => {
                 return reject_non_member(from);
             }
-            _ => log.map(|log| &log.log as &dyn Serve),
+            _ => log.map(|log| log.log.serve(from, topic, request)),
         };
-        match handler {
-            Some(handler) => handler.serve(from, topic, request),
-            None => Box::pin(async { Err("the node is starting".to_owned()) }),
-        }
+        serving.unwrap_or_else(|| Box::pin(async { Err("the node is starting".to_owned()) }))
     }
 }
 

@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::agreement::{Agreement, ElectionAction, FollowedLeader};
 use super::{LeaderLostReport, is_down, last_log_id, leader_address};
+use crate::raft::runtime::Now;
 use crate::raft::server_changes::server_changes;
 use crate::wire::{self, LeaderLost, LeaderLostResponse};
 use crate::{
@@ -39,7 +40,7 @@ pub(crate) async fn watch(
         me,
         peers,
         transfer_within,
-        start: <Rt as AsyncRuntime>::Instant::now(),
+        start: Now::now(),
         links: VecMap::new(),
         changes: FuturesUnordered::new(),
         answers: FuturesUnordered::new(),
@@ -66,7 +67,7 @@ pub(crate) async fn watch(
     }
 }
 
-async fn until(wake: Option<<Rt as AsyncRuntime>::Instant>) {
+async fn until(wake: Option<Now>) {
     match wake {
         Some(at) => Rt::sleep_until(at).await,
         None => std::future::pending().await,
@@ -81,7 +82,7 @@ struct LinkWatcher {
     me: NodeId,
     peers: Arc<dyn Peers>,
     transfer_within: Duration,
-    start: <Rt as AsyncRuntime>::Instant,
+    start: Now,
     /// The addresses of the other members.
     links: VecMap<NodeId, Address>,
     changes: FuturesUnordered<BoxFuture<'static, ChangedLink>>,
@@ -124,10 +125,7 @@ impl LinkWatcher {
     }
 
     /// Runs the actions that are due; returns the time of the next action.
-    async fn act(
-        &mut self,
-        metrics: &mut Receiver<RaftServerMetrics<TypeConfig>>,
-    ) -> Option<<Rt as AsyncRuntime>::Instant> {
+    async fn act(&mut self, metrics: &mut Receiver<RaftServerMetrics<TypeConfig>>) -> Option<Now> {
         loop {
             self.observe(&metrics.borrow_watched());
             let due = self.agreement.wake()?;

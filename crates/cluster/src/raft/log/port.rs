@@ -14,10 +14,9 @@ use crate::raft::election::SYNC_WAIT_MAX;
 use crate::raft::errors::{self, AttemptError};
 use crate::raft::leader_retry::retry_with_lease;
 use crate::raft::leadership::{LeadershipLoss, leadership};
+use crate::raft::runtime::Now;
 use crate::raft::server_changes::server_changes;
 use crate::{Entry, Rt};
-
-type Now = <Rt as AsyncRuntime>::Instant;
 
 impl RaftLog {
     /// Waits until `deadline`, and then for as long as a quorum answers heartbeats: its disks are slow, and the entry

@@ -7,19 +7,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::sorted::VecMap;
-use openraft::AsyncRuntime;
 use openraft::async_runtime::Instant;
 use parking_lot::Mutex;
 
-use crate::{LogId, NodeId, Rt};
+use crate::raft::runtime::Now;
+use crate::{LogId, NodeId};
 
 /// The longest delay of a notice. A log is busy if entries follow the answer to the last ones within this time.
 const DELAY_MAX: Duration = Duration::from_millis(2);
 
 /// A peer gets its notices at once for this long after each request.
 const CALLER_WAIT: Duration = Duration::from_millis(20);
-
-type Now = <Rt as AsyncRuntime>::Instant;
 
 /// The peers with a forwarded command or a read, which wait until they have applied a commit.
 #[derive(Clone, Debug, Default)]

@@ -13,6 +13,7 @@ use openraft::{AsyncRuntime, EntryPayload};
 
 use super::commit_notice::CommitNotice;
 use super::{PeerClient, PendingOutcome, SentAppend};
+use crate::raft::runtime::Now;
 use crate::wire::AppendOutcome;
 use crate::{LogId, Raft, Receiver, Rt, TypeConfig};
 
@@ -22,8 +23,6 @@ const APPENDS_MAX: usize = 8;
 /// No further append is sent while this many bytes of entries are in flight. Its timeout would run
 /// while it waits for a slow link, and forwarded commands would queue behind it.
 const BYTES_MAX: usize = 256 << 10;
-
-type Now = <Rt as AsyncRuntime>::Instant;
 
 pub(super) type StreamAnswer = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
@@ -93,9 +92,9 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
             let can_send = self.can_send();
             let behind = self.in_flight.back().map(|newest| newest.sent.last);
             let now = Now::now();
-            let is_awaited = || self.client.waiting_peers.contains(self.client.id, now);
+            let is_awaited = || self.client.network.waiting_peers.contains(self.client.id, now);
             let delay = self.notice.delay(now).filter(|_| behind.is_none() && !is_awaited());
-            let (own_log, requests) = (&self.client.own_log, &mut self.requests);
+            let (own_log, requests) = (&self.client.network.own_log, &mut self.requests);
             // openraft creates a request for each new commit index. While appends are in flight,
             // that request is deferred: the next entries carry the commit index too.
             let request = async move {

@@ -8,7 +8,7 @@ use openraft::errors::RPCError;
 use openraft::network::RPCTypes;
 use openraft::raft::{VoteRequest, VoteResponse};
 
-use super::PeerClient;
+use super::{PeerClient, PeerNetwork};
 use crate::{LinkState, Rt, Topic, TypeConfig, wire};
 
 /// How often a voter hears from a candidate within its election timeout.
@@ -21,8 +21,9 @@ impl PeerClient {
         request: VoteRequest<TypeConfig>,
         timeout: Duration,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let pending = self.election.request(request.vote);
-        let is_up = || matches!(*self.peers.link(&self.to.address).borrow(), LinkState::Up(_));
+        let pending = self.network.election.request(request.vote);
+        let is_up =
+            || matches!(*self.network.peers.link(&self.to.address).borrow(), LinkState::Up(_));
         let answer = loop {
             let (pieces, read) = (vec![wire::encode_vote(&request)], wire::decode_vote_response);
             match self.call(RPCTypes::Vote, Topic::Raft, pieces, timeout, read).await {
@@ -39,8 +40,8 @@ impl PeerClient {
 
     /// Keeps the voter from campaigning while this node waits for other votes, or saves its victory.
     fn remind(&self, request: VoteRequest<TypeConfig>, timeout: Duration) {
-        let (peers, to, election) =
-            (Arc::clone(&self.peers), self.to.clone(), self.election.clone());
+        let PeerNetwork { peers, election, .. } = &self.network;
+        let (peers, to, election) = (Arc::clone(peers), self.to.clone(), election.clone());
         drop(Rt::spawn(async move {
             loop {
                 Rt::sleep(timeout / REMINDERS_PER_TIMEOUT).await;

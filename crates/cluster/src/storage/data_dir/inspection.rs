@@ -1,7 +1,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use catga_core::Fault;
+use catga_core::{Fault, FaultCode};
 use catga_host::{Files, Lock};
 use catga_journal::segment::{FileKind, SegmentError, SlotFile, read_whole};
 use catga_journal::{DumpedEffect, FileReport, dump_history, verify_history};
@@ -122,7 +122,7 @@ impl Inspection {
         &self,
         part: &str,
         end: &str,
-        read: impl Fn(&dyn Files, &Path) -> Result<String, SegmentError>,
+        read: fn(&dyn Files, &Path) -> Result<String, SegmentError>,
     ) -> Vec<FileReport> {
         let dir = self.dir.join(part);
         let report = |name: String| {
@@ -143,14 +143,11 @@ impl Inspection {
     /// # Errors
     /// When something is corrupt.
     pub fn effects(&self, each: impl FnMut(DumpedEffect) -> bool) -> Result<(), Fault> {
-        let identity = self
-            .identity
-            .as_ref()
-            .map_err(|error| Fault::new(catga_core::FaultCode::Unreadable, error.to_string()))?;
+        let fault = |error: &SegmentError| Fault::new(FaultCode::Unreadable, error.to_string());
+        let identity = self.identity.as_ref().map_err(fault)?;
         let entries = read_entries(&*self.files, &self.dir.join("log")).map_err(Fault::from)?;
         let initial = InitialMembership::read(&*self.files, &self.dir.join(INITIAL_MEMBERSHIP));
-        let initial = initial
-            .map_err(|error| Fault::new(catga_core::FaultCode::Unreadable, error.to_string()))?;
+        let initial = initial.map_err(|error| fault(&error))?;
         let incarnation = initial.map_or(identity.incarnation, |initial| initial.incarnation);
         let (journal, entries) = (self.dir.join("journal"), entries.into_iter().map(Ok));
         dump_history(&self.files, &journal, incarnation, entries, each)

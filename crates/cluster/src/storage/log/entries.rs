@@ -1,6 +1,7 @@
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 
+use catga_core::sorted::VecMap;
 use catga_journal::segment::SegmentReader;
 use openraft::EntryPayload;
 use openraft::alias::EntryOf;
@@ -9,7 +10,7 @@ use super::records::decode_entry;
 use crate::{LogId, TypeConfig, Vote};
 
 /// The entries of a log: the newest are cached, the others are read from their segment.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Entries {
     pub(super) vote: Option<Vote>,
     pub(super) purged: Option<LogId>,
@@ -21,7 +22,7 @@ pub(super) struct Entries {
     cached_bytes: usize,
     cached_max: usize,
     /// The segments by number.
-    segments: BTreeMap<u64, SegmentReader>,
+    segments: VecMap<u64, SegmentReader>,
 }
 
 #[derive(Debug)]
@@ -43,16 +44,7 @@ pub(super) struct EntryLocation {
 
 impl Entries {
     pub(super) fn new(cached_max: usize) -> Self {
-        Self {
-            vote: None,
-            purged: None,
-            first: 0,
-            slots: VecDeque::new(),
-            cached_from: 0,
-            cached_bytes: 0,
-            cached_max,
-            segments: BTreeMap::new(),
-        }
+        Self { cached_max, ..Self::default() }
     }
 
     pub(super) fn set_cached_max(&mut self, bytes: usize) {

@@ -94,7 +94,7 @@ impl LogWriter {
 
     /// Deletes the files of purged segments, after the log has recorded the purge.
     pub(super) fn remove_purged(&mut self, shared: &LogShared) {
-        while let Some((number, _)) = self.sealed.first_key_value()
+        while let Some((number, _)) = self.sealed.iter().next()
             && self.state.oldest.is_some_and(|oldest| *number < oldest)
         {
             let number = *number;
