@@ -6,7 +6,7 @@
 mod code_size;
 mod valgrind;
 
-use std::{collections::BTreeMap, env, fs, path::Path, process::Command};
+use std::{collections::BTreeMap, env, fs, path::Path, process::Command, thread};
 
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
@@ -104,8 +104,12 @@ fn count_cases(valgrind: &Path, program: &Path) -> Result<BTreeMap<String, Cost>
     println!("{:<20} {:>12} {:>12} {:>12}", "", "instructions", "allocations", "bytes");
     let mut cases = BTreeMap::new();
     for case in CASES {
-        let once = valgrind::count(valgrind, program, case, REPETITIONS)?;
-        let twice = valgrind::count(valgrind, program, case, 2 * REPETITIONS)?;
+        let count = |repetitions| valgrind::count(valgrind, program, case, repetitions);
+        let (once, twice) = thread::scope(|scope| {
+            let twice = scope.spawn(|| count(2 * REPETITIONS));
+            (count(REPETITIONS), twice.join().expect("counting does not panic"))
+        });
+        let (once, twice) = (once?, twice?);
         let each = |count: fn(&Cost) -> f64| {
             ((count(&twice) - count(&once)).max(0.0) * 10.0 / f64::from(REPETITIONS)).round() / 10.0
         };

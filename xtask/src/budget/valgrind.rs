@@ -12,6 +12,8 @@ use super::Cost;
 pub(super) fn count(valgrind: &Path, program: &Path, case: &str, repetitions: u32) -> Result<Cost> {
     let run = |options: &[&str]| {
         let mut command = Command::new(valgrind);
+        // Only totals are read, so the names of functions need not be.
+        command.args(["--read-inline-info=no", "--demangle=no"]);
         command.args(options).arg(program).args([case, &repetitions.to_string()]);
         let output = command.stdin(Stdio::null()).output().context("cannot start valgrind")?;
         let summary = String::from_utf8_lossy(&output.stderr).into_owned();
