@@ -4,7 +4,6 @@
 //! the test of an adapter can stop its broker.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
 use catga_host::{Host, timeout};
@@ -223,8 +222,4 @@ async fn check_bookmarks(
     }
 }
 
-impl fmt::Debug for Subject<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Subject({} to {})", self.destination, self.source)
-    }
-}
+catga_host::format_as!(Debug for Subject<'_>, |it| "Subject({} to {})", it.destination, it.source);

@@ -170,10 +170,6 @@ impl fmt::Display for Source {
     }
 }
 
-impl fmt::Debug for Source {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Source({self})")
-    }
-}
+catga_host::format_as!(Debug for Source, |it| "Source({it})");
 
 catga_host::debug_fields!(Delivery { message, .. });

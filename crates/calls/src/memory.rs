@@ -1,7 +1,6 @@
 //! Calls between the nodes of one process, for tests.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::future::{pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
@@ -171,14 +170,6 @@ impl Drop for Served {
     }
 }
 
-impl fmt::Display for MemoryTransport {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "memory as `{}`", self.application)
-    }
-}
+catga_host::format_as!(Display for MemoryTransport, |it| "memory as `{}`", it.application);
 
-impl fmt::Debug for MemoryCalls {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("MemoryCalls")
-    }
-}
+catga_host::format_as!(Debug for MemoryCalls, |_| "MemoryCalls");

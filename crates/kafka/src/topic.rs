@@ -1,5 +1,4 @@
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 
 use catga_broker::{
@@ -202,14 +201,6 @@ impl From<KafkaTopic> for Source {
     }
 }
 
-impl fmt::Display for KafkaTopic {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "topic {} at {}", self.name, self.cluster)
-    }
-}
+catga_host::format_as!(Display for KafkaTopic, |it| "topic {} at {}", it.name, it.cluster);
 
-impl fmt::Debug for KafkaTopic {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "KafkaTopic({self})")
-    }
-}
+catga_host::format_as!(Debug for KafkaTopic, |it| "KafkaTopic({it})");

@@ -157,11 +157,7 @@ impl fmt::Display for Location {
     }
 }
 
-impl fmt::Debug for Location {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+catga_host::format_as!(Debug for Location, |it| "{it}");
 
 #[cfg(test)]
 mod tests {

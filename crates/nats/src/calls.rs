@@ -188,17 +188,11 @@ impl CallTransport for NatsCalls {
     }
 }
 
-impl fmt::Display for NatsCalls {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "NATS at {} as `{}`", self.shared.options, self.shared.application)
-    }
-}
+catga_host::format_as!(
+    Display for NatsCalls, |it| "NATS at {} as `{}`", it.shared.options, it.shared.application
+);
 
-impl fmt::Debug for NatsCalls {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "NatsCalls({self})")
-    }
-}
+catga_host::format_as!(Debug for NatsCalls, |it| "NatsCalls({it})");
 
 #[cfg(test)]
 mod tests {

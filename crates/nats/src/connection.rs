@@ -5,7 +5,6 @@ mod denials;
 pub(crate) mod link;
 mod requests;
 
-use std::fmt;
 use std::sync::Arc;
 
 use async_nats::Client;
@@ -122,8 +121,4 @@ fn failed(error: JoinError) -> StoreError {
     StoreError::Unavailable(format!("the NATS client failed: {error}"))
 }
 
-impl fmt::Debug for NatsConnection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "NatsConnection({})", self.options())
-    }
-}
+catga_host::format_as!(Debug for NatsConnection, |it| "NatsConnection({})", it.options());

@@ -1,7 +1,5 @@
 //! The names of streams and subjects. They are a format: existing journals and running nodes depend on them.
 
-use std::fmt;
-
 use catga_core::NodeName;
 use catga_tape::{Address, InstanceId, StoreError};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
@@ -66,11 +64,7 @@ impl Application {
     }
 }
 
-impl fmt::Display for Application {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+catga_host::format_as!(Display for Application, |it| "{}", it.0);
 
 /// Writes `address` as two tokens of a subject.
 pub(crate) fn write_address(address: &Address) -> String {

@@ -203,12 +203,8 @@ impl fmt::Display for NatsOptions {
     }
 }
 
-impl fmt::Debug for NatsOptions {
-    /// Without credentials.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "NatsOptions({self})")
-    }
-}
+// Without credentials.
+catga_host::format_as!(Debug for NatsOptions, |it| "NatsOptions({it})");
 
 #[cfg(test)]
 mod tests {

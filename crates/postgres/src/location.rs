@@ -13,8 +13,6 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
-
 use catga_host::Environment;
 use tokio_postgres::Config;
 use tokio_postgres::config::ChannelBinding;
@@ -117,14 +115,6 @@ fn login(given: &Parameters, user: &str, database: &str) -> Result<Config, Strin
     Ok(login)
 }
 
-impl fmt::Display for Location {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name)
-    }
-}
+catga_host::format_as!(Display for Location, |it| "{}", it.name);
 
-impl fmt::Debug for Location {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name)
-    }
-}
+catga_host::format_as!(Debug for Location, |it| "{}", it.name);

@@ -1,5 +1,3 @@
-use std::fmt;
-
 use catga_broker::{Destination, Publisher, Unavailable};
 use catga_host::BoxFuture;
 use lapin::ExchangeKind;
@@ -36,8 +34,4 @@ impl Destination for RabbitExchange {
     }
 }
 
-impl fmt::Display for RabbitExchange {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "exchange {} at {}", self.name, self.server)
-    }
-}
+catga_host::format_as!(Display for RabbitExchange, |it| "exchange {} at {}", it.name, it.server);

@@ -183,11 +183,7 @@ impl fmt::Display for RabbitMq {
     }
 }
 
-impl fmt::Debug for RabbitMq {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "RabbitMq({self})")
-    }
-}
+catga_host::format_as!(Debug for RabbitMq, |it| "RabbitMq({it})");
 
 #[cfg(test)]
 mod tests {

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -58,8 +57,4 @@ impl From<RabbitQueue> for Source {
     }
 }
 
-impl fmt::Display for RabbitQueue {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "queue {} at {}", self.name, self.server)
-    }
-}
+catga_host::format_as!(Display for RabbitQueue, |it| "queue {} at {}", it.name, it.server);

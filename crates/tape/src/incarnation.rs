@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::Fault;
-use catga_host::{Backoff, Host, timeout};
+use catga_host::{Backoff, BoxFuture, Host, timeout};
 use catga_journal::DiskOptions;
 use futures_util::StreamExt;
 
@@ -37,18 +37,23 @@ impl Setup<'_> {
     {
         let (deadline, mut failures) = (self.host.now().saturating_add(self.options.start_wait), 0);
         loop {
-            match call().await {
+            let pause = match call().await {
                 Err(StoreError::Unavailable(error)) if self.host.now() < deadline => {
-                    if failures == 0 {
-                        let (node, wait) = (&self.options.replica.node, self.options.start_wait);
-                        tracing::warn!(%node, error, "the store is unavailable; retrying for {wait:?}");
-                    }
+                    self.pause(failures, &error)
                 }
                 result => return result,
-            }
-            self.host.sleep(RETRY.delay(failures, self.host.random())).await;
+            };
+            pause.await;
             failures += 1;
         }
+    }
+
+    fn pause(self, failures: u32, error: &str) -> BoxFuture<'static, ()> {
+        if failures == 0 {
+            let (node, wait) = (&self.options.replica.node, self.options.start_wait);
+            tracing::warn!(%node, error, "the store is unavailable; retrying for {wait:?}");
+        }
+        self.host.sleep(RETRY.delay(failures, self.host.random()))
     }
 
     /// The revision and the value of the pointer; 0 and none if there is no journal.

@@ -20,7 +20,6 @@ use catga_core::NodeName;
 use catga_core::sorted;
 use catga_host::BoxFuture;
 use catga_journal::{FillLevel, MemberState, MemberStatus, MembershipError, PeerError};
-use futures_util::future::join_all;
 
 use self::members::{Member, PROCESSES_MAX};
 use self::split::MESSAGES_MAX;
@@ -130,11 +129,7 @@ impl Peers {
                 return Err(MembershipError::Refused(format!("{name} is running: stop it first")));
             }
             shared.members.lock().forget(&name, shared.host.now());
-            let others = shared.members.lock().addresses();
-            let body = Bytes::from(name.to_string());
-            let within = shared.options.timing.election_timeout;
-            let tell = |to| calls::call(shared, to, Topic::Forget, body.clone(), within);
-            join_all(others.iter().map(tell)).await;
+            calls::tell_all(shared, Topic::Forget, name.to_string().into()).await;
             Ok(())
         })
     }

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode, Offset};
-use catga_host::{BoxFuture, Host};
+use catga_host::{BoxFuture, Host, join_all};
 use catga_journal::{
     Backup, BackupError, Backups, ErasedPeople, Journal, LogLimits, MemoryLog, Replica,
     RestorePoint, WholeBackup,
 };
-use futures_util::future::join_all;
 
 use crate::format::genesis::{Genesis, PointerValue};
 use crate::format::record::{Header, Record, RecordKind};
@@ -85,12 +84,10 @@ async fn end(setup: Setup<'_>, incarnation: u64) -> Result<(), Fault> {
     let write = || async {
         let last = tape.ends().await?.last;
         let writes = (last + 1..=last + END_PLACES).map(|place| {
-            tape.write(
-                place,
-                vec![Record::new(Header::unchained(RecordKind::End, place), &[]).bytes],
-            )
+            let record = Record::new(Header::unchained(RecordKind::End, place), &[]);
+            tape.write(place, vec![record.bytes])
         });
-        let results = join_all(writes).await;
+        let results = join_all(writes.collect()).await;
         match &results[0] {
             _ if results.contains(&Ok(())) => Ok(()),
             Err(WriteError::Rejected(error)) => Err(error.clone()),

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::future::ready;
 use std::sync::Arc;
 
@@ -64,8 +63,4 @@ impl From<MemoryQueue> for Source {
     }
 }
 
-impl fmt::Display for MemoryQueue {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} in memory", self.name)
-    }
-}
+catga_host::format_as!(Display for MemoryQueue, |it| "{} in memory", it.name);

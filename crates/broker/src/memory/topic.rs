@@ -1,4 +1,3 @@
-use std::fmt;
 use std::future::ready;
 use std::sync::Arc;
 
@@ -62,8 +61,4 @@ impl From<MemoryTopic> for Source {
     }
 }
 
-impl fmt::Display for MemoryTopic {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} in memory", self.name)
-    }
-}
+catga_host::format_as!(Display for MemoryTopic, |it| "{} in memory", it.name);

@@ -2,7 +2,6 @@
 //!
 //! A batch is `{_id: FIRST_PLACE, last: LAST_PLACE, records: […]}`. The floor is `{_id: 0, place, batch}`.
 
-use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -152,11 +151,9 @@ impl Collection {
     }
 }
 
-impl fmt::Display for Collection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the collection {} at {}", self.name, self.connections.server.location)
-    }
-}
+catga_host::format_as!(
+    Display for Collection, |it| "the collection {} at {}", it.name, it.connections.server.location
+);
 
 pub(super) fn binary(bytes: &Bytes) -> Bson {
     Bson::Binary(Binary { subtype: BinarySubtype::Generic, bytes: bytes.to_vec() })

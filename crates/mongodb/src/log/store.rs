@@ -116,9 +116,4 @@ impl fmt::Display for MongoStore {
     }
 }
 
-impl fmt::Debug for MongoStore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Connections { names, server, .. } = &*self.connections;
-        f.debug_tuple("MongoStore").field(&server.location).field(&names.prefix).finish()
-    }
-}
+catga_host::format_as!(Debug for MongoStore, |it| "MongoStore({it})");

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -130,9 +129,4 @@ impl Tape for MongoTape {
     }
 }
 
-impl fmt::Debug for MongoTape {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let location = &self.collection.connections.server.location;
-        f.debug_tuple("MongoTape").field(location).field(&self.collection.name).finish()
-    }
-}
+catga_host::format_as!(Debug for MongoTape, |it| "MongoTape({})", it.collection);

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::future::ready;
 use std::sync::Arc;
 
@@ -80,8 +79,4 @@ impl From<JetStreamStream> for Source {
     }
 }
 
-impl fmt::Display for JetStreamStream {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "stream {} at {}", self.name, self.servers.0)
-    }
-}
+catga_host::format_as!(Display for JetStreamStream, |it| "stream {} at {}", it.name, it.servers.0);

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::time::Duration;
 
 use async_nats::client::RequestErrorKind;
@@ -154,8 +153,6 @@ fn headers(message: &BrokerMessage, subject: &str) -> Result<HeaderMap, PublishE
     Ok(headers)
 }
 
-impl fmt::Display for JetStreamSubject {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "subject {} at {}", self.prefix, self.servers.0)
-    }
-}
+catga_host::format_as!(
+    Display for JetStreamSubject, |it| "subject {} at {}", it.prefix, it.servers.0
+);

@@ -11,7 +11,7 @@ use catga_host::Backoff;
 use catga_host::IoThread;
 use catga_tape::StoreError;
 use futures_util::{FutureExt, StreamExt};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::unconstrained;
 use tokio::time::{sleep, timeout};
@@ -35,6 +35,7 @@ pub(crate) struct Link {
 }
 
 /// The state that the client's events update.
+#[derive(Default)]
 struct LinkState {
     /// The URLs, for logs and errors.
     servers: String,
@@ -63,14 +64,7 @@ pub(crate) enum RequestError {
 impl Link {
     /// Connects. Must run on the I/O thread.
     pub(super) async fn open(options: NatsOptions, role: Role) -> Result<Self, StoreError> {
-        let state = Arc::new(LinkState {
-            servers: options.to_string(),
-            requests: Arc::default(),
-            losses: watch::Sender::new(()),
-            denials: watch::Sender::default(),
-            denied_subscriptions: watch::Sender::new(()),
-            reconnect_error: Mutex::default(),
-        });
+        let state = Arc::new(LinkState { servers: options.to_string(), ..LinkState::default() });
         let (observer, denied) = (state.clone(), state.denied_subscriptions.subscribe());
         let observe = move |event| observer.observe(role.name, event);
         // Boxed, since it is large.
@@ -180,7 +174,7 @@ impl Link {
     /// Says so if there is no connection now.
     pub(crate) fn outage(&self) -> Option<String> {
         let is_down = self.client.connection_state() != State::Connected;
-        is_down.then(|| match &*self.state.reconnect_error() {
+        is_down.then(|| match &*self.state.reconnect_error.lock() {
             Some(error) => format!("there is no connection: {error}"),
             None => "there is no connection".to_owned(),
         })
@@ -232,10 +226,6 @@ async fn resubscribe(client: Client, mut denied: watch::Receiver<()>) {
 }
 
 impl LinkState {
-    fn reconnect_error(&self) -> MutexGuard<'_, Option<String>> {
-        self.reconnect_error.lock()
-    }
-
     fn observe(&self, client: &str, event: Event) {
         let servers = &self.servers;
         match event {
@@ -247,9 +237,11 @@ impl LinkState {
             }
             Event::Connected => {
                 tracing::info!(%servers, client, "connected to NATS");
-                *self.reconnect_error() = None;
+                *self.reconnect_error.lock() = None;
             }
-            Event::ClientError(ClientError::Other(error)) => *self.reconnect_error() = Some(error),
+            Event::ClientError(ClientError::Other(error)) => {
+                *self.reconnect_error.lock() = Some(error)
+            }
             Event::ServerError(ServerError::Other(error)) => {
                 tracing::warn!(%servers, client, error, "NATS reports an error");
                 if is_of_subscription(&error) {

@@ -1,6 +1,5 @@
 //! Parses lists of URLs. No error contains credentials.
 
-use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
 use percent_encoding::percent_decode_str;
@@ -40,11 +39,7 @@ impl Endpoint {
     }
 }
 
-impl fmt::Display for Endpoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}://{}", self.scheme, self.authority())
-    }
-}
+catga_host::format_as!(Display for Endpoint, |it| "{}://{}", it.scheme, it.authority());
 
 /// Parses the URLs of servers.
 pub(crate) fn servers(text: &str) -> Result<Servers, String> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 use catga_host::BoxFuture;
 use catga_tape::adapter::FirstContact;
 use catga_tape::{StoreError, StoreFailure};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_postgres::{Client, Error};
@@ -69,14 +69,14 @@ impl Connections {
                 });
                 // After any other error the connection is closed, so that the next one may reach a new primary.
                 if matches!(result, Ok(_) | Err(StoreFailure::Rejected(StoreError::Missing(_)))) {
-                    pool.idle().push(session);
+                    pool.idle.lock().push(session);
                 }
                 drop(permit);
                 result
             });
             timeout(ANSWER_TIMEOUT, answer).await.ok().and_then(Result::ok).unwrap_or_else(|| {
                 // The idle connections lead to the same unresponsive server.
-                this.idle().clear();
+                this.idle.lock().clear();
                 let why = format!("PostgreSQL at {location}: no answer within {ANSWER_TIMEOUT:?}");
                 Err(StoreFailure::Unknown(why))
             })
@@ -95,15 +95,12 @@ impl Connections {
     }
 
     async fn take(&self) -> Result<Session, StoreError> {
-        let open = std::iter::from_fn(|| self.idle().pop()).find(|idle| !idle.client.is_closed());
+        let open =
+            std::iter::from_fn(|| self.idle.lock().pop()).find(|idle| !idle.client.is_closed());
         if let Some(session) = open {
             return Ok(session);
         }
         let connected = self.server.open(true).await;
         self.contact.note(connected.map_err(|error| not_connected(&error, &self.server.location)))
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<Session>> {
-        self.idle.lock()
     }
 }

@@ -133,9 +133,4 @@ impl fmt::Display for PostgresStore {
     }
 }
 
-impl fmt::Debug for PostgresStore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Connections { names, server, .. } = &*self.connections;
-        f.debug_tuple("PostgresStore").field(&server.location).field(&names.app).finish()
-    }
-}
+catga_host::format_as!(Debug for PostgresStore, |it| "PostgresStore({it})");

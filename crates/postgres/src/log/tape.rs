@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -147,9 +146,4 @@ impl Tape for PostgresTape {
     }
 }
 
-impl fmt::Debug for PostgresTape {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let location = &self.connections.server.location;
-        f.debug_tuple("PostgresTape").field(location).field(&self.table).finish()
-    }
-}
+catga_host::format_as!(Debug for PostgresTape, |it| "PostgresTape({})", it.table);

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
@@ -47,7 +47,7 @@ impl Hosts {
             let primary = primary.map_err(|_| no_answer(limit))??;
             Ok::<_, ConnectError>((session, target, primary))
         };
-        let before = self.last_primary().clone().filter(|_| needs_primary);
+        let before = self.last_primary.lock().clone().filter(|_| needs_primary);
         let (mut errors, mut failed) = (Vec::new(), None);
         if let Some((target, before)) = &before {
             match identified(*target).await {
@@ -70,7 +70,7 @@ impl Hosts {
                 first.check(found.iter().map(|it| &it.2), before.as_ref().map(|it| &it.1))?;
             }
             if let Some((session, target, primary)) = found.into_iter().next() {
-                *self.last_primary() = Some((target, primary));
+                *self.last_primary.lock() = Some((target, primary));
                 return Ok(session);
             }
         } else {
@@ -83,10 +83,6 @@ impl Hosts {
         }
         let error = errors.into_iter().rev().max_by_key(ConnectError::relevance);
         Err(error.unwrap_or_else(|| ConnectError::NoAnswer("the host has no address".to_owned())))
-    }
-
-    fn last_primary(&self) -> MutexGuard<'_, Option<(Target, Primary)>> {
-        self.last_primary.lock()
     }
 }
 

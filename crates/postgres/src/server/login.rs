@@ -1,6 +1,6 @@
 //! Decides whether the driver may answer a server's request for authentication.
 
-use std::{fmt, io};
+use std::io;
 
 use crate::location::Parameters;
 
@@ -70,10 +70,6 @@ impl Login {
     }
 }
 
-impl fmt::Display for Refused {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+catga_host::format_as!(Display for Refused, |it| "{}", it.0);
 
 impl std::error::Error for Refused {}

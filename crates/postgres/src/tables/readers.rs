@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::TableError;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
@@ -96,21 +96,17 @@ impl Readers {
 
     /// Prefers a connection that has the statements of this table.
     fn take_idle(&self, schema: &str) -> Option<Reader> {
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         idle.retain(|reader| !reader.session.client.is_closed());
         let found = idle.iter().position(|reader| reader.schema == schema);
         found.or(idle.len().checked_sub(1)).map(|index| idle.swap_remove(index))
     }
 
     fn give_back(&self, reader: Reader) {
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         if idle.len() < IDLE_MAX {
             idle.push(reader);
         }
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<Reader>> {
-        self.idle.lock()
     }
 }
 

@@ -10,10 +10,6 @@ pub(crate) fn cast<E: From<ValueError>>(problem: impl fmt::Display) -> E {
     ValueError(format!("{problem}: cast it, as in `column::text`")).into()
 }
 
-impl fmt::Display for ValueError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+catga_host::format_as!(Display for ValueError, |it| "{}", it.0);
 
 impl Error for ValueError {}

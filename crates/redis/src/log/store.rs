@@ -140,9 +140,4 @@ impl fmt::Display for RedisStore {
     }
 }
 
-impl fmt::Debug for RedisStore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Connections { names, server, .. } = &*self.connections;
-        f.debug_tuple("RedisStore").field(&server.location).field(&names.prefix).finish()
-    }
-}
+catga_host::format_as!(Debug for RedisStore, |it| "RedisStore({it})");

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -120,9 +119,4 @@ impl Tape for RedisTape {
     }
 }
 
-impl fmt::Debug for RedisTape {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let location = &self.connections.server.location;
-        f.debug_tuple("RedisTape").field(location).field(&self.key).finish()
-    }
-}
+catga_host::format_as!(Debug for RedisTape, |it| "RedisTape({})", it.key);

@@ -54,12 +54,12 @@ impl Inspection {
         let whole = |kind| move |path: &Path| read_whole(files, path, kind).map(drop);
         let slots = |kind| move |path: &Path| SlotFile::read(files, path, kind).map(drop);
         let (applied, lost) = ("the last applied place", "entries that the store has lost");
-        reports.extend(self.each("", APPLIED, applied, slots(FileKind::Bookmark)));
-        reports.extend(self.each("", LOST_ENTRIES, lost, whole(FileKind::LostEntries)));
-        reports.extend(self.each("bookmarks", BOOKMARK, "a bookmark", whole(FileKind::Bookmark)));
+        reports.extend(self.each("", APPLIED, applied, &slots(FileKind::Bookmark)));
+        reports.extend(self.each("", LOST_ENTRIES, lost, &whole(FileKind::LostEntries)));
+        reports.extend(self.each("bookmarks", BOOKMARK, "a bookmark", &whole(FileKind::Bookmark)));
         reports.extend(verify_history(&self.files, &self.dir.join("journal")));
-        reports.extend(self.each("views", VIEW, "a projection", whole(FileKind::View)));
-        reports.extend(self.each("subscribers", CURSOR, "a cursor", slots(FileKind::Cursor)));
+        reports.extend(self.each("views", VIEW, "a projection", &whole(FileKind::View)));
+        reports.extend(self.each("subscribers", CURSOR, "a cursor", &slots(FileKind::Cursor)));
         reports
     }
 
@@ -69,7 +69,7 @@ impl Inspection {
         part: &str,
         end: &str,
         content: &str,
-        read: impl Fn(&Path) -> Result<(), SegmentError>,
+        read: &dyn Fn(&Path) -> Result<(), SegmentError>,
     ) -> Vec<FileReport> {
         let dir = self.dir.join(part);
         let mut names = match self.files.list(&dir) {

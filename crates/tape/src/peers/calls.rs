@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use catga_host::join_all;
+use futures_util::FutureExt;
 
 use super::wire::{self, ENVELOPE_BYTES, PeerRequest, PeerResponse, Topic};
 use crate::shared::TapeShared;
@@ -64,6 +66,14 @@ pub(crate) async fn call(
         }
     }
     Ok(whole.into())
+}
+
+/// Sends `body` to all peers at once, and ignores their responses.
+pub(crate) async fn tell_all(shared: &TapeShared, topic: Topic, body: Bytes) {
+    let peers = shared.members.lock().addresses();
+    let within = shared.options.timing.election_timeout;
+    let tell = |to| call(shared, to, topic, body.clone(), within).boxed();
+    join_all(peers.iter().map(tell).collect()).await;
 }
 
 fn request(topic: Topic, body: Bytes) -> PeerRequest {

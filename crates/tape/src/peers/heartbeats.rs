@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_host::{BoxFuture, timeout};
-use futures_util::StreamExt;
-use futures_util::future::{join_all, select};
+use catga_host::{BoxFuture, join_all, timeout};
+use futures_util::future::select;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 
 use super::calls;
 use super::wire::{self, PeerPhase, PeerStatus, Topic};
@@ -63,7 +63,8 @@ pub(crate) async fn survey(shared: &TapeShared) -> u64 {
     let peers = shared.members.lock().addresses();
     let interval = shared.options.timing.heartbeat_interval;
     let within = |peer: &Address| 2 * interval.max(shared.members.lock().round_trip(peer));
-    let statuses = join_all(peers.iter().map(|peer| ask(shared, peer, within(peer)))).await;
+    let asks = peers.iter().map(|peer| ask(shared, peer, within(peer)).boxed());
+    let statuses = join_all(asks.collect()).await;
     let running = statuses.into_iter().flatten().filter(|status| {
         status.incarnation == shared.incarnation() && status.phase() < PeerPhase::Stopped
     });
@@ -72,11 +73,8 @@ pub(crate) async fn survey(shared: &TapeShared) -> u64 {
 
 /// Tells all peers that this node has shut down.
 pub(crate) async fn leave(shared: &TapeShared) {
-    let peers = shared.members.lock().addresses();
     let status = PeerStatus { phase: PeerPhase::Left.into(), ..own_status(shared) };
-    let within = shared.options.timing.election_timeout;
-    let tell = |peer| calls::call(shared, peer, Topic::Status, wire::encode(&status), within);
-    join_all(peers.iter().map(tell)).await;
+    calls::tell_all(shared, Topic::Status, wire::encode(&status)).await;
 }
 
 /// Exchanges the status with `to`, and notes the result.

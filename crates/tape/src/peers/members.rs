@@ -39,7 +39,7 @@ pub struct Member {
     pub announcement: Bytes,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Members {
     processes: VecMap<Address, Process>,
     /// This node's announcement, and its number.
@@ -79,11 +79,7 @@ impl Process {
 
 impl Members {
     pub(crate) fn new(announcement: Bytes) -> Self {
-        Self {
-            processes: VecMap::new(),
-            announcement: (announcement, 1),
-            strangers: Strangers::default(),
-        }
+        Self { announcement: (announcement, 1), ..Self::default() }
     }
 
     pub(crate) fn len(&self) -> usize {

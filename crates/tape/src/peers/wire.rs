@@ -1,7 +1,6 @@
 //! The messages between nodes. They are Protocol Buffers, so that builds can add fields.
 
 use bytes::Bytes;
-use catga_journal::LogIndex;
 use prost::Message;
 
 use crate::format::genesis::IndexMessage;
@@ -149,12 +148,6 @@ pub(crate) struct SnapshotOffer {
     /// True if the data lists pieces, as that of a node with a data directory does.
     #[prost(bool, tag = "5")]
     pub(crate) has_pieces: bool,
-}
-
-impl SnapshotOffer {
-    pub(crate) fn last_entry(&self) -> Option<LogIndex> {
-        self.upto.map(Into::into)
-    }
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]

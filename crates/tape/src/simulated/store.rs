@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -56,8 +55,4 @@ impl SimulatedStore {
     }
 }
 
-impl fmt::Display for SimulatedStore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the simulated store")
-    }
-}
+catga_host::format_as!(Display for SimulatedStore, |_| "the simulated store");

@@ -92,7 +92,8 @@ impl Source<'_> {
             (false, true) => return Err("it has no data directory, and this node has one".into()),
             _ => {}
         }
-        let (upto, bookmark) = (offer.last_entry(), Bookmark::decode(offer.bookmark.clone()));
+        let (upto, bookmark) =
+            (offer.upto.map(LogIndex::from), Bookmark::decode(offer.bookmark.clone()));
         let bookmark = bookmark.filter(|bookmark| bookmark.applied == upto);
         let bookmark = bookmark.ok_or("its bookmark does not match its snapshot")?;
         let ends = shared.tape().ends().await.map_err(|error| error.to_string())?;
