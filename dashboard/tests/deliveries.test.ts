@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Schemas } from '../src/lib/view';
 import { flow, until } from './harness';
 
 const LETTERS = '/cluster/subscribers/confirmations/dead-letters';
@@ -7,8 +8,7 @@ flow(
   'a group of dead letters is retried and discarded, and a lost answer repeats nothing',
   async ({ open, check, cluster }) => {
     const letters = async () =>
-      (await cluster.ask<{ deadLetters: { event: string; at: string }[] }>('GET', LETTERS))
-        .deadLetters;
+      (await cluster.ask<Schemas['DeadLetters']>('GET', LETTERS)).deadLetters;
     await until(async () => (await letters()).length === 2);
     const before = await letters();
     const page = await open('#/deliveries', { failures: true });
@@ -47,7 +47,16 @@ flow(
     await page.keyboard.press('Escape');
     await (await reread).finished();
 
-    await page.getByRole('button', { name: 'Discard all 2' }).click();
+    // That may have been an earlier poll, and a dialog keeps the attempts that it was opened with.
+    await until(async () => {
+      await page.getByRole('button', { name: 'Discard all 2' }).click();
+      const shown = await dialog.innerText();
+      const now = await letters();
+      if (now.every((it) => shown.includes(`${it.event}@${it.attempts}`))) return true;
+      await page.keyboard.press('Escape');
+      await dialog.waitFor({ state: 'hidden' });
+      return false;
+    });
     await dialog.getByRole('textbox').fill('1');
     assert.ok(await dialog.getByRole('button', { name: 'Discard all 2' }).isDisabled());
     await dialog.getByRole('textbox').fill('2');

@@ -13,7 +13,7 @@ flow('a finding has its cause and leads to its remedy', async ({ open }) => {
   const stuck = rows.filter({ hasText: /of order\.place (is|are) stuck/ });
   assert.match(await stuck.innerText(), /refund.*since \d/s);
   await stuck.getByRole('link').click();
-  assert.match(page.url(), /#\/sagas\?state=stuck$/);
+  await page.waitForURL(/#\/sagas\?state=stuck$/);
 });
 
 flow('what arrives behind a dialog shows when it closes', async ({ open }) => {

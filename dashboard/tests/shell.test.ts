@@ -60,7 +60,7 @@ flow(
     await page.getByRole('button', { name: 'Use the dark theme' }).click();
     assert.equal(await page.evaluate('getComputedStyle(document.body).colorScheme'), 'dark');
     await page.keyboard.type('/../%?\n');
-    assert.equal(new URL(page.url()).hash, '#/find?q=..%2F%25%3F');
+    await until(() => new URL(page.url()).hash === '#/find?q=..%2F%25%3F');
     // The same id is looked up again.
     for (let round = 0; round < 2; round++) {
       const asked = page.waitForRequest('**/history/find?id=x%20');

@@ -114,6 +114,11 @@ async fn draining_loses_no_request() {
         answer(&mut kept).await
     };
     assert!(!ask().await.contains("connection: close"));
+    // Only this test advances the clock: a paused one does not jump while a blocking task runs.
+    let (held, release) = std::sync::mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || release.recv());
+    tokio::time::pause();
+    let tick = || tokio::time::advance(Duration::from_millis(2));
     serving.stop.notify_one();
     while !ask().await.contains("connection: close") {}
     // New connections, each of which sends its request a little later.
@@ -128,8 +133,18 @@ async fn draining_loses_no_request() {
                 .expect("it is there");
             rest(&mut stream).await
         }));
-        tokio::time::sleep(Duration::from_micros(200)).await;
+        // The server empties its backlog. No listener can close without losing a client of that very moment.
+        for _ in 0..8 {
+            tokio::task::yield_now().await;
+        }
+        tick().await;
     }
+    // The last clients send their requests.
+    for _ in 0..20 {
+        tick().await;
+    }
+    tokio::time::resume();
+    drop(held);
     assert!(clients.len() > 20, "{}", clients.len());
     let mut seen = std::collections::BTreeMap::new();
     for client in clients {

@@ -152,12 +152,12 @@ async fn no_cast_domain_or_setting_changes_a_value_among_many() {
 async fn the_timeout_is_that_of_each_statement() {
     let server = server(&[]);
     let mut place = place(1, SCHEMA);
-    place.statement_timeout = std::time::Duration::from_secs(1);
+    place.statement_timeout = std::time::Duration::from_secs(4);
     let store = Postgres::new(server.url()).open(place).await.expect("opened");
     let slow = |id: u32, seconds: f64| {
         rows!("insert into entries (id, words) values ($1, pg_sleep($2)::text)", id, seconds)
     };
-    write(&*store, 0, 1, &(0..20).map(|id| slow(id, 0.06)).collect()).await.expect("written");
+    write(&*store, 0, 1, &(0..20).map(|id| slow(id, 0.22)).collect()).await.expect("written");
     assert_eq!(senders(&*store).await, sent("ins"));
 }
 
@@ -179,10 +179,10 @@ async fn no_statement_is_blamed_if_the_connection_ends_after_a_failed_block() {
 async fn a_cancellation_late_in_a_slow_batch_is_no_timeout() {
     let server = server(&[]);
     let mut place = place(1, SCHEMA);
-    place.statement_timeout = std::time::Duration::from_secs(1);
+    place.statement_timeout = std::time::Duration::from_secs(4);
     let store = Postgres::new(server.url()).open(place).await.expect("opened");
     let slow =
-        |id: u32| rows!("insert into entries (id, words) values ($1, pg_sleep(0.06)::text)", id);
+        |id: u32| rows!("insert into entries (id, words) values ($1, pg_sleep(0.22)::text)", id);
     let cancel = |id: u32| {
         rows!(
             "insert into entries (id, words) values ($1, pg_cancel_backend(pg_backend_pid()) || pg_sleep(5)::text)",

@@ -50,11 +50,13 @@ async fn a_lost_cluster_is_restored_from_its_backup() {
     }
     let (leader, _) = servers.leader().await.expect("a leader");
     let follower = (leader + 1) % 3;
+    // A linearizable read waits until the follower has applied all orders.
+    assert_eq!(orders(&servers.all()[follower]).await.len(), 200);
     let first = back_up(&servers.all()[follower]).expect("a backup");
     for number in 200..210 {
         answers.push(order(&servers.all()[leader], &format!("a-{number}")).await);
     }
-    let before = orders(&servers.all()[0]).await;
+    let before = orders(&servers.all()[follower]).await;
     assert_eq!(before.len(), 210);
     // A second backup by the same node shares files with the first.
     let second = back_up(&servers.all()[follower]).expect("a backup");

@@ -101,14 +101,16 @@ async fn a_node_stops_when_its_data_directory_is_removed() {
     rig.order(10).await;
     fs::remove_dir_all(&rig.data).expect("removed");
     let removed = Instant::now();
-    // Within a second an order fails, and then the process exits.
+    // An order that is sent a second later fails, and then the process exits.
+    let mut sent_after = Duration::ZERO;
     while let Ok(answer) = rig.try_order().await
         && answer.status == 201
     {
         assert!(
-            removed.elapsed() < Duration::from_secs(1),
+            sent_after < Duration::from_secs(1),
             "it still acknowledges orders without its directory"
         );
+        sent_after = removed.elapsed();
     }
     while let Ok(answer) = rig.try_order().await {
         assert_ne!(answer.status, 201, "it acknowledged an order after one had failed");

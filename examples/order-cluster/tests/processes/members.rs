@@ -9,7 +9,7 @@ use catga_crash_test::compare_nodes;
 use catga_fleet::{Server, ServerOptions, Servers, free_port};
 
 use crate::operator::{order, run, run_at, start_cluster, voters, wait_until};
-use crate::program::{PROGRAM, signal};
+use crate::program::{PROGRAM, WAIT, signal};
 
 /// Runs `members` against a node.
 fn members(server: &Server, words: &[&str]) -> Result<String, String> {
@@ -37,13 +37,11 @@ async fn a_node_that_lost_its_disk_is_replaced() {
     let (leader, _) = servers.leader().await.expect("a leader");
     let other = (leader + 1) % 3;
 
-    let output = members(&servers.all()[0], &[]).expect("a list of members");
-    assert_eq!(output.matches("available").count(), 3, "{output}");
-    assert_eq!(
-        (output.matches("leader").count(), output.matches("voter").count()),
-        (1, 2),
-        "{output}"
-    );
+    WAIT.until("a leader and two voters are available", || {
+        let output = members(&servers.all()[0], &[]).expect("a list of members");
+        ["available", "leader", "voter"].map(|word| output.matches(word).count()) == [3, 1, 2]
+    })
+    .await;
 
     // The leader loses its data directory.
     let name = format!("node{}", leader + 1);

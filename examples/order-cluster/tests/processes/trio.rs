@@ -58,8 +58,11 @@ fn three_nodes_form_a_cluster_and_restart_with_their_data() {
         let status = get(port, "/cluster/status", &[]).body;
         let members = status["members"].as_array().expect("members").clone();
         assert_eq!(members.len(), 3, "{status}");
-        let leaders = members.iter().filter(|member| member["isLeader"] == true);
-        assert_eq!(leaders.count(), 1, "{status}");
+        WAIT.blocking_until("it lists one leader", || {
+            let status = get(port, "/cluster/status", &[]).body;
+            let members = status["members"].as_array().expect("members");
+            members.iter().filter(|member| member["isLeader"] == true).count() == 1
+        });
         assert_eq!(status["durability"]["survives"], "failover");
     }
     runner.signal("-TERM");
@@ -267,7 +270,9 @@ fn peers_use_tls_on_the_http_port() {
         let status = get(port, "/cluster/status", &[]).body;
         let expires = status["certificate"]["expiresInS"].as_u64().expect("when it expires");
         assert!((2_591_000..=2_592_000).contains(&expires), "{status}");
-        assert!(!status.to_string().contains("unreachable"), "{status}");
+        WAIT.blocking_until("it reaches its peers", || {
+            !get(port, "/cluster/status", &[]).body.to_string().contains("unreachable")
+        });
     }
     // A peer without TLS gets a TLS alert, and the reason is logged.
     let answer = connect_without_tls(ports[0]);

@@ -1,5 +1,7 @@
 //! Failed queries, full disks and invalid declarations of tables.
 
+use catga_testkit::SkippingHost;
+
 use super::*;
 
 /// A database on a disk that is full at first.
@@ -46,9 +48,10 @@ impl Analyst {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wrong_query_says_what_is_wrong_and_a_long_one_ends() {
     let mut limits = catga::Limits::default();
-    limits.deadline = Duration::from_millis(300);
-    let node = builder().service(|n| Analyst { sales: n.table() }).limits(limits).start().await;
-    let node = node.expect("starts");
+    limits.deadline = Duration::from_secs(30);
+    let host = Arc::new(SkippingHost::current());
+    let builder = builder().service(|n| Analyst { sales: n.table() }).limits(limits);
+    let node = builder.host(host.clone()).start().await.expect("starts");
     sell(&node, "tea", &[1]).await;
     let ask = async |sql: &str| node.ask(Ask { sql: sql.into() }).await;
     assert_eq!(ask("select count(*) from sales").await, Ok(1));
@@ -60,14 +63,23 @@ async fn a_wrong_query_says_what_is_wrong_and_a_long_one_ends() {
         ),
         ("drop table sales", "a query reads rows: begin with `select`"),
         ("select ?", "in place of `?`"),
-        (
-            "with recursive n(i) as (select 1 union all select i + 1 from n) select max(i) from n",
-            "took longer than 300ms",
-        ),
     ] {
         let error = ask(sql).await.expect_err(sql).to_string();
         assert!(error.contains(reason), "{error}");
     }
+    let endless =
+        "with recursive n(i) as (select 1 union all select i + 1 from n) select max(i) from n";
+    let hurry = async {
+        loop {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            host.skip(Duration::from_secs(1));
+        }
+    };
+    let error: String = tokio::select! {
+        answer = ask(endless) => answer.expect_err(endless).to_string(),
+        never = hurry => never,
+    };
+    assert!(error.contains("took longer than 30s"), "{error}");
     // More than there are threads, so that an endless query would still hold one.
     for _ in 0..8 {
         assert_eq!(ask("select count(*) from sales").await, Ok(1));
