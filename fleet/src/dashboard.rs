@@ -6,25 +6,13 @@ use std::time::Duration;
 
 use catga::Environment;
 use catga_cli::client::{Call, Client};
-use serde::Deserialize;
+use serde_json::Value;
 
 use crate::supervisor::leader::as_operator;
 use crate::{Server, StatusAccess};
 
 /// It exceeds the time for which a node tries to record a pass.
 const TIMEOUT: Duration = Duration::from_secs(5);
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct About {
-    program: String,
-    has_page: bool,
-}
-
-#[derive(Deserialize)]
-struct NewPass {
-    pass: String,
-}
 
 /// Returns a line about the dashboard of `server` for a welcome, or an empty text if it serves none.
 ///
@@ -45,20 +33,21 @@ pub async fn dashboard_line(server: &Server, access: &StatusAccess) -> String {
     };
     let send = async |call| {
         let mut client = Client::new(vec![server.address()]).timeout(TIMEOUT);
-        client.send(&as_operator(call, server, variables)?).await.ok()
+        client.send(&as_operator(call, server, variables)?).await.ok()?.json::<Value>()
     };
-    let about = send(Call::get("/cluster/whoami")).await.and_then(|answer| answer.json());
-    let Some(About { program, has_page: true }) = about else { return String::new() };
+    let about = send(Call::get("/cluster/whoami")).await.filter(|it| it["hasPage"] == true);
+    let Some(about) = about else { return String::new() };
     let at = format!("http://localhost:{}", server.address().port());
     if io::stdout().is_terminal()
         && let Some(answer) = send(Call::post("/cluster/passes?name=launcher", &())).await
-        && let Some(NewPass { pass }) = answer.json()
+        && let Some(pass) = answer["pass"].as_str()
     {
         return format!("  the dashboard  {at}/cluster/dashboard/#pass={pass}\n");
     }
     let options = server.options();
     // A program that `cargo run` has started is not in `PATH`.
-    let program = if program == "catga" { program } else { quoted(&options.program) };
+    let program =
+        if about["program"] == "catga" { "catga".to_owned() } else { quoted(&options.program) };
     let dir = quoted(&path::absolute(&options.dir).unwrap_or_else(|_| options.dir.clone()));
     format!("  the dashboard  `DATA_DIR={dir} {program} dashboard --at {at}` prints a link\n")
 }

@@ -12,14 +12,12 @@ use catga::Environment;
 use hyper::StatusCode;
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{ServerError, ServerOptions, Status, log};
+use super::{ServerError, ServerOptions, Servers, Status, log};
 use catga_cli::client::{Call, Client};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How long a process may take to become ready, or to shut down.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
-/// How many ports are tried if other programs take them.
-pub(super) const PORT_ATTEMPTS: usize = 8;
 
 /// A process of the service. It is killed when this is dropped, and exits when its parent is killed.
 #[derive(Debug)]
@@ -62,18 +60,7 @@ impl Server {
     /// # Cancel safety
     /// Dropping the future kills the process.
     pub async fn start(options: ServerOptions) -> Result<Self, ServerError> {
-        let mut server = Self::standalone(options, 0);
-        let mut attempts = PORT_ATTEMPTS;
-        loop {
-            server.port = free_port(1);
-            server.spawn()?;
-            attempts -= 1;
-            match server.wait_until_ready().await {
-                Err(error) if attempts > 0 && error.is_port_taken() => {}
-                Err(error) => return Err(error),
-                Ok(_) => return Ok(server),
-            }
-        }
+        Ok(Servers::start(vec![options]).await?.into_vec().remove(0))
     }
 
     /// Returns the address that the server listens on.

@@ -4,8 +4,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::server::{POLL_INTERVAL, PORT_ATTEMPTS, TIMEOUT, free_port};
+use super::server::{POLL_INTERVAL, TIMEOUT, free_port};
 use super::{Server, ServerError, ServerOptions, Status};
+
+/// How many ports are tried if other programs take them.
+const PORT_ATTEMPTS: usize = 8;
 
 /// How long the remaining servers may take to become ready after one has exited.
 const REST_TIMEOUT: Duration = Duration::from_secs(15);

@@ -3,13 +3,12 @@
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use hyper::StatusCode;
-use serde::Deserialize;
 use serde_json::Value;
 
 use crate::client::Call;
-use crate::node::{expect, rejection};
+use crate::node::rejection;
 use crate::operator::{Target, encoded};
-use crate::output::{printable, quoted, table_of};
+use crate::output::{items, printable, quoted, table_of, text};
 use crate::{Done, OutputFormat, Program, backups};
 
 /// The commands for imports.
@@ -56,30 +55,21 @@ pub enum ExportsCommand {
     },
 }
 
-/// The response of a node that has handed a module over.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct HandedOver {
-    backup: Value,
-    backup_dir: String,
-    sagas: u64,
-    sends: u64,
-    named_sends_left: Vec<String>,
-}
-
 pub(crate) async fn imports(program: &Program, command: ImportsCommand, target: &Target) -> Done {
     let path = |name: &str, end: &str| format!("/cluster/imports/{}/{end}", encoded(name));
     match command {
         ImportsCommand::Lost { application } => {
-            target.show(&path(&application, "lost"), |lost| losses(&application, lost)).await
+            target.show(&path(&application, "lost"), &|lost| losses(&application, lost)).await
         }
         ImportsCommand::Resume { application } => {
             // Nothing lists the losses after the resume, whose response may not arrive.
             if target.output.format == OutputFormat::Text {
-                target.show(&path(&application, "lost"), |lost| losses(&application, lost)).await?;
+                target
+                    .show(&path(&application, "lost"), &|lost| losses(&application, lost))
+                    .await?;
             }
             let call = Call::post(path(&application, "resume"), &());
-            let answer = expect(target.connect().await?.send(call).await?, StatusCode::OK)?;
+            let answer = target.connect().await?.request(call, StatusCode::OK).await?;
             let lost = answer.json().ok_or_else(|| rejection(&answer))?;
             target.output.write(&lost, || format!("the import of {application} is resumed"))
         }
@@ -89,10 +79,10 @@ pub(crate) async fn imports(program: &Program, command: ImportsCommand, target: 
             let call =
                 Call::post(format!("{}?{}", path(&application, "hand-over"), query.join("&")), &());
             let mut operator = target.connect_with(backups::TIMEOUT).await?;
-            let answer = expect(operator.send(call).await?, StatusCode::CREATED)?;
-            let (json, moved) =
-                answer.json().zip(answer.json()).ok_or_else(|| rejection(&answer))?;
-            target.output.write(&json, || next_steps(program, &application, &moved))
+            let answer = operator.request(call, StatusCode::CREATED).await?;
+            let moved = answer.value();
+            let dir = moved["backupDir"].as_str().ok_or_else(|| rejection(&answer))?;
+            target.output.write(&moved, || next_steps(program, &application, dir, &moved))
         }
     }
 }
@@ -100,7 +90,7 @@ pub(crate) async fn imports(program: &Program, command: ImportsCommand, target: 
 pub(crate) async fn exports(command: ExportsCommand, target: &Target) -> Done {
     match command {
         ExportsCommand::List => {
-            target.list("/cluster/importers", "importers", ["application", "position"]).await
+            target.list("/cluster/importers", "importers", &["application", "position"]).await
         }
         ExportsCommand::Forget { name } => {
             let call = Call::delete(format!("/cluster/importers/{}", encoded(&name)));
@@ -109,10 +99,10 @@ pub(crate) async fn exports(command: ExportsCommand, target: &Target) -> Done {
     }
 }
 
-fn next_steps(program: &Program, application: &str, moved: &HandedOver) -> String {
-    let HandedOver { backup, backup_dir, sagas, sends, named_sends_left } = moved;
-    let (number, name, dir) = (&backup["number"], &program.name, quoted(backup_dir));
-    let left: Vec<_> = named_sends_left.iter().map(|it| format!("  {}\n", printable(it))).collect();
+fn next_steps(program: &Program, application: &str, dir: &str, moved: &Value) -> String {
+    let (number, name, dir) = (&moved["backup"]["number"], &program.name, quoted(dir));
+    let (sagas, sends, left) = (&moved["sagas"], &moved["sends"], items(&moved["namedSendsLeft"]));
+    let left: Vec<_> = left.iter().map(|it| format!("  {}\n", printable(text(it)))).collect();
     let left = match left.concat() {
         names if names.is_empty() => names,
         names => format!(
@@ -129,12 +119,12 @@ fn next_steps(program: &Program, application: &str, moved: &HandedOver) -> Strin
 }
 
 fn losses(application: &str, lost: &Value) -> String {
-    let steps = lost["steps"].as_array().map_or(&[][..], Vec::as_slice);
+    let steps = items(&lost["steps"]);
     let columns = ["command", "key", "principal", "step", "isCompensation", "at"];
     format!(
         "what {application} has lost, without sends and direct calls:\ncopied effects: {}\nsteps: {}\n{}",
         lost["copiedEffects"],
         steps.len(),
-        if steps.is_empty() { String::new() } else { table_of(steps, columns) }
+        if steps.is_empty() { String::new() } else { table_of(steps, &columns) }
     )
 }

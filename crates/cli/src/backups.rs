@@ -6,40 +6,26 @@ use std::time::Duration;
 use catga::tools::{self, Which};
 use catga::{Backup, Backups, Servers};
 use hyper::StatusCode;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::client::Call;
-use crate::node::{NodeApi, expect};
 use crate::operator::Target;
-use crate::output::{quoted, table};
+use crate::output::{add_row, quoted, table, text};
 use crate::{Done, Output, Program};
 
 /// How long a backup may take. The first one copies everything.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
-/// The response of a node that has made a backup.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Made {
-    number: u64,
-    position: String,
-    at: String,
-    pieces: u64,
-    bytes: u64,
-    new_pieces: u64,
-    new_bytes: u64,
-}
-
-/// Makes a backup with the node `at`, whose token is in `data_dirs` or in a subdirectory.
-pub(crate) async fn make(at: &str, data_dirs: &Path, output: Output) -> Done {
-    let mut api = NodeApi::new(at, TIMEOUT).await?;
-    let answer = api.send_as_operator(Call::post("/cluster/backup", &()), data_dirs).await?;
-    let answer = expect(answer, StatusCode::CREATED)?;
-    let unreadable = || format!("{at}: cannot decode the response about the backup");
-    let (json, made) = answer.json::<Value>().zip(answer.json::<Made>()).ok_or_else(unreadable)?;
-    output.write(&json, || {
-        let Made { number, position, at, pieces, bytes, new_pieces, new_bytes } = made;
+/// Makes a backup with the node of `target`.
+pub(crate) async fn make(target: &Target) -> Done {
+    let mut api = target.connect_with(TIMEOUT).await?;
+    let made = api.request(Call::post("/cluster/backup", &()), StatusCode::CREATED).await?.value();
+    let unreadable = || format!("{}: cannot decode the response about the backup", target.at);
+    let number = made["number"].as_u64().ok_or_else(unreadable)?;
+    target.output.write(&made, || {
+        let (at, position) = (text(&made["at"]), text(&made["position"]));
+        let (pieces, bytes) = (&made["pieces"], &made["bytes"]);
+        let (new_pieces, new_bytes) = (&made["newPieces"], &made["newBytes"]);
         format!(
             "backup {number} of {at}: everything up to position {position}; {pieces} files, {bytes} bytes, of \
              which {new_pieces} files, {new_bytes} bytes, are new"
@@ -65,24 +51,17 @@ pub(crate) fn list(dir: &Path, output: Output) -> Done {
     });
     output.write(&json.collect(), || {
         let head = ["backup", "made at", "cluster", "node", "position", "bytes", "new bytes"];
-        let mut table = table(head);
+        let mut table = table(&head);
         for (number, backup) in &backups {
-            let number = number.to_string();
             match backup {
-                Ok(backup) => table.add_row([
-                    number,
-                    backup.at.to_string(),
-                    backup.cluster.clone(),
-                    backup.node.to_string(),
-                    backup.position.to_string(),
-                    backup.bytes.to_string(),
-                    backup.new_bytes.to_string(),
-                ]),
+                Ok(Backup { at, cluster, node, position, bytes, new_bytes, .. }) => {
+                    add_row(&mut table, &[number, at, cluster, node, position, bytes, new_bytes]);
+                }
                 // The error has its own column, so that it does not widen the others.
                 Err(why) => {
-                    table.add_row([&*number, "DAMAGED", "", "", "", "", "", &why.to_string()])
+                    add_row(&mut table, &[number, &"DAMAGED", &"", &"", &"", &"", &"", why])
                 }
-            };
+            }
         }
         table.to_string()
     })?;

@@ -8,14 +8,13 @@ use catga::applications::transport::{CallRequest, header};
 use catga::host::without_mark;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
-use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use self::callee::{Callee, CalleeOptions, Failed};
+use self::callee::{CalleeOptions, Failed};
 use crate::failure::CommandError;
 use crate::operator::encoded;
-use crate::output::{quoted, table_of};
+use crate::output::{items, quoted, table_of, text};
 use crate::{Done, Output};
 
 /// The arguments of `call`.
@@ -56,25 +55,19 @@ pub enum ContractCommand {
     },
 }
 
-/// A message in the reply to `catga.contract`.
-#[derive(Deserialize)]
-struct Exported {
-    name: String,
-    kind: String,
-    version: u32,
-}
-
 pub(crate) async fn run(command: CallCommand) -> Done {
     let CallCommand { callee, message, json, key, message_version, principal, tenant, .. } =
         command;
     let (body, callee) = (body(json)?, callee.open()?);
-    let exported = exported(&callee, message.trim()).await?;
-    let mut request = CallRequest { name: exported.name, body: body.into(), ..Default::default() };
-    request.headers.set(header::VERSION, message_version.unwrap_or(exported.version));
+    let (contract, name) = (callee.contract().await?, message.trim().to_owned());
+    let exported = exported(items(&contract["messages"]), &name)?;
+    let newest = exported["version"].as_u64().ok_or("cannot decode the contract")?;
+    let mut request = CallRequest { name, body: body.into(), ..Default::default() };
+    request.headers.set(header::VERSION, message_version.map_or(newest, u64::from));
     for (name, text) in [(header::PRINCIPAL, principal), (header::TENANT, tenant)] {
         text.iter().for_each(|it| request.headers.set(name, encoded(it)));
     }
-    let key = (exported.kind == "command").then(|| key.unwrap_or_else(|| callee.random_key()));
+    let key = (exported["kind"] == "command").then(|| key.unwrap_or_else(|| callee.random_key()));
     key.iter().for_each(|it| request.headers.set(header::KEY, it));
     match (callee.call(request).await, key) {
         // As it has arrived: a `Value` would round large numbers.
@@ -94,31 +87,25 @@ pub(crate) async fn contract(command: ContractCommand, output: Output) -> Done {
     let ContractCommand::Show { callee } = command;
     let contract = callee.open()?.contract().await?;
     output.write(&contract, || {
-        let list = |name: &str| contract[name].as_array().cloned().unwrap_or_default();
-        let events = list("events").into_iter().map(
-            |event| json!({ "name": event["names"][0], "kind": "event", "version": event["version"] }),
-        );
-        let all: Vec<_> = list("messages").into_iter().chain(events).collect();
+        let mut all = items(&contract["messages"]).to_vec();
+        for it in items(&contract["events"]) {
+            all.push(json!({ "name": it["names"][0], "kind": "event", "version": it["version"] }));
+        }
         let people = match contract["people"] == true {
             true => "\nThe caller may decrypt personal data, and read erasures.",
             false => "",
         };
-        table_of(&all, ["name", "kind", "version", "oldestVersion", "format"]) + people
+        table_of(&all, &["name", "kind", "version", "oldestVersion", "format"]) + people
     })
 }
 
-/// Asks for the kind and the version of the message `name`.
-async fn exported(callee: &Callee, name: &str) -> Result<Exported, CommandError> {
-    let messages = Vec::<Exported>::deserialize(&callee.contract().await?["messages"]);
-    let mut messages = messages.map_err(|why| format!("cannot decode the contract: {why}"))?;
-    match messages.iter().position(|it| it.name == name) {
-        Some(index) => Ok(messages.swap_remove(index)),
-        None => {
-            let names: Vec<_> = messages.iter().map(|it| &it.name).collect();
-            let why = format!("`{name}` is not exported to this caller, which may call {names:?}");
-            Err(CommandError::new("no-handler", why))
-        }
-    }
+/// Finds `name` among the `messages` of a contract.
+fn exported<'a>(messages: &'a [Value], name: &str) -> Result<&'a Value, CommandError> {
+    messages.iter().find(|it| it["name"] == name).ok_or_else(|| {
+        let names: Vec<_> = messages.iter().map(|it| text(&it["name"])).collect();
+        let why = format!("`{name}` is not exported to this caller, which may call {names:?}");
+        CommandError::new("no-handler", why)
+    })
 }
 
 /// The JSON in the argument or in standard input.

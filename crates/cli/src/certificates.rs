@@ -8,8 +8,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use catga::Tls;
 use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
-    KeyPair, KeyUsagePurpose, SanType, date_time_ymd,
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose, SanType, date_time_ymd,
 };
 
 use crate::{Done, Program};
@@ -72,13 +72,12 @@ pub fn make<N: AsRef<str>>(
     params.distinguished_name.push(DnType::CommonName, format!("{cluster}, for development"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    let ca = CertifiedIssuer::self_signed(
-        params,
-        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
-    )?;
-    write(dir.join(CA), &ca.pem(), 0o644)?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+    write(dir.join(CA), &params.self_signed(&key)?.pem(), 0o644)?;
+    // It borrows the key as `self_signed` does, so both share their code.
+    let ca = Issuer::new(params, &key);
     if keeps_ca_key {
-        write(dir.join(CA_KEY), &ca.key().serialize_pem(), 0o600)?;
+        write(dir.join(CA_KEY), &key.serialize_pem(), 0o600)?;
     }
     for node in nodes {
         let node = node.as_ref();

@@ -8,12 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_client::Connector;
-use catga_host::TokioHost;
+use catga_client::{Connector, handshake};
+use catga_host::{BoxFuture, TokioHost};
 use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::client::conn::http1::SendRequest;
 use hyper::{Method, Request, StatusCode, Uri, header, http};
-use hyper_util::rt::TokioIo;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinHandle;
@@ -220,13 +219,15 @@ impl Client {
     ///
     /// # Cancel safety
     /// Dropping the future closes the connection; the outcome of the request is unknown.
-    pub async fn send(&mut self, call: &Call) -> Result<Answer, RequestError> {
-        let answer = timeout(self.timeout, self.exchange(call)).await;
-        let answer = answer.unwrap_or(Err(RequestError::TimedOut(self.timeout)));
-        if answer.as_ref().map_or(true, Answer::is_retryable) {
-            self.next_server();
-        }
-        answer
+    pub fn send<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Result<Answer, RequestError>> {
+        Box::pin(async move {
+            let answer = timeout(self.timeout, self.exchange(call)).await;
+            let answer = answer.unwrap_or(Err(RequestError::TimedOut(self.timeout)));
+            if answer.as_ref().map_or(true, Answer::is_retryable) {
+                self.next_server();
+            }
+            answer
+        })
     }
 
     async fn exchange(&mut self, call: &Call) -> Result<Answer, RequestError> {
@@ -260,11 +261,9 @@ impl Client {
         // The timeout of the request covers its connection.
         let connector = Connector::new(Arc::new(TokioHost::current())).timeout(Duration::MAX);
         let stream = connector.connect_at(&self.url, server);
-        let stream = TokioIo::new(stream.await.map_err(RequestError::NotConnected)?);
+        let stream = stream.await.map_err(RequestError::NotConnected)?;
         let (sender, driver) = handshake(stream).await.map_err(RequestError::Disconnected)?;
-        // The pending request reports the same error.
-        let driver = tokio::spawn(async { drop(driver.await) });
-        Ok(Connection { sender, driver })
+        Ok(Connection { sender, driver: tokio::spawn(driver) })
     }
 }
 

@@ -81,7 +81,7 @@ pub(crate) fn run(program: &Program, command: ConfigCommand) -> Done {
     let ConfigCommand::Print { output } = command;
     let config = program.config()?;
     output.write(&config.settings().iter().map(to_json).collect(), || {
-        let mut table = table(["setting", "value", "origin", "overrides"]);
+        let mut table = table(&["setting", "value", "origin", "overrides"]);
         for ListedSetting { path, value, origin, overridden, .. } in config.settings() {
             let unset = if value.is_some() { "built in" } else { "-" };
             let origin = origin.as_ref().map_or(unset.to_owned(), ToString::to_string);

@@ -53,7 +53,7 @@ pub(crate) async fn run(program: &Program, arguments: Enroll) -> Done {
     fs::create_dir_all(&into).map_err(|error| format!("{}: {error}", into.display()))?;
     let cluster = program.cluster()?;
     let request = request(&token, &cluster, &name, key)?;
-    let call = Call::post(JoinRequest::PATH, request.command());
+    let call = Call::post_encoded(JoinRequest::PATH, request.body());
     let answer = NodeApi::new(&at, TIMEOUT).await?.send(&call).await?;
     let answer = match expect(answer, StatusCode::OK) {
         // A cluster id that the program has set itself cannot be wrong.

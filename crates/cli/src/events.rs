@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::data_dir::data_dir;
 use crate::incident::ExportStreams;
-use crate::output::table;
+use crate::output::{add_row, table};
 use crate::{Done, Output, OutputFormat, Program};
 
 /// The commands for recorded events.
@@ -173,14 +173,9 @@ fn summary_as_json(check: &EventCheck) -> String {
 }
 
 fn summary(check: &EventCheck) -> String {
-    let mut table = table(["event", "version", "events", "unreadable"]);
+    let mut table = table(&["event", "version", "events", "unreadable"]);
     for ((name, schema), events) in &check.events {
-        table.add_row([
-            name.to_string(),
-            schema.to_string(),
-            events.count.to_string(),
-            events.unreadable.to_string(),
-        ]);
+        add_row(&mut table, &[name, schema, &events.count, &events.unreadable]);
     }
     let lines: String =
         table.to_string().lines().map(|line| format!("{}\n", line.trim_end())).collect();

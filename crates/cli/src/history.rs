@@ -1,15 +1,16 @@
 //! Shows the streams, the events and the causes in the history of a running cluster.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::error::Error;
 
+use catga_core::sorted::VecMap;
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
 use crate::Done;
 use crate::operator::{Target, encoded};
-use crate::output::{printable, quoted, table_of};
+use crate::output::{items, printable, quoted, table_of, text};
 
 /// The most pages of a tree that are read. Each takes the node at most a second.
 const PAGES_MAX: usize = 60;
@@ -70,38 +71,30 @@ pub(crate) async fn run(command: HistoryCommand, target: &Target) -> Done {
     match command {
         HistoryCommand::Streams { category } => {
             let path = format!("/cluster/history/streams?category={}", given(category));
-            target.show(&path, |found| streams(items(&found["items"])) + at_least(found)).await
+            target.show(&path, &|found| streams(items(&found["items"])) + at_least(found)).await
         }
         HistoryCommand::Show { stream, before, limit } => {
             let (stream, before) = (encoded(&stream), given(before));
             let query = format!("stream={stream}&backwards&before={before}&limit={limit}");
-            target.show(&format!("/cluster/history/events?{query}"), events).await
+            target.show(&format!("/cluster/history/events?{query}"), &events).await
         }
         HistoryCommand::Diff { stream, from, to } => {
             let query =
                 format!("stream={}&from={}&to={}", encoded(&stream), given(from), given(to));
             let changes = |it: &Value| match items(&it["changes"]) {
                 [] => "no field has changed".to_owned(),
-                changes => table_of(changes, ["path", "before", "after"]),
+                changes => table_of(changes, &["path", "before", "after"]),
             };
-            target.show(&format!("/cluster/history/diff?{query}"), changes).await
+            target.show(&format!("/cluster/history/diff?{query}"), &changes).await
         }
         HistoryCommand::Causes { position } => {
             let tree = whole_tree(&position, target).await?;
             target.output.write(&tree, || causes(&tree))
         }
         HistoryCommand::Find { id } => {
-            target.show(&format!("/cluster/history/find?id={}", encoded(&id)), found).await
+            target.show(&format!("/cluster/history/find?id={}", encoded(&id)), &found).await
         }
     }
-}
-
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 fn at_least(found: &Value) -> &'static str {
@@ -115,7 +108,7 @@ fn at_least(found: &Value) -> &'static str {
 fn streams(heads: &[Value]) -> String {
     match heads {
         [] => "no streams".to_owned(),
-        _ => table_of(heads, ["stream", "version", "event", "at", "position"]),
+        _ => table_of(heads, &["stream", "version", "event", "at", "position"]),
     }
 }
 
@@ -124,7 +117,7 @@ fn events(page: &Value) -> String {
     if events.is_empty() {
         return "no events".to_owned();
     }
-    let table = table_of(&events, ["version", "name", "at", "principal", "position", "data"]);
+    let table = table_of(&events, &["version", "name", "at", "principal", "position", "data"]);
     match text(&page["next"]).rsplit_once("before=").filter(|_| page["hasMore"] == true) {
         Some((_, before)) => {
             format!("There are earlier events: --before {}\n{table}", quoted(before))
@@ -139,7 +132,7 @@ fn found(found: &Value) -> String {
         parts.push(streams(items(&found["streams"])));
     }
     if !items(&found["sagas"]).is_empty() {
-        parts.push(table_of(items(&found["sagas"]), ["command", "key", "principal"]));
+        parts.push(table_of(items(&found["sagas"]), &["command", "key", "principal"]));
     }
     if let Some(position) = found["position"].as_str() {
         parts.push(format!("The effect is at {position}."));
@@ -154,7 +147,7 @@ fn found(found: &Value) -> String {
 /// Joins the pages of a tree.
 async fn whole_tree(position: &str, target: &Target) -> Result<Value, Box<dyn Error>> {
     let (mut node, mut page) = (target.connect().await?, Value::Null);
-    let (mut causes, mut places, mut effects, mut gaps) = (vec![], BTreeMap::new(), vec![], vec![]);
+    let (mut causes, mut places, mut effects, mut gaps) = (vec![], HashMap::new(), vec![], vec![]);
     for _ in 0..PAGES_MAX {
         let (position, after) = (encoded(position), text(&page["next"]));
         page = node.get(&format!("/cluster/history/causes/{position}?after={after}")).await?;
@@ -177,12 +170,12 @@ async fn whole_tree(position: &str, target: &Target) -> Result<Value, Box<dyn Er
 }
 
 fn causes(tree: &Value) -> String {
-    let mut below: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
+    let mut below: HashMap<&str, Vec<&Value>> = HashMap::new();
     for cause in items(&tree["causes"]) {
         below.entry(text(&cause["parent"])).or_default().push(cause);
     }
     let effects = items(&tree["effects"]).iter();
-    let effects: BTreeMap<_, _> = effects.map(|it| (text(&it["position"]), it)).collect();
+    let effects: VecMap<_, _> = effects.map(|it| (text(&it["position"]), it)).collect();
     let mut children = |id: &str, depth: usize| {
         below.remove(id).unwrap_or_default().into_iter().rev().map(move |cause| (cause, depth))
     };

@@ -13,7 +13,6 @@ use serde_json::json;
 use crate::Done;
 use crate::client::Call;
 use crate::failure::CommandError;
-use crate::node::expect;
 use crate::operator::{Target, encoded};
 
 /// The streams of an incident file.
@@ -57,7 +56,7 @@ pub(crate) async fn export_saga(
 
 async fn export(query: &str, into: &Path, target: &Target, rest_of_test: &str) -> Done {
     let call = Call::get(format!("/cluster/incident?{query}"));
-    let file = expect(target.connect().await?.send(call).await?, StatusCode::OK)?;
+    let file = target.connect().await?.request(call, StatusCode::OK).await?;
     let (path, bytes) = (into.display().to_string(), file.body.len());
     create(into, &file.body)
         .map_err(|error| CommandError::of(&error).within(&format!("cannot create {path}")))?;

@@ -46,8 +46,7 @@ pub enum TokenCommand {
     },
 }
 
-/// Runs `command` with a node whose admin token is in `data_dirs` or in a subdirectory.
-pub(crate) async fn run(command: TokenCommand, data_dirs: &Path) -> Done {
+pub(crate) async fn run(command: TokenCommand) -> Done {
     let TokenCommand::Create { name, ttl, renews, at, ca } = command;
     let given = &crate::config::settings().cluster.tls_ca;
     let ca = if ca.is_none() && given.is_set() { given.get() } else { Ok(ca) };
@@ -56,7 +55,7 @@ pub(crate) async fn run(command: TokenCommand, data_dirs: &Path) -> Done {
     let token = JoinToken::make(&pem).map_err(|error| format!("{}: {error}", ca.display()))?;
     let creation = CreateJoinToken { renews, ..token.creation(name, ttl) };
     let call = Call::post("/cluster/join-tokens", &creation);
-    let answer = NodeApi::new(&at, TIMEOUT).await?.send_as_operator(call, data_dirs).await?;
+    let answer = NodeApi::new(&at, TIMEOUT).await?.send_as_operator(call).await?;
     if answer.status == StatusCode::NOT_FOUND {
         let or = if answer.problem().is_some() { "" } else { ", or a proxy has answered" };
         return Err(

@@ -2,18 +2,16 @@
 
 mod queue;
 
-use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
+use catga_core::sorted::VecMap;
 use clap::Subcommand;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use self::queue::Queue;
-use crate::node::NodeApi;
-use crate::output::table;
+use crate::operator::{Target, encoded};
+use crate::output::{add_row, table};
 use crate::{Done, Output};
 
 /// How long a node may take to answer.
@@ -82,20 +80,10 @@ impl From<&DeadLetter> for Chosen {
     }
 }
 
-/// Runs `command` for `subscriber` at the node `at`, whose token is in `data_dirs` or below it.
-pub(crate) async fn run(
-    subscriber: &str,
-    command: LettersCommand,
-    at: &str,
-    data_dirs: &Path,
-    output: Output,
-) -> Done {
-    let path = format!(
-        "/cluster/subscribers/{}/dead-letters",
-        utf8_percent_encode(subscriber, NON_ALPHANUMERIC)
-    );
-    let mut queue = Queue { api: NodeApi::new(at, TIMEOUT).await?, path, data_dirs };
-    let letters = queue.list("").await?.dead_letters;
+pub(crate) async fn run(subscriber: &str, command: LettersCommand, target: &Target) -> Done {
+    let path = format!("/cluster/subscribers/{}/dead-letters", encoded(subscriber));
+    let mut queue = Queue { api: target.connect_with(TIMEOUT).await?, path };
+    let (letters, output) = (queue.list("").await?.dead_letters, target.output);
     match command {
         LettersCommand::Causes => show_causes(&letters, output),
         LettersCommand::List => show(&letters, output),
@@ -151,52 +139,28 @@ fn choose(
 
 fn show(letters: &[DeadLetter], output: Output) -> Done {
     output.write(&serde_json::to_value(letters)?, || {
-        let mut table = table(["event", "name", "stream", "attempts", "waiting", "error"]);
-        for letter in letters {
-            let retried = if letter.running { ", being retried" } else { "" };
-            let attempts = format!("{}{retried}", letter.attempts);
-            let waiting = letter.waiting.to_string();
-            table.add_row([
-                &letter.event,
-                &letter.name,
-                &letter.stream,
-                &attempts,
-                &waiting,
-                &letter.error,
-            ]);
+        let mut table = table(&["event", "name", "stream", "attempts", "waiting", "error"]);
+        for DeadLetter { event, name, stream, attempts, waiting, error, running, .. } in letters {
+            let attempts = format!("{attempts}{}", if *running { ", being retried" } else { "" });
+            add_row(&mut table, &[event, name, stream, &attempts, waiting, error]);
         }
         table.to_string()
     })
 }
 
 fn show_causes(letters: &[DeadLetter], output: Output) -> Done {
-    let mut causes: BTreeMap<&str, Vec<&DeadLetter>> = BTreeMap::new();
-    for letter in letters {
-        causes.entry(&letter.cause).or_default().push(letter);
+    let mut causes = VecMap::new();
+    for DeadLetter { cause, at, .. } in letters {
+        let (count, first, last) = causes.entry(cause).or_insert((0_usize, at, at));
+        (*count, *first, *last) = (*count + 1, at.min(*first), at.max(*last));
     }
-    let times = |letters: &[&DeadLetter]| {
-        let mut times: Vec<_> = letters.iter().map(|letter| letter.at.clone()).collect();
-        times.sort_unstable();
-        (times[0].clone(), times[times.len() - 1].clone())
-    };
-    let json: Vec<_> = causes
-        .iter()
-        .map(|(cause, letters)| {
-            let (first, last) = times(letters);
-            json!({ "cause": cause, "count": letters.len(), "first": first, "last": last })
-        })
-        .collect();
-    output.write(&json.clone().into(), || {
-        if json.is_empty() {
-            return "no dead letters".to_owned();
-        }
-        let mut table = table(["count", "first", "last", "cause"]);
-        for (cause, letters) in &causes {
-            let (first, last) = times(letters);
-            table.add_row([&letters.len().to_string(), &first, &last, *cause]);
-        }
-        table.to_string()
-    })
+    let (mut json, mut table) = (Vec::new(), table(&["count", "first", "last", "cause"]));
+    for (cause, (count, first, last)) in &causes {
+        json.push(json!({ "cause": cause, "count": count, "first": first, "last": last }));
+        add_row(&mut table, &[count, first, last, cause]);
+    }
+    let text = || if causes.is_empty() { "no dead letters".to_owned() } else { table.to_string() };
+    output.write(&Value::Array(json), text)
 }
 
 #[cfg(test)]

@@ -38,7 +38,6 @@ mod incident;
 mod inspect;
 mod join_token;
 mod keys;
-mod leases;
 mod letters;
 #[cfg(doctest)]
 mod manual;

@@ -1,16 +1,14 @@
 //! Lists and changes the members of a cluster.
 
-use std::path::Path;
 use std::time::Duration;
 
 use clap::Subcommand;
 use hyper::StatusCode;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::client::Call;
-use crate::node::{NodeApi, expect};
 use crate::node_name::node_name;
-use crate::output::table;
+use crate::operator::{Target, encoded};
+use crate::output::{add_row, table};
 use crate::{Done, Output, Program, Status};
 
 /// How long a node may take to change the members.
@@ -42,17 +40,10 @@ pub enum MembersCommand {
     },
 }
 
-/// Runs `command` at the node `at`, whose token is in `data_dirs` or below it.
-pub(crate) async fn run(
-    program: &Program,
-    command: MembersCommand,
-    at: &str,
-    data_dirs: &Path,
-    output: Output,
-) -> Done {
-    let mut api = NodeApi::new(at, TIMEOUT).await?;
+pub(crate) async fn run(program: &Program, command: MembersCommand, target: &Target) -> Done {
+    let mut api = target.connect_with(TIMEOUT).await?;
     let (call, removed) = match command {
-        MembersCommand::List => return list(&api.status().await?, output),
+        MembersCommand::List => return list(&api.status().await?, target.output),
         MembersCommand::Promote { name } => (Call::post(path_of(&name) + "/promote", &()), None),
         MembersCommand::Lead { name } => (Call::post(path_of(&name) + "/lead", &()), None),
         MembersCommand::Remove { name } => (Call::delete(path_of(&name)), Some(name)),
@@ -62,10 +53,10 @@ pub(crate) async fn run(
         Some(name) => Some(api.status().await?).filter(|status| status.node_id == name),
         None => None,
     };
-    expect(api.send_as_operator(call, data_dirs).await?, StatusCode::NO_CONTENT)?;
+    api.request(call, StatusCode::NO_CONTENT).await?;
     match before {
-        Some(removed) => report_removal(program, &removed, output),
-        None => list(&api.status().await?, output),
+        Some(removed) => report_removal(program, &removed, target.output),
+        None => list(&api.status().await?, target.output),
     }
 }
 
@@ -84,16 +75,16 @@ fn report_removal(program: &Program, removed: &Status, output: Output) -> Done {
 
 /// The path of a member, whose name is one segment of it.
 fn path_of(member: &str) -> String {
-    format!("/cluster/members/{}", utf8_percent_encode(member, NON_ALPHANUMERIC))
+    format!("/cluster/members/{}", encoded(member))
 }
 
 fn list(status: &Status, output: Output) -> Done {
     output.write(&serde_json::to_value(&status.members)?, || {
-        let mut table = table(["member", "endpoint", "role", "status", "engine"]);
+        let mut table = table(&["member", "endpoint", "role", "status", "engine"]);
         for member in &status.members {
             let endpoint = member.endpoint.as_deref().unwrap_or_default();
-            let engine = member.engine_version.to_string();
-            table.add_row([&*member.id, endpoint, member.role(), &member.status, &engine]);
+            let engine = member.engine_version;
+            add_row(&mut table, &[&member.id, &endpoint, &member.role(), &member.status, &engine]);
         }
         let active = status.engine_version;
         match status.members.iter().any(|member| member.engine_version > active) {

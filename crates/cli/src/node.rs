@@ -3,13 +3,12 @@
 use std::io;
 use std::net::SocketAddr;
 use std::ops::Deref;
-use std::path::Path;
 use std::time::Duration;
 
 use catga::host::read_text;
 use catga_host::tls_client::NO_TLS;
 use hyper::StatusCode;
-use serde::Deserialize;
+use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -41,15 +40,16 @@ pub(crate) struct Response {
 }
 
 impl Response {
+    /// The body; null if it is not JSON.
+    pub(crate) fn value(&self) -> Value {
+        self.answer.json().unwrap_or_default()
+    }
+
     /// The code and the detail of the problem document with which a node rejects a request.
     pub(crate) fn problem(&self) -> Option<CommandError> {
-        #[derive(Deserialize)]
-        struct Problem {
-            code: Option<String>,
-            detail: String,
-        }
-        let Problem { code, detail } = self.answer.json()?;
-        Some(CommandError::new(code.as_deref().unwrap_or(UNEXPECTED), printable(&detail)))
+        let problem = self.value();
+        let detail = printable(problem["detail"].as_str()?);
+        Some(CommandError::new(problem["code"].as_str().unwrap_or(UNEXPECTED), detail))
     }
 }
 
@@ -76,46 +76,57 @@ impl NodeApi {
     }
 
     pub(crate) async fn send(&mut self, call: &Call) -> Result<Response, CommandError> {
-        let answer = self.client.send(call).await;
-        let answer = answer.map(|answer| Response { at: self.at.clone(), answer });
+        let at = self.at.clone();
+        let error = match self.client.send(call).await {
+            Ok(answer) => return Ok(Response { at, answer }),
+            Err(error) => error,
+        };
         // Without a connection the request was not executed.
         let is_unsent =
-            matches!(answer, Err(RequestError::NotConnected(_) | RequestError::InvalidRequest(_)));
-        let code = if is_unsent { "unreachable" } else { "no-response" };
-        let answer = answer.map_err(|error| match error {
+            matches!(error, RequestError::NotConnected(_) | RequestError::InvalidRequest(_));
+        let why = match error {
             RequestError::NotConnected(error) if error.to_string().contains(NO_TLS) => {
-                format!("{}: the server there does not use TLS; use http:// in place of https://", self.at)
+                format!("{at}: the server there does not use TLS; use http:// in place of https://")
             }
             // A failed handshake.
-            RequestError::NotConnected(error) if error.kind() == io::ErrorKind::InvalidData => format!(
-                "{}: {error}; check that the node serves HTTPS, and set SSL_CERT_FILE to the file of its CA",
-                self.at
-            ),
-            RequestError::NotConnected(_) => {
+            RequestError::NotConnected(error) if error.kind() == io::ErrorKind::InvalidData => {
                 format!(
-                    "{}: {error}; start a node there, or set --at to the address of a running one",
-                    self.at
+                    "{at}: {error}; check that the node serves HTTPS, and set SSL_CERT_FILE to the file of its CA"
                 )
             }
-            error => format!("{}: {error}", self.at),
-        });
-        answer.map_err(|why| CommandError::new(code, why))
+            RequestError::NotConnected(_) => {
+                format!(
+                    "{at}: {error}; start a node there, or set --at to the address of a running one"
+                )
+            }
+            error => format!("{at}: {error}"),
+        };
+        Err(CommandError::new(if is_unsent { "unreachable" } else { "no-response" }, why))
     }
 
-    /// Sends `call` with the admin token of the node, which [`token_for`] finds from `dir`. A rejected token is
-    /// an error.
-    pub(crate) async fn send_as_operator(
-        &mut self,
-        call: Call,
-        dir: &Path,
-    ) -> Result<Response, CommandError> {
-        let (token, source) = token_for(self, dir).await?;
+    /// Sends `call` with the admin token of the node. A rejected token is an error.
+    pub(crate) async fn send_as_operator(&mut self, call: Call) -> Result<Response, CommandError> {
+        let (token, source) = token_for(self).await?;
         let answer = self.send(&call.header("authorization", format!("Bearer {token}"))).await?;
         if answer.status == StatusCode::UNAUTHORIZED {
             let why = format!("{}: {}\n{}", self.at, rejection(&answer), source.advice());
             return Err(CommandError::new("unauthorized", why));
         }
         Ok(answer)
+    }
+
+    /// Sends `call` with the admin token. A response without `status` is an error.
+    pub(crate) async fn request(
+        &mut self,
+        call: Call,
+        status: StatusCode,
+    ) -> Result<Response, CommandError> {
+        expect(self.send_as_operator(call).await?, status)
+    }
+
+    pub(crate) async fn get(&mut self, path: &str) -> Result<Value, CommandError> {
+        let answer = self.request(Call::get(path), StatusCode::OK).await?;
+        answer.json().ok_or_else(|| format!("cannot decode the response to GET {path}").into())
     }
 
     pub(crate) async fn status(&mut self) -> Result<Status, CommandError> {
@@ -130,19 +141,14 @@ impl NodeApi {
         if answer.status != StatusCode::UNAUTHORIZED {
             return Ok((answer, false));
         }
-        let dir = data_dirs().map_err(|error| error.to_string())?;
-        Ok((self.send_as_operator(call, &dir).await?, true))
+        Ok((self.send_as_operator(call).await?, true))
     }
 
     /// The name of the node, from a probe: it needs no credential.
     pub(crate) async fn name(&mut self) -> Result<String, CommandError> {
-        #[derive(Deserialize)]
-        struct Probe {
-            node: String,
-        }
         let answer = self.send(&Call::get("/livez")).await?;
-        match answer.json::<Probe>() {
-            Some(probe) => Ok(probe.node),
+        match answer.value()["node"].as_str() {
+            Some(node) => Ok(node.to_owned()),
             None if answer.status.is_success() => Err(CommandError::new(
                 "starting",
                 format!("{}: the node is starting; try again later", self.at),
@@ -217,15 +223,16 @@ async fn first_accepting(addresses: &[SocketAddr]) -> SocketAddr {
     addresses[0]
 }
 
-/// The admin token of the node `api`: from `ADMIN_TOKEN`, or from its data directory, which is `dir` or the
+/// The admin token of the node `api`: from `ADMIN_TOKEN`, or from its data directory, which is `DATA_DIR` or the
 /// subdirectory with its name.
-async fn token_for(api: &mut NodeApi, dir: &Path) -> Result<(String, TokenSource), CommandError> {
+async fn token_for(api: &mut NodeApi) -> Result<(String, TokenSource), CommandError> {
+    let dir = data_dirs().map_err(|error| CommandError::of(&error))?;
     if let Some(token) = operator_token()? {
         return Ok((token, TokenSource::Variable));
     }
     let mut path = dir.join(TOKEN_FILE);
     if !path.exists() {
-        path = directory_of(&api.name().await?, dir).join(TOKEN_FILE);
+        path = directory_of(&api.name().await?, &dir).join(TOKEN_FILE);
     }
     let token = read_text(&path).map_err(|error| {
         let why = format!(

@@ -1,21 +1,17 @@
-//! The requests that the commands for sagas, sends, schedules and leases share.
+//! The requests that the commands for a running cluster share.
 
 use std::error::Error;
 use std::fmt::Display;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use hyper::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::client::Call;
 use crate::data_dir::data_dirs;
-use crate::failure::CommandError;
-use crate::node::{NodeApi, Response, expect};
+use crate::node::NodeApi;
 use crate::output::{printable, quoted, table_of};
 use crate::{Done, Output};
 
@@ -27,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Target {
     /// The address of any node of the cluster.
     #[arg(long, global = true, default_value = "http://localhost:5001")]
-    at: String,
+    pub(crate) at: String,
     #[command(flatten)]
     pub(crate) output: Output,
 }
@@ -43,19 +39,6 @@ pub struct Paging {
     limit: u16,
 }
 
-/// A page of a list, as a node returns it.
-#[derive(Deserialize)]
-pub(crate) struct Page<T> {
-    pub(crate) items: Vec<T>,
-    pub(crate) next: Option<String>,
-}
-
-/// Sends requests with the admin token.
-pub(crate) struct Operator {
-    api: NodeApi,
-    data_dirs: PathBuf,
-}
-
 impl Paging {
     pub(crate) fn query(&self) -> String {
         format!("from={}&limit={}", encoded(self.from.as_deref().unwrap_or_default()), self.limit)
@@ -63,61 +46,42 @@ impl Paging {
 }
 
 impl Target {
-    /// The address as the operator wrote it.
-    pub(crate) fn at(&self) -> &str {
-        &self.at
-    }
-
-    pub(crate) async fn connect(&self) -> Result<Operator, Box<dyn Error>> {
+    pub(crate) async fn connect(&self) -> Result<NodeApi, Box<dyn Error>> {
         self.connect_with(TIMEOUT).await
     }
 
     /// As [`connect`](Self::connect), with another request timeout.
-    pub(crate) async fn connect_with(&self, timeout: Duration) -> Result<Operator, Box<dyn Error>> {
-        let api = NodeApi::new(&self.at, timeout).await?;
-        Ok(Operator { api, data_dirs: data_dirs()? })
+    pub(crate) async fn connect_with(&self, timeout: Duration) -> Result<NodeApi, Box<dyn Error>> {
+        // An invalid DATA_DIR fails the command before its first request.
+        data_dirs()?;
+        Ok(NodeApi::new(&self.at, timeout).await?)
     }
 
     /// Prints what is at `path`.
-    pub(crate) async fn show(&self, path: &str, text: impl FnOnce(&Value) -> String) -> Done {
+    pub(crate) async fn show(&self, path: &str, text: &dyn Fn(&Value) -> String) -> Done {
         let json = self.connect().await?.get(path).await?;
         self.output.write(&json, || text(&json))
     }
 
     /// Prints the page at `path`, whose items are `what`.
-    pub(crate) async fn list<const N: usize>(
-        &self,
-        path: &str,
-        what: &str,
-        columns: [&str; N],
-    ) -> Done {
-        let json: Value = self.connect().await?.get(path).await?;
-        let Page { items, next } = Page::deserialize(&json)?;
+    pub(crate) async fn list(&self, path: &str, what: &str, columns: &[&str]) -> Done {
+        let json = self.connect().await?.get(path).await?;
+        let items = json["items"].as_array().ok_or("the response has no list of items")?;
         self.output.write(&json, || {
             if items.is_empty() {
                 return format!("no {what}");
             }
-            let more =
-                next.map(|next| format!("\nThere are more: --from {}", quoted(&printable(&next))));
-            table_of(&items, columns) + more.as_deref().unwrap_or_default()
+            let more = json["next"]
+                .as_str()
+                .map(|next| format!("\nThere are more: --from {}", quoted(&printable(next))));
+            table_of(items, columns) + more.as_deref().unwrap_or_default()
         })
     }
 
     /// Requests a change, and prints `done` once it is recorded.
     pub(crate) async fn change(&self, call: Call, done: &str) -> Done {
-        expect(self.connect().await?.send(call).await?, StatusCode::NO_CONTENT)?;
+        self.connect().await?.request(call, StatusCode::NO_CONTENT).await?;
         self.output.write(&json!({ "recorded": 1 }), || printable(done))
-    }
-}
-
-impl Operator {
-    pub(crate) async fn send(&mut self, call: Call) -> Result<Response, CommandError> {
-        self.api.send_as_operator(call, &self.data_dirs).await
-    }
-
-    pub(crate) async fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, CommandError> {
-        let answer = expect(self.send(Call::get(path)).await?, StatusCode::OK)?;
-        answer.json().ok_or_else(|| format!("cannot decode the response to GET {path}").into())
     }
 }
 

@@ -1,4 +1,5 @@
 use std::error::Error;
+use std::fmt::Display;
 use std::io::{self, Write};
 
 use clap::{Args, ValueEnum};
@@ -36,10 +37,14 @@ impl Output {
     /// Writes `json` or `text` to standard output, depending on the format.
     pub(crate) fn write(self, json: &Value, text: impl FnOnce() -> String) -> Done {
         match self.format {
-            OutputFormat::Json => write_lines(&format!("{json:#}")),
+            OutputFormat::Json => write_json(json),
             OutputFormat::Text => write_lines(&text()),
         }
     }
+}
+
+fn write_json(json: &Value) -> Done {
+    write_lines(&format!("{json:#}"))
 }
 
 fn write_lines(text: &str) -> Done {
@@ -54,17 +59,22 @@ fn write_lines(text: &str) -> Done {
 }
 
 /// A table without borders.
-pub(crate) fn table<const N: usize>(head: [&str; N]) -> Table {
+pub(crate) fn table(head: &[&str]) -> Table {
     let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_header(head.to_vec());
+    table.load_style(presets::NOTHING).set_header(head);
     table
 }
 
+/// Compiled once, unlike `Table::add_row`.
+pub(crate) fn add_row(table: &mut Table, cells: &[&dyn Display]) {
+    table.add_row(cells);
+}
+
 /// A table of the fields `names` of each item.
-pub(crate) fn table_of<const N: usize>(items: &[Value], names: [&str; N]) -> String {
+pub(crate) fn table_of(items: &[Value], names: &[&str]) -> String {
     let mut table = table(names);
     for item in items {
-        table.add_row(cells(item, &names));
+        table.add_row(names.iter().map(|name| cell(&item[*name])));
     }
     table.to_string()
 }
@@ -75,8 +85,14 @@ pub(crate) fn lines_of(item: &Value, names: &[&str]) -> String {
     given.map(|name| format!("{name:<10} {}\n", cell(&item[*name]))).collect()
 }
 
-fn cells(item: &Value, names: &[&str]) -> Vec<String> {
-    names.iter().map(|name| cell(&item[*name])).collect()
+/// Empty if `list` is not an array.
+pub(crate) fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Empty if `value` is not a string.
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
 }
 
 fn cell(value: &Value) -> String {

@@ -12,6 +12,7 @@ use crate::client::Call;
 use crate::failure::CommandError;
 use crate::node::{base_url, expect};
 use crate::operator::{Target, encoded};
+use crate::output::text;
 use crate::{Done, Program};
 
 const PAGE: &str = "/cluster/dashboard/";
@@ -55,14 +56,13 @@ pub enum PassesCommand {
 
 pub(crate) async fn print_link(program: &Program, link: Link, target: &Target) -> Done {
     let mut node = target.connect().await?;
-    let about = node.send(Call::get("/cluster/whoami")).await?;
+    let about = node.send_as_operator(Call::get("/cluster/whoami")).await?;
     if about.status == StatusCode::NOT_FOUND {
         let why =
             "this node has no dashboard: it is of an earlier release, or has no operator routes";
         return Err(CommandError::new("no-route", why).into());
     }
-    let about: Value = expect(about, StatusCode::OK)?.json().unwrap_or_default();
-    if about["hasPage"] != true {
+    if expect(about, StatusCode::OK)?.value()["hasPage"] != true {
         let why = "this node does not serve the dashboard: `http.dashboard` is false, the program lacks the feature \
                    `dashboard` of `catga`, or one of its routes hides /cluster/dashboard/";
         return Err(CommandError::new("no-route", why).into());
@@ -71,17 +71,17 @@ pub(crate) async fn print_link(program: &Program, link: Link, target: &Target) -
     let name = name.or_else(|| ["USER", "USERNAME"].iter().find_map(|it| std::env::var(it).ok()));
     let (name, seconds) = (name.unwrap_or_default(), lifetime.as_secs());
     let path = format!("/cluster/passes?role={role}&seconds={seconds}&name={}", encoded(&name));
-    let created = expect(node.send(Call::post(path, &())).await?, StatusCode::CREATED)?;
+    let created = node.request(Call::post(path, &()), StatusCode::CREATED).await?;
     let mut pass: Value =
         created.json().filter(Value::is_object).ok_or("cannot decode the new pass")?;
-    let base = url.map_or_else(|| base_url(target.at()), Ok)?;
-    pass["link"] = format!("{base}{PAGE}#pass={}", text(&pass, "pass")).into();
+    let base = url.map_or_else(|| base_url(&target.at), Ok)?;
+    pass["link"] = format!("{base}{PAGE}#pass={}", text(&pass["pass"])).into();
     target.output.write(&pass, || describe(program, &pass))
 }
 
 fn describe(program: &Program, pass: &Value) -> String {
     let [link, name, role, end, id] =
-        ["link", "name", "role", "expiresAt", "id"].map(|field| text(pass, field));
+        ["link", "name", "role", "expiresAt", "id"].map(|field| text(&pass[field]));
     let local = match pass["isLocal"] == true {
         true => {
             "\nThe cluster cannot record the pass now, so it works only at this node, and ends with its process."
@@ -95,15 +95,11 @@ fn describe(program: &Program, pass: &Value) -> String {
     )
 }
 
-fn text<'a>(object: &'a Value, field: &str) -> &'a str {
-    object[field].as_str().unwrap_or_default()
-}
-
 pub(crate) async fn run(command: PassesCommand, target: &Target) -> Done {
     match command {
         PassesCommand::List => {
             let columns = ["id", "name", "role", "expiresAt", "isLocal"];
-            target.list("/cluster/passes", "passes", columns).await
+            target.list("/cluster/passes", "passes", &columns).await
         }
         PassesCommand::Revoke { id } => {
             let call = Call::delete(format!("/cluster/passes/{}", encoded(id.trim())));

@@ -1,17 +1,15 @@
 //! Erases personal data, and rotates its keys.
 
-use std::path::Path;
 use std::time::Duration;
 
 use clap::Subcommand;
 use hyper::StatusCode;
-use serde::Deserialize;
 use serde_json::json;
 
+use crate::Done;
 use crate::client::Call;
-use crate::node::{NodeApi, expect, rejection};
-use crate::operator::encoded;
-use crate::{Done, Output};
+use crate::node::rejection;
+use crate::operator::{Target, encoded};
 
 /// How long a node may take to answer. A rotation of a million keys takes about a minute.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -32,30 +30,19 @@ pub enum PeopleCommand {
     Rotate,
 }
 
-/// Runs `command` at the node `at`, whose token is in `data_dirs` or below it.
-pub(crate) async fn run(
-    command: PeopleCommand,
-    at: &str,
-    data_dirs: &Path,
-    output: Output,
-) -> Done {
-    let mut api = NodeApi::new(at, TIMEOUT).await?;
+pub(crate) async fn run(command: PeopleCommand, target: &Target) -> Done {
+    let (mut api, output) = (target.connect_with(TIMEOUT).await?, target.output);
     match command {
         PeopleCommand::Erase { person, reason } => {
             let (id, reason) = (encoded(&person), encoded(&reason));
             let call = Call::post(format!("/cluster/people/{id}/erase?reason={reason}"), &());
-            expect(api.send_as_operator(call, data_dirs).await?, StatusCode::NO_CONTENT)?;
+            api.request(call, StatusCode::NO_CONTENT).await?;
             output.write(&json!({ "erased": person }), || format!("{person} is erased"))
         }
         PeopleCommand::Rotate => {
-            #[derive(Deserialize)]
-            struct Rotated {
-                rotated: u64,
-            }
             let call = Call::post("/cluster/people/rotate", &());
-            let answer = api.send_as_operator(call, data_dirs).await?;
-            let rotated = answer.json::<Rotated>().filter(|_| answer.status == StatusCode::OK);
-            let Rotated { rotated } = rotated.ok_or_else(|| rejection(&answer))?;
+            let answer = api.request(call, StatusCode::OK).await?;
+            let rotated = answer.value()["rotated"].as_u64().ok_or_else(|| rejection(&answer))?;
             output.write(&json!({ "rotated": rotated }), || format!("{rotated} keys are rotated"))
         }
     }

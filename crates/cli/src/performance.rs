@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use hyper::StatusCode;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::Done;
 use crate::client::Call;
-use crate::node::expect;
 use crate::operator::{Target, encoded};
-use crate::output::{printable, table_of};
+use crate::output::{items, printable, table_of};
 
 /// The pause between two questions whether a profile has ended.
 const PROFILE_PAUSE: Duration = Duration::from_millis(500);
@@ -41,12 +40,12 @@ pub enum PerformanceCommand {
 
 pub(crate) async fn run(command: PerformanceCommand, target: &Target) -> Done {
     match command {
-        PerformanceCommand::Advice => target.show("/cluster/advice", advice).await,
+        PerformanceCommand::Advice => target.show("/cluster/advice", &advice).await,
         PerformanceCommand::Slow { message, limit } => {
             let message = encoded(message.as_deref().unwrap_or_default()).to_string();
-            target.show(&format!("/cluster/slow?limit={limit}&message={message}"), slow).await
+            target.show(&format!("/cluster/slow?limit={limit}&message={message}"), &slow).await
         }
-        PerformanceCommand::HotStreams => target.show("/cluster/hot-streams", hot_streams).await,
+        PerformanceCommand::HotStreams => target.show("/cluster/hot-streams", &hot_streams).await,
         PerformanceCommand::Profile { seconds } => profile(seconds, target).await,
     }
 }
@@ -62,38 +61,34 @@ fn advice(json: &Value) -> String {
 fn slow(json: &Value) -> String {
     let slow = ["node", "message", "durationMs", "position", "traceId"];
     let failed = ["node", "message", "durationMs", "fault", "error"];
-    let slow = table(&json["slow"], "slow commands", slow);
-    with_missing(json, format!("{slow}\n\n{}", table(&json["failed"], "failed commands", failed)))
+    let slow = table(&json["slow"], "slow commands", &slow);
+    with_missing(json, format!("{slow}\n\n{}", table(&json["failed"], "failed commands", &failed)))
 }
 
 fn hot_streams(json: &Value) -> String {
     let columns = ["name", "commands", "waitedMs", "conflicts"];
-    with_missing(json, table(&json["items"], "hot streams", columns))
+    with_missing(json, table(&json["items"], "hot streams", &columns))
 }
 
 async fn profile(seconds: u64, target: &Target) -> Done {
     let mut operator = target.connect().await?;
-    let start = Call::post(format!("/cluster/profile?seconds={seconds}"), &json!({}));
-    expect(operator.send(start).await?, StatusCode::ACCEPTED)?;
+    let start = Call::post_encoded(format!("/cluster/profile?seconds={seconds}"), "{}");
+    operator.request(start, StatusCode::ACCEPTED).await?;
     // Asking keeps the connection open.
     let json = loop {
         tokio::time::sleep(PROFILE_PAUSE).await;
-        let json: Value = operator.get("/cluster/profile").await?;
+        let json = operator.get("/cluster/profile").await?;
         if json["profile"]["isRunning"] != true {
             break json;
         }
     };
     let columns =
         ["node", "kind", "name", "calls", "busyMs", "waitingMs", "longPolls", "longestMs"];
-    let text = || with_missing(&json, table(&json["profile"]["frames"], "calls", columns));
+    let text = || with_missing(&json, table(&json["profile"]["frames"], "calls", &columns));
     target.output.write(&json, text)
 }
 
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn table<const N: usize>(list: &Value, what: &str, columns: [&str; N]) -> String {
+fn table(list: &Value, what: &str, columns: &[&str]) -> String {
     match items(list) {
         [] => format!("no {what}"),
         items => format!("{what}:\n{}", table_of(items, columns)),
@@ -103,6 +98,6 @@ fn table<const N: usize>(list: &Value, what: &str, columns: [&str; N]) -> String
 fn with_missing(json: &Value, text: String) -> String {
     match items(&json["missing"]) {
         [] => text,
-        _ => format!("{text}\n\n{}", table(&json["missing"], "missing nodes", ["node", "reason"])),
+        _ => format!("{text}\n\n{}", table(&json["missing"], "missing nodes", &["node", "reason"])),
     }
 }

@@ -55,15 +55,7 @@ impl Program {
     /// let program = catga_cli::Program::new("shop", "shop");
     /// ```
     pub fn new(name: impl Into<String>, cluster: impl Into<String>) -> Self {
-        let cluster = Some(cluster.into());
-        Self {
-            name: name.into(),
-            cluster,
-            readers: None,
-            rehearser: None,
-            loader: None,
-            command: Arguments::command(),
-        }
+        Self { name: name.into(), cluster: Some(cluster.into()), ..Self::from_env() }
     }
 
     /// The current program. The id of its cluster is `CLUSTER_ID` (`catga`), as for

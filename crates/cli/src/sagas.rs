@@ -11,15 +11,15 @@ use catga::tools::Which;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use hyper::StatusCode;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use self::tables::{groups, list, status};
 use crate::client::Call;
 use crate::data_dir::data_dir;
 use crate::failure::CommandError;
-use crate::node::{expect, rejection};
-use crate::operator::{Operator, Page, Paging, Target, encoded};
+use crate::node::{NodeApi, expect, rejection};
+use crate::operator::{Paging, Target, encoded};
+use crate::output::items;
 use crate::{Done, Program, incident, rehearsal};
 
 /// The commands for sagas.
@@ -111,7 +111,7 @@ pub enum SagasCommand {
 }
 
 /// One saga.
-#[derive(Debug, Args, Deserialize)]
+#[derive(Debug, Args)]
 pub struct SagaName {
     /// The name of its command, such as `order.place`.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
@@ -124,14 +124,12 @@ pub struct SagaName {
 }
 
 /// One saga that is to be changed.
-#[derive(Debug, Args, Deserialize)]
+#[derive(Debug, Args)]
 pub struct SeenSaga {
     #[command(flatten)]
-    #[serde(flatten)]
     name: SagaName,
     /// Do nothing unless the saga still has this version, which `status` shows.
     #[arg(long = "version", value_name = "NUMBER")]
-    #[serde(rename = "version")]
     seen: Option<u64>,
 }
 
@@ -186,7 +184,7 @@ pub(crate) async fn run(program: &Program, command: SagasCommand, target: &Targe
             let group = parameter("cause", cause);
             let path = format!("/cluster/sagas?{}{}{group}", paging.query(), filter.query());
             let state = filter.state.as_deref().unwrap_or("open");
-            let page: Value = target.connect().await?.get(&path).await?;
+            let page = target.connect().await?.get(&path).await?;
             filter.check_command(&page["items"], target).await?;
             // A mistyped id would look like good news.
             let within = if cause.is_some() { " in this group (see `sagas groups`)" } else { "" };
@@ -194,14 +192,14 @@ pub(crate) async fn run(program: &Program, command: SagasCommand, target: &Targe
         }
         SagasCommand::Groups(filter) => {
             let path = format!("/cluster/sagas?group=cause{}", filter.query());
-            let mut found: Value = target.connect().await?.get(&path).await?;
+            let mut found = target.connect().await?.get(&path).await?;
             filter.check_command(&found["groups"], target).await?;
             if let Some(prefix) = &filter.key {
                 group_id::narrow(&mut found, prefix);
             }
             target.output.write(&found, || groups(&found))
         }
-        SagasCommand::Status(saga) => target.show(&saga.path(""), status).await,
+        SagasCommand::Status(saga) => target.show(&saga.path(""), &status).await,
         SagasCommand::Cancel { sagas, reason } => {
             sagas.repair("cancel", Some(&reason), target).await
         }
@@ -239,9 +237,8 @@ impl SagaSearch {
         let is_empty = found.as_array().is_some_and(Vec::is_empty);
         let Some(command) = self.command.as_deref().filter(|_| is_empty) else { return Ok(()) };
         // A node of an earlier release has no catalog.
-        let catalog: Value =
-            target.connect().await?.get("/cluster/catalog").await.unwrap_or_default();
-        let messages = catalog["messages"].as_array().map_or(&[][..], Vec::as_slice);
+        let catalog = target.connect().await?.get("/cluster/catalog").await.unwrap_or_default();
+        let messages = items(&catalog["messages"]);
         let sagas = messages.iter().filter(|it| it["handler"] == "saga");
         let sagas = Vec::from_iter(sagas.filter_map(|it| it["name"].as_str()));
         if sagas.is_empty() || messages.iter().any(|it| it["name"] == command.trim()) {
@@ -272,6 +269,12 @@ impl SagaName {
 }
 
 impl SeenSaga {
+    fn listed(item: &Value) -> Option<Self> {
+        let field = |name: &str| item[name].as_str().map(str::to_owned);
+        let (command, key, principal) = (field("command")?, field("key")?, field("principal"));
+        Some(Self { name: SagaName { command, key, principal }, seen: item["version"].as_u64() })
+    }
+
     fn path(&self, end: &str) -> String {
         self.name.path(end) + &parameter("version", self.seen.map(|it| it.to_string()).as_deref())
     }
@@ -329,7 +332,8 @@ impl Selection {
             let stopped = |why: CommandError| {
                 why.within(&format!("stopped at {saga}, after {recorded} of {count}"))
             };
-            let answer = node.send(saga.call(request, reason)).await.map_err(stopped)?;
+            let answer =
+                node.send_as_operator(saga.call(request, reason)).await.map_err(stopped)?;
             if answer.status == StatusCode::CONFLICT {
                 rejected.push(rejection(&answer).detail);
             } else {
@@ -349,7 +353,7 @@ impl Selection {
     }
 
     /// The sagas of all callers.
-    async fn selected(&self, node: &mut Operator) -> Result<Vec<SeenSaga>, CommandError> {
+    async fn selected(&self, node: &mut NodeApi) -> Result<Vec<SeenSaga>, CommandError> {
         let filter = match self.cause.as_deref().map(group_id::split) {
             Some((cause, prefix)) => {
                 let key = parameter("key", prefix.as_deref());
@@ -361,10 +365,14 @@ impl Selection {
         let (mut sagas, mut next) = (Vec::new(), Some(String::new()));
         while let Some(from) = next {
             let path = format!("/cluster/sagas?{filter}{seen}&from={}", encoded(&from));
-            let page: Page<SeenSaga> = node.get(&path).await?;
-            sagas
-                .extend(page.items.into_iter().filter(|it| it.name.command == self.command.trim()));
-            next = page.next;
+            let page = node.get(&path).await?;
+            let unreadable = || format!("cannot decode the response to GET {path}");
+            for item in page["items"].as_array().ok_or_else(unreadable)? {
+                if item["command"] == self.command.trim() {
+                    sagas.push(SeenSaga::listed(item).ok_or_else(unreadable)?);
+                }
+            }
+            next = page["next"].as_str().map(str::to_owned);
         }
         Ok(sagas)
     }

@@ -24,7 +24,7 @@ pub enum SchedulesCommand {
 pub(crate) async fn run(command: SchedulesCommand, target: &Target) -> Done {
     match command {
         SchedulesCommand::List => {
-            target.list("/cluster/schedules", "schedules", ["name", "cron", "last", "next"]).await
+            target.list("/cluster/schedules", "schedules", &["name", "cron", "last", "next"]).await
         }
         SchedulesCommand::Remove { name } => {
             let call = Call::delete(format!("/cluster/schedules/{}", encoded(&name)));

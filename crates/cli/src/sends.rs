@@ -58,11 +58,11 @@ pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
         SendsCommand::List { dead_letters, paging } => {
             let path = format!("/cluster/sends?deadLetters={dead_letters}&{}", paging.query());
             let what = if dead_letters { "dead letters" } else { "sends" };
-            target.list(&path, what, ["name", "command", "due", "attempts", "lastError"]).await
+            target.list(&path, what, &["name", "command", "due", "attempts", "lastError"]).await
         }
         SendsCommand::Show { name } => {
             let fields = ["name", "command", "payload", "due", "attempts", "lastError", "version"];
-            target.show(&path(&name), |send| lines_of(send, &fields)).await
+            target.show(&path(&name), &|send| lines_of(send, &fields)).await
         }
         SendsCommand::Retry { name, if_version } => {
             let call = Call::post(path(&name) + "/retry" + &query(if_version), &());

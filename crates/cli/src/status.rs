@@ -6,9 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::client::{Call, Client};
-use crate::data_dir::data_dirs;
 use crate::node::{NodeApi, rejection};
-use crate::output::table;
+use crate::output::{items, table, text};
 use crate::{Done, Output, operator_token};
 
 /// The timeout of [`Status::of`].
@@ -102,7 +101,7 @@ pub(crate) async fn show(at: &str, output: Output) -> Done {
     let (status, needs_token) = api.read_status().await?;
     let call = Call::get("/health");
     let mut health = match needs_token {
-        true => api.send_as_operator(call.clone(), &data_dirs()?).await?,
+        true => api.send_as_operator(call.clone()).await?,
         false => api.send(&call).await?,
     };
     // A server with callers may open its status, and still shows its findings only to operators.
@@ -111,7 +110,7 @@ pub(crate) async fn show(at: &str, output: Output) -> Done {
             .json::<Value>()
             .is_some_and(|it| it["status"] != "Healthy" && it["findings"].is_null())
     {
-        health = api.send_as_operator(call, &data_dirs()?).await.unwrap_or(health);
+        health = api.send_as_operator(call).await.unwrap_or(health);
     }
     // A node that is still starting returns an error instead.
     let read = status.json::<Value>().zip(status.json::<Status>());
@@ -119,17 +118,17 @@ pub(crate) async fn show(at: &str, output: Output) -> Done {
     let health: Value = health.json().ok_or_else(|| rejection(&health))?;
     let is_healthy = health["status"] != "Unhealthy";
     output.write(&json!({ "status": json, "health": health }), || {
-        let mut table = table(["node", &status.node_id]);
+        let mut table = table(&["node", &status.node_id]);
         let available = status.members.iter().filter(|member| member.status == "available").count();
         table.add_row(["address", at]);
-        table.add_row(["role", json["status"].as_str().unwrap_or_default()]);
+        table.add_row(["role", text(&json["status"])]);
         table.add_row(["leader", status.leader_id.as_deref().unwrap_or("none")]);
         table.add_row(["members", &format!("{available} of {} available", status.members.len())]);
         table.add_row(["position", &status.journal.position]);
         table.add_row(["engine version", &status.engine_version.to_string()]);
-        table.add_row(["health", health["status"].as_str().unwrap_or_default()]);
-        for reason in health["reasons"].as_array().into_iter().flatten() {
-            table.add_row(["", reason.as_str().unwrap_or_default()]);
+        table.add_row(["health", text(&health["status"])]);
+        for reason in items(&health["reasons"]) {
+            table.add_row(["", text(reason)]);
         }
         table.to_string()
     })?;

@@ -81,7 +81,7 @@ pub(crate) async fn run(command: SubscribersCommand, target: &Target) -> Done {
                 "pausedAt",
                 "error",
             ];
-            return target.list("/cluster/subscribers", "subscribers", columns).await;
+            return target.list("/cluster/subscribers", "subscribers", &columns).await;
         }
         SubscribersCommand::Resume(paused) => {
             (paused.call("resume"), format!("subscriber {} is resumed", paused.subscriber.name))

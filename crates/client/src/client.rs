@@ -98,10 +98,13 @@ impl Client {
     ///
     /// # Cancel safety
     /// Dropping the future closes the connection. The server may have received the request.
-    pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, Error> {
+    pub fn send(&self, request: Request<Bytes>) -> BoxFuture<'_, Result<Response<Bytes>, Error>> {
         let exchange = Box::pin(self.exchange(request.map(Full::new)));
-        let Some(limit) = self.timeout else { return exchange.await };
-        timeout(&*self.connector.host, limit, exchange).await.unwrap_or(Err(Error::TimedOut(limit)))
+        let Some(limit) = self.timeout else { return exchange };
+        Box::pin(async move {
+            let ended = timeout(&*self.connector.host, limit, exchange).await;
+            ended.unwrap_or(Err(Error::TimedOut(limit)))
+        })
     }
 
     async fn exchange(&self, mut request: Request<Full<Bytes>>) -> Result<Response<Bytes>, Error> {

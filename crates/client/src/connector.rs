@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_host::{BoxFuture, Connection, Host, timeout};
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
+use futures_util::future::select_all;
 use http::Uri;
 use hyper_util::client::legacy::connect::proxy::Tunnel;
 use hyper_util::rt::TokioIo;
@@ -173,15 +172,14 @@ impl Connector {
         if found.len() < 2 {
             return self.host.connect(address).await.and_then(keep_alive);
         }
-        let (mut untried, mut running) = (found.into_iter(), FuturesUnordered::new());
-        let mut last_error = io::Error::other("it has no address");
+        let (mut untried, mut running) = (found.into_iter(), Vec::new());
         loop {
             running.extend(untried.next().map(|address| self.host.connect(&address)));
-            match timeout(&*self.host, NEXT_ADDRESS_AFTER, running.next()).await {
-                Ok(Some(Ok(connection))) => return keep_alive(connection),
-                Ok(Some(Err(error))) => last_error = error,
-                Ok(None) => return Err(last_error),
-                Err(_) => {}
+            let first = timeout(&*self.host, NEXT_ADDRESS_AFTER, select_all(&mut running));
+            let Ok((opened, index, _)) = first.await else { continue };
+            drop(running.remove(index));
+            if opened.is_ok() || running.len() + untried.len() == 0 {
+                return opened.and_then(keep_alive);
             }
         }
     }

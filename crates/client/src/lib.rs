@@ -20,4 +20,5 @@ pub use connector::Connector;
 pub use error::Error;
 pub use http;
 pub use proxies::Proxies;
+pub use stream::handshake;
 pub use url::is_loopback;

@@ -11,6 +11,7 @@ use catga_host::{Environment, VariableError};
 use crate::Setting;
 
 pub(crate) const TIME: &str = "it must be a time with a unit up to hours, such as 500ms, 5s or 48h";
+pub(crate) const SWITCH: &str = "it must be true or false";
 pub(crate) const BYTES: &str = "it must be a number of bytes, such as 4096, 64KiB or 32MiB";
 
 /// Parses the variable with this name.
@@ -35,8 +36,8 @@ pub(crate) enum ValueKind {
 
 #[derive(Default)]
 pub(crate) struct Declaration {
-    pub(crate) path: String,
-    pub(crate) variable: String,
+    pub(crate) path: &'static str,
+    pub(crate) variable: &'static str,
     #[cfg_attr(not(feature = "loader"), allow(dead_code, reason = "it has the loader's rules"))]
     pub(crate) kind: ValueKind,
     /// Empty if there is no default, or if it depends on other settings.
@@ -56,8 +57,8 @@ impl<T: Clone> Kind<T> {
     }
 
     /// Names the variable, in place of `CATGA__SECTION__NAME`. A name without `__` is a short name.
-    pub(crate) fn variable(self, name: &str) -> Self {
-        Self(Declaration { variable: name.to_owned(), ..self.0 }, self.1)
+    pub(crate) fn variable(self, name: &'static str) -> Self {
+        Self(Declaration { variable: name, ..self.0 }, self.1)
     }
 
     pub(crate) fn default(self, default: &'static str) -> Self {
@@ -68,14 +69,25 @@ impl<T: Clone> Kind<T> {
         Self(Declaration { is_protection: true, ..self.0 }, self.1)
     }
 
-    /// Runs once in a process, so the declaration may leak.
-    pub(crate) fn declare(mut self, prefix: &str, name: &str, meaning: &'static str) -> Setting<T> {
-        let path = format!("{prefix}{}", name.trim_start_matches("r#"));
-        if self.0.variable.is_empty() {
-            self.0.variable = format!("CATGA__{}", path.replace('.', "__").to_uppercase());
-        }
-        Setting::unset(Box::leak(Box::new(Declaration { path, meaning, ..self.0 })), self.1)
+    #[inline(never)]
+    pub(crate) fn declare(self, prefix: &str, name: &str, meaning: &'static str) -> Setting<T> {
+        Setting::unset(self.0.complete(prefix, name, meaning), self.1)
     }
+}
+
+impl Declaration {
+    /// Runs once in a process, so the declaration may leak.
+    fn complete(mut self, prefix: &str, name: &str, meaning: &'static str) -> &'static Self {
+        let path = format!("{prefix}{}", name.trim_start_matches("r#")).leak();
+        if self.variable.is_empty() {
+            self.variable = format!("CATGA__{}", path.replace('.', "__").to_uppercase()).leak();
+        }
+        Box::leak(Box::new(Self { path, meaning, ..self }))
+    }
+}
+
+pub(crate) fn one_variable(name: &str, value: &str) -> Environment {
+    Environment::from_iter([(name, value)])
 }
 
 pub(crate) fn text() -> Kind<String> {
@@ -159,14 +171,15 @@ pub(crate) fn connection() -> Kind<String> {
 }
 
 pub(crate) fn switch() -> Kind<bool> {
-    Kind::new(ValueKind::Text, |from, name| {
-        let parse = |text: &str| match &*text.to_ascii_lowercase() {
-            "true" | "on" | "yes" | "1" => Some(true),
-            "false" | "off" | "no" | "0" => Some(false),
-            _ => None,
-        };
-        parsed(from, name, parse, "it must be true or false")
-    })
+    Kind::new(ValueKind::Text, |from, name| parsed(from, name, parse_switch, SWITCH))
+}
+
+pub(crate) fn parse_switch(text: &str) -> Option<bool> {
+    match &*text.to_ascii_lowercase() {
+        "true" | "on" | "yes" | "1" => Some(true),
+        "false" | "off" | "no" | "0" => Some(false),
+        _ => None,
+    }
 }
 
 /// A URL with the place of a trace id.
@@ -184,11 +197,14 @@ pub(crate) fn links() -> Kind<BTreeMap<String, String>> {
     Kind::new(ValueKind::List, |from, name| {
         let expected =
             "each link must be NAME=URL, such as bank=https://bank.example/cluster/dashboard/";
-        let parse = |link: String| match link.split_once('=') {
-            Some((to, url)) if !to.is_empty() && is_web_url(url) => Ok((to.into(), url.into())),
-            _ => Err(VariableError { name, value: link, expected }),
-        };
-        from.list(name)?.into_iter().map(parse).collect::<Result<_, _>>().map(Some)
+        let mut links = BTreeMap::new();
+        for link in from.list(name)? {
+            match link.split_once('=').filter(|(to, url)| !to.is_empty() && is_web_url(url)) {
+                Some((to, url)) => links.insert(to.to_owned(), url.to_owned()),
+                None => return Err(VariableError { name, value: link, expected }),
+            };
+        }
+        Ok(Some(links))
     })
 }
 
@@ -235,7 +251,7 @@ fn parsed<T>(
 
 /// Parses a duration with units, such as `500ms` or `1m 30s`. A bare number other than 0 returns None.
 pub fn parse_duration(text: &str) -> Option<Duration> {
-    let time = Environment::from_iter([("", text)]).duration("", TIME).ok()??;
+    let time = one_variable("", text).duration("", TIME).ok()??;
     (time.is_zero() || text.contains(char::is_alphabetic)).then_some(time)
 }
 

@@ -9,10 +9,11 @@ use serde::de::DeserializeOwned;
 
 use crate::entry::{SettingKey, SourceEntry, Value};
 use crate::file::FileContents;
+use crate::kind::one_variable;
 use crate::reader::SettingReader;
-use crate::setting::Source;
+use crate::setting::Loadable;
 use crate::variables::{self, Variables};
-use crate::{Config, ConfigError, Origin, SETTINGS, Setting, file, section};
+use crate::{Config, ConfigError, Origin, SETTINGS, file, section};
 
 /// The file that is read if it exists, in the working directory.
 const DEFAULT_FILE: &str = "catga.toml";
@@ -30,7 +31,7 @@ pub struct Loader {
     file: Option<PathBuf>,
     text: Option<String>,
     /// None for the process environment.
-    variables: Option<Variables>,
+    variables: Option<Vec<(String, OsString)>>,
     allows_other_sections: bool,
 }
 
@@ -83,15 +84,19 @@ impl Loader {
     /// When a file cannot be read, a name is unknown, a value is invalid, or one source gives a setting two values.
     /// All errors are reported together, unless the TOML file cannot be read or parsed.
     pub fn load(&self) -> Result<Config, ConfigError> {
-        let variables = self.variables.clone().unwrap_or_else(of_process);
+        let mut effective = self.variables.clone().unwrap_or_else(of_process);
+        // `collect` would compile a sort.
+        let mut variables = Variables::new();
+        variables.extend(effective.clone());
         let own: Vec<_> = self.sections.iter().map(|(key, _)| key.clone()).collect();
         let paths = SETTINGS.all().into_iter().filter(|setting| setting.path().contains('.'));
         let sections: Vec<_> =
             paths.map(|it| SettingKey::parse(it.path()).root()).chain(own.clone()).collect();
 
         // Fails early: without the file, all its values would be reported as missing.
-        let (file, FileContents { mut entries, empty_tables }) =
-            self.read_file(&variables).map_err(|fault| ConfigError { faults: vec![fault] })?;
+        let (file, FileContents { mut entries, empty_tables }) = self
+            .read_file(&Environment::from_iter(effective.clone()))
+            .map_err(|fault| ConfigError { faults: vec![fault] })?;
         let mut faults = Vec::new();
         entries.extend(self.values.iter().cloned());
         entries.extend(variables::entries(&variables, &sections, &mut faults));
@@ -104,8 +109,8 @@ impl Loader {
         }
 
         let mut reader = SettingReader { faults, ..SettingReader::new(&entries) };
-        let (mut framework, mut effective) = (SETTINGS.clone(), variables.clone());
-        framework.load(&mut AllSources { reader: &mut reader, variables: &mut effective });
+        let mut framework = SETTINGS.clone();
+        framework.load(&mut |setting| load_setting(setting, &mut reader, &mut effective));
         for (key, check) in &self.sections {
             warnings.extend(check(&mut reader, key));
         }
@@ -115,15 +120,17 @@ impl Loader {
         if !faults.is_empty() {
             return Err(ConfigError { faults });
         }
-        let (framework, variables) = (Arc::new(framework), effective.into_iter().collect());
+        let (framework, variables) = (Arc::new(framework), Environment::from_iter(effective));
         Ok(Config { file, entries, sections: own, framework, variables, listing, warnings })
     }
 
-    fn read_file(&self, variables: &Variables) -> Result<(Option<PathBuf>, FileContents), String> {
+    fn read_file(
+        &self,
+        variables: &Environment,
+    ) -> Result<(Option<PathBuf>, FileContents), String> {
         if let Some(text) = &self.text {
             return Ok((None, file::parse(DEFAULT_FILE.as_ref(), text)?));
         }
-        let variables = Environment::from_iter(variables.clone());
         // An error, because the intended file may configure authentication.
         if variables.contains("CATGA_CONFIG") && !variables.is_set("CATGA_CONFIG") {
             return Err("CATGA_CONFIG is blank; name the file of settings, or unset it".to_owned());
@@ -141,30 +148,23 @@ impl Loader {
     }
 }
 
-/// Gives each setting the value of the highest source, and leaves only that value in `variables`.
-struct AllSources<'r, 'a> {
-    reader: &'r mut SettingReader<'a>,
-    variables: &'r mut Variables,
-}
-
-impl Source for AllSources<'_, '_> {
-    fn load<T: Clone>(&mut self, setting: &mut Setting<T>) {
-        // The origin is stored under the path. A path without a dot could collide with a variable of the program.
-        let (name, path) = (setting.variable(), Some(setting.path()).filter(|it| it.contains('.')));
-        self.variables.remove(name);
-        if let Some(path) = path {
-            self.variables.remove(path);
-        }
-        let Some(found) = self.reader.setting(setting.declaration) else { return };
-        let (text, origin) = (found.entry.value.text(), &found.entry.origin);
-        setting.set(&Environment::from_iter([(name, &text)]), origin.clone());
-        if let Err(error) = setting.get() {
-            self.reader.invalid(&found, error.expected);
-        }
-        self.variables.insert(name.to_owned(), text.into());
-        if let Some(path) = path {
-            self.variables.insert(path.to_owned(), origin.to_string().into());
-        }
+/// Gives `setting` the value of the highest source, and leaves only that value in `variables`.
+fn load_setting(
+    setting: &mut dyn Loadable,
+    reader: &mut SettingReader<'_>,
+    variables: &mut Vec<(String, OsString)>,
+) {
+    // The origin is stored under the path. A path without a dot could collide with a variable of the program.
+    let (name, path) = (setting.variable(), Some(setting.path()).filter(|it| it.contains('.')));
+    variables.retain(|(other, _)| other != name && Some(other.as_str()) != path);
+    let Some(found) = reader.setting(setting.declaration) else { return };
+    let (text, origin) = (found.entry.value.text(), &found.entry.origin);
+    if let Some(expected) = setting.set(&one_variable(name, &text), origin.clone()) {
+        reader.invalid(&found, expected);
+    }
+    variables.push((name.to_owned(), text.into()));
+    if let Some(path) = path {
+        variables.push((path.to_owned(), origin.to_string().into()));
     }
 }
 
@@ -213,7 +213,7 @@ pub(crate) fn misnamed_file(dir: &Path) -> Option<String> {
     Some(format!("the file {name} is not read; settings are in TOML, in {DEFAULT_FILE}"))
 }
 
-fn of_process() -> Variables {
+fn of_process() -> Vec<(String, OsString)> {
     std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value)).collect()
 }
 

@@ -35,7 +35,7 @@ impl<'a> SettingReader<'a> {
 
     /// Returns the value of a framework setting, if it follows the rules of its kind.
     pub(crate) fn setting(&mut self, setting: &Declaration) -> Option<FoundValue> {
-        let (key, kind) = (SettingKey::parse(&setting.path), setting.kind);
+        let (key, kind) = (SettingKey::parse(setting.path), setting.kind);
         let rules = LookupRules {
             is_secret: kind.is_secret(),
             may_be_file: kind.is_secret(),
@@ -74,8 +74,10 @@ impl<'a> SettingReader<'a> {
             true => rules.keeps_blank || !entry.is_blank_variable(),
             false => is_file(entry) && !entry.is_blank_variable(),
         };
-        let mut all: Vec<_> = self.entries.iter().filter(counts).collect();
-        all.sort_by_key(|entry| std::cmp::Reverse(entry.origin.rank()));
+        let mut all = Vec::<&SourceEntry>::new();
+        for entry in self.entries.iter().filter(counts) {
+            all.insert(all.partition_point(|it| it.origin.rank() >= entry.origin.rank()), entry);
+        }
         let (first, others) = all.split_first()?;
         let (rivals, overridden): (Vec<&SourceEntry>, _) =
             others.iter().copied().partition(|other| other.origin.rank() == first.origin.rank());

@@ -97,28 +97,30 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
         mut self,
         deserialize: impl FnOnce(&mut Self) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let result = deserialize(&mut self);
-        if let Err(Error::Mistyped { address, wanted, .. }) = &result {
+        deserialize(&mut self).map_err(|error| self.report(&error))
+    }
+
+    fn report(&mut self, error: &Error) -> Error {
+        if let Error::Mistyped { address, wanted, .. } = error {
             self.reader.untyped.learn(*address, *wanted);
         }
         let key = &self.key;
-        match (&result, &self.found) {
-            (Ok(_), _) => return result,
-            (Err(Error::Reported), _) => {}
-            (Err(Error::Missing(field)), _) => {
+        match (error, &self.found) {
+            (Error::Reported, _) => {}
+            (Error::Missing(field), _) => {
                 let key = key.child(field);
                 let variable = key.variable();
                 let fault = format!("`{key}` is not set; set it in the file, or as {variable}");
                 self.reader.faults.push(fault);
             }
             // The messages of serde and of the program may quote the value.
-            (Err(Error::Invalid(_) | Error::Mistyped { .. }), Some(found)) if found.is_hidden => {
+            (Error::Invalid(_) | Error::Mistyped { .. }, Some(found)) if found.is_hidden => {
                 self.reader.invalid(found, "its type does not accept it");
             }
-            (Err(Error::Invalid(why) | Error::Mistyped { why, .. }), Some(found)) => {
+            (Error::Invalid(why) | Error::Mistyped { why, .. }, Some(found)) => {
                 self.reader.invalid(found, why);
             }
-            (Err(Error::Invalid(why) | Error::Mistyped { why, .. }), None) => {
+            (Error::Invalid(why) | Error::Mistyped { why, .. }, None) => {
                 let mut listed = self.reader.listing.iter();
                 let has_secret =
                     listed.any(|it| it.is_hidden() && SettingKey::parse(&it.path).is_in(key));
@@ -126,7 +128,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
                 self.reader.faults.push(format!("`{key}` is invalid: {why}"));
             }
         }
-        Err(Error::Reported)
+        Error::Reported
     }
 
     /// True if a source has a value for exactly this key.

@@ -6,7 +6,7 @@ use std::ops::Deref;
 use catga_host::{Environment, VariableError};
 
 use crate::Origin;
-use crate::kind::{Declaration, Parse};
+use crate::kind::{Declaration, Parse, one_variable};
 
 /// A setting with its parsed value.
 ///
@@ -28,31 +28,23 @@ pub struct AnySetting {
     is_set: bool,
 }
 
-/// Gives each setting its value.
-pub(crate) trait Source {
-    fn load<T: Clone>(&mut self, setting: &mut Setting<T>);
+/// A setting of any type, so that each source is compiled once.
+pub(crate) trait Loadable: Deref<Target = AnySetting> {
+    /// Parses the variable of this setting. Returns what is wrong with it, if it is invalid.
+    fn set(&mut self, variables: &Environment, origin: Origin) -> Option<&'static str>;
 }
 
-impl Source for &Environment {
-    fn load<T: Clone>(&mut self, setting: &mut Setting<T>) {
-        if self.contains(setting.variable()) {
-            let origin = Origin::stored(self, setting.path());
-            setting
-                .set(self, origin.unwrap_or_else(|| Origin::Variable(setting.variable().into())));
-        }
+/// Gives `setting` the value of its variable, if there is one.
+pub(crate) fn load_variable(setting: &mut dyn Loadable, variables: &Environment) {
+    let name = setting.variable();
+    if variables.contains(name) {
+        let origin = Origin::stored(variables, setting.path());
+        setting.set(variables, origin.unwrap_or_else(|| Origin::Variable(name.into())));
     }
 }
 
-impl<T: Clone> Setting<T> {
-    pub(crate) fn unset(declaration: &'static Declaration, parse: Parse<T>) -> Self {
-        let default = Environment::from_iter([(&declaration.variable, declaration.default)]);
-        let built_in = parse(&default, &declaration.variable).ok().flatten();
-        let any = AnySetting { declaration, origin: None, is_set: false };
-        Self { any, parse, built_in, value: Ok(None) }
-    }
-
-    /// Parses the variable of this setting.
-    pub(crate) fn set(&mut self, variables: &Environment, origin: Origin) {
+impl<T> Loadable for Setting<T> {
+    fn set(&mut self, variables: &Environment, origin: Origin) -> Option<&'static str> {
         (self.any.origin, self.any.is_set) = (Some(origin), variables.is_set(self.variable()));
         self.value = match self.declaration.is_protection && !self.is_set {
             true => {
@@ -60,6 +52,16 @@ impl<T: Clone> Setting<T> {
             }
             false => (self.parse)(variables, self.variable()),
         };
+        if let Err(error) = &self.value { Some(error.expected) } else { None }
+    }
+}
+
+impl<T: Clone> Setting<T> {
+    pub(crate) fn unset(declaration: &'static Declaration, parse: Parse<T>) -> Self {
+        let default = one_variable(declaration.variable, declaration.default);
+        let built_in = parse(&default, declaration.variable).unwrap_or(None);
+        let any = AnySetting { declaration, origin: None, is_set: false };
+        Self { any, parse, built_in, value: Ok(None) }
     }
 
     /// The value; none if no source sets it.
@@ -101,12 +103,12 @@ impl<T: Clone> Setting<T> {
 impl AnySetting {
     /// Its path, such as `http.port`.
     pub fn path(&self) -> &'static str {
-        &self.declaration.path
+        self.declaration.path
     }
 
     /// Its name in `Config::variables`, such as `PORT`.
     pub fn variable(&self) -> &'static str {
-        &self.declaration.variable
+        self.declaration.variable
     }
 
     /// The source that sets it, also to a blank value.

@@ -206,7 +206,7 @@ fn row_of_manual(setting: &AnySetting) -> String {
         ValueKind::Secret | ValueKind::Connection => "secret",
     };
     let blank = if it.is_protection || it.kind == ValueKind::Secret { ", never blank" } else { "" };
-    let variable = code(if it.variable.starts_with("CATGA__") { "" } else { &it.variable });
+    let variable = code(if it.variable.starts_with("CATGA__") { "" } else { it.variable });
     format!(
         "| `{}` | {variable} | {kind}{blank} | {} | {} |\n",
         it.path,

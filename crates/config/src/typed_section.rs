@@ -21,23 +21,23 @@ macro_rules! sections {
                 }
             }
 
-            pub(crate) fn load(&mut self, source: &mut impl crate::setting::Source) {
-                $(source.load(&mut self.$field);)*
+            pub(crate) fn load(&mut self, source: &mut dyn FnMut(&mut dyn crate::setting::Loadable)) {
+                $(source(&mut self.$field);)*
                 $(self.$inner.load(source);)*
             }
 
             /// Returns this section with the values of `variables`. It reads only the variable of each setting, such
             /// as `PORT`, and no file.
             #[must_use]
-            pub fn read(&self, mut variables: &catga_host::Environment) -> Self {
+            pub fn read(&self, variables: &catga_host::Environment) -> Self {
                 let mut section = self.clone();
-                section.load(&mut variables);
+                section.load(&mut |setting| crate::setting::load_variable(setting, variables));
                 section
             }
 
             /// The settings of this section and of its inner sections.
             pub fn all(&self) -> Vec<&crate::AnySetting> {
-                [$(vec![&*self.$field],)* $(self.$inner.all(),)*].concat()
+                [vec![$(&*self.$field),*], $(self.$inner.all(),)*].concat()
             }
         }
     )*};

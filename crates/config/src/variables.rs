@@ -54,37 +54,25 @@ pub(crate) fn entries(
 
 /// Returns a warning for each variable that resembles `CATGA_CONFIG`, unless `CATGA_CONFIG` is set.
 pub(crate) fn misspellings_of_config(variables: &Variables) -> Vec<String> {
-    let is_near = |name: &&String| {
-        let name = folded_name(name);
+    misspellings(variables, CONFIG, "name the file of settings", |name| {
         let stem = ["file", "path", "toml"].iter().find_map(|end| name.strip_suffix(end));
         // `CARGO_CONFIG` has a distance of 2.
         let distance_max = if name.starts_with("catga") { 2 } else { 1 };
-        strsim::osa_distance(stem.unwrap_or(&name), "catgaconfig") <= distance_max
-    };
-    let warning = |name: &String| {
-        let name = name.escape_default();
-        format!("the variable {name} has no effect; to name the file of settings, set {CONFIG}")
-    };
-    match variables.contains_key(CONFIG) {
-        true => Vec::new(),
-        false => variables.keys().filter(is_near).map(warning).collect(),
-    }
+        strsim::osa_distance(stem.unwrap_or(name), "catgaconfig") <= distance_max
+    })
 }
 
 /// Returns a warning for each variable that resembles `CATGA_HOLD_JOBS`, unless that is set.
 pub(crate) fn misspellings_of_hold(variables: &Variables) -> Vec<String> {
-    let is_near = |name: &&String| {
-        strsim::osa_distance(folded_name(name).trim_start_matches("catga"), "holdjobs") <= 1
-    };
-    let warning = |name: &String| {
-        format!("the variable {} has no effect; to hold jobs, set {HOLD}", name.escape_default())
-    };
-    variables
-        .keys()
-        .filter(|_| !variables.contains_key(HOLD))
-        .filter(is_near)
-        .map(warning)
-        .collect()
+    let is_near =
+        |name: &str| strsim::osa_distance(name.trim_start_matches("catga"), "holdjobs") <= 1;
+    misspellings(variables, HOLD, "hold jobs", is_near)
+}
+
+fn misspellings(all: &Variables, right: &str, aim: &str, is_near: fn(&str) -> bool) -> Vec<String> {
+    let wrong = all.keys().filter(|name| !all.contains_key(right) && is_near(&folded_name(name)));
+    let warning = |name| format!("the variable {name} has no effect; to {aim}, set {right}");
+    wrong.map(|name| warning(name.escape_default())).collect()
 }
 
 /// Returns a warning for each variable that is not read, and resembles that of a `known` setting which no other

@@ -92,8 +92,9 @@ impl Callee {
     pub(super) async fn contract(&self) -> Result<Value, CommandError> {
         let request = CallRequest { name: "catga.contract".to_owned(), ..CallRequest::default() };
         let reply = self.call(request).await.map_err(|failed| failed.error)?;
-        let contract =
-            serde_json::from_str(&reply).ok().filter(|it: &Value| it["messages"].is_array());
+        let contract = serde_json::from_slice(reply.as_bytes())
+            .ok()
+            .filter(|it: &Value| it["messages"].is_array());
         contract.ok_or_else(|| self.unexpected(200).error)
     }
 

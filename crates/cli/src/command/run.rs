@@ -5,14 +5,15 @@ use std::process::ExitCode;
 
 use super::Command;
 use crate::config::{self, ConfigCommand};
-use crate::data_dir::{data_dir, data_dirs};
+use crate::data_dir::data_dir;
 use crate::events::{self, EventsCommand};
 use crate::letters::{self, LettersCommand};
 use crate::members::{self, MembersCommand};
+use crate::operator::Target;
 use crate::passes::{self, PassesCommand};
 use crate::{
     Done, Output, Program, applications, backups, call, certificates, enroll, history, inspect,
-    join_token, keys, leases, people, performance, sagas, schedules, sends, status, subscribers,
+    join_token, keys, people, performance, sagas, schedules, sends, status, subscribers,
 };
 
 impl Command {
@@ -76,7 +77,7 @@ impl Command {
             Self::Config { command } => config::run(program, command),
             Self::Members { at, output, command } => {
                 let command = command.unwrap_or(MembersCommand::List);
-                members::run(program, command, &at, &data_dirs()?, output).await
+                members::run(program, command, &Target { at, output }).await
             }
             Self::Status { at, output } => status::show(&at, output).await,
             Self::Dashboard { target, link } => passes::print_link(program, link, &target).await,
@@ -85,14 +86,17 @@ impl Command {
             }
             Self::Letters { subscriber, at, output, command } => {
                 let command = command.unwrap_or(LettersCommand::Causes);
-                letters::run(&subscriber, command, &at, &data_dirs()?, output).await
+                letters::run(&subscriber, command, &Target { at, output }).await
             }
             Self::Subscribers { target, command } => subscribers::run(command, &target).await,
             Self::Sagas { target, command } => sagas::run(program, command, &target).await,
             Self::History { target, command } => history::run(command, &target).await,
             Self::Sends { target, command } => sends::run(command, &target).await,
             Self::Schedules { target, command } => schedules::run(command, &target).await,
-            Self::Leases { target, paging } => leases::list(&paging, &target).await,
+            Self::Leases { target, paging } => {
+                let path = format!("/cluster/leases?{}", paging.query());
+                target.list(&path, "leases", &["name", "node", "token", "since"]).await
+            }
             Self::Performance { target, command } => performance::run(command, &target).await,
             Self::Imports { target, command } => {
                 applications::imports(program, command, &target).await
@@ -102,12 +106,12 @@ impl Command {
             Self::Contract { output, command } => call::contract(command, output).await,
             Self::Resume { target } => backups::resume(&target).await,
             Self::People { at, output, command } => {
-                people::run(command, &at, &data_dirs()?, output).await
+                people::run(command, &Target { at, output }).await
             }
             Self::Backup { stopped: Some(dir), into: Some(into), output, .. } => {
                 backups::make_of_stopped(&dir, &into, output).await
             }
-            Self::Backup { at, output, .. } => backups::make(&at, &data_dirs()?, output).await,
+            Self::Backup { at, output, .. } => backups::make(&Target { at, output }).await,
             Self::Backups { dir, output } => {
                 let dir =
                     dir.map_or_else(|| config::settings().backup.dir.get(), |dir| Ok(Some(dir)));
@@ -125,7 +129,7 @@ impl Command {
             Self::Certificates { dir, keep_ca_key, names } => {
                 certificates::make_for_development(program, &dir, &names, keep_ca_key)
             }
-            Self::Token { command } => join_token::run(command, &data_dirs()?).await,
+            Self::Token { command } => join_token::run(command).await,
             Self::Keys { output, command } => keys::run(command, output),
             Self::Enroll(enroll) => enroll::run(program, enroll).await,
             Self::Completions { shell } => program.complete(shell),

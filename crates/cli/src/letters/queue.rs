@@ -1,6 +1,5 @@
 //! Retries and discards dead letters at a node, and follows the retries to their end.
 
-use std::path::Path;
 use std::time::Duration;
 
 use hyper::StatusCode;
@@ -21,10 +20,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The dead letters of one subscriber, at a node.
-pub(super) struct Queue<'a> {
+pub(super) struct Queue {
     pub(super) api: NodeApi,
     pub(super) path: String,
-    pub(super) data_dirs: &'a Path,
 }
 
 /// The list of a node.
@@ -63,12 +61,11 @@ impl Tally {
     }
 }
 
-impl Queue<'_> {
+impl Queue {
     pub(super) async fn list(&mut self, query: &str) -> Result<Listed, CommandError> {
         let call = Call::get(format!("{}{query}", self.path));
-        let answer = self.api.send_as_operator(call, self.data_dirs).await?;
-        let listed = answer.json().filter(|_| answer.status == StatusCode::OK);
-        listed.ok_or_else(|| rejection(&answer))
+        let answer = self.api.request(call, StatusCode::OK).await?;
+        answer.json().ok_or_else(|| rejection(&answer))
     }
 
     /// Sends the request for `event`. Returns false, and notes why, if the node reports a conflict.
@@ -78,7 +75,7 @@ impl Queue<'_> {
         call: Call,
         tally: &mut Tally,
     ) -> Result<bool, CommandError> {
-        let answer = self.api.send_as_operator(call, self.data_dirs).await?;
+        let answer = self.api.send_as_operator(call).await?;
         match answer.status {
             StatusCode::ACCEPTED => return Ok(true),
             StatusCode::CONFLICT => tally.changed.push(format!("{event}: {}", rejection(&answer))),

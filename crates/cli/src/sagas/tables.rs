@@ -2,18 +2,18 @@
 
 use serde_json::Value;
 
-use crate::output::{lines_of, printable, quoted, table_of};
+use crate::output::{items, lines_of, printable, quoted, table_of};
 
 pub(super) fn list(page: &Value, sought: &str) -> String {
-    let items = page["items"].as_array().map_or(&[][..], Vec::as_slice);
+    let items = items(&page["items"]);
     let table = match items {
         [] if page["next"].is_string() => format!("no {sought} so far"),
         [] => format!("no {sought}"),
         [first, ..] if first["state"] == "ended" => table_of(
             items,
-            ["command", "key", "principal", "began", "ended", "outcome", "answerCode"],
+            &["command", "key", "principal", "began", "ended", "outcome", "answerCode"],
         ),
-        _ => table_of(items, ["command", "key", "principal", "state", "began", "reason"]),
+        _ => table_of(items, &["command", "key", "principal", "state", "began", "reason"]),
     };
     let more = if page["complete"] == false { "The search goes on" } else { "There are more" };
     let next =
@@ -24,7 +24,7 @@ pub(super) fn list(page: &Value, sought: &str) -> String {
 pub(super) fn groups(found: &Value) -> String {
     let table = match found["groups"].as_array().filter(|groups| !groups.is_empty()) {
         Some(groups) => {
-            table_of(groups, ["id", "seen", "command", "state", "count", "code", "since", "cause"])
+            table_of(groups, &["id", "seen", "command", "state", "count", "code", "since", "cause"])
         }
         None => "no blocked or failing sagas were found".to_owned(),
     };
@@ -79,8 +79,8 @@ pub(super) fn status(saga: &Value) -> String {
             }
         }
     }
-    let steps = if steps.is_empty() { "no steps".to_owned() } else { table_of(&steps, columns) };
+    let steps = if steps.is_empty() { "no steps".to_owned() } else { table_of(&steps, &columns) };
     let repairs = saga["repairs"].as_array().filter(|repairs| !repairs.is_empty());
-    let repairs = repairs.map(|it| table_of(it, ["at", "action", "step", "operator"]));
+    let repairs = repairs.map(|it| table_of(it, &["at", "action", "step", "operator"]));
     format!("{}\n{steps}\n\n{}", lines_of(saga, &fields), repairs.unwrap_or_default())
 }

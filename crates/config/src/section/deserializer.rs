@@ -9,8 +9,7 @@ use super::access::{Child, Children};
 use super::untyped::{UntypedText, ValueType};
 use super::{Error, SettingDeserializer};
 use crate::entry::{SourceEntry, Value, variant_name};
-use crate::kind::TIME;
-use crate::kind::trimmed;
+use crate::kind::{SWITCH, TIME, parse_switch, trimmed};
 use crate::reader::FoundValue;
 use crate::{file, parse_duration, secret};
 
@@ -51,9 +50,10 @@ impl SettingDeserializer<'_, '_> {
     /// The items of the list at this key.
     fn items(&mut self) -> Result<Vec<Child>, Error> {
         if !self.has_value() {
-            let mut items = self.children();
-            items.retain(|key| index(key).is_some());
-            items.sort_by_key(index);
+            let mut items = Vec::new();
+            for key in self.children().into_iter().filter(|key| index(key).is_some()) {
+                items.insert(items.partition_point(|it| index(it) <= index(&key)), key);
+            }
             return Ok(items.into_iter().map(Child::at).collect());
         }
         let FoundValue { mut entry, is_hidden } = self.value()?;
@@ -118,12 +118,7 @@ impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let parse = |text: &str| match text.to_ascii_lowercase().as_str() {
-            "true" | "yes" | "on" | "1" => Some(true),
-            "false" | "no" | "off" | "0" => Some(false),
-            _ => None,
-        };
-        visitor.visit_bool(self.parse("it must be true or false", parse)?)
+        visitor.visit_bool(self.parse(SWITCH, parse_switch)?)
     }
 
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

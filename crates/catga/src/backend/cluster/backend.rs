@@ -102,8 +102,13 @@ impl Backend for Cluster {
         self.data.as_ref().unwrap_or(&self.default_data).check(faults);
     }
 
-    async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
-        self.open_member(host, node).await
+    fn open(
+        self,
+        host: Arc<dyn Host>,
+        node: NodeName,
+    ) -> impl Future<Output = Result<Parts, Fault>> + Send {
+        // Boxed, so that this crate compiles it, and not each program again.
+        Box::pin(self.open_member(host, node)) as BoxFuture<'static, _>
     }
 }
 
@@ -126,16 +131,7 @@ impl Cluster {
     }
 
     /// Opens the journal of a member.
-    fn open_member(
-        self,
-        host: Arc<dyn Host>,
-        node: NodeName,
-    ) -> BoxFuture<'static, Result<Parts, Fault>> {
-        // Boxed, so that this crate compiles it, and not each program again.
-        Box::pin(self.open_member_here(host, node))
-    }
-
-    async fn open_member_here(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
+    async fn open_member(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
         let mut faults = Vec::new();
         let members = self.members(&mut faults);
         let Some(own) = self.own_address(&members, &mut faults) else {
@@ -181,7 +177,7 @@ impl Cluster {
         let listener = peer_listener::open(&host, listener, member.transport());
         let replica = member.open().await?;
         let parts = in_data_dir(Parts::new(journal_of(&replica)), member.dir());
-        let peers = Arc::new(ClusterPeers::new(host, member, replica, trusts_network));
+        let peers = Arc::new(ClusterPeers { host, member, replica, trusts_network });
         Ok(parts.with_peers(peers).with_listener(listener))
     }
 }

@@ -17,21 +17,10 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Connects the runtime with the other members of the cluster.
 pub(super) struct ClusterPeers {
-    host: Arc<dyn Host>,
-    member: Arc<Member>,
-    replica: Arc<Replica<RaftLog>>,
-    trusts_network: bool,
-}
-
-impl ClusterPeers {
-    pub(super) fn new(
-        host: Arc<dyn Host>,
-        member: Arc<Member>,
-        replica: Arc<Replica<RaftLog>>,
-        trusts_network: bool,
-    ) -> Self {
-        Self { host, member, replica, trusts_network }
-    }
+    pub(super) host: Arc<dyn Host>,
+    pub(super) member: Arc<Member>,
+    pub(super) replica: Arc<Replica<RaftLog>>,
+    pub(super) trusts_network: bool,
 }
 
 impl PeerCalls for ClusterPeers {

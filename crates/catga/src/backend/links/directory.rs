@@ -1,7 +1,7 @@
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use catga_cluster::{Address as Endpoint, LinkState, PeerTransport, Peers};
+use catga_core::sorted::VecMap;
 use catga_postgres::{Registration, Registry};
 use catga_tape::{Address, StoreError};
 use parking_lot::{Mutex, MutexGuard};
@@ -18,7 +18,7 @@ pub(super) struct PeerDirectory {
     /// Where peers reach this process.
     pub(super) endpoint: Endpoint,
     /// The processes that are registered or still connected. Never locked across an await.
-    processes: Mutex<BTreeMap<Address, Process>>,
+    processes: Mutex<VecMap<Address, Process>>,
     /// The number of the last refresh that has started.
     started: AtomicU64,
     /// The number and result of the last refresh. Locked during a refresh, so that waiting calls share the next one.
@@ -85,9 +85,10 @@ impl PeerDirectory {
             processes.insert(registration.address, process);
         }
         // Keeps connected processes, since all registrations expire while the database is down.
-        processes
-            .extend(former.extract_if(.., |address, process| self.is_connected(address, process)));
-        for Process { endpoint, .. } in former.into_values() {
+        let (connected, gone): (Vec<_>, Vec<_>) =
+            former.into_iter().partition(|(address, process)| self.is_connected(address, process));
+        processes.extend(connected);
+        for (_, Process { endpoint, .. }) in gone {
             if processes.values().all(|process| process.endpoint != endpoint) {
                 self.transport.disconnect_from(&[endpoint]);
             }
@@ -129,7 +130,7 @@ impl PeerDirectory {
             && matches!(&*self.transport.link(&process.endpoint).borrow(), LinkState::Up(peer) if peer.id == address.life.0)
     }
 
-    fn processes(&self) -> MutexGuard<'_, BTreeMap<Address, Process>> {
+    fn processes(&self) -> MutexGuard<'_, VecMap<Address, Process>> {
         self.processes.lock()
     }
 }
