@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use catga_core::Fault;
+use catga_host::BoxFuture;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
@@ -36,38 +37,43 @@ impl BackupMaker {
         })
     }
 
-    pub(crate) async fn make(self: &Arc<Self>, into: Backups) -> Result<Backup, BackupError> {
-        let commands = &self.commands;
-        commands.node.lifecycle.check()?;
-        let dir = into.dir().to_owned();
-        let prepared = async {
-            let head = commands.node.confirmed_head(commands.node.limits.deadline).await?;
-            let into = keeping_hand_over(commands, into).await;
-            Ok((with_erased(commands, into).await?, head.offset))
-        };
-        let backup = match prepared.await {
-            Ok((into, head)) => commands.node.journal.backup(into, head),
-            Err(error) => Box::pin(std::future::ready(Err(error))),
-        };
-        let (maker, (result, receiver)) = (Arc::downgrade(self), oneshot::channel());
-        // Spawned, so that the metrics count the backup even if the caller drops this future.
-        let task = async move {
-            let made = backup.await;
-            if let Err(error) = &made {
-                tracing::error!(%error, dir = dir.display().to_string(), "no backup was made");
-            }
-            if let Some(maker) = maker.upgrade() {
-                maker.count(made.is_ok());
-                if made.is_ok() {
-                    maker.erasures.list_in(&maker.commands, &dir, false);
+    pub(crate) fn make(
+        self: &Arc<Self>,
+        into: Backups,
+    ) -> BoxFuture<'_, Result<Backup, BackupError>> {
+        Box::pin(async move {
+            let commands = &self.commands;
+            commands.node.lifecycle.check()?;
+            let dir = into.dir().to_owned();
+            let prepared = async {
+                let head = commands.node.confirmed_head(commands.node.limits.deadline).await?;
+                let into = keeping_hand_over(commands, into).await;
+                Ok((with_erased(commands, into).await?, head.offset))
+            };
+            let backup = match prepared.await {
+                Ok((into, head)) => commands.node.journal.backup(into, head),
+                Err(error) => Box::pin(std::future::ready(Err(error))),
+            };
+            let (maker, (result, receiver)) = (Arc::downgrade(self), oneshot::channel());
+            // Spawned, so that the metrics count the backup even if the caller drops this future.
+            let task = async move {
+                let made = backup.await;
+                if let Err(error) = &made {
+                    tracing::error!(%error, dir = dir.display().to_string(), "no backup was made");
                 }
-            }
-            let _ = result.send(made);
-        };
-        drop(commands.node.host.spawn("backup", Box::pin(task)));
-        receiver
-            .await
-            .unwrap_or_else(|_| Err(Fault::internal("the backup task was aborted").into()))
+                if let Some(maker) = maker.upgrade() {
+                    maker.count(made.is_ok());
+                    if made.is_ok() {
+                        maker.erasures.list_in(&maker.commands, &dir, false);
+                    }
+                }
+                let _ = result.send(made);
+            };
+            drop(commands.node.host.spawn("backup", Box::pin(task)));
+            receiver
+                .await
+                .unwrap_or_else(|_| Err(Fault::internal("the backup task was aborted").into()))
+        })
     }
 
     pub(crate) fn count(&self, is_made: bool) {

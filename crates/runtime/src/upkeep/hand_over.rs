@@ -9,10 +9,11 @@ mod jobs;
 use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode};
+use catga_host::BoxFuture;
 use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
-use self::jobs::{Change, Job, Jobs};
+use self::jobs::{Job, Jobs};
 use super::backup::BackupMaker;
 use crate::command::Commands;
 use crate::command::catalog::{Catalog, Handler};
@@ -20,7 +21,7 @@ use crate::command::commit::Writes;
 use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::conflicts::Conflicts;
-use crate::jobs::agenda::restore::HANDED_OVER;
+use crate::jobs::agenda::restore::{HANDED_OVER, Move};
 use crate::jobs::calls::{HandOverRecord, ImportRecord, Link, origin, request};
 use crate::jobs::saga::rehearse_again;
 use crate::{Backup, BackupError, Backups};
@@ -44,68 +45,71 @@ pub struct HandedOver {
 
 /// Hands the jobs that this application can neither run nor call to the callee of `link`, and the sends whose names begin
 /// with one of `send_prefixes`. After a failure it can be repeated.
-pub(crate) async fn hand_over(
-    (agenda, link): (&Agenda, &Link),
-    (backups, into): (&Arc<BackupMaker>, Backups),
-    send_prefixes: &[&str],
-) -> Result<HandedOver, BackupError> {
-    let (commands, application) = (&*agenda.commands, &link.application);
-    let journal = commands.node.current_journal().await?;
-    let (offset, mut record) = ImportRecord::of(link, commands).await?;
-    if let Some(number) = record.hand_over.as_ref().and_then(|it| it.backup) {
-        end_marked(agenda, application).await?;
-        let backup = backup_name(number);
-        return Err(refused(format!(
-            "the module was handed over to `{application}` before, in {backup}"
-        )));
-    }
-    if record.incarnation.is_some() {
-        return Err(refused(format!(
-            "`{application}` has already answered, so it has a journal of its own"
-        )));
-    }
-    check_members(agenda).await?;
-    check_other_imports(agenda, link).await?;
-    let jobs = Jobs::read(agenda).await?;
-    let is_moved = |job: &Job| job.is_foreign(agenda) || job.has_name_in(send_prefixes);
-    jobs.check_children(agenda).await?;
-    jobs.change(agenda, &is_moved, Change::Incarnation((HANDED_OVER, application))).await?;
-
-    let (incarnation, marked_at) = (journal.incarnation(), journal.applied().get().0);
-    let hand_over = record.hand_over.insert(HandOverRecord {
-        incarnation,
-        marked_at,
-        ..HandOverRecord::default()
-    });
-    for (name, handler) in agenda.catalog.handlers() {
-        match handler {
-            Handler::Imported(it) if it.application == *application => {
-                hand_over.commands_moved.push(name.to_owned())
-            }
-            Handler::Imported(_) => {}
-            _ => hand_over.commands_left.push(name.to_owned()),
+pub(crate) fn hand_over<'a>(
+    (agenda, link): (&'a Agenda, &'a Link),
+    (backups, into): (&'a Arc<BackupMaker>, Backups),
+    send_prefixes: &'a [&'a str],
+) -> BoxFuture<'a, Result<HandedOver, BackupError>> {
+    Box::pin(async move {
+        let (commands, application) = (&*agenda.commands, &link.application);
+        let journal = commands.node.current_journal().await?;
+        let (offset, mut record) = ImportRecord::of(link, commands).await?;
+        if let Some(number) = record.hand_over.as_ref().and_then(|it| it.backup) {
+            end_marked(agenda, application).await?;
+            let backup = backup_name(number);
+            return Err(refused(format!(
+                "the module was handed over to `{application}` before, in {backup}"
+            )));
         }
-    }
-    record.begins_after = marked_at;
-    commands.request_writes(record.writes(link, Some(offset))).await?;
-    let backup = backups.make(into).await?;
-    let (offset, mut record) = ImportRecord::of(link, commands).await?;
-    let Some(hand_over) = record.hand_over.as_mut().filter(|it| it.marked_at == marked_at) else {
-        return Err(refused("a release with the module has started meanwhile".to_owned()));
-    };
-    hand_over.backup = Some(backup.number);
-    commands.request_writes(record.writes(link, Some(offset))).await?;
+        if record.incarnation.is_some() {
+            return Err(refused(format!(
+                "`{application}` has already answered, so it has a journal of its own"
+            )));
+        }
+        check_members(agenda).await?;
+        check_other_imports(agenda, link).await?;
+        let jobs = Jobs::read(agenda).await?;
+        let is_moved = |job: &Job| job.is_foreign(agenda) || job.has_name_in(send_prefixes);
+        jobs.check_children(agenda).await?;
+        jobs.change(agenda, &is_moved, Move::Mark(HANDED_OVER, application)).await?;
 
-    let jobs = Jobs::read(agenda).await?;
-    let (sagas, sends) =
-        jobs.change(agenda, &Job::is_handed_over, Change::End(application)).await?;
-    rehearse_again(agenda).await;
-    tracing::info!(application, sagas, sends, backup = backup.number, "handed a module over");
-    Ok(HandedOver {
-        backup,
-        sagas,
-        sends,
-        named_sends_left: jobs.named_sends_to(agenda, application),
+        let (incarnation, marked_at) = (journal.incarnation(), journal.applied().get().0);
+        let hand_over = record.hand_over.insert(HandOverRecord {
+            incarnation,
+            marked_at,
+            ..HandOverRecord::default()
+        });
+        for (name, handler) in agenda.catalog.handlers() {
+            match handler {
+                Handler::Imported(it) if it.application == *application => {
+                    hand_over.commands_moved.push(name.to_owned())
+                }
+                Handler::Imported(_) => {}
+                _ => hand_over.commands_left.push(name.to_owned()),
+            }
+        }
+        record.begins_after = marked_at;
+        commands.request_writes(record.writes(link, Some(offset))).await?;
+        let backup = backups.make(into).await?;
+        let (offset, mut record) = ImportRecord::of(link, commands).await?;
+        let Some(hand_over) = record.hand_over.as_mut().filter(|it| it.marked_at == marked_at)
+        else {
+            return Err(refused("a release with the module has started meanwhile".to_owned()));
+        };
+        hand_over.backup = Some(backup.number);
+        commands.request_writes(record.writes(link, Some(offset))).await?;
+
+        let jobs = Jobs::read(agenda).await?;
+        let (sagas, sends) =
+            jobs.change(agenda, &Job::is_handed_over, Move::End(application)).await?;
+        rehearse_again(agenda).await;
+        tracing::info!(application, sagas, sends, backup = backup.number, "handed a module over");
+        Ok(HandedOver {
+            backup,
+            sagas,
+            sends,
+            named_sends_left: jobs.named_sends_to(agenda, application),
+        })
     })
 }
 
@@ -143,7 +147,7 @@ pub(crate) async fn finish_answered(agenda: &Agenda, link: &Link) -> Result<(), 
 /// Ends the jobs that an interrupted hand-over has left.
 async fn end_marked(agenda: &Agenda, application: &str) -> Result<(), Fault> {
     let jobs = Jobs::read(agenda).await?;
-    jobs.change(agenda, &Job::is_handed_over, Change::End(application)).await?;
+    jobs.change(agenda, &Job::is_handed_over, Move::End(application)).await?;
     rehearse_again(agenda).await;
     Ok(())
 }
@@ -157,10 +161,12 @@ fn backup_name(number: u64) -> String {
 
 /// Runs before `resume`. If this journal is the backup of a hand-over, it keeps only the jobs that were handed over. A
 /// program that has the module and the rest again takes them back.
-pub(crate) async fn adopt(agenda: &Agenda) -> Result<(), Fault> {
-    let mut conflicts = Conflicts::default();
-    while conflicts.must_repeat(try_adopt(agenda).await)? {}
-    Ok(())
+pub(crate) fn adopt(agenda: &Agenda) -> BoxFuture<'_, Result<(), Fault>> {
+    Box::pin(async move {
+        let mut conflicts = Conflicts::default();
+        while conflicts.must_repeat(try_adopt(agenda).await)? {}
+        Ok(())
+    })
 }
 
 async fn try_adopt(agenda: &Agenda) -> Result<(), Fault> {
@@ -187,9 +193,9 @@ async fn try_adopt(agenda: &Agenda) -> Result<(), Fault> {
         let (jobs, own) = (Jobs::read(agenda).await?, journal.incarnation());
         if !is_monolith && !Failpoint::JobOnBothSides.is_active() {
             let has_stayed = |job: &Job| ![HANDED_OVER, own].contains(&job.incarnation);
-            jobs.change(agenda, &has_stayed, Change::End("the former application")).await?;
+            jobs.change(agenda, &has_stayed, Move::End("the former application")).await?;
         }
-        jobs.change(agenda, &Job::is_handed_over, Change::Incarnation((own, &application))).await?;
+        jobs.change(agenda, &Job::is_handed_over, Move::Mark(own, &application)).await?;
         let mut writes = ImportRecord::removal(&application, offset);
         if is_monolith && hand_over.incarnation != own {
             origin::take_back(&hand_over, &mut writes);

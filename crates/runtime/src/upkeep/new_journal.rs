@@ -53,8 +53,9 @@ pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fau
     let Some(peers) = &node.peers else {
         if let Some(upgrade) = SingleNodeUpgrade::of(commands)
             && is_new(journal).await
+            && let Err(fault) = upgrade.activate().await
         {
-            upgrade.of_new_journal().await;
+            tracing::warn!(%fault, "cannot activate the engine version of this build; trying again");
         }
         return Ok(());
     };

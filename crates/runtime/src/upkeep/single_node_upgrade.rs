@@ -42,13 +42,6 @@ impl SingleNodeUpgrade {
         is_due.then(|| Self(Arc::clone(commands)))
     }
 
-    /// Activates the version before the first command.
-    pub(super) async fn of_new_journal(self) {
-        if let Err(fault) = self.activate().await {
-            tracing::warn!(%fault, "cannot activate the engine version of this build; trying again");
-        }
-    }
-
     /// Runs until the version is active.
     pub(crate) async fn run(self) {
         let host = Arc::clone(&self.0.node.host);
@@ -101,7 +94,7 @@ impl SingleNodeUpgrade {
         Ok(remaining)
     }
 
-    async fn activate(&self) -> Result<(), Fault> {
+    pub(super) async fn activate(&self) -> Result<(), Fault> {
         let engine = self.0.node.journal.engine();
         let writes = first_writes(&self.0, engine.supported).await;
         self.commit(writes, Some(Directive::RaiseEngine { to: engine.supported })).await?;

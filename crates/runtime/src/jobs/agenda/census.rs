@@ -134,19 +134,14 @@ impl Census {
     }
 
     fn add_send(&mut self, name: &str, record: &SendRecord) {
-        let problem = if record.is_dead_letter() {
+        let detail = || format!("`{}`: {}", record.command.name, record.failures.last_error);
+        if record.is_dead_letter() {
             self.dead_sends += 1;
-            Some(FindingCode::SendsDead)
-        } else {
-            self.waiting_sends += 1;
-            record.failures.are_many().then_some(FindingCode::SendsFailing)
-        };
-        if let Some(problem) = problem {
-            self.note(
-                problem,
-                name,
-                &format!("`{}`: {}", record.command.name, record.failures.last_error),
-            );
+            return self.note(FindingCode::SendsDead, name, &detail());
+        }
+        self.waiting_sends += 1;
+        if record.failures.are_many() {
+            self.note(FindingCode::SendsFailing, name, &detail());
         }
     }
 

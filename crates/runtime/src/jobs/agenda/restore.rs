@@ -16,6 +16,15 @@ pub(crate) const RESUMED: &str = "catga.agenda/resumed";
 /// Stands for the incarnation of a job that belongs to another application from now on.
 pub(crate) const HANDED_OVER: u64 = u64::MAX;
 
+/// What a hand-over to an application does to a job.
+#[derive(Clone, Copy)]
+pub(crate) enum Move<'a> {
+    /// Gives it this incarnation, and frees it from that application, which has never got it.
+    Mark(u64, &'a str),
+    /// Ends it here without a compensation, since it goes on there.
+    End(&'a str),
+}
+
 impl Agenda {
     /// True if a job that was created in `incarnation` must not run.
     pub(crate) async fn holds(&self, incarnation: u64) -> Result<bool, Fault> {

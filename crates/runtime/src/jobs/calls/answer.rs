@@ -212,7 +212,7 @@ impl CallAnswer {
         };
         let got = headers
             .get(header::GOT)
-            .map(|it| GotEvents::decode(&*BASE64_STANDARD.decode(it).ok()?).ok());
+            .map(|it| GotEvents::decode(Bytes::from(BASE64_STANDARD.decode(it).ok()?)).ok());
         let postponed = headers.get(header::POSTPONED).and_then(|it| it.parse().ok());
         let recorded_at = position.filter(|_| is_set(header::RECORDED));
         Ok(Self {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset, Outcome, Position, StreamName};
+use catga_host::BoxFuture;
 use catga_journal::{Journal, Survives};
 use prost::Message;
 
@@ -69,11 +70,12 @@ impl HandOverRecord {
 }
 
 impl ImportRecord {
-    pub(crate) fn key(link: &Link) -> StreamName {
-        Self::key_of(&link.application)
+    /// The record of `application`, or an empty one.
+    pub(super) async fn read(journal: &dyn Journal, application: &str) -> Result<Self, Fault> {
+        Ok(read(journal, &Self::key(application)).await?.unwrap_or_default().1)
     }
 
-    fn key_of(application: &str) -> StreamName {
+    pub(crate) fn key(application: &str) -> StreamName {
         StreamName::from_stored([PREFIX, application].concat())
     }
 
@@ -82,25 +84,28 @@ impl ImportRecord {
         journal: &dyn Journal,
         application: &str,
     ) -> Result<bool, Fault> {
-        let record = read::<Self>(journal, &Self::key_of(application)).await?;
-        Ok(record.is_none_or(|(_, it)| it.incarnation.is_none()))
+        Ok(Self::read(journal, application).await?.incarnation.is_none())
     }
 
     /// The application, the offset and the record of each import that any release has had.
-    pub(crate) async fn all(journal: &dyn Journal) -> Result<Vec<(String, Offset, Self)>, Fault> {
-        // The journal of another backend may have no agenda, and then lists no records.
-        if journal.time_ms().is_none() {
-            return Ok(Vec::new());
-        }
-        let (mut scan, mut all) = (RecordScan::new(journal, PREFIX, ""), Vec::new());
-        while let Some(ScannedRecord { name, offset, record }) = scan.next().await? {
-            all.push((name, offset, record));
-        }
-        Ok(all)
+    pub(crate) fn all(
+        journal: &dyn Journal,
+    ) -> BoxFuture<'_, Result<Vec<(String, Offset, Self)>, Fault>> {
+        Box::pin(async move {
+            // The journal of another backend may have no agenda, and then lists no records.
+            if journal.time_ms().is_none() {
+                return Ok(Vec::new());
+            }
+            let (mut scan, mut all) = (RecordScan::new(journal, PREFIX, ""), Vec::new());
+            while let Some(ScannedRecord { name, offset, record }) = scan.next().await? {
+                all.push((name, offset, record));
+            }
+            Ok(all)
+        })
     }
 
     pub(crate) fn removal(application: &str, offset: Offset) -> Writes {
-        let (mut writes, key) = (Writes::default(), Self::key_of(application));
+        let (mut writes, key) = (Writes::default(), Self::key(application));
         writes.require(key.clone(), Some(offset));
         writes.delete(key);
         writes
@@ -109,7 +114,9 @@ impl ImportRecord {
     /// Reads the record and the offset of its last write. Creates it if it is missing.
     pub(crate) async fn of(link: &Link, commands: &Commands) -> Result<(Offset, Self), Fault> {
         loop {
-            if let Some(found) = read(&*commands.node.journal, &Self::key(link)).await? {
+            if let Some(found) =
+                read(&*commands.node.journal, &Self::key(&link.application)).await?
+            {
                 return Ok(found);
             }
             let secret = (0..4).flat_map(|_| commands.node.host.random().to_le_bytes()).collect();
@@ -200,7 +207,7 @@ impl ImportRecord {
 
     /// The same for an import that this release may lack.
     pub(crate) fn writes_of(&self, application: &str, offset: Option<Offset>) -> Writes {
-        let (mut writes, key) = (Writes::default(), Self::key_of(application));
+        let (mut writes, key) = (Writes::default(), Self::key(application));
         writes.require(key.clone(), offset);
         writes.put(key, encode(self));
         writes

@@ -38,8 +38,7 @@ pub(crate) async fn parted_from(agenda: &Agenda, caller: &str) -> Result<Option<
     let (Ok(link), journal) = (agenda.links.get(caller), agenda.journal()) else {
         return Ok(None);
     };
-    let record = read::<ImportRecord>(journal, &ImportRecord::key(link)).await?;
-    let record = record.map(|(_, it)| it).unwrap_or_default();
+    let record = ImportRecord::read(journal, caller).await?;
     let is_parted = record.begins_after > 0
         || (record.incarnation.is_none() && link.first_own_event(journal).await?.is_some());
     Ok(is_parted.then(|| record.incarnation.unwrap_or_default()))
@@ -150,8 +149,7 @@ pub(crate) async fn abandon_handled(agenda: &Agenda, link: &Link) -> Result<(), 
 /// The application of an import whose module has run in this journal, and is not handed over yet.
 pub(crate) async fn awaiting_hand_over(agenda: &Agenda) -> Result<Option<&str>, Fault> {
     for link in &agenda.links.0 {
-        let record = read::<ImportRecord>(agenda.journal(), &ImportRecord::key(link)).await?;
-        let record = record.map(|(_, it)| it).unwrap_or_default();
+        let record = ImportRecord::read(agenda.journal(), &link.application).await?;
         if record.incarnation.is_none()
             && record.awaited_hand_over().is_none()
             && !handled_here(agenda, link).await?.is_empty()

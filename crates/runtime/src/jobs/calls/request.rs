@@ -1,6 +1,5 @@
 //! Writes the context of a call into the headers of its request, and reads it back.
 
-use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -103,7 +102,7 @@ impl CallHeaders {
         context.key_retention = parsed(headers, header::REMEMBERED, "milliseconds", millis)?;
         context.principal = parsed(headers, header::PRINCIPAL, "percent-encoded UTF-8", decoded)?;
         context.tenant = parsed(headers, header::TENANT, "percent-encoded UTF-8", decoded)?;
-        context.after = parsed(headers, header::POSITION, "a position", from_str)?;
+        context.after = parsed(headers, header::POSITION, "a position", |it| it.parse().ok())?;
         context.deadline = parsed(headers, header::DEADLINE, "milliseconds", millis)?
             .map(|it| it.min(DEADLINE_MAX));
         context.trace = headers.get(header::TRACE).and_then(TraceContext::parse);
@@ -116,13 +115,15 @@ impl CallHeaders {
         let level =
             |it: &str| Some(LEVELS.iter().find(|(name, _)| it.eq_ignore_ascii_case(name))?.1);
         let flag = |name| {
-            let flag =
-                parsed(headers, name, "`true` or `false`", |it| from_str(&it.to_lowercase()));
+            let flag = parsed(headers, name, "`true` or `false`", |it| {
+                it.to_lowercase().parse::<bool>().ok()
+            });
             flag.map(Option::unwrap_or_default)
         };
         let hex = |it: &str| u64::from_str_radix(it, 16).ok();
-        let version = |it: &str| from_str(it).filter(|version| *version > 0);
-        let cause = |it: &str| RemoteCause::decode(&*BASE64_STANDARD.decode(it).ok()?).ok();
+        let version = |it: &str| it.parse::<u32>().ok().filter(|version| *version > 0);
+        let cause =
+            |it: &str| RemoteCause::decode(Bytes::from(BASE64_STANDARD.decode(it).ok()?)).ok();
         let read = Self {
             cause: parsed(headers, header::CAUSE, "a cause in Base64", cause)?,
             context,
@@ -133,7 +134,7 @@ impl CallHeaders {
             level: parsed(headers, header::READ, "`local`, `session` or `linearizable`", level)?
                 .unwrap_or(ReadLevel::Linearizable),
             is_repeated: flag(header::REPEATED)?,
-            job_since: parsed(headers, header::JOB_SINCE, "milliseconds", from_str)?,
+            job_since: parsed(headers, header::JOB_SINCE, "milliseconds", |it| it.parse().ok())?,
             is_withdrawal: flag(header::WITHDRAW)?,
             waits_for_saga: !flag(header::NO_WAIT)?,
             is_brief: flag(header::BRIEF)?,
@@ -165,10 +166,6 @@ impl CallHeaders {
 fn is_json(content_type: &str) -> Option<bool> {
     let media = content_type.split(';').next()?.trim().to_ascii_lowercase();
     [OWN_FORMAT, "application/json"].contains(&&*media).then(|| media != OWN_FORMAT)
-}
-
-fn from_str<T: FromStr>(text: &str) -> Option<T> {
-    text.parse().ok()
 }
 
 fn parsed<T>(

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::event::{PLANNED, Plan, SagaChange, SagaEvent, StepKind, StoredResult};
 use super::{Callee, FailedAttempts, SagaAnswer, SagaName, Sagas};
-use crate::command::stored::{StoredCommand, decode};
+use crate::command::stored::StoredCommand;
 use crate::payload_json_in;
 
 /// The most events that are read to find an earlier one of the same saga.
@@ -62,7 +62,7 @@ impl Sagas<'_> {
     /// step has a `plan`.
     pub fn decode(self, recorded: &RecordedEvent) -> Option<DecodedSagaEvent> {
         let saga = SagaName::of_stream(recorded.meta.stream.as_str())?;
-        let event: SagaEvent = decode(&recorded.meta.stream, &recorded.payload).ok()?;
+        let event = SagaEvent::of(recorded).ok()?;
         let change = event.change.as_ref()?;
         let mut decoded = DecodedSagaEvent {
             saga,
@@ -116,10 +116,8 @@ impl Sagas<'_> {
     pub async fn describe(self, event: &RecordedEvent) -> Result<Option<DecodedSagaEvent>, Fault> {
         let Some(mut decoded) = self.decode(event) else { return Ok(None) };
         if let (Some(step), None) = (decoded.step, &decoded.plan) {
-            let is_plan = |it: &RecordedEvent| {
-                Ok(&*it.name == PLANNED
-                    && decode::<SagaEvent>(&it.meta.stream, &it.payload)?.step == step)
-            };
+            let is_plan =
+                |it: &RecordedEvent| Ok(&*it.name == PLANNED && SagaEvent::of(it)?.step == step);
             let planned = self.last_before(event, &is_plan).await?;
             decoded.plan = planned.and_then(|it| self.decode(&it)?.plan);
         }

@@ -15,7 +15,6 @@ use super::function::Function;
 use super::instance::Instance;
 use super::{CompensationState, PREFIX, SagaId};
 use crate::FindingCode;
-use crate::command::stored::decode;
 use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::listing::RecordScan;
 
@@ -156,7 +155,7 @@ async fn is_unheard(journal: &dyn Journal, child: &Instance) -> Result<bool, Fau
     let (parent, before, mut step) = (SagaId::of_job(parent), start.saturating_sub(1), None);
     let page = journal.stream_page(parent.stream(), Offset(before), SEARCHED_MAX).await?;
     for event in page.events.iter().take(SEARCHED_MAX) {
-        let event = decode::<SagaEvent>(parent.stream(), &event.payload)?;
+        let event = SagaEvent::of(event)?;
         let is_own = step == Some(event.step);
         match event.change {
             Some(SagaChange::Planned(plan)) if plan.target == child.id.job() => {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use catga_core::{EventMeta, NewEvent, StreamName, Timestamp, payload_hash};
+use catga_core::{EventMeta, Fault, NewEvent, RecordedEvent, StreamName, Timestamp, payload_hash};
 use prost::{Enumeration, Message, Oneof};
 
 use super::note::Note;
@@ -12,7 +12,9 @@ pub(super) use super::stored_result::ResultKind;
 pub(crate) use super::stored_result::StoredResult;
 use crate::command::payload_order::PayloadOrder;
 use crate::command::sends::Cause;
-use crate::command::stored::{FORMAT_OF_SALTS, StoredCommand, StoredContext, encode, encode_as};
+use crate::command::stored::{
+    FORMAT_OF_SALTS, StoredCommand, StoredContext, decode, encode, encode_as,
+};
 use crate::jobs::agenda::time::Time;
 use crate::jobs::calls::RemoteJob;
 
@@ -285,6 +287,11 @@ impl Plan {
         }
     }
 
+    pub(super) fn kept_command(&self) -> Option<StoredCommand> {
+        let (schema, payload) = self.kept_input()?;
+        Some(StoredCommand { name: self.operation.clone(), schema, payload: payload.clone() })
+    }
+
     /// Equal for the steps with the same name and input.
     pub(super) fn identity(&self) -> u64 {
         payload_hash(self.label().as_bytes()) ^ self.digest
@@ -297,6 +304,10 @@ impl Plan {
 }
 
 impl SagaEvent {
+    pub(super) fn of(event: &RecordedEvent) -> Result<Self, Fault> {
+        decode(&event.meta.stream, &event.payload)
+    }
+
     pub(super) fn new(at: Timestamp, step: u32, change: SagaChange) -> Self {
         Self { at_ms: at.as_millis(), step, change: Some(change), summary: None, note: None }
     }

@@ -46,7 +46,7 @@ impl StepFailures {
     ) -> Result<Self, Fault> {
         let mut all = Self::default();
         for FailingStep { step, failures } in &record.failures {
-            all.insert(*step, Box::new(failures.clone()));
+            all.change(*step, |it| it.clone_from(failures));
         }
         if record.has_failure_records {
             let prefix = prefix(id);
@@ -63,6 +63,15 @@ impl StepFailures {
 
     pub(super) fn get(&self, step: u32) -> Option<&Failures> {
         self.0.as_ref()?.by_step.get(&step).map(Box::as_ref)
+    }
+
+    pub(super) fn attempts(&self, step: u32) -> u32 {
+        self.get(step).map_or(0, |it| it.attempts)
+    }
+
+    /// False during the pause after a failure.
+    pub(super) fn is_due(&self, step: u32, now: Now) -> bool {
+        self.get(step).is_none_or(|it| now.has_reached(it.next_attempt))
     }
 
     /// The time of the first retry that is not due yet.

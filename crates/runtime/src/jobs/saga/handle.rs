@@ -1,4 +1,5 @@
 use catga_core::{Context, Fault, FaultCode, MessageId, Offset};
+use catga_host::BoxFuture;
 
 use super::instance::Instance;
 use super::note::Note;
@@ -181,23 +182,25 @@ impl SagaHandle<'_> {
     }
 
     /// Commits what `decide` makes of the saga, if that has the expected version. Both are repeated after a conflict.
-    pub(super) async fn change(
-        &self,
-        request: &str,
-        decide: &mut (dyn FnMut(&mut Instance) -> Result<Writes, Fault> + Send),
-    ) -> Result<(), Fault> {
-        let (commands, mut conflicts) = (&self.agenda.commands, Conflicts::default());
-        loop {
-            let mut saga = self.load().await?;
-            let now = saga.record.version_for_repairs();
-            if let Some(seen) = self.version.filter(|seen| *seen != now) {
-                let why = format!("it has version {now}, not {seen}; look at its status again");
-                return Err(self.wrong_state(request, &why));
+    pub(super) fn change<'a>(
+        &'a self,
+        request: &'a str,
+        decide: &'a mut (dyn FnMut(&mut Instance) -> Result<Writes, Fault> + Send),
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(async move {
+            let (commands, mut conflicts) = (&self.agenda.commands, Conflicts::default());
+            loop {
+                let mut saga = self.load().await?;
+                let now = saga.record.version_for_repairs();
+                if let Some(seen) = self.version.filter(|seen| *seen != now) {
+                    let why = format!("it has version {now}, not {seen}; look at its status again");
+                    return Err(self.wrong_state(request, &why));
+                }
+                if !conflicts.must_repeat(commands.request_side_effect(decide(&mut saga)?).await)? {
+                    return Ok(());
+                }
             }
-            if !conflicts.must_repeat(commands.request_side_effect(decide(&mut saga)?).await)? {
-                return Ok(());
-            }
-        }
+        })
     }
 
     /// The fault of a request that would hit something else after a conflict than before.
@@ -218,15 +221,22 @@ impl SagaHandle<'_> {
         self.load_into(None).await
     }
 
-    async fn load_into(&self, mut details: Option<&mut RunDetails>) -> Result<Instance, Fault> {
-        let journal = self.agenda.node.current_journal().await?;
-        let own = Instance::load_into(journal, &self.id, true, details.as_deref_mut()).await?;
-        let saga = match (own, self.id.former()) {
-            (None, Some(former)) => Instance::load_into(journal, &former, true, details).await?,
-            (saga, _) => saga,
-        };
-        saga.ok_or_else(|| {
-            Fault::new(FaultCode::NotFound, format!("there is no saga {}", self.id)).of_call()
+    fn load_into<'a>(
+        &'a self,
+        mut details: Option<&'a mut RunDetails>,
+    ) -> BoxFuture<'a, Result<Instance, Fault>> {
+        Box::pin(async move {
+            let journal = self.agenda.node.current_journal().await?;
+            let own = Instance::load_into(journal, &self.id, true, details.as_deref_mut()).await?;
+            let saga = match (own, self.id.former()) {
+                (None, Some(former)) => {
+                    Instance::load_into(journal, &former, true, details).await?
+                }
+                (saga, _) => saga,
+            };
+            saga.ok_or_else(|| {
+                Fault::new(FaultCode::NotFound, format!("there is no saga {}", self.id)).of_call()
+            })
         })
     }
 

@@ -13,7 +13,7 @@ use super::run_history::RunHistory;
 use super::{SagaId, SagaRecord};
 use crate::command::Commands;
 use crate::command::commit::{Writes, changed_meanwhile};
-use crate::command::stored::{StoredCommand, decode, encode, read, unreadable};
+use crate::command::stored::{StoredCommand, encode, read, unreadable};
 use crate::command::streams::retention_queue::RetentionQueue;
 use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
@@ -111,6 +111,7 @@ impl Instance {
     }
 
     /// The same. It also folds the events into `details`.
+    /// Without `ended_run`, it reads only the last event of a saga that has ended.
     pub(super) async fn load_into(
         journal: &dyn Journal,
         id: &SagaId,
@@ -124,9 +125,7 @@ impl Instance {
         if saga.stored.is_none() {
             let page = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
             let Some(last) = page.events.first() else { return Ok(None) };
-            let Some(SagaChange::Ended(run_start)) =
-                decode::<SagaEvent>(stream, &last.payload)?.change
-            else {
+            let Some(SagaChange::Ended(run_start)) = SagaEvent::of(last)?.change else {
                 // The saga began between the two reads, so it did not exist at the first.
                 return Ok(None);
             };
@@ -143,7 +142,7 @@ impl Instance {
         for event in events.iter().take_while(|event| event.meta.version <= saga.record.version) {
             let unknown =
                 || unreadable(stream, format!("unknown event `{}`; upgrade this node", event.name));
-            let decoded = decode(stream, &event.payload)?;
+            let decoded = SagaEvent::of(event)?;
             if let Some(details) = &mut details {
                 details.apply(&decoded, &event.meta);
             }
@@ -171,7 +170,7 @@ impl Instance {
         }
         let stream = self.id.stream();
         let page = journal.stream_page(stream, Offset::ZERO, 1).await?;
-        let first = page.events.first().map(|event| decode::<SagaEvent>(stream, &event.payload));
+        let first = page.events.first().map(SagaEvent::of);
         match first.transpose()?.and_then(|event| event.change) {
             Some(SagaChange::Began(began)) => Ok(began.input),
             _ => Err(unreadable(
@@ -288,7 +287,7 @@ impl Instance {
     pub(super) fn take_writes(&mut self) -> Writes {
         let (mut writes, key) = (std::mem::take(&mut self.pending), self.id.stream());
         self.pending_bytes = 0;
-        writes.require(key.clone(), self.stored.as_ref().map(|(offset, _)| *offset));
+        self.require_unchanged(&mut writes);
         if self.has_ended() {
             self.failures.clear();
         }

@@ -1,14 +1,14 @@
 //! What a hand-over does to an open saga: it holds it, lets it run in another incarnation, or ends it.
 
-use catga_core::saga::StepResult;
 use catga_core::{Fault, FaultCode};
 
 use super::SagaId;
-use super::event::{SagaChange, StepKind};
+use super::event::{SagaChange, StepKind, StoredResult};
 use super::event_waits::wait_key;
 use super::instance::Instance;
 use super::remote_step::Settlement;
 use crate::command::Commands;
+use crate::jobs::agenda::restore::Move;
 use crate::jobs::agenda::time::Now;
 
 /// The command of the saga `job`.
@@ -21,30 +21,27 @@ pub(crate) async fn parent_of(commands: &Commands, job: &str) -> Result<Option<S
     Ok(open(commands, job).await?.and_then(|saga| saga.history.began.parent))
 }
 
-/// Also frees its compensations from `application`, which has never got one.
-pub(crate) async fn set_incarnation(
-    commands: &Commands,
-    job: &str,
-    (incarnation, application): (u64, &str),
-) -> Result<(), Fault> {
+pub(crate) async fn apply(commands: &Commands, job: &str, change: Move<'_>) -> Result<(), Fault> {
     let Some(mut saga) = open(commands, job).await? else { return Ok(()) };
-    saga.record.incarnation = incarnation;
-    for step in 0..saga.history.steps.len() as u32 {
-        let undo = saga.history.step(step).remote.as_ref().and_then(|it| it.undo.as_ref());
-        if undo.is_some_and(|job| job.application == application) {
-            saga.push(
-                Now::of(commands).wall,
-                step,
-                SagaChange::Settled(Settlement::new(false, true)),
-            );
-        }
+    match change {
+        Move::Mark(incarnation, there) => mark(&mut saga, incarnation, there, Now::of(commands)),
+        Move::End(there) => end(&mut saga, commands, there),
     }
     commands.request_writes(saga.take_writes()).await
 }
 
-/// Ends the saga without a compensation. Its callers get `answer`, unless it has answered.
-pub(crate) async fn end(commands: &Commands, job: &str, there: &str) -> Result<(), Fault> {
-    let Some(mut saga) = open(commands, job).await? else { return Ok(()) };
+fn mark(saga: &mut Instance, incarnation: u64, application: &str, now: Now) {
+    saga.record.incarnation = incarnation;
+    for step in 0..saga.history.steps.len() as u32 {
+        let undo = saga.history.step(step).remote.as_ref().and_then(|it| it.undo.as_ref());
+        if undo.is_some_and(|job| job.application == application) {
+            saga.push(now.wall, step, SagaChange::Settled(Settlement::new(false, true)));
+        }
+    }
+}
+
+/// Its callers learn that it goes on `there`, unless it has answered.
+fn end(saga: &mut Instance, commands: &Commands, there: &str) {
     let now = Now::of(commands);
     for (step, number) in saga.history.steps.iter().zip(0..) {
         if step.plan.kind() == StepKind::Event && step.is_open() {
@@ -53,12 +50,14 @@ pub(crate) async fn end(commands: &Commands, job: &str, there: &str) -> Result<(
     }
     saga.pending.delete(saga.id.cancel_key());
     if saga.history.answer().is_none() {
-        let answer =
-            Fault::new(FaultCode::InDoubt, format!("the saga goes on in `{there}`; ask there"));
-        saga.push(now.wall, 0, SagaChange::Answered(StepResult::Fault(answer).into()));
+        let why = format!("the saga goes on in `{there}`; ask there");
+        saga.push(
+            now.wall,
+            0,
+            SagaChange::Answered(StoredResult::of_fault(FaultCode::InDoubt, &why)),
+        );
     }
     saga.end(commands, now);
-    commands.request_writes(saga.take_writes()).await
 }
 
 async fn open(commands: &Commands, job: &str) -> Result<Option<Instance>, Fault> {

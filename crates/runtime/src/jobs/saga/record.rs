@@ -97,6 +97,11 @@ pub(super) struct BlockOrigin {
 }
 
 impl Blocker {
+    /// An operator may accept `digest` as the input of `step`.
+    pub(super) fn by_input(self, step: u32, digest: u64) -> Self {
+        Self { digest: Some(digest), ..self.at(step) }
+    }
+
     pub(super) fn at(self, step: u32) -> Self {
         Self { step: Some(step), ..self }
     }

@@ -10,7 +10,6 @@ use super::event::{SETTLED, SagaChange, SagaEvent};
 use super::{PREFIX, SagaId};
 use crate::base::race::yield_now;
 use crate::command::sends::GotEvents;
-use crate::command::stored::decode;
 use crate::jobs::calls::RemoteJob;
 
 /// The most steps that [`lost_steps`] lists.
@@ -157,7 +156,7 @@ pub(crate) async fn lost_steps(
     while after < end && lost.len() < LOST_MAX {
         let page = journal.page(after, &Filter::Names(&[SETTLED]), 1000).await?;
         for recorded in &page.events {
-            let event: SagaEvent = decode(&recorded.meta.stream, &recorded.payload)?;
+            let event = SagaEvent::of(recorded)?;
             if let (Some(SagaChange::Settled(it)), Some(job)) =
                 (event.change, recorded.meta.stream.as_str().strip_prefix(PREFIX))
                 && it.application == application

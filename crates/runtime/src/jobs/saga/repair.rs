@@ -1,10 +1,9 @@
 //! Unblocks paused and stuck sagas. Workers do not change such a saga, so any node may write to it.
 
-use catga_core::saga::StepResult;
 use catga_core::{Command, EncodedCommand, Fault, FaultCode};
 use futures_util::StreamExt;
 
-use super::event::{Plan, SagaChange};
+use super::event::{Plan, SagaChange, StoredResult};
 use super::failure_records::StepFailures;
 use super::instance::Instance;
 use super::record::Blocker;
@@ -34,18 +33,13 @@ impl SagaHandle<'_> {
     /// # Errors
     /// `wrong-state` if no step blocks the saga.
     pub async fn skip(&self) -> Result<(), Fault> {
-        let change = |block: &Blocker, is_stuck| match (
-            block.step,
-            block.digest.is_some() || block.name.is_some(),
-        ) {
-            (None, _) => Err("no step blocks it"),
+        let change = |block: &Blocker, is_stuck| match block.step {
+            None => Err("no step blocks it"),
             _ if is_stuck => Ok(SagaChange::CompensationSkipped(())),
-            (_, true) => Ok(SagaChange::StepSkipped(())),
-            (_, false) => {
+            _ if block.digest.is_some() || block.name.is_some() => Ok(SagaChange::StepSkipped(())),
+            _ => {
                 let message = format!("an operator has skipped the step: {}", block.reason);
-                Ok(SagaChange::Completed(
-                    StepResult::Fault(Fault::new(FaultCode::StepTimedOut, message)).into(),
-                ))
+                Ok(SagaChange::Completed(StoredResult::of_fault(FaultCode::StepTimedOut, &message)))
             }
         };
         self.repair("skip", &change).await

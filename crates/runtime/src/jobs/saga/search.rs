@@ -1,10 +1,10 @@
 //! Finds open sagas in their records and ended ones in the history, and groups the open ones by cause.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
-use catga_core::sorted::sort_by_key;
+use catga_core::sorted::{VecMap, sort_by_key};
 use catga_core::{Fault, Offset, RecordedEvent, Timestamp};
+use catga_host::BoxFuture;
 use catga_journal::{Filter, Search};
 use serde::Serialize;
 
@@ -13,7 +13,6 @@ use super::status::{code_of, outcome_of};
 use super::{PREFIX, SagaId, SagaRecord, SagaState, SagaSummary, Sagas, SagasSeen};
 use crate::base::race::yield_now;
 use crate::command::sends::ids::saga_stream;
-use crate::command::stored::decode;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
 
 /// The most sagas of a page.
@@ -124,7 +123,9 @@ pub struct SagaGroup {
 /// Says whether the time of a scan has run out.
 type IsSpent<'a> = &'a (dyn Fn() -> bool + Sync);
 
-impl Sagas<'_> {
+type Groups = VecMap<String, Box<SagaGroup>>;
+
+impl<'a> Sagas<'a> {
     /// Waits until this node has all that the cluster had recorded at the call.
     ///
     /// # Errors
@@ -187,7 +188,7 @@ impl Sagas<'_> {
         let texts = &self.0.node.error_texts;
         let seen = SagasSeen::now(&self.0.commands);
         let (mut counts, mut is_cut) = (Vec::<SagaCount>::new(), false);
-        let mut groups = BTreeMap::<String, SagaGroup>::new();
+        let mut groups = Groups::new();
         let mut visit = |job: &str, record: &SagaRecord| {
             let (command, state) = (job.split('/').next().unwrap_or_default(), record.state());
             // The records are ordered by command.
@@ -203,7 +204,7 @@ impl Sagas<'_> {
             true
         };
         let is_whole = self.scan(filter, "", is_spent, &mut visit).await?.is_none();
-        let mut groups: Vec<_> = groups.into_values().collect();
+        let mut groups: Vec<_> = groups.into_values().map(|it| *it).collect();
         sort_by_key(&mut groups, |group| (group.state == "failing", Reverse(group.count)));
         let complete = is_whole && !is_cut && groups.len() <= GROUPS_MAX;
         groups.truncate(GROUPS_MAX);
@@ -215,48 +216,51 @@ impl Sagas<'_> {
 
     /// Visits the records with the state, the command, the key and the moment of `filter`, until `visit` returns
     /// false. Returns the first saga that it has not dealt with.
-    async fn scan(
+    fn scan(
         self,
-        filter: &SagaFilter,
-        from: &str,
-        is_spent: IsSpent<'_>,
-        visit: &mut (dyn FnMut(&str, &SagaRecord) -> bool + Send),
-    ) -> Result<Option<String>, Fault> {
-        let journal = self.0.journal();
-        filter.seen.map_or(Ok(()), |seen| seen.check(journal))?;
-        let escaped = |command: &str| {
-            saga_stream(command, &filter.key, None).as_str()[PREFIX.len()..].to_owned()
-        };
-        let only = filter.command.as_deref().map(escaped);
-        let first = escaped("");
-        let key = first.trim_start_matches('/');
-        let mut scan = RecordScan::new(journal, PREFIX, from.max(only.as_deref().unwrap_or("")));
-        let mut is_first = true;
-        while let Some(saga) = scan.next::<SagaRecord>().await? {
-            let ScannedRecord { name, record, .. } = &saga;
-            if only.as_ref().is_some_and(|only| !name.starts_with(only)) {
-                break;
-            }
-            // Each page makes progress.
-            if !std::mem::take(&mut is_first) && is_spent() {
-                return Ok(Some(saga.name));
-            }
-            let (command, rest) = name.split_once('/').unwrap_or((name, ""));
-            if !rest.starts_with(key) {
-                // Jumps to the keys with the prefix, or past this command: `0` follows `/`.
-                let next = if rest < key { ["/", key] } else { ["0", ""] };
-                scan = RecordScan::new(journal, PREFIX, &[command, next[0], next[1]].concat());
-            } else if filter.state.is_none_or(|it| it == record.state()) {
-                let is_seen = match filter.seen {
-                    Some(seen) => seen.includes(journal, &saga).await?,
-                    None => true,
-                };
-                if is_seen && !visit(name, record) {
+        filter: &'a SagaFilter,
+        from: &'a str,
+        is_spent: IsSpent<'a>,
+        visit: &'a mut (dyn FnMut(&str, &SagaRecord) -> bool + Send),
+    ) -> BoxFuture<'a, Result<Option<String>, Fault>> {
+        Box::pin(async move {
+            let journal = self.0.journal();
+            filter.seen.map_or(Ok(()), |seen| seen.check(journal))?;
+            let escaped = |command: &str| {
+                saga_stream(command, &filter.key, None).as_str()[PREFIX.len()..].to_owned()
+            };
+            let only = filter.command.as_deref().map(escaped);
+            let first = escaped("");
+            let key = first.trim_start_matches('/');
+            let mut scan =
+                RecordScan::new(journal, PREFIX, from.max(only.as_deref().unwrap_or("")));
+            let mut is_first = true;
+            while let Some(saga) = scan.next::<SagaRecord>().await? {
+                let ScannedRecord { name, record, .. } = &saga;
+                if only.as_ref().is_some_and(|only| !name.starts_with(only)) {
+                    break;
+                }
+                // Each page makes progress.
+                if !std::mem::take(&mut is_first) && is_spent() {
                     return Ok(Some(saga.name));
                 }
+                let (command, rest) = name.split_once('/').unwrap_or((name, ""));
+                if !rest.starts_with(key) {
+                    // Jumps to the keys with the prefix, or past this command: `0` follows `/`.
+                    let next = if rest < key { ["/", key] } else { ["0", ""] };
+                    scan = RecordScan::new(journal, PREFIX, &[command, next[0], next[1]].concat());
+                } else if filter.state.is_none_or(|it| it == record.state()) {
+                    let is_seen = match filter.seen {
+                        Some(seen) => seen.includes(journal, &saga).await?,
+                        None => true,
+                    };
+                    if is_seen && !visit(name, record) {
+                        return Ok(Some(saga.name));
+                    }
+                }
             }
-        }
-        Ok(None)
+            Ok(None)
+        })
     }
 
     async fn find_ended(
@@ -275,30 +279,26 @@ impl Sagas<'_> {
         };
         let (mut search, mut items) = (Search::default(), Vec::new());
         search.names = vec![ENDED.into()];
-        while before.0 > 1 {
+        'pages: while before.0 > 1 {
             let skipped = journal.skip_before(before, &search);
             let page = journal.page_before(skipped, &Filter::Names(&[ENDED]), EVENTS).await?;
             for event in &page.events {
                 let offset = event.meta.position.offset;
                 // A page has all the sagas of an effect, or none.
                 if items.len() >= limit && offset < before {
-                    return Ok(FoundSagas {
-                        items,
-                        next: Some(before.0.to_string()),
-                        complete: true,
-                    });
+                    break 'pages;
                 }
                 items.extend(self.ended(filter, event).await?);
                 before = offset;
             }
             before = page.upto;
             if before.0 > 1 && (items.len() >= limit || is_spent()) {
-                let complete = items.len() >= limit;
-                return Ok(FoundSagas { items, next: Some(before.0.to_string()), complete });
+                break;
             }
             yield_now().await;
         }
-        Ok(FoundSagas { items, next: None, complete: true })
+        let next = (before.0 > 1).then(|| before.0.to_string());
+        Ok(FoundSagas { complete: next.is_none() || items.len() >= limit, items, next })
     }
 
     /// The saga that ends with `event`, if it passes the `filter`.
@@ -319,7 +319,7 @@ impl Sagas<'_> {
         {
             return Ok(None);
         }
-        let SagaEvent { at_ms, summary, .. } = decode(stream, &event.payload)?;
+        let SagaEvent { at_ms, summary, .. } = SagaEvent::of(event)?;
         let record = SagaRecord {
             version: event.meta.version,
             began_ms: summary.map_or(at_ms, |it| it.began_ms),
@@ -339,7 +339,7 @@ impl Sagas<'_> {
     async fn answer_before(self, end: &RecordedEvent) -> Result<Option<StoredResult>, Fault> {
         let answered = self.last_before(end, &|event| Ok(&*event.name == ANSWERED)).await?;
         let Some(answered) = answered else { return Ok(None) };
-        Ok(match decode::<SagaEvent>(&end.meta.stream, &answered.payload)?.change {
+        Ok(match SagaEvent::of(&answered)?.change {
             Some(SagaChange::Answered(answer)) => Some(answer),
             _ => None,
         })
@@ -347,11 +347,7 @@ impl Sagas<'_> {
 }
 
 /// Returns false if there is no room for its group.
-fn add_to_group(
-    groups: &mut BTreeMap<String, SagaGroup>,
-    saga: SagaSummary,
-    seen: SagasSeen,
-) -> bool {
+fn add_to_group(groups: &mut Groups, saga: SagaSummary, seen: SagasSeen) -> bool {
     let (Some(id), is_full) = (saga.cause.clone(), groups.len() == CAUSES_MAX) else { return true };
     if let Some(group) = groups.get_mut(&id) {
         group.count += 1;
@@ -371,7 +367,7 @@ fn add_to_group(
             since,
             example: saga,
         };
-        groups.insert(id, group);
+        groups.insert(id, Box::new(group));
     }
     true
 }

@@ -4,7 +4,7 @@ use catga_core::saga::StepResult;
 use catga_core::{Fault, FaultCode};
 
 use super::SagaHandle;
-use super::event::SagaChange;
+use super::event::{SagaChange, StoredResult};
 use super::instance::Instance;
 use super::remote_step::Settlement;
 use super::upcast::stored_result;
@@ -67,11 +67,11 @@ impl SagaHandle<'_> {
                 Some(SagaChange::Completed(stored_result(&agenda.catalog, Some(name), reply)))
             }
             None => {
-                let fault = Fault::new(
+                let message = "an operator has said that the step has not run";
+                Some(SagaChange::Completed(StoredResult::of_fault(
                     FaultCode::StepTimedOut,
-                    "an operator has said that the step has not run",
-                );
-                Some(SagaChange::Completed(StepResult::Fault(fault).into()))
+                    message,
+                )))
             }
         };
         let settled = SagaChange::Settled(Settlement::new(reply.is_some(), is_compensation));

@@ -13,7 +13,7 @@ use catga_core::sorted::VecMap;
 use super::event::{Plan, StepKind};
 use super::record::Blocker;
 use super::run_history::RunHistory;
-use super::unclaimed::{Likeness, UnclaimedSteps, has_same_kind};
+use super::unclaimed::{Likeness, UnclaimedSteps, has_same_input};
 use crate::base::error_marks::QUOTE;
 use crate::payload_json;
 
@@ -108,11 +108,7 @@ impl StandIns {
         is_recorded: bool,
         (unclaimed, history): (&UnclaimedSteps, &RunHistory),
     ) -> Result<(), Blocker> {
-        let is_asked = |plan: &Plan| {
-            plan.digest == request.digest
-                && plan.operation == request.operation
-                && has_same_kind(request, plan)
-        };
+        let is_asked = |plan: &Plan| has_same_input(request, plan);
         for (number, asked) in self.timers.iter().filter(|_| request.name.is_none()) {
             let plan = &history.step(*number).plan;
             if is_asked(plan) && (plan.build.is_some() || !is_recorded) {
@@ -147,10 +143,9 @@ impl StandIns {
         let has_unasked_wait = |timer: u32| {
             let near = timer.saturating_sub(RACE_STEPS_MAX)..=timer.saturating_add(RACE_STEPS_MAX);
             near.filter(|it| (*it as usize) < history.steps.len()).any(|it| {
-                let plan = &history.step(it).plan;
-                plan.kind() == StepKind::Event
+                history.step(it).plan.kind() == StepKind::Event
                     && batch(it) == batch(timer)
-                    && unclaimed.contains(it, plan)
+                    && unclaimed.contains(it, history)
             })
         };
         for timer in unclaimed.all_same(request) {
@@ -173,8 +168,7 @@ impl StandIns {
                      the wait; run `sagas accept` if it is the same timer, or `sagas skip` if it is another one",
                     step.plan.operation
                 );
-                let digest = Some(request.digest);
-                return Err(Blocker { digest, ..Blocker::by_code(reason).at(timer) });
+                return Err(Blocker::by_code(reason).by_input(timer, request.digest));
             }
         }
         Ok(None)
@@ -207,10 +201,7 @@ impl StandIns {
         // The request follows a newer step, and the recorded compensation follows a step that is not asked for.
         let is_of_another_step = |number: &u32| {
             place.after > Some(*number)
-                && history
-                    .step(*number)
-                    .after
-                    .is_some_and(|step| unclaimed.contains(step, &history.step(step).plan))
+                && history.step(*number).after.is_some_and(|step| unclaimed.contains(step, history))
         };
         let similar = || unclaimed.all_similar(request);
         let found = match is_deadline {
@@ -264,11 +255,8 @@ pub(super) fn changed_input(number: u32, plan: &Plan, request: &StepRequest) -> 
     let recorded = plan.kept_input().map_or(&[][..], |(_, input)| input);
     let inputs = contrast(plan, (input_text(recorded), input_text(&asked.payload)));
     // The inputs are the program's data, so they come last.
-    changed(
-        number,
-        format!("`{}` has another input; {ADVICE}{QUOTE}{inputs}", plan.operation),
-        request.digest,
-    )
+    let reason = format!("`{}` has another input; {ADVICE}{QUOTE}{inputs}", plan.operation);
+    Blocker::by_code(reason).by_input(number, request.digest)
 }
 
 /// The digest of a timer or a deadline is its time in milliseconds.
@@ -277,11 +265,8 @@ fn changed_time(number: u32, plan: &Plan, digest: u64) -> Blocker {
         "sleep-until" => Timestamp::from_millis(ms).to_string(),
         _ => format!("{:?}", Duration::from_millis(ms)),
     };
-    changed(
-        number,
-        format!("{}; {ADVICE}", contrast(plan, (text(plan.digest), text(digest)))),
-        digest,
-    )
+    let reason = format!("{}; {ADVICE}", contrast(plan, (text(plan.digest), text(digest))));
+    Blocker::by_code(reason).by_input(number, digest)
 }
 
 fn contrast(plan: &Plan, (recorded, asked): (String, String)) -> String {
@@ -289,10 +274,6 @@ fn contrast(plan: &Plan, (recorded, asked): (String, String)) -> String {
         "`{}` is recorded with {recorded}, but the function now requests it with {asked}",
         plan.operation
     )
-}
-
-fn changed(number: u32, reason: String, digest: u64) -> Blocker {
-    Blocker { digest: Some(digest), ..Blocker::by_code(reason).at(number) }
 }
 
 fn input_text(input: &[u8]) -> String {

@@ -40,6 +40,10 @@ pub(crate) struct StoredResult {
 }
 
 impl StoredResult {
+    pub(super) fn of_fault(code: FaultCode, message: &str) -> Self {
+        StepResult::Fault(Fault::new(code, message)).into()
+    }
+
     /// For a reply, sets the command's version and the version `since` which its reply schema is unchanged.
     pub(super) fn set_version(&mut self, version: u32, since: u32) {
         if self.kind() == ResultKind::Reply {

@@ -7,7 +7,7 @@ use super::event::{SagaChange, SagaEvent};
 use super::status::code_of;
 use super::{SagaRecord, SagaState};
 use crate::command::catalog::Catalog;
-use crate::command::stored::{decode, read};
+use crate::command::stored::read;
 
 /// An open saga.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(crate) fn result_in(
     command: Option<&str>,
     catalog: &Catalog,
 ) -> Option<(Option<Offset>, Option<&'static str>)> {
-    match decode::<SagaEvent>(&event.meta.stream, &event.payload).ok()?.change? {
+    match SagaEvent::of(event).ok()?.change? {
         SagaChange::Completed(it) | SagaChange::Deferred(it) | SagaChange::Answered(it) => {
             Some((it.event.map(|event| Offset(event.offset)), code_of(catalog, command, &it)))
         }

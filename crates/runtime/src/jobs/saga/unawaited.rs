@@ -12,7 +12,6 @@ use crate::base::error_marks::cancel_reason;
 use crate::command::admission::job_keys;
 use crate::command::catalog::Catalog;
 use crate::command::sends::report_forbidden;
-use crate::command::stored::decode;
 
 /// A failure of a saga. Other cancels and rejections are decisions of an operator or the program.
 pub(super) enum Failed {
@@ -53,8 +52,7 @@ pub(super) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
     let page = node.journal.stream_page(id.stream(), Offset::ZERO, 1).await?;
     // Only a send records `events_from` in the first event. Every loaded saga and every later run has it.
     if let Some(first) = page.events.first()
-        && let Some(SagaChange::Began(began)) =
-            decode::<SagaEvent>(id.stream(), &first.payload)?.change
+        && let Some(SagaChange::Began(began)) = SagaEvent::of(first)?.change
         && (began.events_from.is_some() || is_sent_by_application(id))
     {
         let how = match failed {

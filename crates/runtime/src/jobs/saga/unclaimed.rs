@@ -189,7 +189,8 @@ impl UnclaimedSteps {
     }
 
     /// True if the function has not asked for the step.
-    pub(super) fn contains(&self, number: u32, plan: &Plan) -> bool {
+    pub(super) fn contains(&self, number: u32, history: &RunHistory) -> bool {
+        let plan = &history.step(number).plan;
         self.digests.get(number as usize).into_iter().flatten().any(|digest| {
             self.by_input.contains(&(operation_of_plan(plan), *digest, rank(number, plan)))
         })
@@ -236,6 +237,12 @@ pub(super) fn kind_of(request: &StepRequest) -> Option<StepKind> {
 
 pub(super) fn has_same_kind(request: &StepRequest, plan: &Plan) -> bool {
     kind_of(request) == Some(kind_of_plan(plan))
+}
+
+pub(super) fn has_same_input(request: &StepRequest, plan: &Plan) -> bool {
+    has_same_kind(request, plan)
+        && plan.operation == request.operation
+        && plan.digest == request.digest
 }
 
 /// True if `step` has sent another command than `request` does, or has waited for another event or stream.

@@ -102,9 +102,8 @@ pub(super) fn current_digests(catalog: &Catalog, step: &RecordedStep) -> Vec<u64
 
 /// The order within the input of a step whose digest in the current schema is `digest`; none if it is not known.
 pub(super) fn current_order(catalog: &Catalog, plan: &Plan, digest: u64) -> Option<PayloadOrder> {
-    let Some((schema, payload)) = plan.kept_input() else { return plan.order };
+    let Some(stored) = plan.kept_command() else { return plan.order };
     let schemas = catalog.get(&plan.operation).ok()?.schemas;
-    let stored = StoredCommand { name: plan.operation.clone(), schema, payload: payload.clone() };
     // A plan without a version may have been matched by an upcast that this does not repeat.
     let payload = schemas.payload_of(&stored).ok().filter(|it| (schemas.digest)(it) == digest)?;
     (schemas.order)(&payload)

@@ -1,8 +1,8 @@
 //! Reports an occurrence that does not succeed, since no caller gets its answer.
 
-use catga_core::{Fault, NO_CONTEXT};
+use catga_core::Fault;
 
-use super::{ScheduleRecord, key};
+use super::{CheckedSchedule, ScheduleRecord, key};
 use crate::base::supervisor::WorkKind;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
@@ -11,8 +11,7 @@ use crate::jobs::agenda::Agenda;
 /// A send or a saga of a schedule.
 pub(crate) struct Occurrence<'a> {
     agenda: &'a Agenda,
-    schedule: &'a str,
-    command: &'static str,
+    schedule: &'a CheckedSchedule,
     id: String,
 }
 
@@ -26,12 +25,7 @@ impl<'a> Occurrence<'a> {
         for it in agenda.schedules.iter().filter(|it| it.command == command) {
             let record = read::<ScheduleRecord>(agenda.journal(), &key(&it.name)).await?;
             if let Some((_, record)) = record.filter(|(_, record)| record.send == id) {
-                return Ok(Some(Self {
-                    agenda,
-                    schedule: &it.name,
-                    command: it.command,
-                    id: record.send,
-                }));
+                return Ok(Some(Self { agenda, schedule: it, id: record.send }));
             }
         }
         Ok(None)
@@ -39,7 +33,7 @@ impl<'a> Occurrence<'a> {
 
     /// Begins or ends the finding. It only names the `place` of the error, which may have personal data.
     pub(crate) async fn answered(self, is_success: bool, place: &str) {
-        let Self { schedule, command, id, .. } = &self;
+        let (CheckedSchedule { name: schedule, command, .. }, id) = (self.schedule, &self.id);
         let rejected = (!is_success).then(|| format!(
             "the last occurrence of schedule {schedule} has not succeeded: see {place} for `{command}` {id}"
         ));
@@ -48,9 +42,8 @@ impl<'a> Occurrence<'a> {
     }
 
     async fn record(&self, rejected: Option<&String>) -> Result<(), Fault> {
-        let (commands, key) = (&self.agenda.commands, key(self.schedule));
-        while let Some((offset, record)) =
-            read::<ScheduleRecord>(&*commands.node.journal, &key).await?
+        let (agenda, key) = (self.agenda, key(&self.schedule.name));
+        while let Some((offset, record)) = read::<ScheduleRecord>(agenda.journal(), &key).await?
             && record.rejected.as_ref() != rejected
         {
             let mut writes = Writes::default();
@@ -59,7 +52,7 @@ impl<'a> Occurrence<'a> {
                 key.clone(),
                 encode(&ScheduleRecord { rejected: rejected.cloned(), ..record }),
             );
-            if commands.committer.commit_writes(writes, &NO_CONTEXT).await?.is_some() {
+            if agenda.commit(writes).await?.is_some() {
                 break;
             }
         }

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset, Timestamp};
+use catga_host::BoxFuture;
 use serde::Serialize;
 
 use super::stored::StoredSend;
@@ -69,7 +70,7 @@ impl SendStatus {
     }
 }
 
-impl Sends<'_> {
+impl<'a> Sends<'a> {
     /// Lists at most `limit` sends, from the name `from` on.
     ///
     /// # Errors
@@ -152,30 +153,38 @@ impl Sends<'_> {
     }
 
     /// Reads the send and changes it. Both are repeated after a conflict, unless another send has taken the name.
-    async fn change(self, name: &str, version: Option<u64>, change: Change) -> Result<(), Fault> {
-        let (mut meant, mut conflicts) = (None, Conflicts::default());
-        loop {
-            let send = self.read(name).await?;
-            if let Some(version) = version.filter(|it| *it != send.record.version(send.offset)) {
-                let message = format!(
-                    "send {name} does not have version {version}: it was replaced or retried, or has become a dead letter"
-                );
-                return Err(Fault::new(FaultCode::WrongState, message).of_call());
+    fn change(
+        self,
+        name: &'a str,
+        version: Option<u64>,
+        change: Change,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(async move {
+            let (mut meant, mut conflicts) = (None, Conflicts::default());
+            loop {
+                let send = self.read(name).await?;
+                if let Some(version) = version.filter(|it| *it != send.record.version(send.offset))
+                {
+                    let message = format!(
+                        "send {name} does not have version {version}: it was replaced or retried, or has become a dead letter"
+                    );
+                    return Err(Fault::new(FaultCode::WrongState, message).of_call());
+                }
+                let sent_at = send.record.sent_at.unwrap_or(send.offset.0);
+                if *meant.get_or_insert(sent_at) != sent_at {
+                    let message = format!("send {name} has just been replaced; look at it again");
+                    return Err(Fault::new(FaultCode::WrongState, message).of_call());
+                }
+                let changed = match change {
+                    Change::Retry => self.retry_stored(name, send).await,
+                    Change::Discard => self.discard_stored(name, send).await,
+                    Change::DiscardIdle => self.discard_if_idle(name, send).await,
+                };
+                if !conflicts.must_repeat(changed)? {
+                    return Ok(());
+                }
             }
-            let sent_at = send.record.sent_at.unwrap_or(send.offset.0);
-            if *meant.get_or_insert(sent_at) != sent_at {
-                let message = format!("send {name} has just been replaced; look at it again");
-                return Err(Fault::new(FaultCode::WrongState, message).of_call());
-            }
-            let changed = match change {
-                Change::Retry => self.retry_stored(name, send).await,
-                Change::Discard => self.discard_stored(name, send).await,
-                Change::DiscardIdle => self.discard_if_idle(name, send).await,
-            };
-            if !conflicts.must_repeat(changed)? {
-                return Ok(());
-            }
-        }
+        })
     }
 
     async fn discard_if_idle(self, name: &str, send: StoredSend) -> Result<(), Fault> {
@@ -239,37 +248,43 @@ impl Sends<'_> {
         Ok(())
     }
 
-    async fn list_where(
+    fn list_where(
         self,
-        from: &str,
+        from: &'a str,
         limit: usize,
         wanted: fn(&SendRecord) -> bool,
-    ) -> Result<Listing<SendStatus>, Fault> {
-        let journal = self.0.node.current_journal().await?;
-        let downtimes = &Downtimes::read(journal).await?;
-        let item = |name: &str, offset: Offset, record: SendRecord| {
-            let (stored, due) = ((record.is_large(), record.incarnation), record.due);
-            wanted(&record).then(|| (self.status(name, (offset, record), due, downtimes), stored))
-        };
-        let listed = RecordScan::new(journal, PREFIX, from).list(limit, item).await?;
-        let mut items = Vec::new();
-        for (mut status, (is_large, incarnation)) in listed.items {
-            if is_large && let Some(send) = StoredSend::read(journal, &status.name).await? {
-                let due = send.due();
-                status = self.status(&status.name, (send.offset, send.record), due, downtimes);
+    ) -> BoxFuture<'a, Result<Listing<SendStatus>, Fault>> {
+        Box::pin(async move {
+            let journal = self.0.node.current_journal().await?;
+            let downtimes = &Downtimes::read(journal).await?;
+            let item = |name: &str, offset: Offset, record: SendRecord| {
+                let (stored, due) = ((record.is_large(), record.incarnation), record.due);
+                wanted(&record)
+                    .then(|| (self.status(name, (offset, record), due, downtimes), stored))
+            };
+            let listed = RecordScan::new(journal, PREFIX, from).list(limit, item).await?;
+            let mut items = Vec::new();
+            for (mut status, (is_large, incarnation)) in listed.items {
+                if is_large && let Some(send) = StoredSend::read(journal, &status.name).await? {
+                    let due = send.due();
+                    status = self.status(&status.name, (send.offset, send.record), due, downtimes);
+                }
+                status.running =
+                    status.running && !self.is_held(&status.command, incarnation).await?;
+                items.push(status);
             }
-            status.running = status.running && !self.is_held(&status.command, incarnation).await?;
-            items.push(status);
-        }
-        Ok(Listing { items, next: listed.next })
+            Ok(Listing { items, next: listed.next })
+        })
     }
 
-    async fn read(self, name: &str) -> Result<StoredSend, Fault> {
-        let journal = self.0.node.current_journal().await?;
-        let found = StoredSend::read(journal, name).await?;
-        found.ok_or_else(|| {
-            let message = format!("there is no send {name}; it may have run or been discarded");
-            Fault::new(FaultCode::NotFound, message).of_call()
+    fn read(self, name: &'a str) -> BoxFuture<'a, Result<StoredSend, Fault>> {
+        Box::pin(async move {
+            let journal = self.0.node.current_journal().await?;
+            let found = StoredSend::read(journal, name).await?;
+            found.ok_or_else(|| {
+                let message = format!("there is no send {name}; it may have run or been discarded");
+                Fault::new(FaultCode::NotFound, message).of_call()
+            })
         })
     }
 

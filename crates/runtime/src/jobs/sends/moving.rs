@@ -4,25 +4,17 @@ use catga_core::Fault;
 
 use super::stored::StoredSend;
 use crate::command::Commands;
+use crate::jobs::agenda::restore::Move;
 
-/// Also frees it from `application`, which has never got it.
-pub(crate) async fn set_incarnation(
-    commands: &Commands,
-    name: &str,
-    (incarnation, application): (u64, &str),
-) -> Result<(), Fault> {
+pub(crate) async fn apply(commands: &Commands, name: &str, change: Move<'_>) -> Result<(), Fault> {
     let Some(mut send) = StoredSend::read(&*commands.node.journal, name).await? else {
         return Ok(());
+    };
+    let Move::Mark(incarnation, application) = change else {
+        return commands.request_writes(send.removal()).await;
     };
     send.record.incarnation = incarnation;
     send.record.job.take_if(|job| job.application == application);
     let due = send.due();
     commands.request_writes(send.rewrite(commands, due)).await
-}
-
-pub(crate) async fn remove(commands: &Commands, name: &str) -> Result<(), Fault> {
-    let Some(mut send) = StoredSend::read(&*commands.node.journal, name).await? else {
-        return Ok(());
-    };
-    commands.request_writes(send.removal()).await
 }

@@ -211,7 +211,7 @@ impl Copy {
         mut effects: Vec<LocalEffect>,
     ) -> Result<(), Fault> {
         let Some(first) = effects.first_mut() else { return Ok(()) };
-        first.writes.require(ImportRecord::key(&self.link), Some(recorded_at));
+        first.writes.require(ImportRecord::key(&self.link.application), Some(recorded_at));
         first.writes.conditions.push(cursor.unmoved(&self.cursor));
         let effects = effects.iter_mut().map(|LocalEffect { at, context, writes, cause }| {
             let Writes { events, records, conditions } = std::mem::take(writes);

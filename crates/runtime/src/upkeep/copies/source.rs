@@ -208,16 +208,12 @@ impl Wanted<'_> {
 /// A node that is cut off has no new events, and must not say that there are none.
 fn check_connected(node: &NodeContext) -> Result<(), Fault> {
     let has_no_leader = node.peers.is_some() && node.journal.leadership().leader.is_none();
-    let why = node
-        .journal
-        .unavailable()
-        .or_else(|| has_no_leader.then(|| "it knows no leader".to_owned()));
-    why.map_or(Ok(()), |why| {
-        Err(Fault::new(
-            FaultCode::LogUnavailable,
-            format!("this node of the source may lag: {why}"),
-        ))
-    })
+    let why = match node.journal.unavailable() {
+        Some(why) => why,
+        None if has_no_leader => "it knows no leader".to_owned(),
+        None => return Ok(()),
+    };
+    Err(Fault::new(FaultCode::LogUnavailable, format!("this node of the source may lag: {why}")))
 }
 
 async fn place_at(agenda: &Agenda, offset: Offset) -> Result<Place, Fault> {

@@ -1,11 +1,13 @@
 //! All open sagas and sends of a journal, as a hand-over sees them.
 
 use catga_core::{Fault, FaultCode};
+use catga_host::BoxFuture;
 use futures_util::StreamExt;
 
+use crate::command::Commands;
 use crate::jobs::agenda::conflicts::Conflicts;
 use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
-use crate::jobs::agenda::restore::HANDED_OVER;
+use crate::jobs::agenda::restore::{HANDED_OVER, Move};
 use crate::jobs::agenda::{Agenda, Tasks};
 use crate::jobs::saga::{self, SagaRecord};
 use crate::jobs::sends::{self, SendRecord};
@@ -47,20 +49,22 @@ impl Job {
 }
 
 impl Jobs {
-    pub(super) async fn read(agenda: &Agenda) -> Result<Self, Fault> {
-        let (journal, mut jobs) = (agenda.node.current_journal().await?, Vec::new());
-        let mut scan = RecordScan::new(journal, saga::PREFIX, "");
-        while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
-            let (command, incarnation) = (saga::moving::command_of(&name), record.incarnation);
-            jobs.push(Job { name, command, is_saga: true, is_named: false, incarnation });
-        }
-        let mut scan = RecordScan::new(journal, sends::PREFIX, "");
-        while let Some(ScannedRecord { name, record, .. }) = scan.next::<SendRecord>().await? {
-            let (is_named, incarnation) = (name != record.id, record.incarnation);
-            let command = record.command.name;
-            jobs.push(Job { name, command, is_saga: false, is_named, incarnation });
-        }
-        Ok(Self(jobs))
+    pub(super) fn read(agenda: &Agenda) -> BoxFuture<'_, Result<Self, Fault>> {
+        Box::pin(async move {
+            let (journal, mut jobs) = (agenda.node.current_journal().await?, Vec::new());
+            let mut scan = RecordScan::new(journal, saga::PREFIX, "");
+            while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
+                let (command, incarnation) = (saga::moving::command_of(&name), record.incarnation);
+                jobs.push(Job { name, command, is_saga: true, is_named: false, incarnation });
+            }
+            let mut scan = RecordScan::new(journal, sends::PREFIX, "");
+            while let Some(ScannedRecord { name, record, .. }) = scan.next::<SendRecord>().await? {
+                let (is_named, incarnation) = (name != record.id, record.incarnation);
+                let command = record.command.name;
+                jobs.push(Job { name, command, is_saga: false, is_named, incarnation });
+            }
+            Ok(Self(jobs))
+        })
     }
 
     /// Fails if a saga and its child would end up in two journals.
@@ -99,12 +103,14 @@ impl Jobs {
         &self,
         agenda: &Agenda,
         is_chosen: &(dyn Fn(&Job) -> bool + Sync),
-        change: Change<'_>,
+        change: Move<'_>,
     ) -> Result<(usize, usize), Fault> {
         let jobs: Vec<_> = self.0.iter().filter(|job| is_chosen(job)).collect();
         for batch in jobs.chunks(BATCH) {
             let mut changes = Tasks::new();
-            batch.iter().for_each(|job| changes.push(Box::pin(change.apply(agenda, job))));
+            batch
+                .iter()
+                .for_each(|job| changes.push(Box::pin(apply(&agenda.commands, job, change))));
             while changes.next().await.transpose()?.is_some() {}
         }
         let sagas = jobs.iter().filter(|job| job.is_saga).count();
@@ -112,32 +118,13 @@ impl Jobs {
     }
 }
 
-#[derive(Clone, Copy)]
-pub(super) enum Change<'a> {
-    /// Gives a job this incarnation, and unbinds it from this application.
-    Incarnation((u64, &'a str)),
-    /// Removes a job that goes on in this application.
-    End(&'a str),
-}
-
-impl Change<'_> {
-    async fn apply(self, agenda: &Agenda, job: &Job) -> Result<(), Fault> {
-        let (commands, name, mut conflicts) = (&*agenda.commands, &job.name, Conflicts::default());
-        loop {
-            let applied = match (self, job.is_saga) {
-                (Self::Incarnation(it), true) => {
-                    saga::moving::set_incarnation(commands, name, it).await
-                }
-                (Self::Incarnation(it), false) => {
-                    sends::moving::set_incarnation(commands, name, it).await
-                }
-                (Self::End(there), true) => saga::moving::end(commands, name, there).await,
-                (Self::End(_), false) => sends::moving::remove(commands, name).await,
-            };
-            if !conflicts.must_repeat(applied)? {
-                return Ok(());
-            }
-            commands.node.current_journal().await?;
-        }
+async fn apply(commands: &Commands, job: &Job, change: Move<'_>) -> Result<(), Fault> {
+    let mut conflicts = Conflicts::default();
+    while conflicts.must_repeat(match job.is_saga {
+        true => saga::moving::apply(commands, &job.name, change).await,
+        false => sends::moving::apply(commands, &job.name, change).await,
+    })? {
+        commands.node.current_journal().await?;
     }
+    Ok(())
 }

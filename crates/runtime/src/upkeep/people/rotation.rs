@@ -1,5 +1,6 @@
 use catga_core::{Fault, FaultCode, Offset, person_record};
 use catga_engine::Verdict;
+use catga_host::BoxFuture;
 use catga_journal::Filter;
 
 use super::root_key_check::CHECK;
@@ -17,29 +18,32 @@ const BATCH: usize = 500;
 const RERUNS: usize = 32;
 
 /// Re-encrypts the keys of all people with the current root key, and returns how many changed.
-pub(crate) async fn rotate_keys(commands: &Commands) -> Result<u64, Fault> {
-    if !commands.node.runs_here() {
-        let leader = commands.node.journal.leadership().leader;
-        let leader = leader.map_or("another node".to_owned(), |leader| format!("`{leader}`"));
-        let message = format!("the keys are rewritten on the leader: send the request to {leader}");
-        return Err(Fault::new(FaultCode::NotLeader, message));
-    }
-    commands.node.confirmed_head(commands.node.limits.deadline).await?;
-    let (mut after, mut count) = (Offset::ZERO, 0);
-    while after < commands.node.journal.applied().get() {
-        let page = commands.node.journal.page(after, &PEOPLE, BATCH).await?;
-        let people: Vec<_> =
-            page.events.iter().filter_map(person_of).filter(|it| *it != CHECK).collect();
-        for people in people.chunks(BATCH) {
-            count += rotate(commands, people).await?;
+pub(crate) fn rotate_keys(commands: &Commands) -> BoxFuture<'_, Result<u64, Fault>> {
+    Box::pin(async move {
+        if !commands.node.runs_here() {
+            let leader = commands.node.journal.leadership().leader;
+            let leader = leader.map_or("another node".to_owned(), |leader| format!("`{leader}`"));
+            let message =
+                format!("the keys are rewritten on the leader: send the request to {leader}");
+            return Err(Fault::new(FaultCode::NotLeader, message));
         }
-        after = page.upto;
-    }
-    // Last, so that no node starts without the former root key after an interrupted rotation.
-    if commands.people.person_cipher().is_ok() {
-        count += rotate(commands, &[CHECK]).await?;
-    }
-    Ok(count)
+        commands.node.confirmed_head(commands.node.limits.deadline).await?;
+        let (mut after, mut count) = (Offset::ZERO, 0);
+        while after < commands.node.journal.applied().get() {
+            let page = commands.node.journal.page(after, &PEOPLE, BATCH).await?;
+            let people: Vec<_> =
+                page.events.iter().filter_map(person_of).filter(|it| *it != CHECK).collect();
+            for people in people.chunks(BATCH) {
+                count += rotate(commands, people).await?;
+            }
+            after = page.upto;
+        }
+        // Last, so that no node starts without the former root key after an interrupted rotation.
+        if commands.people.person_cipher().is_ok() {
+            count += rotate(commands, &[CHECK]).await?;
+        }
+        Ok(count)
+    })
 }
 
 async fn rotate(commands: &Commands, people: &[&str]) -> Result<u64, Fault> {

@@ -65,7 +65,7 @@ impl Function {
         };
         trial.withheld = Some(wait);
         _ = trial.deliver_results(history);
-        steps.iter().any(|step| trial.unclaimed.contains(*step, &history.step(*step).plan))
+        steps.iter().any(|step| trial.unclaimed.contains(*step, history))
     }
 
     /// Replays the function without the event of the wait `number`. It is a finding if the function then drops that
@@ -103,8 +103,7 @@ impl Function {
         // After the drop, the function may take another path, on which it fails.
         _ = trial.deliver_results(history);
         let needs_event = |step: &u32| {
-            let plan = &history.step(*step).plan;
-            plan.has_effect() && trial.unclaimed.contains(*step, plan)
+            history.step(*step).plan.has_effect() && trial.unclaimed.contains(*step, history)
         };
         if trial.dropped.contains(&number) && !self.numbers.values().any(needs_event) {
             let message = format!(

@@ -14,7 +14,7 @@ impl Function {
             return Ok(());
         }
         let reason = format!("{warning}, or run `sagas accept` to go on with the new one");
-        Err(Blocker { digest: Some(step.plan.digest), ..Blocker::by_code(reason).at(number) })
+        Err(Blocker::by_code(reason).by_input(number, step.plan.digest))
     }
 
     /// The first step with an id that the function has replaced by another, and a description.
@@ -25,7 +25,7 @@ impl Function {
                 "the function calls `saga.id` with the new name `{name}` and omits a name recorded at step `{label}`; \
                  if the name was changed, external systems get another key; restore the former name"
             );
-            (!self.unclaimed.contains(number, &step.plan)).then_some((number, warning))
+            (!self.unclaimed.contains(number, history)).then_some((number, warning))
         })
     }
 }

@@ -14,7 +14,7 @@ use crate::jobs::saga::event::{Plan, StepKind};
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::run_history::{RecordedStep, RunHistory};
 use crate::jobs::saga::stand_ins::{batch_of, changed_input};
-use crate::jobs::saga::unclaimed::{has_other_message, has_same_kind, kind_of};
+use crate::jobs::saga::unclaimed::{has_other_message, has_same_input, has_same_kind, kind_of};
 use crate::jobs::saga::upcast::current_result;
 
 /// The most trials for one request, and for all requests after one result. Each is a replay.
@@ -109,8 +109,7 @@ impl Function {
                     continue;
                 };
                 trial.function.check_shift(request, history)?;
-                let is_asked =
-                    |it: &&u32| !trial.function.unclaimed.contains(**it, &history.step(**it).plan);
+                let is_asked = |it: &&u32| !trial.function.unclaimed.contains(**it, history);
                 asked_later.extend(unasked.iter().filter(is_asked).copied());
                 in_doubt.retain(|step| !asked_later.contains(step));
                 // The function asks for other recorded steps first, so the request is not in this step's place.
@@ -148,7 +147,7 @@ impl Function {
                 let step = history.step(*number);
                 let trial = result_of(self.catalog(), step)
                     .and_then(|result| self.try_result(request, &result, history));
-                if trial.is_some_and(|it| it.function.unclaimed.contains(*number, &step.plan)) {
+                if trial.is_some_and(|it| it.function.unclaimed.contains(*number, history)) {
                     return Err(renamed(*number, &step.plan, request));
                 }
             }
@@ -319,12 +318,6 @@ pub(super) fn check_message(
         ),
     });
     Err(Blocker { reason, ..renamed(number, &step.plan, request) })
-}
-
-fn has_same_input(request: &StepRequest, plan: &Plan) -> bool {
-    has_same_kind(request, plan)
-        && plan.operation == request.operation
-        && plan.digest == request.digest
 }
 
 /// True if both wait for one stream, and the event of `request` has never had the recorded name.

@@ -56,12 +56,7 @@ impl Attempts {
     ) -> impl Iterator<Item = u32> {
         let (history, record) = (&run.saga.history, &run.saga.record);
         let is_due = move |step: &u32| {
-            !self.running.contains_key(step)
-                && run
-                    .saga
-                    .failures
-                    .get(*step)
-                    .is_none_or(|it| run.now.has_reached(it.next_attempt))
+            !self.running.contains_key(step) && run.saga.failures.is_due(*step, run.now)
         };
         let (first, free) = if function.is_some() && run.cancel.is_none() {
             let command = awaited_in(&run.open.commands, function).find(is_due);

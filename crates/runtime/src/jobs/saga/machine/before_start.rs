@@ -12,16 +12,15 @@ use crate::jobs::saga::instance::Instance;
 /// The number of events in one read.
 const PAGE: usize = 16;
 
-impl EventWait {
+impl EventWait<'_> {
     /// The first awaited event before the offset `start` that counts. An event in doubt is a finding, unless the
     /// wait has a name.
     pub(super) async fn before_start(
         &self,
-        node: &NodeContext,
-        (saga, cause): (&Instance, &RemoteCause),
+        cause: &RemoteCause,
         start: Offset,
     ) -> Result<Option<RecordedEvent>, Fault> {
-        let plan = &saga.history.step(self.step).plan;
+        let (node, saga, plan) = (self.node, self.saga, self.plan());
         let (mut before, mut first) = (start, None);
         while before.0 > 1 {
             let page = node.journal.stream_page_before(&self.stream, before, PAGE).await?;

@@ -14,7 +14,7 @@ use crate::base::error_marks::cancel_reason;
 use crate::base::error_texts::{ErrorWatch, shortened};
 use crate::jobs::saga::SagaId;
 use crate::jobs::saga::cursors::CursorRecords;
-use crate::jobs::saga::event::{RunStart, SagaChange, StepKind};
+use crate::jobs::saga::event::{RunStart, SagaChange, StepKind, StoredResult};
 use crate::jobs::saga::function::Function;
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::run_history::RunOutcome;
@@ -48,9 +48,7 @@ impl Run {
     pub(super) fn cancelled(&self, is_failing: bool) -> SagaChange {
         let reason = self.cancel.as_deref().unwrap_or_default();
         let message = cancel_reason::message(&self.saga.id, reason, is_failing);
-        SagaChange::Answered(
-            StepResult::Fault(Fault::new(FaultCode::SagaCancelled, message)).into(),
-        )
+        SagaChange::Answered(StoredResult::of_fault(FaultCode::SagaCancelled, &message))
     }
 
     /// True if the function awaits a step whose attempts have had no result.

@@ -40,8 +40,8 @@ impl Machine {
             }
             function.driver.abort_call(id);
         }
-        if let (Some(_), Ok(StepResult::Fault(fault))) = (self.attempts.remove(step), &attempted) {
-            streaks::note_if_timeout(&self.run, step, fault);
+        if self.attempts.remove(step).is_some() && attempted.as_ref().is_ok_and(is_timeout) {
+            streaks::note_timeout(&self.run, step);
         }
         let finished = match attempted {
             Ok(result) => {

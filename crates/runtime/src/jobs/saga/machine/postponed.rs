@@ -7,42 +7,34 @@ use catga_core::{Fault, Offset};
 
 use super::event_wait::EventWait;
 use crate::FindingCode;
-use crate::base::context::NodeContext;
 use crate::command::sends::{Cause, Chain};
 use crate::jobs::saga::event::EventCursor;
-use crate::jobs::saga::instance::Instance;
-use crate::jobs::saga::searched::Searched;
 
-impl EventWait {
+impl EventWait<'_> {
     /// Reports an awaited event between the cause of the replaced send and the beginning of `chain`.
-    pub(super) async fn check_postponed(
-        &self,
-        (node, searched): (&NodeContext, &Searched),
-        (chain, saga): (Chain, &Instance),
-        cause: &Cause,
-    ) -> Result<(), Fault> {
-        let (plan, stream) = (&saga.history.step(self.step).plan, self.stream.as_str());
+    pub(super) async fn check_postponed(&self, chain: Chain, cause: &Cause) -> Result<(), Fault> {
+        let (plan, stream) = (self.plan(), self.stream.as_str());
         let names = [plan.cursor_name(&plan.operation)];
         let Some((offset, version)) = cause.start_of_replaced(stream, &names) else {
             return Ok(());
         };
-        let (journal, end) = (&*node.journal, Offset(chain.offset));
+        let end = Offset(chain.offset);
         let mut wait = Self { cursor: EventCursor { offset, version }, ..self.clone() };
-        let missed = wait.find(journal, searched, end).await?;
+        let missed = wait.find(end).await?;
         let Some(missed) = missed.filter(|it| it.meta.position.offset < end) else { return Ok(()) };
         // A watchdog or a debounce is postponed by each effect with the awaited event.
         let version = chain.version_in(stream).saturating_sub(1);
         wait.cursor = EventCursor { offset: chain.offset, version };
-        let next = wait.find(journal, searched, end).await?;
+        let next = wait.find(end).await?;
         if next.is_some_and(|it| it.meta.position.offset == end) {
             return Ok(());
         }
         let message = format!(
             "saga {} does not get the event `{}` of {stream}, which came before its named send was replaced; if it \
              needs such events, send it at once and let it sleep; if not, call `tx.unsend` before the new send",
-            saga.id, missed.name
+            self.saga.id, missed.name
         );
-        node.findings.warn(FindingCode::SagaMissedEvents.finding(message));
+        self.node.findings.warn(FindingCode::SagaMissedEvents.finding(message));
         Ok(())
     }
 }

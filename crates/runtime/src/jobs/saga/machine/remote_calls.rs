@@ -66,9 +66,7 @@ impl RemoteCalls {
             compensation.map(|(step, _)| step).into_iter().chain(history.unsettled.iter().copied());
         let is_due = move |step: &u32| {
             let is_awaited = || function.is_some_and(|function| function.awaits(*step));
-            let has_paused = || {
-                run.saga.failures.get(*step).is_none_or(|it| run.now.has_reached(it.next_attempt))
-            };
+            let has_paused = || run.saga.failures.is_due(*step, run.now);
             let is_due = |purpose: Purpose| match purpose {
                 Purpose { is_compensation: true, .. } => has_paused(),
                 Purpose { is_withdrawal: true, .. } => {

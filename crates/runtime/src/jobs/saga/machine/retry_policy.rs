@@ -52,7 +52,9 @@ pub(super) fn record(
 
 /// Why `step` has ended without a result, to follow its name.
 pub(super) fn why_given_up(run: &Run, function: Option<&Function>, step: u32) -> &'static str {
-    match policy(run, function, step).map(|retry| retry.delays_after(failed(run, step))) {
+    match policy(run, function, step)
+        .map(|retry| retry.delays_after(run.saga.failures.attempts(step)))
+    {
         Some(None) => "had no result after its last attempt",
         _ => "had no result in time",
     }
@@ -64,10 +66,6 @@ fn policy(run: &Run, function: Option<&Function>, step: u32) -> Option<Retry> {
     function.open.get(&step)?.1.retry
 }
 
-fn failed(run: &Run, step: u32) -> u32 {
-    run.saga.failures.get(step).map_or(0, |it| it.attempts)
-}
-
 /// Records the time of the next attempt, without using one up.
 pub(super) fn postpone(run: &mut Run, step: u32, error: &JobError, wait: Duration) {
     run.saga.failures.change(step, |it| it.postpone(error, wait, &run.agenda.commands));
@@ -77,7 +75,7 @@ pub(super) fn postpone(run: &mut Run, step: u32, error: &JobError, wait: Duratio
 
 /// Uses up an attempt, and records the time of the next one or that there is none.
 fn count(run: &mut Run, (step, retry): (u32, Retry), error: &JobError, postponed: Duration) {
-    let (commands, before) = (&run.agenda.commands, failed(run, step));
+    let (commands, before) = (&run.agenda.commands, run.saga.failures.attempts(step));
     let (attempts, now) = (before.saturating_add(1), Now::of(commands));
     let delay = retry.delays_after(attempts).map(|(first, longest)| {
         let backoff = Backoff::new(first.max(DELAY_MIN), longest.max(DELAY_MIN));

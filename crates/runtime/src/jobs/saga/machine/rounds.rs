@@ -17,7 +17,6 @@ use super::before_start;
 use super::event_wait::EventWait;
 use super::result_index::ResultIndex;
 use crate::FindingCode;
-use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
 use crate::command::sends::Chain;
 use crate::command::stored::decode;
@@ -25,7 +24,7 @@ use crate::jobs::saga::event::{ANSWERED, COMPLETED, EventCursor, SagaChange, Sag
 use crate::jobs::saga::instance::Instance;
 use crate::jobs::saga::receipts::{early_key, last_key};
 use crate::jobs::saga::searched::Search;
-use crate::jobs::saga::{EventWaits, PREFIX, SagaId};
+use crate::jobs::saga::{PREFIX, SagaId};
 
 /// The number of results in one read, and the most reads in the search for the saga that has got an event.
 const PAGE: usize = 256;
@@ -85,21 +84,16 @@ impl Claims {
     }
 }
 
-impl EventWait {
+impl EventWait<'_> {
     /// The next event for `saga`.
-    pub(super) async fn next(
-        &self,
-        (node, watcher): (&NodeContext, &EventWaits),
-        saga: &Instance,
-        end: Offset,
-    ) -> Result<Option<RecordedEvent>, Fault> {
-        let (journal, claims, mut wait) = (&*node.journal, &watcher.claims, self.clone());
+    pub(super) async fn next(&self, end: Offset) -> Result<Option<RecordedEvent>, Fault> {
+        let (node, saga, plan) = (self.node, self.saga, self.plan());
+        let (journal, claims, mut wait) = (&*node.journal, &self.watcher.claims, self.clone());
         let (chain, round) = saga.chain().unzip();
         let round = round.unwrap_or_default();
-        let plan = &saga.history.step(self.step).plan;
         let remote = saga.history.began.cause.as_ref().and_then(|it| it.remote.as_deref());
         if let Some(cause) = remote.filter(|_| self.cursor.offset <= round) {
-            let earlier = Box::pin(self.before_start(node, (saga, cause), Offset(round))).await?;
+            let earlier = Box::pin(self.before_start(cause, Offset(round))).await?;
             if earlier.is_some() {
                 return Ok(earlier);
             }
@@ -119,11 +113,11 @@ impl EventWait {
         }
         let postponed = saga.history.began.cause.as_ref().filter(|it| it.replaced.is_some());
         if let Some((cause, chain)) = postponed.zip(chain).filter(|_| self.cursor.offset <= round) {
-            Box::pin(self.check_postponed((node, &watcher.searched), (chain, saga), cause)).await?;
+            Box::pin(self.check_postponed(chain, cause)).await?;
         }
         // From the first wait on, so that no later event needs a read of its receipt.
         claims.unclaimed_upto.lock().get_or_insert(journal.applied().get());
-        while let Some(event) = wait.find(journal, &watcher.searched, end).await? {
+        while let Some(event) = wait.find(end).await? {
             let Some(chain) = chain else { return Ok(Some(event)) };
             wait.cursor = EventCursor::of(&event.meta);
             if let Some(cause) = remote
@@ -142,10 +136,7 @@ impl EventWait {
             let applied = journal.applied().get();
             let unclaimed = *claims.unclaimed_upto.lock().get_or_insert(applied);
             let is_taken = match is_early {
-                true => {
-                    Box::pin(wait.is_taken((journal, claims), (chain, saga), &event.name, applied))
-                        .await?
-                }
+                true => Box::pin(wait.is_taken(chain, &event.name, applied)).await?,
                 // Its own round gets the event, unless a later one has got it.
                 false if wait.cursor.offset < unclaimed.0 => {
                     let key = early_key(chain, plan, wait.cursor.version);
@@ -156,16 +147,14 @@ impl EventWait {
             match is_taken {
                 Some(false) if claims.claim(chain, saga, &event, is_early) => {
                     if let Some(series) = saga.series() {
-                        Box::pin(self.check_series((node, claims), (series, saga), &event)).await?;
+                        Box::pin(self.check_series(series, &event)).await?;
                     }
                     return Ok(Some(event));
                 }
                 Some(true) if is_early => claims.note_taken(search(chain), wait.cursor),
-                Some(_) => {
-                    self.report(node, saga, "another saga of its chain has asked for it first")
-                }
+                Some(_) => self.report("another saga of its chain has asked for it first"),
                 None => {
-                    self.report(node, saga, "another saga of its chain may have got it long ago");
+                    self.report("another saga of its chain may have got it long ago");
                     wait.cursor.offset = round;
                 }
             }
@@ -174,13 +163,9 @@ impl EventWait {
     }
 
     /// Reports `event` if another saga of `series` gets it too.
-    async fn check_series(
-        &self,
-        (node, claims): (&NodeContext, &Claims),
-        (series, saga): (Chain, &Instance),
-        event: &RecordedEvent,
-    ) -> Result<(), Fault> {
-        let key = early_key(series, &saga.history.step(self.step).plan, event.meta.version);
+    async fn check_series(&self, series: Chain, event: &RecordedEvent) -> Result<(), Fault> {
+        let (node, saga, claims) = (self.node, self.saga, &self.watcher.claims);
+        let key = early_key(series, self.plan(), event.meta.version);
         if !claims.claim(series, saga, event, true)
             || saga.foreign_receipt(&*node.journal, key).await?.is_some()
         {
@@ -197,15 +182,9 @@ impl EventWait {
 
     /// Whether another family of `chain` has got the event `name` at the cursor; none if the journal cannot tell. It
     /// searches the results up to `end`.
-    async fn is_taken(
-        &self,
-        (journal, claims): (&dyn Journal, &Claims),
-        (chain, saga): (Chain, &Instance),
-        name: &str,
-        end: Offset,
-    ) -> Result<Option<bool>, Fault> {
-        let (index, mut after) = (claims.results(), Offset(self.cursor.offset));
-        let plan = &saga.history.step(self.step).plan;
+    async fn is_taken(&self, chain: Chain, name: &str, end: Offset) -> Result<Option<bool>, Fault> {
+        let (index, mut after) = (self.watcher.claims.results(), Offset(self.cursor.offset));
+        let (journal, saga, plan) = (&*self.node.journal, self.saga, self.plan());
         for _ in 0..PAGES_MAX {
             after = index.lock().skip_read(self.cursor, after);
             let page = journal.page(after, &Filter::Names(&[COMPLETED]), PAGE).await?;
@@ -256,8 +235,7 @@ impl EventWait {
         }
         let has_event = |event: &RecordedEvent| {
             &*event.name == COMPLETED
-                && match decode::<SagaEvent>(&event.meta.stream, &event.payload).map(|it| it.change)
-                {
+                && match SagaEvent::of(event).map(|it| it.change) {
                     Ok(Some(SagaChange::Completed(result))) => result.event == Some(self.cursor),
                     _ => true,
                 }
@@ -265,13 +243,13 @@ impl EventWait {
         journal.has_forgotten(range, &has_event).await
     }
 
-    fn report(&self, node: &NodeContext, saga: &Instance, why: &str) {
+    fn report(&self, why: &str) {
         let text = format!(
             "saga {} has passed over an event that it waits for: {why}; check the saga",
-            saga.id
+            self.saga.id
         );
         tracing::warn!(stream = %self.stream, "{text}");
-        node.findings.raise(FindingCode::SagaMissedEvents.finding(text));
+        self.node.findings.raise(FindingCode::SagaMissedEvents.finding(text));
     }
 }
 

@@ -101,12 +101,8 @@ impl Run {
         let check = |command: &_| agenda.catalog.check_fields(&agenda.node, command);
         if function.is_none() {
             plan.compensation.iter().for_each(check);
-        } else if let Some((schema, payload)) = plan.kept_input() {
-            check(&StoredCommand {
-                name: plan.operation.clone(),
-                schema,
-                payload: payload.clone(),
-            });
+        } else {
+            plan.kept_command().iter().for_each(check);
         }
     }
 
@@ -133,9 +129,8 @@ impl Run {
     }
 
     pub(in crate::jobs::saga) fn span(&self, step: u32) -> Span {
-        let (history, failures) = (&self.saga.history, self.saga.failures.get(step));
+        let (history, attempt) = (&self.saga.history, self.saga.failures.attempts(step) + 1);
         let (step, compensation) = (history.step(step).plan.label(), history.outcome.is_some());
-        let attempt = failures.map_or(0, |failures| failures.attempts) + 1;
         tracing::debug_span!("saga_step", step, compensation, attempt)
     }
 

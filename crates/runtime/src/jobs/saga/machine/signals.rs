@@ -14,7 +14,7 @@ use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::time::{Now, Time};
 use crate::jobs::saga::cursors::CursorRecords;
 use crate::jobs::saga::dropped_children::check_inherited;
-use crate::jobs::saga::event::{Plan, SagaChange, StepKind};
+use crate::jobs::saga::event::{EventCursor, Plan, SagaChange, StepKind};
 use crate::jobs::saga::event_waits::{WaitRecord, build_of_waits, wait_key};
 use crate::jobs::saga::function::Function;
 use crate::jobs::saga::instance::Instance;
@@ -36,6 +36,9 @@ type Signal = ((Offset, u32), u32, AttemptResult);
 
 /// The hash of the awaited stream or child, the hash of the event's name, and the step.
 type WaitKey = (u64, u64, u32);
+
+/// A step, its stream, the events that it takes, and the last one that its saga has got.
+type Awaited = (u32, StreamName, fn(&RecordedEvent) -> bool, EventCursor);
 
 /// The waits of a run, and how far they are read.
 pub(in crate::jobs::saga) struct Signals {
@@ -140,7 +143,7 @@ impl Signals {
         }
         let (children, awaited) = self.take_stale(&saga.history, function.as_deref_mut());
         let waits = self.event_waits(agenda, saga, awaited).await?;
-        waits.iter().for_each(|wait| watcher.watch(&wait.stream, journal));
+        waits.iter().for_each(|(_, stream, ..)| watcher.watch(stream, journal));
         let (mut signals, watched_from) = (Vec::<Signal>::new(), journal.applied().get());
         for step in children {
             let id = SagaId::of_job(&saga.history.step(step).plan.target);
@@ -165,8 +168,10 @@ impl Signals {
             }
         }
         saga.tidy_cursors(journal).await?;
-        for wait in waits {
-            if let Some(event) = wait.next((&agenda.node, watcher), saga, watched_from).await? {
+        let node = &*agenda.node;
+        for (step, stream, matches, cursor) in waits {
+            let wait = EventWait { node, watcher, saga, step, stream, matches, cursor };
+            if let Some(event) = wait.next(watched_from).await? {
                 if let Some(types) = agenda.commands.releases.namesakes.get() {
                     types.check_fields(std::slice::from_ref(&event));
                 }
@@ -174,16 +179,15 @@ impl Signals {
                     early_events::check(&agenda.node, saga, &event);
                 }
                 let place = (event.meta.position.offset, event.meta.index);
-                let result = self.result_of(agenda, saga, wait.step, event).await?;
-                signals.push((place, wait.step, Ok(result)));
-            } else if let Some((offset, at, fault)) = wait.ended(journal, watched_from).await? {
-                self.stream_ends.insert(wait.step, at);
+                let result = self.result_of(agenda, saga, step, event).await?;
+                signals.push((place, step, Ok(result)));
+            } else if let Some((offset, at, fault)) = wait.ended(watched_from).await? {
+                self.stream_ends.insert(step, at);
                 // Sorts after the stream's last event, which another step may wait for.
-                signals.push(((offset, u32::MAX), wait.step, Ok(StepResult::Fault(fault))));
+                signals.push(((offset, u32::MAX), step, Ok(StepResult::Fault(fault))));
                 continue;
             }
-            if wait.began_too_late(journal, &saga.id).await? {
-                let node = &agenda.node;
+            if wait.began_too_late().await? {
                 node.misses.report_saga(node, &saga.id.to_string(), &wait.stream);
             }
         }
@@ -273,7 +277,7 @@ impl Signals {
         agenda: &Agenda,
         saga: &Instance,
         awaited: Vec<(u32, EventMatcher)>,
-    ) -> Result<Vec<EventWait>, Fault> {
+    ) -> Result<Vec<Awaited>, Fault> {
         let (commands, began) = (&agenda.commands, &saga.history.began);
         let (journal, types) = (&*commands.node.journal, commands.releases.namesakes.get());
         let (mut waits, mut former) = (Vec::new(), None);
@@ -301,7 +305,7 @@ impl Signals {
                 // Damage in other streams must not stop this saga.
                 _ = Box::pin(check.wait(&commands.node, &stream, after)).await;
             }
-            waits.push(EventWait { step, stream, matches: matcher.matches, cursor });
+            waits.push((step, stream, matcher.matches, cursor));
         }
         Ok(waits)
     }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use catga_core::saga::StepResult;
-use catga_core::{Fault, FaultCode};
 
 use super::retry_policy::is_timeout;
 use super::run::Run;
@@ -17,15 +16,9 @@ pub(super) fn note_failure(run: &Run, step: u32, postponed_for: Option<Duration>
 }
 
 /// Notes a running attempt that `within` has ended.
-pub(super) fn note_if_timeout(run: &Run, step: u32, fault: &Fault) {
-    if fault.code() == FaultCode::StepTimedOut {
-        let error = "it had no result in time";
-        extend_streak(
-            run,
-            step,
-            Setback { error, postponed_for: Duration::ZERO, is_reported: false },
-        );
-    }
+pub(super) fn note_timeout(run: &Run, step: u32) {
+    let error = "it had no result in time";
+    extend_streak(run, step, Setback { error, postponed_for: Duration::ZERO, is_reported: false });
 }
 
 #[inline]
