@@ -25,15 +25,15 @@ struct Uses {
 
 /// Notes a guard that counts the events `after` an offset.
 pub(crate) fn note_guard(node: &NodeContext, tag: &str, after: Offset) {
-    note(node, tag, |it| it.guarded = Some(it.guarded.unwrap_or(after).min(after)));
+    note(node, tag, &|it| it.guarded = Some(it.guarded.unwrap_or(after).min(after)));
 }
 
 /// Notes the offset and the name of an `event` that lacks the tag.
 pub(crate) fn note_untagged(node: &NodeContext, tag: &str, event: (Offset, &'static str)) {
-    note(node, tag, |it| it.untagged = it.untagged.max(Some(event)));
+    note(node, tag, &|it| it.untagged = it.untagged.max(Some(event)));
 }
 
-fn note(node: &NodeContext, tag: &str, change: impl FnOnce(&mut Uses)) {
+fn note(node: &NodeContext, tag: &str, change: &dyn Fn(&mut Uses)) {
     let mut all = node.guarded_tags.0.lock();
     if !all.contains_key(tag) && all.len() < NAMES_MAX {
         all.insert(tag.to_owned(), Uses::default());

@@ -82,7 +82,7 @@ impl Projector {
     }
 
     pub(crate) fn name(&self) -> &'static str {
-        self.cell.name()
+        self.provenance.name
     }
 
     /// Restores the last checkpoint from `store`, which also gets the new ones. Called before
@@ -126,7 +126,7 @@ impl Projector {
     async fn run(self, commands: Arc<Commands>) {
         let (NodeContext { host, journal, .. }, releases) = (&*commands.node, &commands.releases);
         let work = commands.node.supervisor.work(WorkKind::Projection, self.name());
-        let filter = self.cell.filter();
+        let filter = self.provenance.filter();
         let wants = |event: &RecordedEvent| filter.wants(&event.name);
         let mut check = commands.node.misses.check_of("projection", self.name());
         let (mut has_failed, at_start) = (false, journal.applied().get());
@@ -321,8 +321,8 @@ impl Projections {
         let status = |projector: &Projector| {
             let offset = projector.folded.get();
             ProjectionStatus {
-                name: projector.cell.name(),
-                version: projector.cell.version(),
+                name: projector.provenance.name,
+                version: projector.provenance.version,
                 position: Position { incarnation: journal.incarnation(), partition: 0, offset },
                 behind: applied.0.saturating_sub(offset.0),
                 checkpointed: projector.checkpointer.get().and_then(|it| it.checkpointed()),

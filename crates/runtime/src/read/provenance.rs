@@ -29,7 +29,6 @@ pub(crate) use self::forgotten::ForgottenEvents;
 pub(crate) use self::proof::Proof;
 pub(crate) use self::statement_ranges::StatementRanges;
 pub(crate) use self::statements::StatementDigest;
-use crate::base::misses::Wants;
 use crate::base::stamp::stamp;
 use crate::read::search::{find_event, read_upto};
 
@@ -44,8 +43,8 @@ pub(crate) type StateDigest = fn(&[u8]) -> u64;
 pub(crate) struct Provenance {
     /// `projection` or `table`.
     kind: &'static str,
-    name: &'static str,
-    version: u32,
+    pub(crate) name: &'static str,
+    pub(crate) version: u32,
     events: &'static [&'static str],
     folds_hash: u64,
     fold_hashes: &'static [u64],
@@ -55,7 +54,7 @@ pub(crate) struct Provenance {
     accept: &'static str,
     pub(crate) forgotten: ForgottenEvents,
     /// False if the view is complete without forgotten events.
-    needs_forgotten: bool,
+    pub(crate) needs_forgotten: bool,
     /// What the view lacks. It is stored in the proof, so it lasts until the view is rebuilt.
     pub(crate) lacks: Arc<OnceLock<String>>,
     /// The [key](Doubt::key) of its doubt. It is stored too, and lasts until the view is rebuilt or the program
@@ -174,7 +173,8 @@ impl Provenance {
             Ok(None) => {
                 let gone = proof.fold_hashes.iter().filter(|it| !self.fold_hashes.contains(it));
                 gone.count() > removed
-                    || self.needs_forgotten(journal, range, &differs).await != Ok(false)
+                    || (self.needs_forgotten
+                        && self.forgotten.any(journal, range, &differs).await != Ok(false))
             }
             Err(_) => true,
         };
@@ -218,14 +218,17 @@ impl Provenance {
         Ok(())
     }
 
-    /// True if the view needs an event in `range` that is forgotten. `wants` selects its events.
-    pub(crate) async fn needs_forgotten(
+    pub(crate) fn filter(&self) -> Filter {
+        Filter::Names(self.events)
+    }
+
+    /// True if one of the view's events in `range` is forgotten, whether or not it needs them.
+    pub(crate) async fn has_forgotten(
         &self,
         journal: &dyn Journal,
         range: (Offset, Offset),
-        wants: Wants<'_>,
     ) -> Result<bool, Fault> {
-        Ok(self.needs_forgotten && self.forgotten.any(journal, range, wants).await?)
+        self.forgotten.any(journal, range, &|event| self.events.contains(&&*event.name)).await
     }
 
     /// The events that these folds take, and those of `proof` did not.
@@ -243,7 +246,7 @@ impl Provenance {
         names: &[&str],
     ) -> Result<Option<String>, Fault> {
         let are_own = names.iter().all(|name| self.events.contains(name));
-        let filter = if are_own { Filter::Names(self.events) } else { Filter::All };
+        let filter = if are_own { self.filter() } else { Filter::All };
         let end = if names.is_empty() { after } else { upto };
         let wants =
             |it: &RecordedEvent| it.meta.position.offset <= upto && names.contains(&&*it.name);

@@ -61,7 +61,7 @@ pub(crate) use self::inbox::is_settled;
 pub use self::ownerless::OwnerlessSubscriber;
 pub(crate) use self::ownerless::recorded_subscribers;
 pub use self::reader::{Delivered, EventReader};
-pub(crate) use self::requests::DeadLetterRequest;
+pub(crate) use self::requests::{DeadLetterRequest, own_event};
 
 use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
@@ -303,7 +303,7 @@ impl Subscriptions {
         let follow =
             self.foreign.clone().follow(commands.clone(), self.cluster_wide().cloned().collect());
         tasks.push(host.spawn("foreign-cursors", Box::pin(follow)));
-        if !self.cursors.is_empty() {
+        if !self.cursors.all.is_empty() {
             let run = self.cursors.clone().run(host.clone());
             tasks.push(host.spawn_thread("cursors", Box::pin(run)));
         }

@@ -13,24 +13,23 @@ pub(super) fn envelope(app: &str, name: &str, event: &RecordedEvent) -> BrokerMe
     let (category, key) =
         meta.stream.as_str().split_once('/').unwrap_or((meta.stream.as_str(), ""));
     let (id, trace) = (event_id(event), meta.trace.map(TraceContext::to_traceparent));
-    let attributes = [
-        ("specversion", Some("1.0".to_owned())),
-        ("id", Some(id.clone())),
-        ("type", Some(name.to_owned())),
-        ("source", Some(format!("/{app}/{category}"))),
-        ("subject", Some(key.to_owned())),
-        ("time", Some(meta.at.to_string())),
-        ("streamversion", Some(meta.version.to_string())),
-        ("causationid", Some(meta.message_id.to_string())),
-        ("correlationid", meta.correlation.as_deref().map(str::to_owned)),
-        ("traceparent", trace.clone()),
-    ];
     let mut message = BrokerMessage::default();
-    for (name, value) in attributes {
+    let mut set = |name: &str, value: &str| {
         // The specification forbids empty attributes.
-        let value = value.filter(|value| !value.is_empty());
-        message.attributes.extend(value.map(|value| (name.to_owned(), value)));
-    }
+        if !value.is_empty() {
+            message.attributes.insert(name.to_owned(), value.to_owned());
+        }
+    };
+    set("specversion", "1.0");
+    set("id", &id);
+    set("type", name);
+    set("source", &format!("/{app}/{category}"));
+    set("subject", key);
+    set("time", &meta.at.to_string());
+    set("streamversion", &meta.version.to_string());
+    set("causationid", &meta.message_id.to_string());
+    set("correlationid", meta.correlation.as_deref().unwrap_or_default());
+    set("traceparent", trace.as_deref().unwrap_or_default());
     // OpenTelemetry reads the trace from this header.
     message.headers.extend(trace.map(|trace| ("traceparent".to_owned(), trace)));
     (message.id, message.key, message.route) = (Some(id), Some(key.into()), Some(name.into()));

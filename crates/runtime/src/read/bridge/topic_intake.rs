@@ -3,11 +3,11 @@ use std::future::pending;
 use std::time::Duration;
 
 use catga_broker::{Topic, Unavailable};
-use catga_core::NO_CONTEXT;
 use catga_core::sorted::VecSet;
+use catga_core::{Fault, NO_CONTEXT};
 use catga_host::BoxFuture;
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 
 use super::connection::Interruption;
 use super::partition::{PartitionIntake, moved};
@@ -24,7 +24,8 @@ impl Intake<'_> {
     /// Reads all partitions concurrently, and each in order.
     pub(super) async fn take_topic(&self, topic: &dyn Topic) {
         let mut known = VecSet::new();
-        let mut readers = FuturesUnordered::<BoxFuture<'_, ()>>::new();
+        // No reader fails. The tasks of jobs have this type too, so they share its code.
+        let mut readers = FuturesUnordered::<BoxFuture<'_, Result<(), Fault>>>::new();
         loop {
             let wait = if known.is_empty() { Duration::ZERO } else { DISCOVERY_INTERVAL };
             let reading = async {
@@ -35,7 +36,8 @@ impl Intake<'_> {
             let Ok(partitions) = discovered else { break };
             for partition in partitions {
                 if known.insert(partition.clone()) {
-                    readers.push(Box::pin(PartitionIntake::new(self, topic, partition).run()));
+                    readers
+                        .push(Box::pin(PartitionIntake::new(self, topic, partition).run().map(Ok)));
                 }
             }
         }

@@ -1,4 +1,3 @@
-use std::collections::VecDeque;
 use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -25,7 +24,7 @@ pub struct LiveEvents(Pin<Box<dyn Stream<Item = Result<RecordedEvent, Fault>> + 
 /// Buffers one page of events, and reads the next page on demand.
 struct Reader {
     events: Events,
-    read: VecDeque<RecordedEvent>,
+    read: std::vec::IntoIter<RecordedEvent>,
     /// True if the reader has caught up with the journal.
     is_at_end: bool,
     has_ended: bool,
@@ -38,7 +37,7 @@ struct Reader {
 
 impl LiveEvents {
     pub(super) fn new(events: Events) -> Self {
-        let read = VecDeque::new();
+        let read = Vec::new().into_iter();
         let miss_check = events.context().misses.check_of("live", "");
         let reader = Reader {
             checked: events.after,
@@ -85,7 +84,7 @@ impl Reader {
 
     async fn next(&mut self) -> Option<Result<RecordedEvent, Fault>> {
         loop {
-            if let Some(event) = self.read.pop_front() {
+            if let Some(event) = self.read.next() {
                 return Some(Ok(event));
             }
             if self.has_ended
@@ -97,7 +96,7 @@ impl Reader {
             match self.events.page(PAGE).await {
                 Ok(page) => {
                     self.check_misses(page.next).await;
-                    self.read = page.events.into();
+                    self.read = page.events.into_iter();
                     self.is_at_end = !page.has_more;
                     self.events.go_on(page.next);
                 }

@@ -69,8 +69,8 @@ impl Checkpointer {
         journal: Arc<dyn Journal>,
         build: Option<u64>,
     ) -> Result<Self, catga_core::Fault> {
-        let incarnation = journal.incarnation();
-        let key = CheckpointKey { projection: cell.name(), version: cell.version(), incarnation };
+        let (projection, version) = (provenance.name, provenance.version);
+        let key = CheckpointKey { projection, version, incarnation: journal.incarnation() };
         let stored = Stored::read(&store, &key, &*journal)?;
         let (offset, len, is_inherited) =
             restore(&*cell, (&store, &key, stored), &provenance, &*journal, build)
@@ -231,7 +231,7 @@ impl Checkpointer {
                 Err(error)
             }
             Ok(None) => Ok(None),
-            Ok(Some(copy)) => match fold(&*copy, upto, &*self.journal, &self.provenance).await {
+            Ok(Some(copy)) => match self.fold(&*copy, upto).await {
                 Ok(true) => self.encode(&*copy),
                 // The live state may have folded those events before they were lost.
                 Ok(false) => return self.save_live(lock, None).await,
@@ -240,6 +240,20 @@ impl Checkpointer {
         };
         self.write(state, self.is_inherited.load(Ordering::Relaxed)).await;
         drop(lock);
+    }
+
+    /// Folds the events of the journal up to `upto` into `copy`. Returns false if one of them is forgotten or unreadable.
+    async fn fold(&self, copy: &dyn ErasedProjection, upto: Offset) -> Result<bool, String> {
+        let (journal, filter) = (&*self.journal, self.provenance.filter());
+        while copy.offset() < upto {
+            let after = copy.offset();
+            let Ok(page) = journal.page(after, &filter, PAGE).await else { return Ok(false) };
+            if self.provenance.has_forgotten(journal, (after, page.upto)).await.unwrap_or(true) {
+                return Ok(false);
+            }
+            copy.fold_copy(&page.events, page.upto)?;
+        }
+        Ok(true)
     }
 
     /// Writes a `copy` that this executable has folded from the first event. The caller holds the lock. Blocks.
@@ -327,25 +341,4 @@ impl Checkpointer {
 
 fn retry_pause(state_bytes: u64) -> Duration {
     if state_bytes >= LARGE { LARGE_RETRY_PAUSE } else { Duration::ZERO }
-}
-
-/// Folds the events of the journal up to `upto` into `copy`. Returns false if one of them is forgotten or unreadable.
-async fn fold(
-    copy: &dyn ErasedProjection,
-    upto: Offset,
-    journal: &dyn Journal,
-    provenance: &Provenance,
-) -> Result<bool, String> {
-    let filter = copy.filter();
-    let wants = |event: &RecordedEvent| filter.wants(&event.name);
-    while copy.offset() < upto {
-        let page = journal.page(copy.offset(), &filter, PAGE).await;
-        let Ok(page) = page else { return Ok(false) };
-        let has_forgotten = provenance.forgotten.any(journal, (copy.offset(), page.upto), &wants);
-        if has_forgotten.await.unwrap_or(true) {
-            return Ok(false);
-        }
-        copy.fold_copy(&page.events, page.upto)?;
-    }
-    Ok(true)
 }

@@ -3,7 +3,6 @@ use std::any::Any;
 use catga_core::{
     DecodeError, EncodeError, Offset, Position, Projection, Quarantined, RecordedEvent, ViewCell,
 };
-use catga_journal::Filter;
 
 use crate::read::panics::caught;
 
@@ -17,9 +16,6 @@ pub(super) struct Saved {
 
 /// A [`ViewCell`] without the type of its projection.
 pub(super) trait ErasedProjection: Any + Send + Sync {
-    fn name(&self) -> &'static str;
-    fn version(&self) -> u32;
-    fn filter(&self) -> Filter;
     fn fold(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), (Position, String)>;
     fn quarantine(&self, why: Quarantined);
     fn quarantined(&self) -> Option<&Quarantined>;
@@ -33,18 +29,6 @@ pub(super) trait ErasedProjection: Any + Send + Sync {
 }
 
 impl<P: Projection> ErasedProjection for ViewCell<P> {
-    fn name(&self) -> &'static str {
-        P::NAME
-    }
-
-    fn version(&self) -> u32 {
-        P::VERSION
-    }
-
-    fn filter(&self) -> Filter {
-        Filter::Names(P::EVENTS)
-    }
-
     fn fold(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), (Position, String)> {
         ViewCell::fold(self, events, upto)
             .map_err(|(position, error)| (position, error.to_string()))

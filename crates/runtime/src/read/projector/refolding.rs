@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
+use catga_core::{Fault, FaultCode, Offset};
 use catga_host::{AbortOnDrop, timeout};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
@@ -140,7 +140,8 @@ impl Projector {
         checkpointer: &Checkpointer,
         commands: &Commands,
     ) -> Result<Option<Refolded>, Fault> {
-        if self.lacks((Offset::ZERO, self.cell.offset()), commands).await? {
+        let folded = (Offset::ZERO, self.cell.offset());
+        if self.provenance.has_forgotten(&*commands.node.journal, folded).await? {
             return Ok(None);
         }
         let copy = self.cell.empty();
@@ -200,11 +201,13 @@ impl Projector {
         let node = &commands.node;
         let work = node.supervisor.work(WorkKind::Task, &format!("refolding {}", self.name()));
         while copy.offset() < end {
-            let (after, filter) = (copy.offset(), copy.filter());
+            let (after, filter) = (copy.offset(), self.provenance.filter());
             let mut page = commands.releases.page(&*node.journal, after, &filter, PAGE).await?;
             page.events.retain(|event| event.meta.position.offset <= end);
             let upto = page.upto.min(end);
-            if forgotten == Forgotten::Stop && self.lacks((after, upto), commands).await? {
+            if forgotten == Forgotten::Stop
+                && self.provenance.has_forgotten(&*node.journal, (after, upto)).await?
+            {
                 return Ok(false);
             }
             let attempt = work.begin(after.0).map_err(|why| unreadable(why.to_string()))?;
@@ -213,12 +216,6 @@ impl Projector {
             yield_now().await;
         }
         Ok(true)
-    }
-
-    async fn lacks(&self, range: (Offset, Offset), commands: &Commands) -> Result<bool, Fault> {
-        let filter = self.cell.filter();
-        let wants = |event: &RecordedEvent| filter.wants(&event.name);
-        self.provenance.forgotten.any(&*commands.node.journal, range, &wants).await
     }
 }
 

@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, panic_message};
+use catga_core::{Fault, FaultCode, Offset, panic_message};
 use catga_journal::Journal;
 
 use super::ErasedProjection;
@@ -94,15 +94,14 @@ pub(super) async fn restore(
         Origin::OtherCode(why) => doubt = Some(*why),
         Origin::OtherEvents(_) => doubt = Some(Doubt::OtherFolds),
     }
-    if let Some(why) = doubt.map(Doubt::key).or_else(|| proof.as_ref()?.doubt.clone()) {
-        let filter = cell.filter();
-        let wants = |event: &RecordedEvent| filter.wants(&event.name);
-        if provenance.needs_forgotten(journal, (Offset::ZERO, offset), &wants).await == Ok(false) {
-            tracing::warn!(projection, "folding all events: {}", Doubt::message(&why));
-            return None;
-        }
+    if let Some(why) = doubt.map(Doubt::key).or_else(|| proof.as_ref()?.doubt.clone())
+        && (!provenance.needs_forgotten
+            || provenance.has_forgotten(journal, (Offset::ZERO, offset)).await == Ok(false))
+    {
+        tracing::warn!(projection, "folding all events: {}", Doubt::message(&why));
+        return None;
     }
-    decode_into(cell, offset, &state)?;
+    decode_into(cell, projection, offset, &state)?;
     proof.iter().for_each(|proof| provenance.adopt(proof));
     match (origin, doubt) {
         (Origin::OtherEvents(name), _) => {
@@ -136,8 +135,12 @@ pub(super) fn unsaved_field(cell: &dyn ErasedProjection, state: &[u8]) -> Option
     })
 }
 
-fn decode_into(cell: &dyn ErasedProjection, offset: Offset, state: &[u8]) -> Option<()> {
-    let projection = cell.name();
+fn decode_into(
+    cell: &dyn ErasedProjection,
+    projection: &str,
+    offset: Offset,
+    state: &[u8],
+) -> Option<()> {
     // Unwind safe, since `restore` changes the cell last.
     match catch_unwind(AssertUnwindSafe(|| cell.restore(offset, state))) {
         Ok(Ok(true)) => {

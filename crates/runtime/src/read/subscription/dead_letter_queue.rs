@@ -129,10 +129,10 @@ impl DeadLetterQueue {
         self.has_several_streams(|event| event.is_doubtful && !event.is_deferred)
     }
 
-    fn has_several_streams(&self, counts: impl Fn(&FailedEvent) -> bool) -> bool {
+    fn has_several_streams(&self, counts: fn(&FailedEvent) -> bool) -> bool {
         let mut streams = VecSet::new();
         let mut entries =
-            self.entries.iter().filter(|it| it.dead_letter.as_ref().is_some_and(&counts));
+            self.entries.iter().filter(|it| it.dead_letter.as_ref().is_some_and(counts));
         entries.any(|entry| streams.insert(&entry.stream) && streams.len() == OUTAGE_STREAMS)
     }
 

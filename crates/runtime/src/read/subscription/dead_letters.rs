@@ -4,8 +4,8 @@ use catga_host::BoxFuture;
 use super::Subscriptions;
 use super::cursor::EventPosition;
 use super::progress::read_progress;
-use super::requests::{DeadLetterRequest, latest_discards, requests_after, unchanged_requests};
-use crate::base::context::check_incarnation;
+use super::requests::{DeadLetterRequest, latest_discards, requests_after};
+use crate::base::context::{check_incarnation, unchanged};
 use crate::base::error_cause::cause;
 use crate::command::Commands;
 
@@ -162,7 +162,7 @@ impl SubscriberAdmin<'_> {
         for checks in 1.. {
             let Some(expected) = expected else { break };
             check_incarnation(&*node.journal, position)?;
-            let unchanged = unchanged_requests(node.current_journal().await?, subscriber).await?;
+            let unchanged = unchanged(node.current_journal().await?, event.stream.clone()).await?;
             let letters = self.dead_letters(subscriber).await?;
             let letter = letters.iter().find(|it| it.position == position && it.index == index);
             expected.check(letter, request)?;

@@ -3,9 +3,7 @@
 //! request.
 
 use catga_core::sorted::VecSet;
-use catga_core::{
-    Condition, Fault, FaultCode, NO_CONTEXT, NewEvent, Offset, RecordedEvent, StreamName,
-};
+use catga_core::{Condition, Fault, FaultCode, NO_CONTEXT, Offset, RecordedEvent, StreamName};
 use catga_journal::{Journal, Watermark};
 use futures_util::future::join;
 
@@ -16,6 +14,7 @@ use super::outcome::{DeliveryOutcome, StopReason};
 use super::owner::Owner;
 use super::progress::{SubscriberProgress, read_progress};
 use super::recording::Recorder;
+use super::requests::own_event;
 use super::{PAGE, SIGNALLED, Subscription};
 use crate::base::context::Feature;
 use crate::base::error_marks::Marks;
@@ -178,13 +177,7 @@ async fn settlement(
     let last = page.events.into_iter().max_by_key(|event| event.meta.version);
     let Some(last) = last.filter(|it| &*it.name == FAILED) else { return Ok(None) };
     let mut writes = Writes::default();
-    writes.events.push(NewEvent {
-        stream: stream.clone(),
-        name: SETTLED.into(),
-        schema: 1,
-        tags: Vec::new(),
-        payload: b"{}"[..].into(),
-    });
+    writes.events.push(own_event(stream.clone(), SETTLED, b"{}"[..].into()));
     let now_ms = commands.balancer.journal_time_ms();
     RetentionQueue::Streams.push(now_ms, stream, last.meta.version + 1, &mut writes);
     Ok(Some((last, writes)))

@@ -74,10 +74,6 @@ impl NodeCursors {
         failure.lock().take().map_or(Ok(Self { all, moved }), Err)
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.all.is_empty()
-    }
-
     /// Writes the cursors as they move and syncs them [later](SYNC_AFTER). Blocks.
     pub(super) async fn run(self, host: Arc<dyn Host>) {
         let mut sync_at: Option<Duration> = None;
@@ -100,7 +96,7 @@ impl NodeCursors {
 
     /// Makes the last cursors durable, once the subscribers have stopped.
     pub(super) async fn finish(&self, host: &Arc<dyn Host>) {
-        if self.is_empty() {
+        if self.all.is_empty() {
             return;
         }
         let last = self.clone();

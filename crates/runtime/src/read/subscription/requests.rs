@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Condition, Fault, NewEvent, Offset, RecordedEvent, StreamName};
+use bytes::Bytes;
+use catga_core::{Fault, NewEvent, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
 
 use super::PAGE;
@@ -14,7 +15,6 @@ use super::inbox::discard_failed_message;
 use super::outcome::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
 use super::records::{CATEGORY, decode_position, encode_position};
-use crate::base::context::unchanged;
 use crate::command::commit::Writes;
 
 const RETRY: &str = "catga.dead-letter.retry-requested";
@@ -38,13 +38,7 @@ impl DeadLetterRequest {
             Self::Retry => RETRY,
             Self::Discard => DISCARD,
         };
-        NewEvent {
-            stream: StreamName::new(CATEGORY, subscriber),
-            name: name.into(),
-            schema: 1,
-            tags: Vec::new(),
-            payload: encode_position(position),
-        }
+        own_event(StreamName::new(CATEGORY, subscriber), name, encode_position(position))
     }
 
     fn decode(event: &RecordedEvent) -> Option<(Self, EventPosition)> {
@@ -55,6 +49,11 @@ impl DeadLetterRequest {
         };
         Some((request, decode_position(&event.payload)?))
     }
+}
+
+/// An event of Catga itself, in its first schema.
+pub(crate) fn own_event(stream: StreamName, name: &'static str, payload: Bytes) -> NewEvent {
+    NewEvent { stream, name: name.into(), schema: 1, tags: Vec::new(), payload }
 }
 
 /// The requests for `subscriber` after the offset `after`, oldest first.
@@ -77,14 +76,6 @@ pub(super) async fn latest_discards(
     let page = journal.stream_page_before(&stream, Offset(u64::MAX), LISTED_MAX).await?;
     let requests = page.events.iter().filter_map(DeadLetterRequest::decode);
     Ok(requests.filter(|it| it.0 == DeadLetterRequest::Discard).map(|it| it.1).collect())
-}
-
-/// The condition that `subscriber` has no further request.
-pub(super) async fn unchanged_requests(
-    journal: &dyn Journal,
-    subscriber: &str,
-) -> Result<Condition, Fault> {
-    unchanged(journal, StreamName::new(CATEGORY, subscriber)).await
 }
 
 impl OwnershipEpoch<'_> {

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use catga_core::sorted::VecSet;
-use catga_core::{Fault, Offset, RecordedEvent};
+use catga_core::{Fault, Offset};
 use catga_host::AbortOnDrop;
 use catga_journal::Filter;
 use tokio::sync::oneshot;
@@ -134,7 +134,6 @@ impl Check {
             return Ok(None);
         };
         // The rows may have events that the check has skipped: a rebuild stores a discarded one that no longer fails.
-        let wants = |event: &RecordedEvent| definition.events.contains(&&*event.name);
         let (stored, made) = (self.stored.digests(), made.digests());
         let mut differing = Vec::new();
         for at in (0..stored.len()).filter(|&at| stored[at] != made[at]) {
@@ -142,7 +141,7 @@ impl Check {
             let range = (Offset(stored[at].after), upto);
             if made[at].places == stored[at].places
                 || (discarded.is_empty()
-                    && !self.table.provenance.forgotten.any(journal, range, &wants).await?)
+                    && !self.table.provenance.has_forgotten(journal, range).await?)
             {
                 differing.push(at);
             }

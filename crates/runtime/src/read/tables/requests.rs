@@ -12,7 +12,7 @@ use super::{TableDefinition, TableState};
 use crate::DeadLetter;
 use crate::base::context::{NodeContext, check_incarnation, unchanged};
 use crate::command::Commands;
-use crate::read::subscription::{CHECKS_MAX, DeadLetterRequest, Expected};
+use crate::read::subscription::{CHECKS_MAX, DeadLetterRequest, Expected, own_event};
 
 const CATEGORY: &str = "catga.table";
 const RETRY: &str = "catga.table.retry-requested";
@@ -75,15 +75,9 @@ impl Request {
     }
 
     fn event(self, table: &TableDefinition) -> NewEvent {
-        NewEvent {
-            stream: StreamName::new(CATEGORY, table.name),
-            name: if self.is_discard { DISCARD } else { RETRY }.into(),
-            schema: 1,
-            tags: Vec::new(),
-            payload: [&table.version.to_le_bytes()[..], &self.effect.0.to_le_bytes()]
-                .concat()
-                .into(),
-        }
+        let name = if self.is_discard { DISCARD } else { RETRY };
+        let payload = [&table.version.to_le_bytes()[..], &self.effect.0.to_le_bytes()].concat();
+        own_event(StreamName::new(CATEGORY, table.name), name, payload.into())
     }
 }
 

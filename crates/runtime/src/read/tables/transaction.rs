@@ -1,7 +1,6 @@
 use std::collections::BTreeSet;
 
 use catga_core::{Fault, Offset, RecordedEvent, Statement};
-use catga_journal::Filter;
 
 use super::batch::{BYTES_MAX, Batch, EVENTS_MAX, Step};
 use super::dead_letters::{Change, DeadLetters, FailedEvent, HeldEffect};
@@ -188,8 +187,7 @@ impl<'a> Transaction<'a> {
         }
         // From here on, only the history has all held effects.
         let mut after = listed.peek().map_or(at, |it| Offset(it.offset.saturating_sub(1)));
-        let (commands, filter) =
-            (self.commands, Filter::Names(self.folder.table.definition.events));
+        let (commands, filter) = (self.commands, self.folder.table.provenance.filter());
         let is_forgotten = |it: &HeldEffect| it.offset <= commands.node.journal.forgotten_upto().0;
         while after < at {
             let mut page =
@@ -266,7 +264,7 @@ impl<'a> Transaction<'a> {
         let is_released =
             effect.failure.is_none() && !effect.streams.iter().any(|it| self.is_held(it));
         if request.is_some() || is_released {
-            let filter = Filter::Names(self.folder.table.definition.events);
+            let filter = self.folder.table.provenance.filter();
             let before = Offset(effect.offset.saturating_sub(1));
             let mut events = self.commands.node.journal.page(before, &filter, 1).await?.events;
             events.retain(|event| offset(event).0 == effect.offset);
