@@ -25,46 +25,42 @@ mod sagas;
 mod schedules;
 mod sends;
 mod subscribers;
+#[cfg(test)]
+mod tests;
 pub(crate) mod who_am_i;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::Path;
-use axum::http::{HeaderMap, Method, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::http::{Method, StatusCode};
 use catga_core::FaultCode;
 use catga_monitor::{ClusterPerformance, Monitor, ServerFacts};
-use catga_runtime::{MembershipError, Node};
+use catga_runtime::MembershipError;
 
 pub(crate) use self::backup::BackupDirectory;
 pub(crate) use self::catalog::Catalog;
 use self::history::HistoryState;
 pub(crate) use self::history::parameters::Parameters;
 pub(crate) use self::history::{Aggregates, parameters};
-use self::request::AdminRequest;
+use self::request::{AdminRequest, AdminRoute, Answer, done};
 use crate::auth::access::{Access, Audience, Guard};
 use crate::auth::passes::Passes;
 use crate::base::drain::DrainState;
-use crate::base::handler::{Handler, handler};
-use crate::base::trace::trace_in;
+use crate::base::handler::Handler;
 use crate::observer::Observer;
 use crate::openapi::document::BuiltIn;
 use crate::openapi::operation::Operation;
-use crate::response::problem::Problem;
 
 /// The state of the operator routes.
-#[derive(Clone)]
 struct AdminState {
-    node: Node,
     observer: Arc<Observer>,
     /// Set by the program, never by a request.
     backups: Option<BackupDirectory>,
     history: HistoryState,
     monitor: Monitor,
     performance: ClusterPerformance,
-    catalog: Arc<Catalog>,
+    catalog: Catalog,
     scans: catga_monitor::Scans,
     body_wait: Duration,
     passes: Arc<Passes>,
@@ -96,74 +92,86 @@ pub(crate) fn routers(
 ) -> AdminRouters {
     let facts = ServerFacts { version, has_backup_directory: settings.backups.is_some() };
     let monitor = settings.monitor.get_or_init(|| Monitor::start(&observer.node, facts));
-    let state = AdminState {
-        node: observer.node.clone(),
+    let state = Arc::new(AdminState {
         observer: observer.clone(),
         monitor: monitor.clone(),
         performance: ClusterPerformance::start(monitor),
-        catalog: Arc::new(catalog),
+        catalog,
         body_wait: settings.body_wait,
         passes: Arc::clone(&access.passes),
         backups: settings.backups,
         scans: catga_monitor::Scans::new(Arc::clone(observer.node.host())),
         history: HistoryState::new(aggregates, settings.drain),
-    };
+    });
     let guard = Arc::new(Guard::new(access, Audience::Operators));
-    let router = |routes: Vec<(BuiltIn, Handler<AdminState>)>| {
+    let router = |groups| {
         let mut router = Router::new();
-        for (operation, handler) in routes {
-            let handler = handler.bound_to(state.clone()).on(&operation.method);
-            router = router.route(operation.path, gate::guarded(handler, &operation, &guard));
+        for route in each(groups) {
+            let (operation, state) = (&route.0, Arc::clone(&state));
+            let handler =
+                Handler::new(move |it| Box::pin(request::serve(route, state.clone(), it)));
+            router = router.route(operation.path, gate::guarded(handler, operation, &guard));
         }
         router
     };
-    AdminRouters { reserved: router(routes()), unreserved: router(unreserved_routes()) }
+    AdminRouters { reserved: router(RESERVED), unreserved: router(UNRESERVED) }
 }
 
-/// The operations at reserved paths.
-pub(crate) fn operations() -> impl Iterator<Item = BuiltIn> {
-    routes().into_iter().map(|(operation, _)| operation)
+/// The status, and the operations at reserved paths.
+pub(crate) fn operations() -> Vec<&'static BuiltIn> {
+    let mut operations = vec![&cluster_status::OPERATION];
+    operations.extend(each(RESERVED).iter().map(|&route| &route.0));
+    operations
 }
 
 /// The unreserved operations that are not shadowed by the program's `own` operations.
 pub(crate) fn unreserved_operations(
     own: &[&Operation],
     aggregates: &Aggregates,
-) -> impl Iterator<Item = BuiltIn> {
-    let is_hidden =
-        |operation: &BuiltIn| own.iter().any(|own| own.hides(operation.name, operation.path));
-    let operations = unreserved_routes().into_iter().map(|(operation, _)| operation);
-    operations.filter(move |operation| {
-        !is_hidden(operation) && (!aggregates.is_empty() || !history::is_about_states(operation))
-    })
+) -> Vec<&'static BuiltIn> {
+    let mut operations = Vec::new();
+    for (operation, _) in each(UNRESERVED) {
+        let is_hidden = own.iter().any(|own| own.hides(operation.name, operation.path));
+        if !is_hidden && (!aggregates.is_empty() || !history::states::is_about_states(operation)) {
+            operations.push(operation);
+        }
+    }
+    operations
 }
+
+fn each(groups: &[&'static [AdminRoute]]) -> Vec<&'static AdminRoute> {
+    groups.iter().copied().flatten().collect()
+}
+
+static RESERVED: &[&[AdminRoute]] = &[ROUTES, dead_letters::ROUTES, people::ROUTES];
 
 /// The routes that the program can shadow.
-fn unreserved_routes() -> Vec<(BuiltIn, Handler<AdminState>)> {
-    let routes = history::routes().into_iter().chain(sagas::routes()).chain(subscribers::routes());
-    let routes = routes.chain(passes::routes()).chain([who_am_i::route()]);
-    let routes = routes.chain([incident::route()]);
-    let routes = routes.chain(performance::routes()).chain([catalog::route()]);
-    let routes =
-        routes.chain(monitoring::routes()).chain(sends::routes()).chain(schedules::routes());
-    routes
-        .chain(applications::routes())
-        .chain([designer::route(), leases::route(), resume::route()])
-        .collect()
-}
+static UNRESERVED: &[&[AdminRoute]] = &[
+    history::ROUTES,
+    history::states::ROUTES,
+    history::searches::ROUTES,
+    sagas::ROUTES,
+    subscribers::ROUTES,
+    passes::ROUTES,
+    who_am_i::ROUTES,
+    incident::ROUTES,
+    performance::ROUTES,
+    catalog::ROUTES,
+    monitoring::ROUTES,
+    sends::ROUTES,
+    schedules::ROUTES,
+    applications::ROUTES,
+    designer::ROUTES,
+    leases::ROUTES,
+    resume::ROUTES,
+];
 
-/// The OpenAPI description and the handler of each route.
-fn routes() -> Vec<(BuiltIn, Handler<AdminState>)> {
-    let mut routes = vec![
-        (REMOVE, handler(remove)),
-        (PROMOTE, handler(promote)),
-        (LEAD, handler(lead)),
-        (backup::OPERATION, handler(backup::back_up)),
-    ];
-    routes.extend(dead_letters::routes());
-    routes.extend(people::routes());
-    routes
-}
+const ROUTES: &[AdminRoute] = &[
+    (REMOVE, |it| Box::pin(remove(it))),
+    (PROMOTE, |it| Box::pin(promote(it))),
+    (LEAD, |it| Box::pin(lead(it))),
+    (backup::OPERATION, |it| Box::pin(backup::back_up(it))),
+];
 
 const REMOVE: BuiltIn = BuiltIn {
     method: Method::DELETE,
@@ -193,35 +201,24 @@ const LEAD: BuiltIn = BuiltIn {
     ..REMOVE
 };
 
-async fn remove(Path(name): Path<String>, request: AdminRequest) -> Response {
-    membership_response(request.node.cluster().remove(name).await, &request)
+async fn remove(request: &mut AdminRequest) -> Answer {
+    membership_answer(request.node.cluster().remove(request.param("name")).await, request)
 }
 
-async fn promote(Path(name): Path<String>, request: AdminRequest) -> Response {
-    membership_response(request.node.cluster().promote(name).await, &request)
+async fn promote(request: &mut AdminRequest) -> Answer {
+    membership_answer(request.node.cluster().promote(request.param("name")).await, request)
 }
 
-async fn lead(Path(name): Path<String>, request: AdminRequest) -> Response {
-    membership_response(request.node.cluster().lead(name).await, &request)
+async fn lead(request: &mut AdminRequest) -> Answer {
+    membership_answer(request.node.cluster().lead(request.param("name")).await, request)
 }
 
-fn membership_response(changed: Result<(), MembershipError>, request: &AdminRequest) -> Response {
-    match changed {
-        Ok(()) => StatusCode::NO_CONTENT.into_response(),
-        Err(MembershipError::Unfinished(fault)) => request.reject(fault),
-        Err(error) => {
-            let status = match error {
-                MembershipError::NoSuchMember { .. } => StatusCode::NOT_FOUND,
-                _ => StatusCode::CONFLICT,
-            };
-            let code = FaultCode::InvalidMessage.as_str();
-            Problem::new(status, code, &error.to_string(), request.trace).into_response()
-        }
-    }
-}
-
-impl AdminState {
-    fn trace(&self, headers: &HeaderMap) -> u128 {
-        trace_in(headers).unwrap_or_else(|| self.observer.new_trace())
-    }
+fn membership_answer(changed: Result<(), MembershipError>, request: &AdminRequest) -> Answer {
+    let (status, error) = match changed {
+        Ok(()) => return done(Ok(())),
+        Err(MembershipError::Unfinished(fault)) => return Err(fault.into()),
+        Err(error @ MembershipError::NoSuchMember { .. }) => (StatusCode::NOT_FOUND, error),
+        Err(error) => (StatusCode::CONFLICT, error),
+    };
+    request.problem(status, FaultCode::InvalidMessage, &error.to_string())
 }

@@ -1,4 +1,5 @@
 //! Describes types. Their `ToSchema` and `Deserialize` go in, and JSON schemas come out.
 
+pub(crate) mod built_in;
 pub(crate) mod json;
 pub(crate) mod type_schema;

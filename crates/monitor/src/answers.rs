@@ -6,13 +6,12 @@ use catga_core::NodeName;
 use catga_runtime::Unanswered;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
-use utoipa::ToSchema;
 
 use crate::json::Json;
 
 /// A member that has not answered.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[schema(as = CatgaMissingNode)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaMissingNode))]
 pub struct MissingNode {
     /// Its name.
     pub node: String,
@@ -21,9 +20,9 @@ pub struct MissingNode {
 }
 
 /// Why a member has not answered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaMissingReason))]
 #[serde(rename_all = "kebab-case")]
-#[schema(as = CatgaMissingReason)]
 pub enum MissingReason {
     /// No response arrived in time.
     Silent,

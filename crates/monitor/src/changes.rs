@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use catga_core::sorted::{VecMap, VecSet, sort_by_key};
 use catga_runtime::{ClusterStatus, FindingCode, MemberState};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::answers::known_items;
 use crate::nodes::{Build, NodeFinding};
@@ -21,9 +20,9 @@ const SAME_CHANGE_MS: u64 = 60_000;
 const UNREACHABLE_MS: u64 = 2000;
 
 /// One change.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaChange))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaChange)]
 pub struct Change {
     /// When it was seen, in milliseconds since 1970.
     pub at_ms: u64,
@@ -37,9 +36,9 @@ pub struct Change {
 }
 
 /// What has happened to a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaChangeKind))]
 #[serde(rename_all = "kebab-case")]
-#[schema(as = CatgaChangeKind)]
 pub enum ChangeKind {
     /// It has started.
     Started,

@@ -10,7 +10,6 @@ use std::time::Duration;
 use catga_runtime::{ClusterStatus, MemberStatus, Question};
 use futures_util::lock::Mutex;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 pub use self::finding::{NodeFinding, ViewerFinding};
 pub(crate) use self::report::SAGA_STATES;
@@ -39,8 +38,8 @@ pub(crate) struct NodeAnswer {
 }
 
 /// All members of a cluster, and their findings.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaNodes)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaNodes))]
 pub struct ClusterNodes {
     /// The cluster and its members.
     #[serde(flatten)]
@@ -58,9 +57,9 @@ pub struct ViewerNodes<'n> {
 }
 
 /// A cluster and its members. Viewers get all of it, so it must never contain data or an error text.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaClusterReport))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaClusterReport)]
 pub struct ClusterReport {
     /// When the members were asked, in milliseconds since 1970. All times are on the clock of the asked node.
     pub now_ms: u64,
@@ -69,7 +68,7 @@ pub struct ClusterReport {
     /// Whether the cluster takes commands.
     pub state: ClusterState,
     /// The leader of the latest term, if it is known.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub leader: Option<String>,
     /// The latest term that a member knows.
     pub term: u64,
@@ -88,9 +87,9 @@ pub struct ClusterReport {
 }
 
 /// Whether a cluster takes commands, as far as the asked node can tell.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaClusterState))]
 #[serde(rename_all = "kebab-case")]
-#[schema(as = CatgaClusterState)]
 pub enum ClusterState {
     /// A leader answers, and a member is ready.
     Serving,
@@ -103,27 +102,27 @@ pub enum ClusterState {
 }
 
 /// One member of a cluster.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaMember))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaMember)]
 pub struct Member {
     /// Its name.
     pub name: String,
     /// The address of its HTTP server, if it is known.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub endpoint: Option<String>,
     /// True for a voter, and false for a learner.
     pub has_vote: bool,
     /// Why it has no report.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub missing: Option<MissingReason>,
     /// When the asked node first saw that it has no connection to it.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub unreachable_since_ms: Option<u64>,
     /// By how much its clock is ahead of that of the asked node, in whole seconds.
     pub clock_offset_ms: i64,
     /// What it says about itself.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub report: Option<NodeReport>,
 }
 

@@ -1,41 +1,32 @@
 //! Resumes imports, hands a module over to one, and lists and removes the applications that copy events.
 
-use axum::extract::{Path, State};
-use axum::http::Method;
-use axum::response::Response;
-use catga_runtime::Backups;
+use axum::http::{Method, StatusCode};
 use serde::Serialize;
-use serde_json::json;
-use utoipa::ToSchema;
 
-use super::AdminState;
-use super::backup::{BackupMade, in_directory};
-use super::request::{AdminRequest, object};
+use super::backup::{BackupDirectory, BackupMade};
+use super::request::{AdminRequest, AdminRoute, Answer, done, found};
 use crate::Role;
-use crate::base::handler::{Handler, handler};
-use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::schema::json::named;
+use crate::openapi::document::{BuiltIn, QueryParam, Reply};
+use crate::response::reply::own_json;
+use crate::schema::built_in::named;
+use crate::schema::json::object;
 
-/// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 5] {
-    [
-        (LOST, handler(lost)),
-        (RESUME, handler(resume)),
-        (HAND_OVER, handler(hand_over)),
-        (IMPORTERS, handler(importers)),
-        (FORGET, handler(forget)),
-    ]
-}
+pub(super) const ROUTES: &[AdminRoute] = &[
+    (LOST, |it| Box::pin(lost(it))),
+    (RESUME, |it| Box::pin(resume(it))),
+    (HAND_OVER, |it| Box::pin(hand_over(it))),
+    (IMPORTERS, |it| Box::pin(importers(it))),
+    (FORGET, |it| Box::pin(forget(it))),
+];
 
 const LOST: BuiltIn = BuiltIn {
-    method: Method::GET,
     path: "/cluster/imports/{application}/lost",
     name: "ShowImportLosses",
     summary: "Shows what an imported application has lost, such as by a restore",
     role: Some(Role::Reader),
     params: &[("application", "The name of the import")],
     answer: "The lost `steps`, and the number of lost `copiedEffects`",
-    reply: Some(object),
+    reply: Reply::Object,
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -48,11 +39,10 @@ const RESUME: BuiltIn = BuiltIn {
     ..LOST
 };
 
-const WITH_SENDS: QueryParam = QueryParam {
-    name: "withSends",
-    kind: ParamType::Text,
-    description: "The sends whose names begin with this move too. It may be repeated; `none` moves none",
-};
+const WITH_SENDS: QueryParam = QueryParam::text(
+    "withSends",
+    "The sends whose names begin with this move too. It may be repeated; `none` moves none",
+);
 
 const HAND_OVER: BuiltIn = BuiltIn {
     method: Method::POST,
@@ -72,7 +62,7 @@ const IMPORTERS: BuiltIn = BuiltIn {
     summary: "Lists the applications that copy events",
     params: &[],
     answer: "`items`, each with `application` and the `position` up to which it has the events",
-    reply: Some(named::<Importers>),
+    reply: Reply::Named(named!(Importers, "CatgaImporters")),
     role: Some(Role::Viewer),
     ..LOST
 };
@@ -85,60 +75,59 @@ const FORGET: BuiltIn = BuiltIn {
     params: &[("application", "The name of the importer")],
     status: "204",
     answer: "The request is recorded",
-    reply: None,
+    reply: Reply::Empty,
     role: None,
     ..LOST
 };
 
-async fn lost(Path(application): Path<String>, request: AdminRequest) -> Response {
-    request.found(request.node.import(application.trim()).lost()).await
+async fn lost(request: &mut AdminRequest) -> Answer {
+    let application = request.param("application");
+    found(&request.checked()?.node.import(application.trim()).lost().await?)
 }
 
-async fn resume(Path(application): Path<String>, request: AdminRequest) -> Response {
-    request.found(request.node.import(application.trim()).resume()).await
+async fn resume(request: &mut AdminRequest) -> Answer {
+    let application = request.param("application");
+    found(&request.checked()?.node.import(application.trim()).resume().await?)
 }
 
-async fn hand_over(
-    Path(application): Path<String>,
-    State(state): State<AdminState>,
-    mut request: AdminRequest,
-) -> Response {
-    let prefixes = request.query.texts(WITH_SENDS.name);
-    if let Err(invalid) = request.query.clone().finish() {
-        return request.reject(invalid);
+async fn hand_over(request: &mut AdminRequest) -> Answer {
+    let (application, prefixes) =
+        (request.param("application"), request.query.texts(WITH_SENDS.name));
+    let import = request.checked()?.node.import(application.trim());
+    let directory = BackupDirectory::of(request)?;
+    let backups = directory.backups.clone();
+    // The restore may run in another working directory.
+    let dir = std::path::absolute(backups.dir()).unwrap_or_else(|_| backups.dir().into());
+    let mut prefixes: Vec<_> = prefixes.iter().map(String::as_str).collect();
+    if prefixes == ["none"] {
+        prefixes.clear();
+    } else if let Err(error) = import.check_named_sends(&prefixes).await {
+        return directory.answer(Err(error), request);
     }
-    let import = request.node.import(application.trim());
-    let make = |backups: Backups| async move {
-        // The restore may run in another working directory.
-        let dir = std::path::absolute(backups.dir()).unwrap_or_else(|_| backups.dir().into());
-        let mut prefixes: Vec<_> = prefixes.iter().map(String::as_str).collect();
-        match prefixes[..] {
-            ["none"] => prefixes.clear(),
-            _ => import.check_named_sends(&prefixes).await?,
-        }
-        let moved = import.hand_over(backups, &prefixes).await?;
-        Ok(json!({
+    let made = import.hand_over(backups, &prefixes).await.map(|moved| {
+        let reply = object! {
             "backup": BackupMade::from(moved.backup),
             "backupDir": dir.to_string_lossy(),
             "sagas": moved.sagas,
             "sends": moved.sends,
             "namedSendsLeft": moved.named_sends_left,
-        }))
-    };
-    in_directory(&state, request.trace, make).await
+        };
+        own_json(StatusCode::CREATED, &reply)
+    });
+    directory.answer(made, request)
 }
 
 /// The applications that copy events.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaImporters)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaImporters))]
 struct Importers {
     /// In the order of their names.
     items: Vec<Importer>,
 }
 
 /// An application that copies events. Viewers get all of it.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaImporter)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaImporter))]
 struct Importer {
     /// Its name.
     application: String,
@@ -146,18 +135,15 @@ struct Importer {
     position: String,
 }
 
-async fn importers(request: AdminRequest) -> Response {
-    let read = async {
-        let all = request.node.exports().importers().await?.into_iter();
-        let items = all.map(|(application, position)| Importer {
-            application,
-            position: position.to_string(),
-        });
-        Ok(Importers { items: items.collect() })
-    };
-    request.found(read).await
+async fn importers(request: &mut AdminRequest) -> Answer {
+    let mut items = Vec::new();
+    for (application, position) in request.checked()?.node.exports().importers().await? {
+        items.push(Importer { application, position: position.to_string() });
+    }
+    found(&Importers { items })
 }
 
-async fn forget(Path(application): Path<String>, request: AdminRequest) -> Response {
-    request.recorded(request.node.exports().forget(application.trim())).await
+async fn forget(request: &mut AdminRequest) -> Answer {
+    let application = request.param("application");
+    done(request.checked()?.node.exports().forget(application.trim()).await)
 }

@@ -2,20 +2,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use axum::Json;
-use axum::extract::State;
-use axum::http::{HeaderMap, Method, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::http::{Method, StatusCode};
+use axum::response::Response;
 use catga_core::{Fault, FaultCode};
 use catga_runtime::{Backup, BackupError, Backups, FindingCode, Node};
 use parking_lot::Mutex;
 use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::AdminState;
-use crate::openapi::document::BuiltIn;
+use super::history::rejection::Rejection;
+use super::request::{AdminRequest, Answer};
+use crate::openapi::document::{BuiltIn, Reply};
 use crate::response::problem::Problem;
-use crate::schema::json::named;
+use crate::response::reply::own_json;
+use crate::schema::built_in::named;
 
 pub(super) const OPERATION: BuiltIn = BuiltIn {
     method: Method::POST,
@@ -25,12 +24,13 @@ pub(super) const OPERATION: BuiltIn = BuiltIn {
     role: None,
     status: "201",
     answer: "The backup is complete",
-    reply: Some(named::<BackupMade>),
+    reply: Reply::Named(named!(BackupMade, "BackupMade")),
     ..BuiltIn::FOR_OPERATORS
 };
 
 /// A complete backup.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 pub(super) struct BackupMade {
     /// Its number in the backup directory.
@@ -56,7 +56,7 @@ pub(super) struct BackupMade {
 /// The backup directory of the node. It is not recreated if its volume is unmounted while the node runs.
 #[derive(Clone, Debug)]
 pub(crate) struct BackupDirectory {
-    backups: Backups,
+    pub(super) backups: Backups,
     /// True if the directory had backups at startup, or a backup has been made since.
     had_backups: Arc<AtomicBool>,
     /// Why the directory was unusable, until the next backup is made.
@@ -82,6 +82,34 @@ impl BackupDirectory {
         Self { backups, had_backups: Arc::new(had_backups.into()), unusable }
     }
 
+    /// The directory of the node, if a backup can be made in it.
+    pub(super) fn of(request: &AdminRequest) -> Result<&Self, Rejection> {
+        let Some(directory) = &request.state.backups else {
+            let why =
+                "this node has no backup directory: set BACKUP_DIR, or call `Server::backups`";
+            return Err(Rejection::Missing(why.to_owned()));
+        };
+        let Some(why) = directory.missing(&request.node) else { return Ok(directory) };
+        request.node.backup_not_started(directory.backups.dir(), &why);
+        *directory.unusable.lock() = Some(why.clone());
+        Err(Fault::new(FaultCode::BackupFailed, why).into())
+    }
+
+    /// Notes that a backup was made, or explains why not.
+    pub(super) fn answer(
+        &self,
+        made: Result<Response, BackupError>,
+        request: &AdminRequest,
+    ) -> Answer {
+        if made.is_ok() {
+            self.had_backups.store(true, Ordering::Relaxed);
+            *self.unusable.lock() = None;
+        }
+        Ok(made.unwrap_or_else(|error| {
+            problem(error, self.backups.dir(), request.trace).into_response()
+        }))
+    }
+
     /// Returns an error text if the directory is unreadable or has lost its backups.
     fn missing(&self, node: &Node) -> Option<String> {
         let dir = self.backups.dir();
@@ -101,37 +129,10 @@ impl BackupDirectory {
     }
 }
 
-pub(super) async fn back_up(State(state): State<AdminState>, headers: HeaderMap) -> Response {
-    let node = &state.node;
-    let make = |backups| async move { node.backup(backups).await.map(BackupMade::from) };
-    in_directory(&state, state.trace(&headers), make).await
-}
-
-/// Responds with the result of `make`, which makes a backup in the directory of the node.
-pub(super) async fn in_directory<T: Serialize, F: Future<Output = Result<T, BackupError>>>(
-    state: &AdminState,
-    trace: u128,
-    make: impl FnOnce(Backups) -> F,
-) -> Response {
-    let Some(directory) = &state.backups else {
-        let detail = "this node has no backup directory: set BACKUP_DIR, or call `Server::backups`";
-        let code = FaultCode::InvalidMessage.as_str();
-        return Problem::new(StatusCode::NOT_FOUND, code, detail, trace).into_response();
-    };
-    if let Some(why) = directory.missing(&state.node) {
-        state.node.backup_not_started(directory.backups.dir(), &why);
-        *directory.unusable.lock() = Some(why.clone());
-        let fault = Fault::new(FaultCode::BackupFailed, why);
-        return Problem::fault(&fault, true, trace).into_response();
-    }
-    match make(directory.backups.clone()).await {
-        Ok(made) => {
-            directory.had_backups.store(true, Ordering::Relaxed);
-            *directory.unusable.lock() = None;
-            (StatusCode::CREATED, Json(made)).into_response()
-        }
-        Err(error) => problem(error, directory.backups.dir(), trace).into_response(),
-    }
+pub(super) async fn back_up(request: &mut AdminRequest) -> Answer {
+    let directory = BackupDirectory::of(request)?;
+    let made = request.node.backup(directory.backups.clone()).await;
+    directory.answer(made.map(|it| own_json(StatusCode::CREATED, &BackupMade::from(it))), request)
 }
 
 impl From<Backup> for BackupMade {

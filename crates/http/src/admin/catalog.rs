@@ -2,24 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use axum::extract::State;
-use axum::http::Method;
-use axum::response::Response;
 use catga_runtime::{Inventory, Node};
 use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::AdminState;
-use super::request::AdminRequest;
+use super::request::{AdminRequest, AdminRoute, Answer, found};
 use crate::Role;
-use crate::base::handler::{Handler, handler};
-use crate::openapi::document::BuiltIn;
+use crate::openapi::document::{BuiltIn, Reply};
 use crate::openapi::operation::Operation;
-use crate::schema::json::named;
+use crate::schema::built_in::named;
 
 /// The messages, events, imports and exports of the asked node, each list by name.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaCatalog)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalog))]
 pub(crate) struct Catalog {
     messages: Vec<Message>,
     /// Those with a reader, and those that are imported or exported.
@@ -30,8 +24,8 @@ pub(crate) struct Catalog {
     exports: Vec<Neighbour>,
 }
 
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaCatalogMessage)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogMessage))]
 struct Message {
     name: &'static str,
     /// `command` or `query`.
@@ -44,17 +38,17 @@ struct Message {
     routes: Vec<Route>,
 }
 
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaCatalogRoute)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogRoute))]
 struct Route {
     method: String,
     path: String,
     summary: Option<String>,
 }
 
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogEvent))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaCatalogEvent)]
 struct Event {
     name: &'static str,
     /// Null if only outboxes read it.
@@ -65,16 +59,16 @@ struct Event {
     readers: Vec<Reader>,
 }
 
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaCatalogReader)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogReader))]
 struct Reader {
     /// `aggregate`, `projection`, `table`, `subscriber` or `outbox`.
     kind: &'static str,
     name: &'static str,
 }
 
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaCatalogNeighbour)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogNeighbour))]
 struct Neighbour {
     application: String,
     /// The messages and events that cross.
@@ -123,22 +117,18 @@ fn neighbours(all: &BTreeMap<String, BTreeSet<&'static str>>) -> Vec<Neighbour> 
     neighbours.collect()
 }
 
-/// The OpenAPI description and the handler of the route.
-pub(super) fn route() -> (BuiltIn, Handler<AdminState>) {
-    (SHOW, handler(show))
-}
+pub(super) const ROUTES: &[AdminRoute] = &[(SHOW, |it| Box::pin(show(it)))];
 
 const SHOW: BuiltIn = BuiltIn {
-    method: Method::GET,
     path: "/cluster/catalog",
     name: "ShowCatalog",
     summary: "Lists the messages, handlers, routes, readers, imports and exports of this node",
     role: Some(Role::Viewer),
     answer: "The catalog",
-    reply: Some(named::<Catalog>),
+    reply: Reply::Named(named!(Catalog, "CatgaCatalog")),
     ..BuiltIn::FOR_OPERATORS
 };
 
-async fn show(State(state): State<AdminState>, request: AdminRequest) -> Response {
-    request.found(async { Ok(&*state.catalog) }).await
+async fn show(request: &mut AdminRequest) -> Answer {
+    found(&request.checked()?.state.catalog)
 }

@@ -1,15 +1,15 @@
-use axum::http::Method;
-use axum::{Json, Router};
+use axum::Router;
+use axum::http::{Method, StatusCode};
 use catga_runtime::{Node, NodeState};
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::base::drain::DrainState;
 use crate::base::handler::get;
-use crate::openapi::document::BuiltIn;
-use crate::schema::json::named;
+use crate::openapi::document::{BuiltIn, Reply};
+use crate::response::reply::own_json;
+use crate::schema::built_in::named;
 
-pub(crate) const OPERATION: BuiltIn = BuiltIn {
+pub(crate) static OPERATION: BuiltIn = BuiltIn {
     method: Method::GET,
     path: "/cluster/status",
     name: "ClusterStatus",
@@ -21,11 +21,12 @@ pub(crate) const OPERATION: BuiltIn = BuiltIn {
     takes_body: false,
     status: "200",
     answer: "The cluster as this node sees it",
-    reply: Some(named::<ClusterStatus>),
+    reply: Reply::Named(named!(ClusterStatus, "ClusterStatus")),
 };
 
 /// The cluster as one node sees it.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ClusterStatus {
     /// The node that answers.
@@ -37,14 +38,14 @@ pub(crate) struct ClusterStatus {
     /// The latest term that this node knows.
     term: u64,
     /// `leader`, `follower`, `learner`, `candidate`, `starting`, `draining` or `no-quorum`.
-    #[schema(example = "leader")]
+    #[cfg_attr(test, schema(example = "leader"))]
     status: String,
     /// All members, the node itself included.
     members: Vec<Member>,
     /// What an acknowledged command survives.
     durability: Durability,
     /// The engine version in force. A newer one is activated once all members support it.
-    #[schema(example = 2)]
+    #[cfg_attr(test, schema(example = 2))]
     engine_version: u32,
     /// The journal as this node has applied it.
     journal: Journal,
@@ -54,16 +55,17 @@ pub(crate) struct ClusterStatus {
 }
 
 /// One member of a cluster.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Member {
     /// Its name.
     id: String,
     /// The address of its HTTP server, if it is known.
-    #[schema(example = "http://localhost:5001")]
+    #[cfg_attr(test, schema(example = "http://localhost:5001"))]
     endpoint: Option<String>,
     /// `available`, `lagging` or `unreachable`.
-    #[schema(example = "available")]
+    #[cfg_attr(test, schema(example = "available"))]
     status: String,
     /// True if it is the leader.
     is_leader: bool,
@@ -74,22 +76,24 @@ pub(crate) struct Member {
 }
 
 /// What an acknowledged command survives.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Durability {
     /// The kind of log.
-    #[schema(example = "raft")]
+    #[cfg_attr(test, schema(example = "raft"))]
     log: String,
     /// `nothing`, `process-end`, `minority`, `power-loss` or `failover`.
-    #[schema(example = "failover")]
+    #[cfg_attr(test, schema(example = "failover"))]
     survives: String,
 }
 
 /// The certificate of a node.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Certificate {
     /// How long it is still valid, in seconds; zero once it has expired.
-    #[schema(example = 2592000)]
+    #[cfg_attr(test, schema(example = 2592000))]
     expires_in_s: u64,
     /// Why a newer certificate was rejected, if one was.
     refused: Option<String>,
@@ -97,19 +101,20 @@ pub(crate) struct Certificate {
 
 /// A journal as one node has applied it. Nodes at the same position have the same hash; if the hashes
 /// differ, the nodes have diverged.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Journal {
     /// The last position that is applied.
     position: String,
     /// The rolling hash up to the position, in hexadecimal.
-    #[schema(example = "8f1d3c2b5a697e04")]
+    #[cfg_attr(test, schema(example = "8f1d3c2b5a697e04"))]
     hash: String,
 }
 
 pub(crate) fn router(node: &Node, drain: &DrainState) -> Router {
     let (node, drain) = (node.clone(), drain.clone());
-    let handler = async move || Json(status(&node, drain.is_draining()));
-    Router::new().route(OPERATION.path, get(handler))
+    let handler = get(move |_| own_json(StatusCode::OK, &status(&node, drain.is_draining())));
+    Router::new().route(OPERATION.path, handler)
 }
 
 fn status(node: &Node, draining: bool) -> ClusterStatus {

@@ -1,48 +1,38 @@
-use axum::Json;
-use axum::extract::Path;
 use axum::http::{Method, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use catga_core::{Fault, FaultCode, Position};
 use catga_runtime::{DeadLetter, FindingCode, HistoryCursor};
 use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::AdminState;
-use super::request::AdminRequest;
+use super::history::rejection::Rejection;
+use super::request::{AdminRequest, AdminRoute, Answer, found};
 use crate::Role;
-use crate::base::handler::{Handler, handler};
-use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::response::problem::Problem;
-use crate::schema::json::named;
+use crate::openapi::document::{BuiltIn, QueryParam, Reply};
+use crate::schema::built_in::named;
 
-/// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 3] {
-    [(LIST, handler(list)), (RETRY, handler(retry)), (DISCARD, handler(discard))]
-}
+pub(super) const ROUTES: &[AdminRoute] = &[
+    (LIST, |it| Box::pin(list(it))),
+    (RETRY, |it| Box::pin(retry(it))),
+    (DISCARD, |it| Box::pin(discard(it))),
+];
 
 const SUBSCRIBER: (&str, &str) = ("subscriber", "The name of the subscriber");
 const EVENT: (&str, &str) = ("event", "The event, as the list has it: `1a2b-0-ff.0`");
 
-const DISCARDED: QueryParam = QueryParam {
-    name: "discarded",
-    kind: ParamType::Flag,
-    description: "Also lists the events that were discarded lately",
-};
+const DISCARDED: QueryParam =
+    QueryParam::flag("discarded", "Also lists the events that were discarded lately");
 
-const ATTEMPTS: QueryParam = QueryParam {
-    name: "attempts",
-    kind: ParamType::Count,
-    description: "The `attempts` of the dead letter; the status is 409 if it has changed or another request is unfinished",
-};
+const ATTEMPTS: QueryParam = QueryParam::count(
+    "attempts",
+    "The `attempts` of the dead letter; the status is 409 if it has changed or another request is unfinished",
+);
 
-const FORCE: QueryParam = QueryParam {
-    name: "force",
-    kind: ParamType::Flag,
-    description: "Discards it although a retry may be running, which may still complete. Not with `attempts`",
-};
+const FORCE: QueryParam = QueryParam::flag(
+    "force",
+    "Discards it although a retry may be running, which may still complete. Not with `attempts`",
+);
 
 const LIST: BuiltIn = BuiltIn {
-    method: Method::GET,
     path: "/cluster/subscribers/{subscriber}/dead-letters",
     name: "ListDeadLetters",
     summary: "Lists the events that a subscriber could not process",
@@ -50,7 +40,7 @@ const LIST: BuiltIn = BuiltIn {
     params: &[SUBSCRIBER],
     query: &[DISCARDED],
     answer: "The dead letters, oldest first",
-    reply: Some(named::<DeadLetters>),
+    reply: Reply::Named(named!(DeadLetters, "DeadLetters")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -63,7 +53,7 @@ const RETRY: BuiltIn = BuiltIn {
     query: &[ATTEMPTS],
     status: "202",
     answer: "The request is recorded; the node that owns the subscriber handles it",
-    reply: None,
+    reply: Reply::Empty,
     role: Some(Role::Operator),
     ..LIST
 };
@@ -78,7 +68,8 @@ const DISCARD: BuiltIn = BuiltIn {
 };
 
 /// The dead letters of a subscriber.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct DeadLetters {
     /// Oldest first.
@@ -92,9 +83,9 @@ struct DeadLetters {
 }
 
 /// An event that a subscriber could not process.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = Letter))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = Letter)]
 struct DeadLetterBody {
     /// Its position, and its number within the effect.
     event: String,
@@ -163,68 +154,52 @@ impl From<DeadLetter> for DeadLetterBody {
     }
 }
 
-async fn list(Path(subscriber): Path<String>, mut request: AdminRequest) -> Response {
-    let (with_discarded, node) = (request.query.flag(DISCARDED.name), &request.node);
-    let read = async {
-        let letters = node.dead_letters(&subscriber).await?;
-        if !with_discarded {
-            return Ok((letters, None));
-        }
+async fn list(request: &mut AdminRequest) -> Answer {
+    let (subscriber, node) = (request.param("subscriber"), &request.node);
+    let letters = node.dead_letters(&subscriber).await.map_err(rejection)?;
+    let mut discarded = None;
+    if request.query.flag(DISCARDED.name) {
         // After the list, so that it has each discard that has removed a letter.
-        let discarded = node.discarded_dead_letters(&subscriber).await?.into_iter();
-        let discarded = discarded.map(|(position, index)| match index {
+        let events = node.discarded_dead_letters(&subscriber).await.map_err(rejection)?;
+        discarded = Some(Vec::from_iter(events.iter().map(|(position, index)| match index {
             Some(index) => format!("{position}.{index}"),
             None => position.to_string(),
-        });
-        Ok::<_, Fault>((letters, Some(discarded.collect::<Vec<_>>())))
-    };
-    match Box::pin(read).await {
-        Ok((letters, discarded)) => {
-            let letters = letters.into_iter().map(DeadLetterBody::from);
-            // A hold does not stop tables.
-            let held = request.node.subscribers().iter().any(|it| it.name == subscriber)
-                && request
-                    .node
-                    .health()
-                    .findings
-                    .iter()
-                    .any(|it| it.code == FindingCode::JobsHeld.as_str());
-            if request.is_viewer() {
-                let dead_letters = letters.map(ViewerLetter::from).collect();
-                return Json(ViewerLetters { dead_letters, held }).into_response();
-            }
-            Json(DeadLetters { dead_letters: letters.collect(), held, discarded }).into_response()
-        }
-        Err(fault) => problem(&fault, request.trace),
+        })));
     }
+    let letters = letters.into_iter().map(DeadLetterBody::from);
+    // A hold does not stop tables.
+    let held = node.subscribers().iter().any(|it| it.name == subscriber)
+        && node.health().findings.iter().any(|it| it.code == FindingCode::JobsHeld.as_str());
+    if request.is_viewer() {
+        let dead_letters = letters.map(ViewerLetter::from).collect();
+        return found(&ViewerLetters { dead_letters, held });
+    }
+    found(&DeadLetters { dead_letters: letters.collect(), held, discarded })
 }
 
-async fn retry(
-    Path((subscriber, event)): Path<(String, String)>,
-    mut request: AdminRequest,
-) -> Response {
-    let (attempts, node) = (attempts(&mut request), &request.node);
-    let retry = async |position, index| match attempts {
+async fn retry(request: &mut AdminRequest) -> Answer {
+    let attempts = attempts(request);
+    let (position, index) =
+        parse(&request.checked()?.param("event")).map_err(Rejection::Missing)?;
+    let (node, subscriber) = (&request.node, request.param("subscriber"));
+    accepted(match attempts {
         Some(seen) => node.retry_idle_dead_letter(&subscriber, position, index, seen).await,
         None => node.retry_dead_letter(&subscriber, position, index).await,
-    };
-    change(&event, &request, retry).await
+    })
 }
 
-async fn discard(
-    Path((subscriber, event)): Path<(String, String)>,
-    mut request: AdminRequest,
-) -> Response {
-    let (attempts, is_forced) = (attempts(&mut request), request.query.flag(FORCE.name));
+async fn discard(request: &mut AdminRequest) -> Answer {
+    let (attempts, is_forced) = (attempts(request), request.query.flag(FORCE.name));
     if is_forced && attempts.is_some() {
-        return request.reject(Fault::invalid("give `force` or `attempts`, not both"));
+        return Err(Fault::invalid("give `force` or `attempts`, not both").into());
     }
-    let node = &request.node;
-    let discard = async |position, index| match is_forced {
+    let (position, index) =
+        parse(&request.checked()?.param("event")).map_err(Rejection::Missing)?;
+    let (node, subscriber) = (&request.node, request.param("subscriber"));
+    accepted(match is_forced {
         true => node.discard_dead_letter(&subscriber, position, index).await,
         false => node.discard_idle_dead_letter(&subscriber, position, index, attempts).await,
-    };
-    change(&event, &request, discard).await
+    })
 }
 
 fn attempts(request: &mut AdminRequest) -> Option<u32> {
@@ -232,23 +207,8 @@ fn attempts(request: &mut AdminRequest) -> Option<u32> {
     request.query.one(ATTEMPTS.name, parse)
 }
 
-/// Requests a change of the dead letter `event`, which is text from the path.
-async fn change(
-    event: &str,
-    request: &AdminRequest,
-    change: impl AsyncFnOnce(Position, u32) -> Result<(), Fault>,
-) -> Response {
-    if let Err(invalid) = request.query.clone().finish() {
-        return request.reject(invalid);
-    }
-    let changed = match parse(event) {
-        Ok((position, index)) => Box::pin(change(position, index)).await,
-        Err(why) => Err(Fault::new(FaultCode::InvalidMessage, why)),
-    };
-    match changed {
-        Ok(()) => StatusCode::ACCEPTED.into_response(),
-        Err(fault) => problem(&fault, request.trace),
-    }
+fn accepted(change: Result<(), Fault>) -> Answer {
+    change.map(|()| StatusCode::ACCEPTED.into_response()).map_err(rejection)
 }
 
 /// Parses the position of an event and its index within the effect. The index is required, since an effect may have
@@ -263,12 +223,9 @@ fn parse(event: &str) -> Result<(Position, u32), String> {
 }
 
 /// Maps an unknown subscriber or event to 404.
-fn problem(fault: &Fault, trace: u128) -> Response {
-    let problem = match fault.code() {
-        FaultCode::InvalidMessage => {
-            Problem::new(StatusCode::NOT_FOUND, fault.code().as_str(), fault.message(), trace)
-        }
-        _ => Problem::fault(fault, true, trace),
-    };
-    problem.into_response()
+fn rejection(fault: Fault) -> Rejection {
+    match fault.code() {
+        FaultCode::InvalidMessage => Rejection::Missing(fault.message().to_owned()),
+        _ => fault.into(),
+    }
 }

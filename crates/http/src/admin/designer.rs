@@ -1,127 +1,72 @@
 //! Serves the outlines that `#[service]` has read from the functions of sagas.
 
-use axum::http::Method;
-use axum::response::Response;
+#[cfg(test)]
+mod schemas;
+
 use catga_core::Fault;
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use serde_json::Value;
 
-use super::AdminState;
-use super::request::AdminRequest;
+use super::request::{AdminRequest, AdminRoute, Answer, found};
 use crate::Role;
-use crate::base::handler::{Handler, handler};
-use crate::openapi::document::BuiltIn;
-use crate::schema::json::named;
+use crate::openapi::document::{BuiltIn, Reply};
+use crate::schema::built_in::named;
+use crate::schema::json::{list_mut, object};
 
-/// The OpenAPI description and the handler of the route.
-pub(super) fn route() -> (BuiltIn, Handler<AdminState>) {
-    (LIST, handler(list))
-}
+pub(super) const ROUTES: &[AdminRoute] = &[(LIST, |it| Box::pin(list(it)))];
 
 const LIST: BuiltIn = BuiltIn {
-    method: Method::GET,
     path: "/cluster/designer/outlines",
     name: "ListOutlines",
     summary: "Lists the sagas of this node, with the outlines and the text of their functions",
     role: Some(Role::Reader),
     answer: "The sagas. Only a build with `debug_assertions` has outlines",
-    reply: Some(named::<Outlines>),
+    reply: Reply::Named(named!(schemas::Outlines, "CatgaOutlines")),
     ..BuiltIn::FOR_OPERATORS
 };
 
-#[derive(Serialize, ToSchema)]
-#[schema(as = CatgaOutlines)]
-struct Outlines {
-    sagas: Vec<OutlinedSaga>,
+async fn list(request: &mut AdminRequest) -> Answer {
+    let mut sagas = Vec::new();
+    for saga in request.checked()?.node.saga_outlines() {
+        sagas.push(outlined(saga.command, saga.service, saga.json)?);
+    }
+    found(&object! { "sagas": sagas })
 }
 
-#[derive(Serialize, ToSchema)]
-#[schema(as = CatgaOutlinedSaga)]
-struct OutlinedSaga {
-    command: &'static str,
-    service: &'static str,
-    outline: Option<Outline>,
+/// Adds the fields that `#[service]` leaves out because they have their defaults.
+fn outlined(command: &str, service: &str, json: Option<&str>) -> Result<Value, Fault> {
+    let outline = json.map(str::parse::<Value>).transpose();
+    let mut outline = outline
+        .map_err(|why| Fault::internal(format!("cannot read the outline of `{command}`: {why}")))?;
+    if let Some(outline) = &mut outline {
+        fill(outline, &["error", "text"], &Value::Null);
+        fill(outline, &["isCut"], &false.into());
+        fill_lane(&mut outline["body"]);
+    }
+    Ok(object! { "command": command, "service": service, "outline": outline })
 }
 
-/// The function of a saga. The format may change with any release.
-#[derive(Deserialize, Serialize, ToSchema)]
-#[schema(as = CatgaOutline)]
-#[serde(rename_all = "camelCase")]
-struct Outline {
-    /// The type of the command.
-    input: String,
-    /// The name of the argument of type `&Saga`.
-    saga: String,
-    /// The type of the rejections, if the function names it.
-    error: Option<String>,
-    /// None if a macro has generated the function. Then no node has a range.
-    text: Option<String>,
-    /// The function has over 500 nodes, so its end is one block.
-    #[serde(default)]
-    is_cut: bool,
-    body: Lane,
+fn fill_lane(lane: &mut Value) {
+    fill(lane, &["at", "label", "head"], &Value::Null);
+    fill(lane, &["nodes"], &Value::Array(Vec::new()));
+    fill_node(&mut lane["head"]);
+    list_mut(lane, "nodes").iter_mut().for_each(fill_node);
 }
 
-/// Nodes that run one after the other.
-#[derive(Deserialize, Serialize, ToSchema)]
-#[schema(as = CatgaOutlineLane)]
-struct Lane {
-    /// How the code has the lane: as a `block`, an `expression` or a `future`; `absent` for a missing `else`; `fixed`
-    /// if no code can be added.
-    form: String,
-    /// The start and the end in `text`, in characters. A block is without its braces.
-    at: Option<[u32; 2]>,
-    /// The pattern of an arm, or the list of a `join_all`.
-    label: Option<String>,
-    /// The future that must win the `select`.
-    head: Option<Node>,
-    #[serde(default)]
-    nodes: Vec<Node>,
+fn fill_node(node: &mut Value) {
+    if node.is_object() {
+        fill(node, &["at", "edit", "name", "key", "method", "code"], &Value::Null);
+        fill(node, &["event", "compensation", "within", "head"], &Value::Null);
+        fill(node, &["isDetached", "isTail"], &false.into());
+        fill(node, &["lanes"], &Value::Array(Vec::new()));
+        fill_node(&mut node["head"]);
+        list_mut(node, "lanes").iter_mut().for_each(fill_lane);
+    }
 }
 
-/// A step, a construct with lanes, or a closed block. Its texts are Rust, except `name`.
-#[derive(Deserialize, Serialize, ToSchema)]
-#[schema(as = CatgaOutlineNode)]
-#[serde(rename_all = "camelCase")]
-struct Node {
-    /// `call`, `command`, `wait`, `timer`, `again`, `keep`, `compensate`, `deadline`, `all`, `first`, `if`, `match`,
-    /// `loop`, `return`, `jump`, `block` (other code that may take steps) or `code` (which takes none).
-    kind: String,
-    /// The start and the end in `text`, in characters.
-    at: Option<[u32; 2]>,
-    /// The range of the step with its options, or else of `code`.
-    edit: Option<[u32; 2]>,
-    /// The name of the step, if it is a literal.
-    name: Option<String>,
-    /// The name of the step, if it is no literal.
-    key: Option<String>,
-    /// The method of `Saga`.
-    method: Option<String>,
-    /// The last argument of that method, a condition, the header of a loop, a result, or a closed block.
-    code: Option<String>,
-    event: Option<String>,
-    compensation: Option<String>,
-    within: Option<String>,
-    #[serde(default)]
-    is_detached: bool,
-    /// The node gives its lane's value: it is the last one, and has no semicolon.
-    #[serde(default)]
-    is_tail: bool,
-    /// The step whose result `code` uses.
-    #[schema(no_recursion)]
-    head: Option<Box<Node>>,
-    #[serde(default)]
-    #[schema(no_recursion)]
-    lanes: Vec<Lane>,
-}
-
-async fn list(request: AdminRequest) -> Response {
-    let sagas = request.node.saga_outlines().iter().map(|saga| {
-        let outline = saga.json.map(serde_json::from_str).transpose().map_err(|error| {
-            Fault::internal(format!("cannot read the outline of `{}`: {error}", saga.command))
-        })?;
-        Ok(OutlinedSaga { command: saga.command, service: saga.service, outline })
-    });
-    let sagas: Result<_, Fault> = sagas.collect();
-    request.found(std::future::ready(sagas.map(|sagas| Outlines { sagas }))).await
+fn fill(object: &mut Value, fields: &[&str], default: &Value) {
+    for field in fields {
+        if object[field].is_null() {
+            object[field] = default.clone();
+        }
+    }
 }

@@ -13,6 +13,7 @@ use serde_json::{Map, Value};
 
 use super::operator::Operator;
 use crate::auth::access::{Guard, admit};
+use crate::base::handler::Handler;
 use crate::base::middleware::{Next, from_fn_with_state};
 use crate::base::trace::{new_trace, trace_in};
 use crate::openapi::document::BuiltIn;
@@ -30,12 +31,9 @@ struct Gate {
     role: Option<Role>,
 }
 
-pub(super) fn guarded(
-    handler: MethodRouter,
-    operation: &BuiltIn,
-    guard: &Arc<Guard>,
-) -> MethodRouter {
+pub(super) fn guarded(handler: Handler, operation: &BuiltIn, guard: &Arc<Guard>) -> MethodRouter {
     let gate = Gate { guard: guard.clone(), role: operation.role };
+    let handler = handler.on(&operation.method);
     let handler = match operation.method.is_safe() {
         true => handler,
         false => handler.route_layer(from_fn_with_state((operation.name, gate.role), log_change)),

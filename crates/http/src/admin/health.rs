@@ -1,10 +1,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use axum::Router;
 use axum::http::header::CACHE_CONTROL;
 use axum::http::request::Parts;
-use axum::http::{HeaderName, StatusCode};
-use axum::{Json, Router};
+use axum::http::{HeaderName, Method, StatusCode};
+use axum::response::{IntoResponse, Response};
 use catga_core::Decryption;
 use catga_runtime::{Finding, FindingCode, Node, NodeState};
 use serde::Serialize;
@@ -13,8 +14,9 @@ use crate::Role;
 use crate::auth::access::{Access, Audience, Guard};
 use crate::auth::layer_probe::LayerProbe;
 use crate::base::drain::DrainState;
-use crate::base::handler::get;
+use crate::base::handler::{Handler, get};
 use crate::connections::Encryption;
+use crate::response::reply::own_json;
 
 /// No cache may pass on the reasons that an operator has got.
 const NO_STORE: [(HeaderName, &str); 1] = [(CACHE_CONTROL, "no-store")];
@@ -62,13 +64,12 @@ enum Status {
     Unhealthy,
 }
 
-#[derive(Clone)]
 struct HealthState {
     node: Node,
     version: String,
     drain: DrainState,
     access: Arc<Access>,
-    layers: Option<Arc<LayerProbe>>,
+    layers: Option<LayerProbe>,
 }
 
 /// `/health` reports everything; each probe of an orchestrator has a route of its own.
@@ -80,21 +81,24 @@ pub(crate) fn router(
     access: &Arc<Access>,
     layers: Option<LayerProbe>,
 ) -> Router {
-    let state = HealthState {
+    let state = Arc::new(HealthState {
         node: node.clone(),
         version,
         drain: drain.clone(),
         access: Arc::clone(access),
-        layers: layers.map(Arc::new),
-    };
+        layers,
+    });
     register_checks(node, access, tls);
     let (ready, started, alive) = (state.clone(), state.clone(), state.clone());
+    let health =
+        Handler::new(move |request| Box::pin(state.clone().health(request.into_parts().0)));
+    let ready = Handler::new(move |request| Box::pin(ready.clone().ready(request.into_parts().0)));
     Router::new()
-        .route("/health", get(async move |request: Parts| (NO_STORE, state.health(&request).await)))
-        .route("/readyz", get(async move |request: Parts| (NO_STORE, ready.ready(&request).await)))
-        .route("/startupz", get(async move || started.started()))
+        .route("/health", health.on(&Method::GET))
+        .route("/readyz", ready.on(&Method::GET))
+        .route("/startupz", get(move |_| started.started().response()))
         // Always healthy: a restart does not help a node without a quorum.
-        .route("/livez", get(async move || alive.response(Status::Healthy, Vec::new())))
+        .route("/livez", get(move |_| alive.body(Status::Healthy, Vec::new()).response()))
 }
 
 /// The program may parse its own values too, so no layer can refuse a `Personal` there.
@@ -129,19 +133,18 @@ fn register_checks(node: &Node, access: &Arc<Access>, tls: Option<&Arc<dyn Encry
 /// The same routes for a node that is starting: only `/livez` is healthy.
 pub(crate) fn starting() -> Router {
     let response = |status, reasons| {
-        Health { status, node: None, version: None, reasons, findings: None }.into_response()
+        Health { status, node: None, version: None, reasons, findings: None }.response()
     };
-    let not_yet =
-        async move || response(Status::Unhealthy, vec!["the node is starting".to_owned()]);
+    let not_yet = move |_| response(Status::Unhealthy, vec!["the node is starting".to_owned()]);
     Router::new()
         .route("/health", get(not_yet))
         .route("/readyz", get(not_yet))
         .route("/startupz", get(not_yet))
-        .route("/livez", get(async move || response(Status::Healthy, Vec::new())))
+        .route("/livez", get(move |_| response(Status::Healthy, Vec::new())))
 }
 
 impl HealthState {
-    async fn health(&self, request: &Parts) -> (StatusCode, Json<Health>) {
+    async fn health(self: Arc<Self>, request: Parts) -> Response {
         let catga_runtime::Health { not_ready, degraded, findings, .. } = self.node.health();
         let mut reasons = self.with_draining(not_ready);
         let status = match (reasons.is_empty(), degraded.is_empty()) {
@@ -150,10 +153,9 @@ impl HealthState {
             (true, true) => Status::Healthy,
         };
         reasons.extend(degraded);
-        let is_hidden = self.hide(&mut reasons, request).await;
-        let mut response = self.response(status, reasons);
-        response.1.findings = (!is_hidden).then(|| findings.into_iter().map(Into::into).collect());
-        response
+        let is_hidden = self.hide(&mut reasons, &request).await;
+        let findings = (!is_hidden).then(|| findings.into_iter().map(Into::into).collect());
+        (NO_STORE, Health { findings, ..self.body(status, reasons) }.response()).into_response()
     }
 
     /// Replaces the `reasons` by their number and returns true, unless the sender of `request` may see them. A reason
@@ -188,18 +190,18 @@ impl HealthState {
             && Guard::new(&self.access, Audience::Operators).admit(request).await.is_ok()
     }
 
-    async fn ready(&self, request: &Parts) -> (StatusCode, Json<Health>) {
+    async fn ready(self: Arc<Self>, request: Parts) -> Response {
         let mut reasons = self.with_draining(self.node.health().not_ready);
         let status = if reasons.is_empty() { Status::Healthy } else { Status::Unhealthy };
-        self.hide(&mut reasons, request).await;
-        self.response(status, reasons)
+        self.hide(&mut reasons, &request).await;
+        (NO_STORE, self.body(status, reasons).response()).into_response()
     }
 
-    fn started(&self) -> (StatusCode, Json<Health>) {
+    fn started(&self) -> Health {
         if self.node.cluster().status().state == NodeState::Starting {
-            self.response(Status::Unhealthy, vec!["the node has not finished starting".to_owned()])
+            self.body(Status::Unhealthy, vec!["the node has not finished starting".to_owned()])
         } else {
-            self.response(Status::Healthy, Vec::new())
+            self.body(Status::Healthy, Vec::new())
         }
     }
 
@@ -211,19 +213,18 @@ impl HealthState {
         reasons
     }
 
-    fn response(&self, status: Status, reasons: Vec<String>) -> (StatusCode, Json<Health>) {
+    fn body(&self, status: Status, reasons: Vec<String>) -> Health {
         let (node, version) = (self.node.name().to_string(), self.version.clone());
         Health { status, node: Some(node), version: Some(version), reasons, findings: None }
-            .into_response()
     }
 }
 
 impl Health {
-    fn into_response(self) -> (StatusCode, Json<Self>) {
+    fn response(&self) -> Response {
         let code = match self.status {
             Status::Unhealthy => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::OK,
         };
-        (code, Json(self))
+        own_json(code, self)
     }
 }

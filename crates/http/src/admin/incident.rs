@@ -1,20 +1,17 @@
 //! Exports a run of a saga, or some streams, as an incident file for tests.
 
-use axum::extract::State;
-use axum::http::{Method, header};
-use axum::response::{IntoResponse, Response};
+use axum::http::header;
+use axum::response::IntoResponse;
 use catga_core::sorted::sort_by_key;
 use catga_core::{FaultCode, Position, RecordedEvent};
 use catga_runtime::{Incident, IncidentRun, Node, StateError};
 
-use super::AdminState;
 use super::history::names::stream_named;
 use super::history::parameters::Parameters;
 use super::history::rejection::Rejection;
-use super::request::{AdminRequest, object};
+use super::request::{AdminRequest, AdminRoute, Answer};
 use crate::Role;
-use crate::base::handler::{Handler, handler};
-use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
+use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 
 /// The most streams of one file.
 const STREAMS_MAX: usize = 100;
@@ -22,31 +19,26 @@ const STREAMS_MAX: usize = 100;
 /// The least bytes that the file has for an event besides its payload.
 const EVENT_BYTES_MIN: usize = 200;
 
-/// The OpenAPI description and the handler of the route.
-pub(super) fn route() -> (BuiltIn, Handler<AdminState>) {
-    (EXPORT, handler(export))
-}
-
-const fn param(name: &'static str, description: &'static str) -> QueryParam {
-    QueryParam { name, kind: ParamType::Text, description }
-}
+pub(super) const ROUTES: &[AdminRoute] = &[(EXPORT, |it| Box::pin(export(it)))];
 
 const EXPORT: BuiltIn = BuiltIn {
-    method: Method::GET,
     path: "/cluster/incident",
     name: "ExportIncident",
     summary: "Exports the current run of a saga, or streams up to a position, as a file for tests",
     role: Some(Role::Reader),
     query: &[
-        param("command", "The name of the saga's command"),
-        param("key", "The key of the saga"),
-        param("principal", "The caller to whom the key belongs, if it has one"),
-        param("stream", "A stream, such as `order/17`; repeatable"),
-        param("position", "The streams end with this position; by default with the latest"),
-        param("before", "The streams end before this position"),
+        QueryParam::text("command", "The name of the saga's command"),
+        QueryParam::text("key", "The key of the saga"),
+        QueryParam::text("principal", "The caller to whom the key belongs, if it has one"),
+        QueryParam::text("stream", "A stream, such as `order/17`; repeatable"),
+        QueryParam::text(
+            "position",
+            "The streams end with this position; by default with the latest",
+        ),
+        QueryParam::text("before", "The streams end before this position"),
     ],
     answer: "The incident file, of at most 32 MiB. Only `catga-testkit` reads it",
-    reply: Some(object),
+    reply: Reply::Object,
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -59,16 +51,11 @@ struct Selection {
     end: Option<(&'static str, Position)>,
 }
 
-async fn export(State(state): State<AdminState>, request: AdminRequest) -> Response {
-    let file = async {
-        let selection = Selection::of(request.query.clone())?;
-        let incident = Box::pin(selection.read(&request.node)).await?;
-        state.scans.run(move |_| async move { incident.encode() }).await?.ok_or_else(too_large)
-    };
-    match file.await {
-        Ok(file) => ([(header::CONTENT_TYPE, "application/json")], file).into_response(),
-        Err(why) => request.reject(why),
-    }
+async fn export(request: &mut AdminRequest) -> Answer {
+    let selection = Selection::of(request.query.clone())?;
+    let incident = Box::pin(selection.read(&request.node)).await?;
+    let file = request.state.scans.run(move |_| async move { incident.encode() }).await?;
+    Ok(([(header::CONTENT_TYPE, "application/json")], file.ok_or_else(too_large)?).into_response())
 }
 
 impl Selection {

@@ -1,65 +1,45 @@
 //! The state of all members, and their series. Neither needs a leader.
 
-use axum::Json;
-use axum::extract::State;
-use axum::http::Method;
-use axum::response::{IntoResponse, Response};
-use catga_monitor::{ClusterNodes, ClusterSeries, SeriesQuery};
+use catga_monitor::SeriesQuery;
 
-use super::AdminState;
 use super::history::rejection::Rejection;
-use super::request::AdminRequest;
+use super::request::{AdminRequest, AdminRoute, Answer, found};
 use crate::Role;
-use crate::base::handler::{Handler, handler};
-use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::schema::json::named;
+use crate::openapi::document::{BuiltIn, QueryParam, Reply};
+use crate::schema::built_in::named;
 
-/// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 2] {
-    [(NODES, handler(nodes)), (SERIES, handler(series))]
-}
+pub(super) const ROUTES: &[AdminRoute] =
+    &[(NODES, |it| Box::pin(nodes(it))), (SERIES, |it| Box::pin(series(it)))];
 
 const NODES: BuiltIn = BuiltIn {
-    method: Method::GET,
     path: "/cluster/nodes",
     name: "ListClusterNodes",
     summary: "Asks each member for its state and its findings",
     role: Some(Role::Viewer),
     answer: "The members, at most 2 s ago",
-    reply: Some(named::<ClusterNodes>),
+    reply: Reply::Named(named!(catga_monitor::ClusterNodes, "CatgaNodes")),
     ..BuiltIn::FOR_OPERATORS
 };
 
-const SECONDS: QueryParam = QueryParam {
-    name: "seconds",
-    kind: ParamType::UpTo(86_400),
-    description: "The length of the period up to now: 1 to 86400, by default 3600",
-};
+const SECONDS: QueryParam = QueryParam::up_to(
+    "seconds",
+    86_400,
+    "The length of the period up to now: 1 to 86400, by default 3600",
+);
 
-const POINTS: QueryParam = QueryParam {
-    name: "points",
-    kind: ParamType::UpTo(360),
-    description: "The most points of a series: 1 to 360, by default 120",
-};
+const POINTS: QueryParam =
+    QueryParam::up_to("points", 360, "The most points of a series: 1 to 360, by default 120");
 
-const SELECT: QueryParam = QueryParam {
-    name: "select",
-    kind: ParamType::Text,
-    description: "A metric, such as `commands`. With `:subject`, `:part` or `:subject:part` after it, those are not \
+const SELECT: QueryParam = QueryParam::text(
+    "select",
+    "A metric, such as `commands`. With `:subject`, `:part` or `:subject:part` after it, those are not \
                   added up. It may be given 32 times",
-};
+);
 
-const SUBJECT: QueryParam = QueryParam {
-    name: "subject",
-    kind: ParamType::Text,
-    description: "Only the series of this message, reader, node or system",
-};
+const SUBJECT: QueryParam =
+    QueryParam::text("subject", "Only the series of this message, reader, node or system");
 
-const CHANGES: QueryParam = QueryParam {
-    name: "changes",
-    kind: ParamType::Flag,
-    description: "Also lists the changes of the period",
-};
+const CHANGES: QueryParam = QueryParam::flag("changes", "Also lists the changes of the period");
 
 const SERIES: BuiltIn = BuiltIn {
     path: "/cluster/series",
@@ -67,33 +47,25 @@ const SERIES: BuiltIn = BuiltIn {
     summary: "Reads the recent series of all members, merged",
     query: &[SECONDS, POINTS, SELECT, SUBJECT, CHANGES],
     answer: "The selected series",
-    reply: Some(named::<ClusterSeries>),
+    reply: Reply::Named(named!(catga_monitor::ClusterSeries, "CatgaSeries")),
     ..NODES
 };
 
-async fn nodes(State(state): State<AdminState>, request: AdminRequest) -> Response {
-    if let Err(invalid) = request.query.clone().finish() {
-        return request.reject(invalid);
-    }
-    let nodes = Box::pin(state.monitor.nodes()).await;
-    match request.is_viewer() {
-        true => Json(nodes.for_viewer()).into_response(),
-        false => Json(&*nodes).into_response(),
-    }
+async fn nodes(request: &mut AdminRequest) -> Answer {
+    let nodes = request.checked()?.state.monitor.nodes().await;
+    if request.is_viewer() { found(&nodes.for_viewer()) } else { found(&*nodes) }
 }
 
-async fn series(State(state): State<AdminState>, mut request: AdminRequest) -> Response {
-    match read_query(&mut request) {
-        Ok(query) => request.found(async { Ok(state.monitor.series(&query).await) }).await,
-        Err(invalid) => request.reject(invalid),
-    }
+async fn series(request: &mut AdminRequest) -> Answer {
+    let query = read_query(request)?;
+    found(&request.checked()?.state.monitor.series(&query).await)
 }
 
 fn read_query(request: &mut AdminRequest) -> Result<SeriesQuery, Rejection> {
     let given = &mut request.query;
-    let seconds = given.one(SECONDS.name, |text| up_to(SeriesQuery::SECONDS_MAX, text));
-    let points = given.one(POINTS.name, |text| up_to(SeriesQuery::POINTS_MAX, text));
-    let mut query = SeriesQuery::new(seconds.unwrap_or(3600), points.unwrap_or(120));
+    let seconds = given.up_to(SECONDS.name, SeriesQuery::SECONDS_MAX.into());
+    let points = given.up_to(POINTS.name, SeriesQuery::POINTS_MAX.into());
+    let mut query = SeriesQuery::new(seconds.unwrap_or(3600) as u32, points.unwrap_or(120) as u32);
     let selected = given.texts(SELECT.name);
     if selected.len() > SeriesQuery::SELECTED_MAX {
         let why = format!("may be given at most {} times", SeriesQuery::SELECTED_MAX);
@@ -108,9 +80,4 @@ fn read_query(request: &mut AdminRequest) -> Result<SeriesQuery, Rejection> {
         query = query.only(subject);
     }
     Ok(if given.flag(CHANGES.name) { query.with_changes() } else { query })
-}
-
-fn up_to(most: u32, text: &str) -> Result<u32, String> {
-    let number = text.trim().parse().ok().filter(|number| (1..=most).contains(number));
-    number.ok_or_else(|| format!("expected a number from 1 to {most}, got `{text}`"))
 }

@@ -21,9 +21,4 @@ impl Operator {
         let name = Caller::of(request).map_or_else(|| "admin-token".into(), |it| it.id.clone());
         Self { name, role: Role::Operator }
     }
-
-    /// True if the response must contain no key, principal, tag, step name or error text.
-    pub(crate) fn is_viewer(&self) -> bool {
-        self.role == Role::Viewer
-    }
 }

@@ -6,7 +6,6 @@ use std::sync::{Arc, OnceLock};
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::Path;
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH,
     REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
@@ -23,7 +22,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::ServeError;
 use crate::base::accept::takes_gzip;
-use crate::base::handler::get;
+use crate::base::handler::{get, get_files};
 
 #[cfg(not(feature = "dashboard"))]
 const FILES: &[(&str, &[u8])] = &[];
@@ -76,14 +75,14 @@ pub(crate) fn router(options: &DashboardOptions) -> Router {
     }
     let all: Arc<[_]> = FILES.iter().map(|_| Prepared::default()).collect();
     let shared = Arc::clone(&all);
-    let index = async move |request: HeaderMap| file(&shared, "index.html", &request);
-    let other =
-        async move |Path(path): Path<String>, request: HeaderMap| file(&all, &path, &request);
     Router::new()
         // Relative, because a proxy may serve the node under a prefix. The browser keeps the fragment.
-        .route("/cluster/dashboard", get(async || Redirect::temporary("dashboard/")))
-        .route(PATH, get(index))
-        .route("/cluster/dashboard/{*path}", get(other))
+        .route("/cluster/dashboard", get(|_| Redirect::temporary("dashboard/").into_response()))
+        .route(PATH, get(move |request| file(&shared, "index.html", request.headers())))
+        .route(
+            "/cluster/dashboard/{*path}",
+            get_files(move |path, request| file(&all, path, request)),
+        )
 }
 
 fn file(all: &[Prepared], path: &str, request: &HeaderMap) -> Response {

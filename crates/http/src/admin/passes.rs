@@ -2,19 +2,15 @@
 
 use std::time::Duration;
 
-use axum::Extension;
-use axum::extract::{Path, State};
 use axum::http::{Method, StatusCode};
-use axum::response::Response;
 use catga_core::Fault;
 use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::{AdminRequest, AdminState};
+use super::request::{AdminRequest, AdminRoute, Answer, done, found};
 use crate::auth::passes::Pass;
-use crate::base::handler::{Handler, handler};
-use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::schema::json::named;
+use crate::openapi::document::{BuiltIn, QueryParam, Reply};
+use crate::response::reply::own_json;
+use crate::schema::built_in::named;
 use crate::{Caller, Role};
 
 const LIFETIME: Duration = Duration::from_hours(12);
@@ -25,23 +21,20 @@ const LIFETIME_OF_CALLERS_MAX: Duration = Duration::from_hours(1);
 
 const NAME_BYTES_MAX: usize = 100;
 
-pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 4] {
-    [
-        (LIST, handler(list)),
-        (CREATE, handler(create)),
-        (REVOKE, handler(revoke)),
-        (LOG_OUT, handler(log_out)),
-    ]
-}
+pub(super) const ROUTES: &[AdminRoute] = &[
+    (LIST, |it| Box::pin(list(it))),
+    (CREATE, |it| Box::pin(create(it))),
+    (REVOKE, |it| Box::pin(revoke(it))),
+    (LOG_OUT, |it| Box::pin(log_out(it))),
+];
 
 const LIST: BuiltIn = BuiltIn {
-    method: Method::GET,
     path: "/cluster/passes",
     name: "ListDashboardPasses",
     summary: "Lists the passes of the dashboard that work at this node",
     role: None,
     answer: "The passes, by their expiry",
-    reply: Some(named::<PassList>),
+    reply: Reply::Named(named!(PassList, "CatgaPassList")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -50,25 +43,20 @@ const CREATE: BuiltIn = BuiltIn {
     name: "CreateDashboardPass",
     summary: "Creates a pass for the dashboard. A caller gets one of at most an hour, in its own name",
     query: &[
-        QueryParam {
-            name: "role",
-            kind: ParamType::Text,
-            description: "`viewer`, `reader` or `operator`, the default",
-        },
-        QueryParam {
-            name: "name",
-            kind: ParamType::Text,
-            description: "The name under which its changes are logged, by default its role",
-        },
-        QueryParam {
-            name: "seconds",
-            kind: ParamType::UpTo(7 * 24 * 3600),
-            description: "How long it is valid: at most 7 days, by default 12 hours",
-        },
+        QueryParam::text("role", "`viewer`, `reader` or `operator`, the default"),
+        QueryParam::text(
+            "name",
+            "The name under which its changes are logged, by default its role",
+        ),
+        QueryParam::up_to(
+            "seconds",
+            7 * 24 * 3600,
+            "How long it is valid: at most 7 days, by default 12 hours",
+        ),
     ],
     status: "201",
     answer: "The pass, with its secret",
-    reply: Some(named::<NewPass>),
+    reply: Reply::Named(named!(NewPass, "CatgaNewPass")),
     ..LIST
 };
 
@@ -80,7 +68,7 @@ const REVOKE: BuiltIn = BuiltIn {
     params: &[("id", "The id of the pass")],
     status: "204",
     answer: "Done",
-    reply: None,
+    reply: Reply::Empty,
     ..LIST
 };
 
@@ -95,15 +83,15 @@ const LOG_OUT: BuiltIn = BuiltIn {
 };
 
 /// The passes that work at a node.
-#[derive(Serialize, ToSchema)]
-#[schema(as = CatgaPassList)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaPassList))]
 struct PassList {
     items: Vec<Pass>,
 }
 
 /// A pass that was just created.
-#[derive(Serialize, ToSchema)]
-#[schema(as = CatgaNewPass)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaNewPass))]
 struct NewPass {
     /// The secret, for the header `Catga-Pass`. No node can show it again.
     pass: String,
@@ -111,57 +99,38 @@ struct NewPass {
     details: Pass,
 }
 
-async fn list(State(state): State<AdminState>, request: AdminRequest) -> Response {
-    request.found(async { Ok(PassList { items: state.passes.list().await? }) }).await
+async fn list(request: &mut AdminRequest) -> Answer {
+    found(&PassList { items: request.checked()?.state.passes.list().await? })
 }
 
-async fn create(
-    State(state): State<AdminState>,
-    caller: Option<Caller>,
-    mut request: AdminRequest,
-) -> Response {
+async fn create(request: &mut AdminRequest) -> Answer {
     let role = request.query.one("role", |text| text.parse().map_err(str::to_owned));
     let role = role.unwrap_or(Role::Operator);
     let lifetime = request.query.one("seconds", lifetime).unwrap_or(LIFETIME);
-    let (name, lifetime) = match caller {
+    let (name, lifetime) = match Caller::extract(&request.head).await {
         Some(caller) => (caller.id.to_string(), lifetime.min(LIFETIME_OF_CALLERS_MAX)),
         None => (request.query.one("name", name).unwrap_or_else(|| role.to_string()), lifetime),
     };
-    let created = async {
-        let (pass, details) = state.passes.create(&name, role, lifetime).await?;
-        let (id, expires) = (&details.id, details.expires_at);
-        tracing::info!(operator = request.operator(), id, name, %role, %expires, "a pass was created");
-        Ok(NewPass { pass, details })
-    };
-    let mut response = request.found(created).await;
-    if response.status() == StatusCode::OK {
-        *response.status_mut() = StatusCode::CREATED;
-    }
-    response
+    let (pass, details) = request.checked()?.state.passes.create(&name, role, lifetime).await?;
+    let (id, expires) = (&details.id, details.expires_at);
+    tracing::info!(operator = request.operator(), id, name, %role, %expires, "a pass was created");
+    Ok(own_json(StatusCode::CREATED, &NewPass { pass, details }))
 }
 
-async fn revoke(
-    State(state): State<AdminState>,
-    Path(id): Path<String>,
-    request: AdminRequest,
-) -> Response {
-    let revoked = async {
-        state.passes.revoke(&id).await?;
-        tracing::info!(operator = request.operator(), id, "a pass was revoked");
-        Ok(())
-    };
-    request.recorded(revoked).await
+async fn revoke(request: &mut AdminRequest) -> Answer {
+    revoke_id(&request.param("id"), request).await
 }
 
-async fn log_out(
-    state: State<AdminState>,
-    pass: Option<Extension<Pass>>,
-    request: AdminRequest,
-) -> Response {
-    match pass {
-        Some(Extension(pass)) => revoke(state, Path(pass.id), request).await,
-        None => request.reject(Fault::invalid("the request has no pass to revoke")),
-    }
+async fn log_out(request: &mut AdminRequest) -> Answer {
+    let pass = request.head.extensions.get::<Pass>();
+    let pass = pass.ok_or_else(|| Fault::invalid("the request has no pass to revoke"))?;
+    revoke_id(&pass.id, request).await
+}
+
+async fn revoke_id(id: &str, request: &AdminRequest) -> Answer {
+    request.checked()?.state.passes.revoke(id).await?;
+    tracing::info!(operator = request.operator(), id, "a pass was revoked");
+    done(Ok(()))
 }
 
 fn lifetime(text: &str) -> Result<Duration, String> {

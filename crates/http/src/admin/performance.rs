@@ -1,53 +1,42 @@
 //! Advice, slow commands, hot streams and profiles of all members.
 
-use axum::extract::State;
 use axum::http::{Method, StatusCode};
-use axum::response::Response;
-use catga_monitor::{AdviceList, HotStreams, LastProfile, SlowCommands};
+use catga_monitor::{LastProfile, SlowCommands};
 
-use super::AdminState;
-use super::request::AdminRequest;
+use super::request::{AdminRequest, AdminRoute, Answer, found};
 use crate::Role;
-use crate::base::handler::{Handler, handler};
-use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::schema::json::named;
+use crate::openapi::document::{BuiltIn, QueryParam, Reply};
+use crate::response::reply::own_json;
+use crate::schema::built_in::named;
 
 /// The length of a profile without `seconds`.
 const PROFILE_SECONDS: u64 = 10;
 
-/// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 5] {
-    [
-        (ADVICE, handler(advice)),
-        (SLOW, handler(slow)),
-        (HOT_STREAMS, handler(hot_streams)),
-        (PROFILE, handler(profile)),
-        (START_PROFILE, handler(start_profile)),
-    ]
-}
+pub(super) const ROUTES: &[AdminRoute] = &[
+    (ADVICE, |it| Box::pin(advice(it))),
+    (SLOW, |it| Box::pin(slow(it))),
+    (HOT_STREAMS, |it| Box::pin(hot_streams(it))),
+    (PROFILE, |it| Box::pin(profile(it))),
+    (START_PROFILE, |it| Box::pin(start_profile(it))),
+];
 
 const ADVICE: BuiltIn = BuiltIn {
-    method: Method::GET,
     path: "/cluster/advice",
     name: "ListAdvice",
     summary: "Says what slows the cluster down, and what to do about it",
     role: Some(Role::Viewer),
     answer: "The advice; none for a healthy cluster",
-    reply: Some(named::<AdviceList>),
+    reply: Reply::Named(named!(catga_monitor::AdviceList, "CatgaAdviceList")),
     ..BuiltIn::FOR_OPERATORS
 };
 
-const MESSAGE: QueryParam = QueryParam {
-    name: "message",
-    kind: ParamType::Text,
-    description: "Only commands of this name",
-};
+const MESSAGE: QueryParam = QueryParam::text("message", "Only commands of this name");
 
-const LIMIT: QueryParam = QueryParam {
-    name: "limit",
-    kind: ParamType::UpTo(256),
-    description: "The most commands of each node in each list: 1 to 256, by default 256",
-};
+const LIMIT: QueryParam = QueryParam::up_to(
+    "limit",
+    256,
+    "The most commands of each node in each list: 1 to 256, by default 256",
+);
 
 const SLOW: BuiltIn = BuiltIn {
     path: "/cluster/slow",
@@ -55,7 +44,7 @@ const SLOW: BuiltIn = BuiltIn {
     summary: "Lists the last slow and the last failed commands of each node",
     query: &[MESSAGE, LIMIT],
     answer: "Both lists. A viewer gets no ids and no error texts",
-    reply: Some(named::<SlowCommands>),
+    reply: Reply::Named(named!(SlowCommands, "CatgaSlowCommands")),
     ..ADVICE
 };
 
@@ -64,7 +53,7 @@ const HOT_STREAMS: BuiltIn = BuiltIn {
     name: "ListHotStreams",
     summary: "Lists the streams and tags with the most conflicts and waiting in the last minute",
     answer: "At most 32. A viewer gets only their categories",
-    reply: Some(named::<HotStreams>),
+    reply: Reply::Named(named!(catga_monitor::HotStreams, "CatgaHotStreams")),
     ..ADVICE
 };
 
@@ -73,15 +62,12 @@ const PROFILE: BuiltIn = BuiltIn {
     name: "ShowProfile",
     summary: "Shows the running or the last profile",
     answer: "What each node has timed so far",
-    reply: Some(named::<LastProfile>),
+    reply: Reply::Named(named!(LastProfile, "CatgaLastProfile")),
     ..ADVICE
 };
 
-const SECONDS: QueryParam = QueryParam {
-    name: "seconds",
-    kind: ParamType::UpTo(30),
-    description: "How long it records: 1 to 30, by default 10",
-};
+const SECONDS: QueryParam =
+    QueryParam::up_to("seconds", 30, "How long it records: 1 to 30, by default 10");
 
 const START_PROFILE: BuiltIn = BuiltIn {
     method: Method::POST,
@@ -94,44 +80,29 @@ const START_PROFILE: BuiltIn = BuiltIn {
     ..PROFILE
 };
 
-async fn advice(State(state): State<AdminState>, request: AdminRequest) -> Response {
-    let is_viewer = request.is_viewer();
-    request.found(async { Ok(state.performance.advice(is_viewer).await) }).await
+async fn advice(request: &mut AdminRequest) -> Answer {
+    found(&request.checked()?.state.performance.advice(request.is_viewer()).await)
 }
 
-async fn slow(State(state): State<AdminState>, mut request: AdminRequest) -> Response {
+async fn slow(request: &mut AdminRequest) -> Answer {
     let (message, most) = (request.query.text(MESSAGE.name), SlowCommands::LIMIT_MAX);
-    let limit = request.query.one(LIMIT.name, |text| from_one_to(most as u64, text));
-    let read = state.performance.slow(message, limit.map_or(most, |limit| limit as usize));
-    match request.is_viewer() {
-        true => request.found(async { Ok(read.await.for_viewers()) }).await,
-        false => request.found(async { Ok(read.await) }).await,
-    }
+    let limit = request.query.up_to(LIMIT.name, most as u64).map_or(most, |limit| limit as usize);
+    let slow = request.checked()?.state.performance.slow(message, limit).await;
+    if request.is_viewer() { found(&slow.for_viewers()) } else { found(&slow) }
 }
 
-async fn hot_streams(State(state): State<AdminState>, request: AdminRequest) -> Response {
-    let read = state.performance.hot_streams();
-    match request.is_viewer() {
-        true => request.found(async { Ok(read.await.for_viewers()) }).await,
-        false => request.found(async { Ok(read.await) }).await,
-    }
+async fn hot_streams(request: &mut AdminRequest) -> Answer {
+    let hot = request.checked()?.state.performance.hot_streams().await;
+    if request.is_viewer() { found(&hot.for_viewers()) } else { found(&hot) }
 }
 
-async fn profile(State(state): State<AdminState>, request: AdminRequest) -> Response {
-    request.found(async { Ok(state.performance.profile().await) }).await
+async fn profile(request: &mut AdminRequest) -> Answer {
+    found(&request.checked()?.state.performance.profile().await)
 }
 
-async fn start_profile(State(state): State<AdminState>, mut request: AdminRequest) -> Response {
-    let seconds = request.query.one(SECONDS.name, |it| from_one_to(LastProfile::SECONDS_MAX, it));
-    let started = state.performance.start_profile(seconds.unwrap_or(PROFILE_SECONDS));
-    let mut response = request.found(started).await;
-    if response.status() == StatusCode::OK {
-        *response.status_mut() = StatusCode::ACCEPTED;
-    }
-    response
-}
-
-fn from_one_to(most: u64, text: &str) -> Result<u64, String> {
-    let number = text.trim().parse().ok().filter(|number| (1..=most).contains(number));
-    number.ok_or_else(|| format!("expected a number from 1 to {most}, got `{text}`"))
+async fn start_profile(request: &mut AdminRequest) -> Answer {
+    let seconds = request.query.up_to(SECONDS.name, LastProfile::SECONDS_MAX);
+    let started =
+        request.checked()?.state.performance.start_profile(seconds.unwrap_or(PROFILE_SECONDS));
+    Ok(own_json(StatusCode::ACCEPTED, &started.await?))
 }

@@ -1,36 +1,33 @@
-//! The extractor of the operator routes, and the parameters of their lists.
+//! What the handlers of the operator routes get and return, and the parameters of their lists.
 
-use std::convert::Infallible;
+use std::sync::Arc;
 
-use axum::Json;
-use axum::extract::FromRequestParts;
+use axum::extract::{RawPathParams, Request};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
-use catga_core::Fault;
+use bytes::Bytes;
+use catga_core::{Fault, FaultCode};
+use catga_host::BoxFuture;
 use catga_runtime::Node;
 use serde::Serialize;
-use utoipa::openapi::RefOr;
-use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 
 use super::AdminState;
 use super::history::parameters::{Parameters, limit};
 use super::history::rejection::Rejection;
 use super::operator::Operator;
-use crate::openapi::document::{ParamType, QueryParam};
-use crate::schema::json::Schemas;
+use crate::base::handler::{path_param, path_params};
+use crate::base::trace::trace_in;
+use crate::openapi::document::{BuiltIn, QueryParam};
+use crate::request::body;
+use crate::request::call_headers::CallHeaders;
+use crate::response::reply::own_json;
+use crate::{Problem, Role};
 
-pub(super) const FROM: QueryParam = QueryParam {
-    name: "from",
-    kind: ParamType::Text,
-    description: "The `next` of the former page",
-};
+pub(super) const FROM: QueryParam = QueryParam::text("from", "The `next` of the former page");
 
-pub(super) const LIMIT: QueryParam = QueryParam {
-    name: "limit",
-    kind: ParamType::UpTo(1000),
-    description: "The most items: 1 to 1000, by default 100",
-};
+pub(super) const LIMIT: QueryParam =
+    QueryParam::up_to("limit", 1000, "The most items: 1 to 1000, by default 100");
 
 /// Reads [`FROM`] and [`LIMIT`].
 pub(super) fn page(query: &mut Parameters) -> (String, usize) {
@@ -38,32 +35,67 @@ pub(super) fn page(query: &mut Parameters) -> (String, usize) {
     (from, query.one(LIMIT.name, |text| limit(text.trim())).unwrap_or(100))
 }
 
-/// The schema of a reply whose type has no `ToSchema`: any object.
-pub(super) fn object(_: &mut Schemas) -> RefOr<Schema> {
-    RefOr::T(Schema::Object(ObjectBuilder::new().schema_type(Type::Object).build()))
-}
+/// The OpenAPI description and the handler of a route.
+pub(super) type AdminRoute = (BuiltIn, fn(&mut AdminRequest) -> BoxFuture<'_, Answer>);
+
+pub(super) type Answer = Result<Response, Rejection>;
 
 /// The request of an operator, who has been authenticated before.
 pub(super) struct AdminRequest {
+    pub(super) state: Arc<AdminState>,
     pub(super) node: Node,
+    pub(super) head: Parts,
+    /// None if the path of the route has no parameters.
+    pub(super) path: Option<RawPathParams>,
+    /// Empty unless the route takes one.
+    pub(super) body: Bytes,
     pub(super) trace: u128,
     pub(super) query: Parameters,
     pub(super) sender: Operator,
 }
 
-impl FromRequestParts<AdminState> for AdminRequest {
-    type Rejection = Infallible;
-
-    async fn from_request_parts(head: &mut Parts, state: &AdminState) -> Result<Self, Infallible> {
-        let (trace, query) = (state.trace(&head.headers), Parameters::untrimmed(head));
-        Ok(Self { node: state.node.clone(), trace, query, sender: Operator::of(head) })
+/// Reads a request, and runs the handler of its route.
+pub(super) async fn serve(
+    route: &AdminRoute,
+    state: Arc<AdminState>,
+    request: Request,
+) -> Response {
+    let ((operation, handler), (mut head, given)) = (route, request.into_parts());
+    let path = match path_params(&mut head).await {
+        _ if operation.params.is_empty() => None,
+        Ok(path) => Some(path),
+        Err(invalid) => return invalid,
+    };
+    let trace = trace_in(&head.headers).unwrap_or_else(|| state.observer.new_trace());
+    let (node, mut body) = (state.observer.node.clone(), Bytes::new());
+    if operation.takes_body {
+        let is_json = CallHeaders::read(&head.headers, true).sends_json;
+        body = match body::read(&node, &head.headers, is_json, given, state.body_wait).await {
+            Ok(body) => body,
+            Err(error) => return error.problem(trace).into_response(),
+        };
+    } else {
+        drop(given);
     }
+    let (query, sender) = (Parameters::untrimmed(&head), Operator::of(&head));
+    let mut request = AdminRequest { state, node, head, path, body, trace, query, sender };
+    handler(&mut request).await.unwrap_or_else(|why| why.problem(trace).into_response())
+}
+
+pub(super) fn found(reply: &impl Serialize) -> Answer {
+    Ok(own_json(StatusCode::OK, reply))
+}
+
+/// The answer to a change, which has no body.
+pub(super) fn done(change: Result<(), Fault>) -> Answer {
+    change?;
+    Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 impl AdminRequest {
     /// True if the response must contain no key, principal, tag, step name or error text.
     pub(super) fn is_viewer(&self) -> bool {
-        self.sender.is_viewer()
+        self.sender.role == Role::Viewer
     }
 
     /// The name of the pass, the id of the caller, or `admin-token`.
@@ -71,35 +103,18 @@ impl AdminRequest {
         &self.sender.name
     }
 
-    /// Responds with the result of `read`, which is not polled if a parameter is invalid or has not been read.
-    pub(super) fn found<T: Serialize>(
-        &self,
-        read: impl Future<Output = Result<T, Fault>>,
-    ) -> impl Future<Output = Response> {
-        // Boxed, since the operations of a node have large futures.
-        self.respond(Box::pin(read), |reply: T| Json(reply).into_response())
+    /// A parameter of the path.
+    pub(super) fn param(&self, name: &str) -> String {
+        path_param(self.path.as_ref().expect("the route declares its parameters"), name)
     }
 
-    /// As [`found`](Self::found), for a response without a body.
-    pub(super) fn recorded(
-        &self,
-        change: impl Future<Output = Result<(), Fault>>,
-    ) -> impl Future<Output = Response> {
-        self.respond(Box::pin(change), |()| StatusCode::NO_CONTENT.into_response())
+    /// Fails if a parameter of the query is invalid or has not been read. A handler calls it before it acts.
+    pub(super) fn checked(&self) -> Result<&Self, Rejection> {
+        self.query.clone().finish().map(|_| self)
     }
 
-    pub(super) fn reject(&self, why: impl Into<Rejection>) -> Response {
-        why.into().problem(self.trace).into_response()
-    }
-
-    async fn respond<T>(
-        &self,
-        run: impl Future<Output = Result<T, Fault>>,
-        reply: fn(T) -> Response,
-    ) -> Response {
-        if let Err(invalid) = self.query.clone().finish() {
-            return self.reject(invalid);
-        }
-        run.await.map_or_else(|fault| self.reject(fault), reply)
+    /// A problem whose status is not that of its code.
+    pub(super) fn problem(&self, status: StatusCode, code: FaultCode, why: &str) -> Answer {
+        Ok(Problem::new(status, code.as_str(), why, self.trace).into_response())
     }
 }

@@ -1,17 +1,11 @@
 //! Resumes the sagas, sends and schedules of a restored backup.
 
 use axum::http::Method;
-use axum::response::Response;
 
-use super::AdminState;
-use super::request::AdminRequest;
-use crate::base::handler::{Handler, handler};
+use super::request::{AdminRequest, AdminRoute, Answer, done};
 use crate::openapi::document::BuiltIn;
 
-/// The OpenAPI description and the handler.
-pub(super) fn route() -> (BuiltIn, Handler<AdminState>) {
-    (RESUME, handler(resume))
-}
+pub(super) const ROUTES: &[AdminRoute] = &[(RESUME, |it| Box::pin(resume(it)))];
 
 const RESUME: BuiltIn = BuiltIn {
     method: Method::POST,
@@ -24,6 +18,6 @@ const RESUME: BuiltIn = BuiltIn {
     ..BuiltIn::FOR_OPERATORS
 };
 
-async fn resume(request: AdminRequest) -> Response {
-    request.recorded(request.node.resume_restored()).await
+async fn resume(request: &mut AdminRequest) -> Answer {
+    done(request.checked()?.node.resume_restored().await)
 }

@@ -1,83 +1,59 @@
 //! Shows, cancels and repairs sagas.
 
 mod list;
+#[cfg(test)]
 mod schemas;
 
-use axum::body::Body;
-use axum::extract::{Path, State};
-use axum::http::{HeaderMap, Method};
-use axum::response::Response;
+use axum::http::Method;
 use catga_core::{Fault, FaultCode};
-use catga_runtime::{Node, SagaHandle};
-use serde::Deserialize;
+use catga_runtime::SagaHandle;
 use serde::de::IgnoredAny;
 
-use super::AdminState;
 use super::history::parameters::Parameters;
 use super::history::rejection::Rejection;
-use super::request::AdminRequest;
+use super::request::{AdminRequest, AdminRoute, Answer, done, found};
 use crate::Role;
-use crate::base::handler::{Handler, handler};
-use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::request::body;
-use crate::request::call_headers::CallHeaders;
-use crate::schema::json::named_object;
+use crate::openapi::document::{BuiltIn, QueryParam, Reply};
+use crate::schema::built_in::named;
 
-/// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 8] {
-    [
-        (list::OPERATION, handler(list::list)),
-        (STATUS, handler(status)),
-        (CANCEL, handler(cancel)),
-        (RETRY, handler(retry)),
-        (SKIP, handler(skip)),
-        (ACCEPT, handler(accept)),
-        (REPLACE, handler(replace)),
-        (SETTLE, handler(settle)),
-    ]
-}
+pub(super) const ROUTES: &[AdminRoute] = &[
+    (list::OPERATION, |it| Box::pin(list::list(it))),
+    (STATUS, |it| Box::pin(status(it))),
+    (CANCEL, |it| Box::pin(cancel(it))),
+    (RETRY, |it| Box::pin(retry(it))),
+    (SKIP, |it| Box::pin(skip(it))),
+    (ACCEPT, |it| Box::pin(accept(it))),
+    (REPLACE, |it| Box::pin(replace(it))),
+    (SETTLE, |it| Box::pin(settle(it))),
+];
 
-const KEY: QueryParam = QueryParam {
-    name: "key",
-    kind: ParamType::Text,
-    description: "Its key, if the path has `-` in its place. Clients rewrite some keys in a path, such as `..`",
-};
+const KEY: QueryParam = QueryParam::text(
+    "key",
+    "Its key, if the path has `-` in its place. Clients rewrite some keys in a path, such as `..`",
+);
 
-const VERSION: QueryParam = QueryParam {
-    name: "version",
-    kind: ParamType::Count,
-    description: "The `version` of its status. If the saga has another one, the response is 409",
-};
+const VERSION: QueryParam = QueryParam::count(
+    "version",
+    "The `version` of its status. If the saga has another one, the response is 409",
+);
 
-const PRINCIPAL: QueryParam = QueryParam {
-    name: "principal",
-    kind: ParamType::Text,
-    description: "The caller to whom the key belongs, if it has one",
-};
+const PRINCIPAL: QueryParam =
+    QueryParam::text("principal", "The caller to whom the key belongs, if it has one");
 
-const REASON: QueryParam = QueryParam {
-    name: "reason",
-    kind: ParamType::Text,
-    description: "Required: the reason, which the journal keeps and the status shows",
-};
+const REASON: QueryParam = QueryParam::text(
+    "reason",
+    "Required: the reason, which the journal keeps and the status shows",
+);
 
-const WITH: QueryParam = QueryParam {
-    name: "with",
-    kind: ParamType::Text,
-    description: "Required: the name of the command in the body",
-};
+const WITH: QueryParam = QueryParam::text("with", "Required: the name of the command in the body");
 
-const STEP: QueryParam = QueryParam {
-    name: "step",
-    kind: ParamType::Count,
-    description: "Required: the index of the step in `steps`, from 0",
-};
+const STEP: QueryParam =
+    QueryParam::count("step", "Required: the index of the step in `steps`, from 0");
 
-const NOT_RUN: QueryParam = QueryParam {
-    name: "notRun",
-    kind: ParamType::Flag,
-    description: "Says that it has not run. Otherwise the body is the JSON of its reply",
-};
+const NOT_RUN: QueryParam = QueryParam::flag(
+    "notRun",
+    "Says that it has not run. Otherwise the body is the JSON of its reply",
+);
 
 const STATUS: BuiltIn = BuiltIn {
     path: "/cluster/sagas/{command}/{key}",
@@ -87,7 +63,7 @@ const STATUS: BuiltIn = BuiltIn {
     role: Some(Role::Reader),
     query: &[KEY, PRINCIPAL],
     answer: "Its `state`, `reason`, `input`, `steps` and `answer`",
-    reply: Some(named_object::<schemas::Run>),
+    reply: Reply::NamedObject(named!(schemas::Run, "CatgaSagaRun")),
     ..list::OPERATION
 };
 
@@ -99,7 +75,7 @@ const RETRY: BuiltIn = BuiltIn {
     query: &[KEY, PRINCIPAL, VERSION],
     status: "204",
     answer: "The request is recorded",
-    reply: None,
+    reply: Reply::Empty,
     role: Some(Role::Operator),
     ..STATUS
 };
@@ -144,43 +120,35 @@ const SETTLE: BuiltIn = BuiltIn {
     ..REPLACE
 };
 
-#[derive(Deserialize)]
-struct SagaPath {
-    command: String,
-    key: String,
+/// The saga of the path and of the parameters `key` and `principal`. All other parameters must have been read.
+async fn saga(request: &mut AdminRequest) -> Result<SagaHandle<'_>, Rejection> {
+    let (command, in_path) = (request.param("command"), request.param("key"));
+    let query = &mut request.query;
+    let key = match &*in_path {
+        "-" => query.text_or_empty(KEY.name),
+        _ => query.one(KEY.name, |_| Err("needs `-` in place of the key in the path".to_owned())),
+    };
+    let (key, principal) = (key.unwrap_or(in_path), query.text(PRINCIPAL.name));
+    let node = &request.checked()?.node;
+    let of = |principal| node.sagas().get(command.trim(), &key, principal);
+    // The parameter cannot tell the empty principal from none.
+    let is_of_empty = principal.is_none()
+        && matches!(of(None).exists().await, Ok(false))
+        && matches!(of(Some("")).exists().await, Ok(true));
+    Ok(of(if is_of_empty { Some("") } else { principal.as_deref() }))
 }
 
-impl SagaPath {
-    /// Returns the saga for this path and the parameters `key` and `principal`.
-    async fn saga<'n>(&self, node: &'n Node, query: &mut Parameters) -> SagaHandle<'n> {
-        let key = match &*self.key {
-            "-" => query.text_or_empty(KEY.name),
-            _ => {
-                query.one(KEY.name, |_| Err("needs `-` in place of the key in the path".to_owned()))
-            }
-        };
-        let key = key.as_ref().unwrap_or(&self.key);
-        let of = |principal| node.sagas().get(self.command.trim(), key, principal);
-        let principal = query.text(PRINCIPAL.name);
-        // The parameter cannot tell the empty principal from none.
-        let is_of_empty = principal.is_none()
-            && matches!(of(None).exists().await, Ok(false))
-            && matches!(of(Some("")).exists().await, Ok(true));
-        of(if is_of_empty { Some("") } else { principal.as_deref() })
-    }
-
-    /// The same for a repair, with the name of its operator and the parameter `version`.
-    async fn to_repair<'n>(&self, node: &'n Node, request: &mut AdminRequest) -> SagaHandle<'n> {
-        let version = request.query.one(VERSION.name, |text| {
-            text.trim().parse().map_err(|_| format!("expected a version such as `7`, got `{text}`"))
-        });
-        let saga = self.saga(node, &mut request.query).await.by(request.operator());
-        version.into_iter().fold(saga, SagaHandle::at_version)
-    }
+/// The same for a repair, with the name of its operator and the parameter `version`.
+async fn to_repair(request: &mut AdminRequest) -> Result<SagaHandle<'_>, Rejection> {
+    let version = request.query.one(VERSION.name, |text| {
+        text.trim().parse().map_err(|_| format!("expected a version such as `7`, got `{text}`"))
+    });
+    let operator = request.operator().to_owned();
+    let saga = saga(request).await?.by(&operator);
+    Ok(version.into_iter().fold(saga, SagaHandle::at_version))
 }
 
-async fn status(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
-    let saga = path.saga(&request.node, &mut request.query).await;
+async fn status(request: &mut AdminRequest) -> Answer {
     let advise = |fault: Fault| match fault.code() {
         FaultCode::NotFound => {
             let advice = "the saga of a caller needs `--principal`, as `sagas list` shows it: \
@@ -189,106 +157,58 @@ async fn status(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Respon
         }
         _ => fault,
     };
-    request.found(async { saga.status().await.map_err(advise) }).await
+    found(&saga(request).await?.status().await.map_err(advise)?)
 }
 
-async fn cancel(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
-    let reason = match required(&mut request.query, REASON.name) {
-        Ok(reason) => reason,
-        Err(why) => return request.reject(why),
-    };
-    let node = request.node.clone();
-    let saga = path.to_repair(&node, &mut request).await;
+async fn cancel(request: &mut AdminRequest) -> Answer {
+    let reason = required(&mut request.query, REASON.name)?;
     // A cancel has no event of its own, so its reason names the operator.
     let reason = match request.operator() {
         "admin-token" => reason,
         operator => format!("{operator}: {reason}"),
     };
-    request.recorded(saga.cancel(&reason)).await
+    done(to_repair(request).await?.cancel(&reason).await)
 }
 
-async fn retry(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
-    let node = request.node.clone();
-    let saga = path.to_repair(&node, &mut request).await;
-    request.recorded(saga.retry()).await
+async fn retry(request: &mut AdminRequest) -> Answer {
+    done(to_repair(request).await?.retry().await)
 }
 
-async fn skip(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
-    let node = request.node.clone();
-    let saga = path.to_repair(&node, &mut request).await;
-    request.recorded(saga.skip()).await
+async fn skip(request: &mut AdminRequest) -> Answer {
+    done(to_repair(request).await?.skip().await)
 }
 
-async fn accept(Path(path): Path<SagaPath>, mut request: AdminRequest) -> Response {
-    let node = request.node.clone();
-    let saga = path.to_repair(&node, &mut request).await;
-    request.recorded(saga.accept()).await
+async fn accept(request: &mut AdminRequest) -> Answer {
+    done(to_repair(request).await?.accept().await)
 }
 
-async fn replace(
-    State(state): State<AdminState>,
-    Path(path): Path<SagaPath>,
-    mut request: AdminRequest,
-    headers: HeaderMap,
-    json: Body,
-) -> Response {
-    let is_json = CallHeaders::read(&headers, true).sends_json;
-    let json = match body::read(&state.node, &headers, is_json, json, state.body_wait).await {
-        Ok(json) => json,
-        Err(error) => return error.problem(request.trace).into_response(),
-    };
-    let command = required(&mut request.query, WITH.name);
-    let node = request.node.clone();
-    let saga = path.to_repair(&node, &mut request).await;
-    match (command, str::from_utf8(catga_host::without_mark(&json))) {
-        (Ok(command), Ok(json)) => request.recorded(saga.replace_json(&command, json)).await,
-        (Ok(_), Err(_)) => request.reject(Rejection::invalid("body", "is not UTF-8")),
-        (Err(why), _) => request.reject(why),
-    }
+async fn replace(request: &mut AdminRequest) -> Answer {
+    let (command, json) = (required(&mut request.query, WITH.name)?, body_text(request)?);
+    done(to_repair(request).await?.replace_json(&command, &json).await)
 }
 
-async fn settle(
-    State(state): State<AdminState>,
-    Path(path): Path<SagaPath>,
-    mut request: AdminRequest,
-    headers: HeaderMap,
-    json: Body,
-) -> Response {
-    let is_json = CallHeaders::read(&headers, true).sends_json;
-    let json = match body::read(&state.node, &headers, is_json, json, state.body_wait).await {
-        Ok(json) => json,
-        Err(error) => return error.problem(request.trace).into_response(),
-    };
-    let settlement = settlement(&mut request.query, &json);
-    let node = request.node.clone();
-    let saga = path.to_repair(&node, &mut request).await;
-    match settlement {
-        Ok((step, reply)) => request.recorded(saga.settle(step, reply)).await,
-        Err(why) => request.reject(why),
-    }
-}
-
-/// The step, and its reply if it has run.
-fn settlement<'b>(
-    query: &mut Parameters,
-    body: &'b [u8],
-) -> Result<(usize, Option<&'b str>), Rejection> {
-    let step = required(query, STEP.name)?;
+async fn settle(request: &mut AdminRequest) -> Answer {
+    let step = required(&mut request.query, STEP.name)?;
     let step = step.parse().map_err(|_| {
         Rejection::invalid(STEP.name, format!("expected a number from 0, got `{step}`"))
     })?;
-    let body = str::from_utf8(catga_host::without_mark(body));
-    let body = body.map_err(|_| Rejection::invalid("body", "is not UTF-8"))?.trim();
-    match (query.flag(NOT_RUN.name), body) {
-        (true, "") => Ok((step, None)),
+    let body = body_text(request)?;
+    let reply = match (request.query.flag(NOT_RUN.name), body.trim()) {
+        (true, "") => Ok(None),
         (true, _) | (false, "") => {
             Err(Rejection::invalid(NOT_RUN.name, "give either this, or the reply as the body"))
         }
-        (false, reply) => match serde_json::from_str::<IgnoredAny>(reply) {
-            Ok(_) => Ok((step, Some(reply))),
+        (false, reply) => match serde_json::from_slice::<IgnoredAny>(reply.as_bytes()) {
+            Ok(_) => Ok(Some(reply)),
             Err(error) => Err(Rejection::invalid("body", format!("is not JSON: {error}"))),
         },
-    }
+    }?;
+    done(to_repair(request).await?.settle(step, reply).await)
+}
+
+fn body_text(request: &AdminRequest) -> Result<String, Rejection> {
+    let text = str::from_utf8(catga_host::without_mark(&request.body));
+    text.map(str::to_owned).map_err(|_| Rejection::invalid("body", "is not UTF-8"))
 }
 
 fn required(query: &mut Parameters, name: &'static str) -> Result<String, Rejection> {

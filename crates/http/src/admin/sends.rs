@@ -1,64 +1,46 @@
 //! Shows, retries and discards the sends that have not run.
 
-use axum::extract::Path;
 use axum::http::Method;
-use axum::response::Response;
 use catga_core::{Fault, FaultCode, Timestamp};
 use catga_runtime::{Node, SendStatus};
 use serde::Serialize;
 use serde_json::{Value, json};
-use utoipa::ToSchema;
 
-use super::AdminState;
-use super::request::{AdminRequest, FROM, LIMIT, page};
+use super::request::{AdminRequest, AdminRoute, Answer, FROM, LIMIT, done, found, page};
 use crate::Role;
-use crate::base::handler::{Handler, handler};
-use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::schema::json::named_object;
+use crate::openapi::document::{BuiltIn, QueryParam, Reply};
+use crate::schema::built_in::named;
+use crate::schema::json::object;
 
-/// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 4] {
-    [
-        (LIST, handler(list)),
-        (SHOW, handler(show)),
-        (RETRY, handler(retry)),
-        (DISCARD, handler(discard)),
-    ]
-}
+pub(super) const ROUTES: &[AdminRoute] = &[
+    (LIST, |it| Box::pin(list(it))),
+    (SHOW, |it| Box::pin(show(it))),
+    (RETRY, |it| Box::pin(retry(it))),
+    (DISCARD, |it| Box::pin(discard(it))),
+];
 
-const DEAD_LETTERS: QueryParam = QueryParam {
-    name: "deadLetters",
-    kind: ParamType::Flag,
-    description: "Only the sends that are not retried any more",
-};
+const DEAD_LETTERS: QueryParam =
+    QueryParam::flag("deadLetters", "Only the sends that are not retried any more");
 
-const NAME: QueryParam = QueryParam {
-    name: "name",
-    kind: ParamType::Text,
-    description: "Replaces the name in the path, where a browser would rewrite `..`",
-};
+const NAME: QueryParam =
+    QueryParam::text("name", "Replaces the name in the path, where a browser would rewrite `..`");
 
-const VERSION: QueryParam = QueryParam {
-    name: "version",
-    kind: ParamType::Count,
-    description: "The `version` of the send; with another one the status is 409",
-};
+const VERSION: QueryParam =
+    QueryParam::count("version", "The `version` of the send; with another one the status is 409");
 
-const FORCE: QueryParam = QueryParam {
-    name: "force",
-    kind: ParamType::Flag,
-    description: "Discards it although an attempt may be running, which may still complete",
-};
+const FORCE: QueryParam = QueryParam::flag(
+    "force",
+    "Discards it although an attempt may be running, which may still complete",
+);
 
 const LIST: BuiltIn = BuiltIn {
-    method: Method::GET,
     path: "/cluster/sends",
     name: "ListSends",
     summary: "Lists the sends that have not run",
     role: Some(Role::Viewer),
     query: &[DEAD_LETTERS, FROM, LIMIT],
     answer: "A page: `items`, and `next` unless it is the last",
-    reply: Some(named_object::<Sends>),
+    reply: Reply::NamedObject(named!(Sends, "CatgaSends")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -72,7 +54,7 @@ const SHOW: BuiltIn = BuiltIn {
     )],
     query: &[NAME],
     answer: "The send with its payload",
-    reply: Some(named_object::<SendBody>),
+    reply: Reply::NamedObject(named!(SendBody, "CatgaSend")),
     role: Some(Role::Reader),
     ..LIST
 };
@@ -85,7 +67,7 @@ const RETRY: BuiltIn = BuiltIn {
     query: &[NAME, VERSION],
     status: "204",
     answer: "The request is recorded",
-    reply: None,
+    reply: Reply::Empty,
     role: Some(Role::Operator),
     ..SHOW
 };
@@ -100,8 +82,8 @@ const DISCARD: BuiltIn = BuiltIn {
 };
 
 /// A page of the sends that have not run.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaSends)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSends))]
 struct Sends {
     /// In the order of their names.
     items: Vec<SendBody>,
@@ -110,12 +92,12 @@ struct Sends {
 }
 
 /// A send that waits or is a dead letter.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSend))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaSend)]
 struct SendBody {
     /// Its name. A viewer does not get it.
-    #[schema(required = false)]
+    #[cfg_attr(test, schema(required = false))]
     name: String,
     /// The name of its command.
     command: String,
@@ -123,7 +105,7 @@ struct SendBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     payload: Option<Value>,
     /// When the next attempt is due; null for a dead letter.
-    #[schema(required, value_type = Option<String>)]
+    #[cfg_attr(test, schema(required, value_type = Option<String>))]
     due: Option<Timestamp>,
     /// The number of failed attempts.
     attempts: u32,
@@ -133,7 +115,7 @@ struct SendBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     cause: Option<String>,
     /// Changes when it is replaced, becomes a dead letter, or is retried as one. A viewer does not get it.
-    #[schema(required = false)]
+    #[cfg_attr(test, schema(required = false))]
     version: u64,
     /// True if an attempt may be running. A viewer does not get it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -164,59 +146,53 @@ impl From<SendStatus> for ViewerSend {
     }
 }
 
-async fn list(mut request: AdminRequest) -> Response {
+async fn list(request: &mut AdminRequest) -> Answer {
     let only_dead = request.query.flag(DEAD_LETTERS.name);
     let (from, limit) = page(&mut request.query);
-    let read = async {
-        // By the place at which a page begins, a viewer could guess the names.
-        if request.is_viewer() && !from.is_empty() {
-            return Err(Fault::invalid("a viewer gets only the first page of sends"));
-        }
-        let sends = request.node.sends();
-        let page = match only_dead {
-            true => sends.dead_letters(&from, limit).await?,
-            false => sends.list(&from, limit).await?,
-        };
-        let items = page.items.into_iter();
-        Ok(match request.is_viewer() {
-            true => json!({ "items": items.map(ViewerSend::from).collect::<Vec<_>>() }),
-            false => json!(Sends { items: items.map(SendBody::from).collect(), next: page.next }),
-        })
+    let sends = request.checked()?.node.sends();
+    // By the place at which a page begins, a viewer could guess the names.
+    if request.is_viewer() && !from.is_empty() {
+        return Err(Fault::invalid("a viewer gets only the first page of sends").into());
+    }
+    let page = match only_dead {
+        true => sends.dead_letters(&from, limit).await?,
+        false => sends.list(&from, limit).await?,
     };
-    request.found(read).await
+    let items = page.items.into_iter();
+    found(&match request.is_viewer() {
+        true => object! { "items": items.map(ViewerSend::from).collect::<Vec<_>>() },
+        false => json!(Sends { items: items.map(SendBody::from).collect(), next: page.next }),
+    })
 }
 
-async fn show(Path(name): Path<String>, mut request: AdminRequest) -> Response {
-    let (name, node) = (request.query.text(NAME.name).unwrap_or(name), &request.node);
-    let read = async { node.sends().get(&name).await.map(SendBody::from) };
-    request.found(read).await
+async fn show(request: &mut AdminRequest) -> Answer {
+    let (name, node) = (name(request), &request.checked()?.node);
+    found(&SendBody::from(node.sends().get(&name).await?))
 }
 
-async fn retry(Path(name): Path<String>, mut request: AdminRequest) -> Response {
-    let version = version(&mut request);
-    let (name, node) = (request.query.text(NAME.name).unwrap_or(name), &request.node);
-    let retry = async {
-        let name = changed_name(node, name, version).await?;
-        match version {
-            Some(version) => node.sends().retry_version(&name, version).await,
-            None => node.sends().retry(&name).await,
-        }
-    };
-    request.recorded(retry).await
+async fn retry(request: &mut AdminRequest) -> Answer {
+    let version = version(request);
+    let (name, node) = (name(request), &request.checked()?.node);
+    let name = changed_name(node, name, version).await?;
+    done(match version {
+        Some(version) => node.sends().retry_version(&name, version).await,
+        None => node.sends().retry(&name).await,
+    })
 }
 
-async fn discard(Path(name): Path<String>, mut request: AdminRequest) -> Response {
-    let (version, is_forced) = (version(&mut request), request.query.flag(FORCE.name));
-    let (name, node) = (request.query.text(NAME.name).unwrap_or(name), &request.node);
-    let discard = async {
-        let name = changed_name(node, name, version).await?;
-        match version {
-            _ if !is_forced => node.sends().discard_idle(&name, version).await,
-            Some(version) => node.sends().discard_version(&name, version).await,
-            None => node.sends().discard(&name).await,
-        }
-    };
-    request.recorded(discard).await
+async fn discard(request: &mut AdminRequest) -> Answer {
+    let (version, is_forced) = (version(request), request.query.flag(FORCE.name));
+    let (name, node) = (name(request), &request.checked()?.node);
+    let name = changed_name(node, name, version).await?;
+    done(match version {
+        _ if !is_forced => node.sends().discard_idle(&name, version).await,
+        Some(version) => node.sends().discard_version(&name, version).await,
+        None => node.sends().discard(&name).await,
+    })
+}
+
+fn name(request: &mut AdminRequest) -> String {
+    request.query.text(NAME.name).unwrap_or_else(|| request.param("name"))
 }
 
 fn version(request: &mut AdminRequest) -> Option<u64> {

@@ -1,64 +1,49 @@
 //! Lists subscribers, gets paused ones going, and removes or hands over those of former releases.
 
-use axum::extract::Path;
 use axum::http::Method;
-use axum::response::Response;
 use catga_core::{Each, Fault, FaultCode};
 use catga_runtime::{
-    FindingCode, HistoryCursor, Node, OwnerlessSubscriber, SubscriberState, SubscriberStatus,
+    FindingCode, HistoryCursor, OwnerlessSubscriber, SubscriberState, SubscriberStatus,
 };
 use serde::Serialize;
 use serde_json::json;
-use utoipa::ToSchema;
 
-use super::AdminState;
-use super::request::AdminRequest;
+use super::history::rejection::Rejection;
+use super::request::{AdminRequest, AdminRoute, Answer, done, found};
 use crate::Role;
-use crate::base::handler::{Handler, handler};
-use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::schema::json::named;
+use crate::openapi::document::{BuiltIn, QueryParam, Reply};
+use crate::schema::built_in::named;
+use crate::schema::json::object;
 
-/// The OpenAPI description and the handler of each route.
-pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 5] {
-    [
-        (LIST, handler(list)),
-        (REMOVE, handler(remove)),
-        (HAND_OVER, handler(hand_over)),
-        (RESUME, handler(resume)),
-        (SKIP, handler(skip)),
-    ]
-}
+pub(super) const ROUTES: &[AdminRoute] = &[
+    (LIST, |it| Box::pin(list(it))),
+    (REMOVE, |it| Box::pin(remove(it))),
+    (HAND_OVER, |it| Box::pin(hand_over(it))),
+    (RESUME, |it| Box::pin(resume(it))),
+    (SKIP, |it| Box::pin(skip(it))),
+];
 
 /// By these words the dashboard tells an ended pause from other conflicts. Never change them.
 const PAUSE_ENDED: &str = "an earlier request";
 
 const SUBSCRIBER: (&str, &str) = ("subscriber", "The name of the subscriber");
 
-const EVENT: QueryParam = QueryParam {
-    name: "event",
-    kind: ParamType::Text,
-    description: "Its `pausedAt`; unless it is paused at this event, the status is 409",
-};
+const EVENT: QueryParam = QueryParam::text(
+    "event",
+    "Its `pausedAt`; unless it is paused at this event, the status is 409",
+);
 
-const NODE: QueryParam = QueryParam {
-    name: "node",
-    kind: ParamType::Text,
-    description: "The `node` of the list; at any other node the status is 409",
-};
+const NODE: QueryParam =
+    QueryParam::text("node", "The `node` of the list; at any other node the status is 409");
 
 const LIST: BuiltIn = BuiltIn {
-    method: Method::GET,
     path: "/cluster/subscribers",
     name: "ListSubscribers",
     summary: "Lists the subscribers and bridges of this node, and those without an owner",
-    for_operators: true,
     role: Some(Role::Viewer),
-    params: &[],
-    query: &[],
-    takes_body: false,
-    status: "200",
     answer: "The subscribers",
-    reply: Some(named::<Subscribers>),
+    reply: Reply::Named(named!(Subscribers, "CatgaSubscribers")),
+    ..BuiltIn::FOR_OPERATORS
 };
 
 const REMOVE: BuiltIn = BuiltIn {
@@ -69,7 +54,7 @@ const REMOVE: BuiltIn = BuiltIn {
     params: &[SUBSCRIBER],
     status: "204",
     answer: "Done",
-    reply: None,
+    reply: Reply::Empty,
     role: None,
     ..LIST
 };
@@ -102,8 +87,8 @@ const SKIP: BuiltIn = BuiltIn {
 };
 
 /// The subscribers and bridges of a node, and those without an owner.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaSubscribers)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSubscribers))]
 struct Subscribers {
     /// Those of this node come first.
     items: Vec<Subscriber>,
@@ -112,9 +97,9 @@ struct Subscribers {
 }
 
 /// A subscriber or a bridge. Its numbers are null unless this node delivers its events.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSubscriber))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaSubscriber)]
 struct Subscriber {
     /// Its name.
     name: String,
@@ -123,16 +108,16 @@ struct Subscriber {
     /// `running`, `retrying`, `paused`, `idle`, or `ownerless` if no node has it.
     state: &'static str,
     /// The effects after its cursor.
-    #[schema(required)]
+    #[cfg_attr(test, schema(required))]
     behind: Option<u64>,
     /// The events that it could not process.
-    #[schema(required)]
+    #[cfg_attr(test, schema(required))]
     dead_letters: Option<usize>,
     /// The events that wait behind dead letters.
-    #[schema(required)]
+    #[cfg_attr(test, schema(required))]
     waiting: Option<usize>,
     /// The events that have failed, and are retried while other streams go on.
-    #[schema(required)]
+    #[cfg_attr(test, schema(required))]
     deferred: Option<usize>,
     /// The last error. A viewer does not get it.
     error: Option<String>,
@@ -161,18 +146,16 @@ impl From<Subscriber> for ViewerSubscriber {
     }
 }
 
-async fn list(request: AdminRequest) -> Response {
-    let read = async {
-        let ownerless = request.node.ownerless_subscribers().await?.into_iter().map(ownerless_item);
-        let items: Vec<_> = request.node.subscribers().iter().map(item).chain(ownerless).collect();
-        let node = request.node.name().to_string();
-        if request.is_viewer() {
-            let items: Vec<_> = items.into_iter().map(ViewerSubscriber::from).collect();
-            return Ok(json!({ "items": items, "node": node }));
-        }
-        Ok(json!(Subscribers { items, node }))
-    };
-    request.found(read).await
+async fn list(request: &mut AdminRequest) -> Answer {
+    let ownerless = request.checked()?.node.ownerless_subscribers().await?;
+    let mut items: Vec<_> = request.node.subscribers().iter().map(item).collect();
+    items.extend(ownerless.into_iter().map(ownerless_item));
+    let node = request.node.name().to_string();
+    if request.is_viewer() {
+        let items: Vec<_> = items.into_iter().map(ViewerSubscriber::from).collect();
+        return found(&object! { "items": items, "node": node });
+    }
+    found(&json!(Subscribers { items, node }))
 }
 
 fn item(status: &SubscriberStatus) -> Subscriber {
@@ -215,67 +198,46 @@ fn each(each: Each) -> &'static str {
     if each == Each::Cluster { "cluster" } else { "node" }
 }
 
-async fn remove(Path(name): Path<String>, request: AdminRequest) -> Response {
-    request.recorded(request.node.remove_subscriber(&name)).await
+async fn remove(request: &mut AdminRequest) -> Answer {
+    done(request.checked()?.node.remove_subscriber(&request.param("subscriber")).await)
 }
 
-async fn hand_over(
-    Path((name, successor)): Path<(String, String)>,
-    request: AdminRequest,
-) -> Response {
-    request.recorded(request.node.hand_over_subscriber(&name, &successor)).await
+async fn hand_over(request: &mut AdminRequest) -> Answer {
+    let (name, successor) = (request.param("subscriber"), request.param("successor"));
+    done(request.checked()?.node.hand_over_subscriber(&name, &successor).await)
 }
 
-async fn resume(Path(name): Path<String>, mut request: AdminRequest) -> Response {
-    let (seen, node) = (SeenPause::of(&mut request), &request.node);
-    let resume = async {
-        seen.check_node(node)?;
-        if let Some(held) =
-            node.health().findings.into_iter().find(|it| it.code == FindingCode::JobsHeld.as_str())
-        {
-            return Err(Fault::new(FaultCode::WrongState, held.message));
-        }
-        match seen.event {
-            Some(event) => check_paused_at(node.resume_subscriber_at(&name, event), &name, event),
-            None => check_paused(node.resume_subscriber(&name), &name, "paused"),
-        }
-    };
-    request.recorded(resume).await
+async fn resume(request: &mut AdminRequest) -> Answer {
+    let (seen, name, node) = (seen_pause(request)?, request.param("subscriber"), &request.node);
+    let mut findings = node.health().findings.into_iter();
+    if let Some(held) = findings.find(|it| it.code == FindingCode::JobsHeld.as_str()) {
+        return Err(Fault::new(FaultCode::WrongState, held.message).into());
+    }
+    done(match seen {
+        Some(event) => check_paused_at(node.resume_subscriber_at(&name, event), &name, event),
+        None => check_paused(node.resume_subscriber(&name), &name, "paused"),
+    })
 }
 
-async fn skip(Path(name): Path<String>, mut request: AdminRequest) -> Response {
-    let (seen, node) = (SeenPause::of(&mut request), &request.node);
-    let skip = async {
-        seen.check_node(node)?;
-        match seen.event {
-            Some(event) => check_paused_at(node.skip_event_at(&name, event), &name, event),
-            None => check_paused(node.skip_event(&name), &name, "paused at an event"),
-        }
-    };
-    request.recorded(skip).await
+async fn skip(request: &mut AdminRequest) -> Answer {
+    let (seen, name, node) = (seen_pause(request)?, request.param("subscriber"), &request.node);
+    done(match seen {
+        Some(event) => check_paused_at(node.skip_event_at(&name, event), &name, event),
+        None => check_paused(node.skip_event(&name), &name, "paused at an event"),
+    })
 }
 
 /// The pause that the operator has seen. A request may arrive twice, late, or through a proxy at another node.
-struct SeenPause {
-    event: Option<HistoryCursor>,
-    node: Option<String>,
-}
-
-impl SeenPause {
-    fn of(request: &mut AdminRequest) -> Self {
-        let parse = |text: &str| text.parse().map_err(|error| format!("`{text}` is {error}"));
-        Self { event: request.query.one(EVENT.name, parse), node: request.query.text(NODE.name) }
-    }
-
-    fn check_node(&self, node: &Node) -> Result<(), Fault> {
-        let own = node.name();
-        match &self.node {
-            Some(wanted) if wanted != own.as_str() => {
-                let message = format!("this is the node `{own}`; send the request to `{wanted}`");
-                Err(Fault::new(FaultCode::WrongState, message))
-            }
-            _ => Ok(()),
+fn seen_pause(request: &mut AdminRequest) -> Result<Option<HistoryCursor>, Rejection> {
+    let parse = |text: &str| text.parse().map_err(|error| format!("`{text}` is {error}"));
+    let (event, node) = (request.query.one(EVENT.name, parse), request.query.text(NODE.name));
+    let own = request.checked()?.node.name();
+    match node {
+        Some(wanted) if wanted != own.as_str() => {
+            let message = format!("this is the node `{own}`; send the request to `{wanted}`");
+            Err(Fault::new(FaultCode::WrongState, message).into())
         }
+        _ => Ok(event),
     }
 }
 

@@ -3,39 +3,35 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use axum::Router;
 use axum::body::Body;
 use axum::extract::{MatchedPath, Request};
-use axum::http::{Method, StatusCode};
-use axum::response::{IntoResponse, Response};
-use axum::{Extension, Router};
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
 use catga_core::sorted::sort;
 use futures_util::FutureExt;
 use serde::Serialize;
 use tower::ServiceExt;
-use utoipa::ToSchema;
 
 use super::page::{self, DashboardOptions};
-use super::{AdminRequest, AdminState, unreserved_routes};
+use super::request::{AdminRequest, AdminRoute, Answer, found};
+use super::{UNRESERVED, each};
 use crate::Role;
 use crate::auth::passes::Pass;
-use crate::base::handler::{Handler, handler};
 use crate::base::middleware::{Next, from_fn};
 use crate::base::program::program;
-use crate::openapi::document::BuiltIn;
-use crate::schema::json::named;
+use crate::openapi::document::{BuiltIn, Reply};
+use crate::schema::built_in::named;
 
-pub(super) fn route() -> (BuiltIn, Handler<AdminState>) {
-    (WHO_AM_I, handler(show))
-}
+pub(super) const ROUTES: &[AdminRoute] = &[(WHO_AM_I, |it| Box::pin(show(it)))];
 
 const WHO_AM_I: BuiltIn = BuiltIn {
-    method: Method::GET,
     path: "/cluster/whoami",
     name: "DashboardWhoAmI",
     summary: "Shows the name and the role of the sender, and what the dashboard needs to know about this node",
     role: Some(Role::Viewer),
     answer: "The sender and the node",
-    reply: Some(named::<WhoAmI>),
+    reply: Reply::Named(named!(WhoAmI, "CatgaWhoAmI")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -62,7 +58,7 @@ impl About {
             let response = request.ok().and_then(|it| probe.clone().oneshot(it).now_or_never());
             matches!(response, Some(Ok(response)) if response.status() == StatusCode::OK)
         };
-        let paths = unreserved_routes().into_iter().map(|(operation, _)| operation.path);
+        let paths = each(UNRESERVED).into_iter().map(|(operation, _)| operation.path);
         let paths = paths.chain([page::PATH]).filter(|path| path.starts_with("/cluster/"));
         let mut hidden_paths: Vec<_> = paths.filter(is_hidden).map(str::to_owned).collect();
         sort(&mut hidden_paths);
@@ -72,9 +68,9 @@ impl About {
 }
 
 /// The sender of a request, and the node that answers it.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaWhoAmI))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaWhoAmI)]
 struct WhoAmI {
     /// The name of the pass, the id of the caller, or `admin-token`.
     name: String,
@@ -83,7 +79,7 @@ struct WhoAmI {
     #[serde(skip_serializing_if = "Option::is_none")]
     pass_id: Option<String>,
     /// The end of the pass, if the request has one.
-    #[schema(required, format = DateTime)]
+    #[cfg_attr(test, schema(required, format = DateTime))]
     expires_at: Option<String>,
     /// True if the pass was created without a quorum, and works only at this node.
     is_local: bool,
@@ -94,7 +90,7 @@ struct WhoAmI {
     /// The name of this node.
     node: String,
     /// The address of its HTTP server, if it is known.
-    #[schema(required)]
+    #[cfg_attr(test, schema(required))]
     endpoint: Option<String>,
     /// All members, this node included.
     members: Vec<MemberAddress>,
@@ -103,33 +99,32 @@ struct WhoAmI {
     /// The operator routes that routes of the program hide.
     hidden_paths: Vec<String>,
     /// The setting `dashboard.trace_url`, in which `{trace}` stands for a trace id.
-    #[schema(required)]
+    #[cfg_attr(test, schema(required))]
     trace_url: Option<String>,
     /// The setting `dashboard.links`: the dashboards of other applications and partitions.
     links: BTreeMap<String, String>,
 }
 
 /// Where a member serves HTTP.
-#[derive(Serialize, ToSchema)]
-#[schema(as = CatgaMemberAddress)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaMemberAddress))]
 struct MemberAddress {
     name: String,
-    #[schema(required)]
+    #[cfg_attr(test, schema(required))]
     endpoint: Option<String>,
 }
 
-async fn show(
-    Extension(about): Extension<Arc<About>>,
-    pass: Option<Extension<Pass>>,
-    request: AdminRequest,
-) -> Response {
-    let About { title, options, hidden_paths } = &*about;
+async fn show(request: &mut AdminRequest) -> Answer {
+    let extensions = &request.checked()?.head.extensions;
+    let about = extensions.get::<Arc<About>>().expect("a layer adds it");
+    let pass = extensions.get::<Pass>();
+    let About { title, options, hidden_paths } = &**about;
     let (node, members) = (&request.node, request.node.cluster().status().members.into_iter());
-    let reply = WhoAmI {
+    found(&WhoAmI {
         name: request.operator().to_owned(),
         role: request.sender.role,
-        pass_id: pass.as_ref().map(|pass| pass.id.clone()),
-        expires_at: pass.as_ref().map(|pass| pass.expires_at.to_string()),
+        pass_id: pass.map(|pass| pass.id.clone()),
+        expires_at: pass.map(|pass| pass.expires_at.to_string()),
         is_local: pass.is_some_and(|pass| pass.is_local),
         application: title.clone(),
         program: program(),
@@ -142,6 +137,5 @@ async fn show(
         hidden_paths: hidden_paths.clone(),
         trace_url: options.trace_url.clone(),
         links: options.links.clone(),
-    };
-    request.found(async { Ok(reply) }).await
+    })
 }

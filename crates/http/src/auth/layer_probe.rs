@@ -9,6 +9,7 @@ use axum::body::Body;
 use axum::extract::ConnectInfo;
 use axum::http::header::{CACHE_CONTROL, HOST, USER_AGENT};
 use axum::http::{Method, Request, StatusCode};
+use axum::response::IntoResponse;
 use axum::routing::any;
 use catga_core::CatchPanic;
 use catga_core::sorted::VecSet;
@@ -40,18 +41,14 @@ impl LayerProbe {
         mut routes: Vec<(Method, String)>,
         layered: impl Fn(Router) -> Router,
     ) -> Self {
-        let reached = async || (REACHED, [(CACHE_CONTROL, "no-store")]);
+        let reached = handler(|_| (REACHED, [(CACHE_CONTROL, "no-store")]).into_response());
         // A layer may decide by the matched path.
         let paths: VecSet<_> = routes.iter().map(|(_, path)| path.as_str()).collect();
         let router = paths
             .into_iter()
-            .fold(Router::new(), |all, path| all.route(path, any(handler(reached))));
+            .fold(Router::new(), |all, path| all.route(path, any(reached.clone())));
         routes.extend(["/", "/metrics"].map(|path| (Method::GET, path.to_owned())));
-        Self {
-            layers: layered(router.fallback(handler(reached))),
-            routes,
-            passed: AtomicUsize::new(0),
-        }
+        Self { layers: layered(router.fallback(reached)), routes, passed: AtomicUsize::new(0) }
     }
 
     /// True if the layers let a stranger reach each route.

@@ -11,7 +11,7 @@ use axum::extract::{ConnectInfo, Request};
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HOST, UPGRADE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use catga_core::CatchPanic;
 use catga_host::timeout;
 use futures_util::StreamExt;
@@ -91,18 +91,15 @@ impl LayerRecheck {
         principal: Option<PrincipalReader>,
         layered: impl Fn(Router) -> Router,
     ) -> Arc<Self> {
-        let reached = async |mut request: Parts| {
+        let reached = handler(|request| {
+            let mut request = request.into_parts().0;
             if let Some(Reached(slot)) = request.extensions.remove() {
                 *slot.lock() = Some(Arc::new(request));
             }
-            (REACHED, [(CACHE_CONTROL, "no-store")])
-        };
+            (REACHED, [(CACHE_CONTROL, "no-store")]).into_response()
+        });
         // A fallback keeps the matched path and the parameters that the request has.
-        Arc::new(Self {
-            layers: layered(Router::new().fallback(handler(reached))),
-            access,
-            principal,
-        })
+        Arc::new(Self { layers: layered(Router::new().fallback(reached)), access, principal })
     }
 
     /// Adds an admission to a request whose response may last: a stream, a long poll or a WebSocket.

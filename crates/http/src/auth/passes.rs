@@ -15,7 +15,6 @@ use catga_runtime::{Node, PassRecord, PassRecords};
 use parking_lot::Mutex;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
-use utoipa::ToSchema;
 
 pub use self::role::Role;
 use crate::Problem;
@@ -29,16 +28,16 @@ const SECRET_BYTES: usize = 32;
 const LOCAL_LIFETIME_MAX: Duration = Duration::from_hours(1);
 
 /// A pass, without its secret.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaPass))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaPass)]
 pub(crate) struct Pass {
     /// Identifies the pass, and is no secret.
     pub(crate) id: String,
     /// The name under which its changes are logged.
     pub(crate) name: String,
     pub(crate) role: Role,
-    #[schema(value_type = String, format = DateTime)]
+    #[cfg_attr(test, schema(value_type = String, format = DateTime))]
     #[serde(serialize_with = "as_text")]
     pub(crate) expires_at: Timestamp,
     /// True if it was created without a quorum, and works only at this node.

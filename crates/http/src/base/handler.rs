@@ -1,36 +1,61 @@
-//! Erases the types of our handlers, so that axum's services are compiled once, and its extractors once for each list
-//! of arguments.
+//! The one type of our handlers, so that axum's services are compiled once.
 
+use std::future::ready;
 use std::sync::Arc;
 
-use axum::extract::{FromRequest, FromRequestParts, Request};
-use axum::http::Method;
+use axum::extract::{FromRequestParts, RawPathParams, Request};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, Method};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter};
 use catga_host::BoxFuture;
 
 pub(crate) type Responding = BoxFuture<'static, Response>;
 
-/// A handler of any type, whose extractors need the state `S`.
 #[derive(Clone)]
-pub(crate) struct Handler<S = ()>(Arc<dyn Fn(Request, S) -> Responding + Send + Sync>);
+pub(crate) struct Handler(Arc<dyn Fn(Request) -> Responding + Send + Sync>);
 
-/// An async function whose arguments are extractors.
-pub(crate) trait IntoHandler<Arguments, S> {
-    fn into_handler(self) -> Handler<S>;
+/// A handler that waits for nothing.
+pub(crate) fn handler(respond: impl Fn(Request) -> Response + Send + Sync + 'static) -> Handler {
+    Handler::new(move |request| Box::pin(ready(respond(request))))
 }
 
-pub(crate) fn handler<A, S>(function: impl IntoHandler<A, S>) -> Handler<S> {
-    function.into_handler()
+pub(crate) fn get(respond: impl Fn(Request) -> Response + Send + Sync + 'static) -> MethodRouter {
+    handler(respond).on(&Method::GET)
 }
 
-pub(crate) fn get<A>(function: impl IntoHandler<A, ()>) -> MethodRouter {
-    function.into_handler().on(&Method::GET)
+/// Serves a path that ends with `{*path}`. `file` gets that part.
+pub(crate) fn get_files(
+    file: impl Fn(&str, &HeaderMap) -> Response + Clone + Send + Sync + 'static,
+) -> MethodRouter {
+    let respond = Handler::new(move |request| {
+        let (mut head, file) = (request.into_parts().0, file.clone());
+        Box::pin(async move {
+            match path_params(&mut head).await {
+                Ok(params) => file(&path_param(&params, "path"), &head.headers),
+                Err(invalid) => invalid,
+            }
+        })
+    });
+    respond.on(&Method::GET)
+}
+
+/// # Errors
+/// The response of axum's `Path` to a parameter that is not UTF-8.
+pub(crate) async fn path_params(head: &mut Parts) -> Result<RawPathParams, Response> {
+    let params = RawPathParams::from_request_parts(head, &()).await;
+    params
+        .map_err(|why| (why.status(), format!("Invalid URL: {}", why.body_text())).into_response())
+}
+
+/// The last parameter of this name, since the program may nest our routes below one of its own.
+pub(crate) fn path_param(params: &RawPathParams, name: &str) -> String {
+    params.iter().fold("", |found, (it, text)| if it == name { text } else { found }).to_owned()
 }
 
 impl Handler {
     pub(crate) fn new(respond: impl Fn(Request) -> Responding + Send + Sync + 'static) -> Self {
-        Self(Arc::new(move |request, ()| respond(request)))
+        Self(Arc::new(respond))
     }
 
     pub(crate) fn on(self, method: &Method) -> MethodRouter {
@@ -40,64 +65,10 @@ impl Handler {
     }
 }
 
-impl<S: Clone + Send + Sync + 'static> Handler<S> {
-    pub(crate) fn bound_to(self, state: S) -> Handler {
-        Handler::new(move |request| (self.0)(request, state.clone()))
-    }
-
-    fn of_axum<T>(inner: impl axum::handler::Handler<T, S, Future = Responding>) -> Self {
-        Self(Arc::new(move |request, state| inner.clone().call(request, state)))
-    }
-}
-
 impl axum::handler::Handler<(), ()> for Handler {
     type Future = Responding;
 
     fn call(self, request: Request, (): ()) -> Responding {
-        (self.0)(request, ())
+        (self.0)(request)
     }
-}
-
-impl<F, R> IntoHandler<(), ()> for F
-where
-    F: FnOnce() -> R + Clone + Send + Sync + 'static,
-    R: Future<Output: IntoResponse> + Send + 'static,
-{
-    fn into_handler(self) -> Handler {
-        Handler::new(move |_| boxed(self.clone()()))
-    }
-}
-
-macro_rules! into_handler {
-    ($($part:ident: $Part:ident),*) => {
-        impl<F, R, S, Via, $($Part,)* Last> IntoHandler<(Via, $($Part,)* Last), S> for F
-        where
-            F: FnOnce($($Part,)* Last) -> R + Clone + Send + Sync + 'static,
-            R: Future<Output: IntoResponse> + Send + 'static,
-            S: Clone + Send + Sync + 'static,
-            $($Part: FromRequestParts<S> + Send + 'static,)*
-            Last: FromRequest<S, Via> + Send + 'static,
-        {
-            fn into_handler(self) -> Handler<S> {
-                /// The type of its closure does not depend on `F`.
-                fn shared<$($Part,)* Last>(
-                    function: Arc<dyn Fn($($Part,)* Last) -> Responding + Send + Sync>,
-                ) -> impl FnOnce($($Part,)* Last) -> Responding + Clone + Send + Sync {
-                    move |$($part,)* last| function($($part,)* last)
-                }
-                let function = move |$($part: $Part,)* last: Last| boxed(self.clone()($($part,)* last));
-                Handler::<S>::of_axum::<(Via, $($Part,)* Last)>(shared::<$($Part,)* Last>(Arc::new(function)))
-            }
-        }
-    };
-}
-
-into_handler!();
-into_handler!(first: First);
-into_handler!(first: First, second: Second);
-into_handler!(first: First, second: Second, third: Third);
-into_handler!(first: First, second: Second, third: Third, fourth: Fourth);
-
-fn boxed(response: impl Future<Output: IntoResponse> + Send + 'static) -> Responding {
-    Box::pin(async move { response.await.into_response() })
 }

@@ -1,8 +1,8 @@
 use serde::Serialize;
-use utoipa::ToSchema;
 
 /// An invalid header, field or body of a request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Invalid {
     /// The invalid header.
     #[serde(skip_serializing_if = "Option::is_none")]

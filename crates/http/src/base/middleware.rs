@@ -53,9 +53,9 @@ pub(crate) fn extension(value: impl Clone + Send + Sync + 'static) -> Middleware
 }
 
 impl Next {
-    pub(crate) async fn run(mut self, request: Request) -> Response {
-        let Ok(response) = self.0.call(request).await;
-        response
+    pub(crate) fn run(mut self, request: Request) -> impl Future<Output = Response> {
+        // A route does nothing until its future is polled.
+        self.0.call(request).map(|Ok(response)| response)
     }
 }
 

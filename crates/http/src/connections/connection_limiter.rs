@@ -161,10 +161,8 @@ pub(super) struct Refusal(pub(super) &'static str);
 pub(crate) fn router(host: &Arc<dyn Host>, always: Router) -> Router {
     let (unmatched, other_method) = (host.clone(), host.clone());
     always
-        .fallback(handler(async move |request: Request| overloaded(&*unmatched, &request)))
-        .method_not_allowed_fallback(handler(async move |request: Request| {
-            overloaded(&*other_method, &request)
-        }))
+        .fallback(handler(move |request| overloaded(&*unmatched, &request)))
+        .method_not_allowed_fallback(handler(move |request| overloaded(&*other_method, &request)))
         .layer(map_response(close_after))
 }
 

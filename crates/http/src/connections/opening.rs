@@ -93,11 +93,11 @@ async fn read_more(connection: &mut Connection, start: &mut Vec<u8>) -> io::Resu
 ///
 /// A redirect would let a client go on sending its credential in the clear without noticing.
 pub(crate) fn plain_router(always: Router) -> Router {
-    let reject = async |request: Request| {
+    let reject = |request: Request| {
         let trace = trace_of(&request).unwrap_or_else(current_trace);
         let why = "this port serves only probes and peers over plain HTTP: use https://, and replace a \
                    credential that this request has exposed";
-        Problem::new(StatusCode::FORBIDDEN, "https-required", why, trace)
+        Problem::new(StatusCode::FORBIDDEN, "https-required", why, trace).into_response()
     };
     always.fallback(handler(reject)).method_not_allowed_fallback(handler(reject))
 }

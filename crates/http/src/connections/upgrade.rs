@@ -34,7 +34,7 @@ pub(crate) fn router(host: &Arc<dyn Host>, accept: AcceptPeer) -> Router {
     let host = host.clone();
     Router::new().route(
         PATH,
-        get(async move |mut request: Request| match take_upgrade(&mut request) {
+        get(move |mut request| match take_upgrade(&mut request) {
             Some(upgrade) => switch_protocols(&*host, upgrade, accept.clone()),
             None => upgrade_required(&*host, &request),
         }),

@@ -2,11 +2,10 @@
 
 use catga_core::sorted::{VecMap, VecSet, sort_by_key};
 use serde_json::{Map, Value, json};
-use utoipa::openapi::RefOr;
-use utoipa::openapi::schema::Schema;
 
 use super::variants::name_variants;
-use crate::schema::json::{COMPOSITIONS, NAMED, Schemas, list, list_mut, remove, to_json, visit};
+use crate::schema::built_in::{self, Named};
+use crate::schema::json::{COMPOSITIONS, NAMED, list, list_mut, object, remove, visit};
 use crate::schema::type_schema::{
     DEPTH_MAX, Definition, TypeSchema, Usage, is_standard, reference, resolved, target,
 };
@@ -14,7 +13,7 @@ use crate::schema::type_schema::{
 #[derive(Default)]
 pub(super) struct Components {
     /// They keep their names, on which the dashboard and clients rely.
-    built_in: Schemas,
+    built_in: Vec<String>,
     definitions: Vec<Definition>,
     /// That of each definition.
     usages: Vec<Usage>,
@@ -36,8 +35,9 @@ impl Added {
 }
 
 impl Components {
-    pub(super) fn built_in(&mut self, schema: fn(&mut Schemas) -> RefOr<Schema>) -> Value {
-        to_json(&schema(&mut self.built_in))
+    pub(super) fn built_in(&mut self, schema: Named) -> Value {
+        self.built_in.push(schema.name.to_owned());
+        object! { "$ref": format!("{NAMED}{}", schema.name) }
     }
 
     pub(super) fn add(&mut self, of: &TypeSchema) -> Added {
@@ -90,12 +90,7 @@ impl Components {
         for part in schemas.iter_mut().chain([&mut *paths]) {
             each_object(part, &mut |part| open_flattened(part, &definitions));
         }
-        let mut named = Map::new();
-        for (name, schema) in self.built_in {
-            named.insert(name, to_json(&schema));
-        }
-        // In case the program enables `preserve_order`.
-        named.sort_keys();
+        let mut named = built_in::read(self.built_in);
         let mut names = VecMap::new();
         for index in reachable(paths, &schemas) {
             let name = free_name(&definitions[index], |name| named.contains_key(name));
@@ -239,13 +234,13 @@ fn reachable(paths: &Value, schemas: &[Value]) -> VecSet<usize> {
 }
 
 fn targets(part: &Value) -> Vec<usize> {
+    let mut found = Vec::from_iter(target(part));
     match part {
-        Value::Object(all) => {
-            target(part).into_iter().chain(all.values().flat_map(targets)).collect()
-        }
-        Value::Array(all) => all.iter().flat_map(targets).collect(),
-        _ => Vec::new(),
+        Value::Object(all) => all.values().for_each(|it| found.append(&mut targets(it))),
+        Value::Array(all) => all.iter().for_each(|it| found.append(&mut targets(it))),
+        _ => {}
     }
+    found
 }
 
 fn each_object(part: &mut Value, change: &mut dyn FnMut(&mut Value)) {

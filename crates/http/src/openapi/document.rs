@@ -13,18 +13,22 @@ use std::collections::HashSet;
 use axum::http::Method;
 use serde_json::{Value, json};
 
-pub(crate) use self::built_in::{BuiltIn, ParamType, QueryParam};
+pub(crate) use self::built_in::{BuiltIn, QueryParam, Reply};
 pub(crate) use self::events::EventsDescription;
 use self::security::Security;
 use super::components::Components;
 use crate::auth::access::Access;
 use crate::openapi::operation::Operation;
 use crate::openapi::route_path::has_shape;
-use crate::response::problem::ProblemBody;
-use crate::schema::json::named;
+use crate::schema::built_in::{Named, named};
+use crate::schema::json::object;
 
 /// The group of the built-in routes.
 const CLUSTER_TAG: &str = "cluster";
+
+pub(crate) const PROBLEM: Named = named!(crate::response::problem::ProblemBody, "Problem");
+pub(crate) const SAGA_ACCEPTED: Named =
+    named!(crate::response::saga_accepted::SagaAccepted, "SagaAccepted");
 
 /// A document while its operations are added.
 struct Document<'a> {
@@ -45,15 +49,15 @@ pub(crate) fn write(
     version: &str,
     operations: &[&Operation],
     events: &[EventsDescription<'_>],
-    built_in: &[BuiltIn],
+    built_in: &[&BuiltIn],
     access: &Access,
 ) -> String {
     let mut components = Components::default();
-    let problem = components.built_in(named::<ProblemBody>);
+    let problem = components.built_in(PROBLEM);
     let ids = operations.iter().map(|it| it.name.as_str()).chain(built_in.iter().map(|it| it.name));
     let (ids, security) = (ids.map(ToOwned::to_owned).collect(), Security::of(access));
     let mut document =
-        Document { title, access, security, components, problem, ids, paths: json!({}) };
+        Document { title, access, security, components, problem, ids, paths: object! {} };
     for operation in operations {
         let is_free = |path: &&String| !operations.iter().any(|own| has_shape(&own.path, path));
         messages::add(&mut document, operation, operation.answer_path.as_ref().filter(is_free));
@@ -89,22 +93,22 @@ impl Document<'_> {
     }
 
     fn finish(mut self, version: &str) -> Value {
-        let mut components = json!({});
+        let mut components = object! {};
         components["schemas"] = Value::Object(self.components.finish(&mut self.paths));
         for (name, scheme) in self.security.schemes() {
             components["securitySchemes"][name] = json!(scheme);
         }
         // Swagger UI shows the groups in this order.
-        let mut tags = vec![json!({ "name": self.title }), json!({ "name": CLUSTER_TAG })];
+        let mut tags = vec![object! { "name": self.title }, object! { "name": CLUSTER_TAG }];
         tags.dedup();
-        let mut document = json!({
+        let mut document = object! {
             "openapi": "3.1.0",
-            "info": { "title": self.title, "version": version },
+            "info": object! { "title": self.title, "version": version },
             // Relative to the document, because a proxy may serve the node under a prefix.
-            "servers": [{ "url": "." }],
+            "servers": [object! { "url": "." }],
             "tags": tags,
-        });
-        // `json!` would copy them.
+        };
+        // `object!` would copy them.
         (document["paths"], document["components"]) = (self.paths, components);
         document
     }

@@ -1,10 +1,10 @@
 //! Names the variants of enums. `openapi-python-client` drops an enum whose variant is an object without a name and
 //! has another such object.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use crate::request::spelling::is_alike;
-use crate::schema::json::{NAMED, alternatives, has_type, list, list_mut, properties};
+use crate::schema::json::{NAMED, alternatives, has_type, list, list_mut, object, properties};
 
 /// Moves each variant of the schema `of` that is an object into a schema of its own.
 pub(super) fn name_variants(of: &str, named: &mut Map<String, Value>) {
@@ -23,7 +23,7 @@ pub(super) fn name_variants(of: &str, named: &mut Map<String, Value>) {
         let is_free = |name: &String| !named.keys().any(|taken| is_alike(taken, name));
         let name = [wanted.clone()].into_iter().chain(numbered).find(is_free);
         let name = name.expect("the numbers do not end");
-        list_mut(&mut named[of], keyword)[index] = json!({ "$ref": format!("{NAMED}{name}") });
+        list_mut(&mut named[of], keyword)[index] = object! { "$ref": format!("{NAMED}{name}") };
         named.insert(name, variant);
     }
 }

@@ -72,12 +72,12 @@ impl Coding {
         };
         for _ in 0..members {
             let read = match self {
-                Self::Gzip => read(GzDecoder::new(&mut body), &mut decoded, limit),
+                Self::Gzip => read(&mut GzDecoder::new(&mut body), &mut decoded, limit),
                 Self::Deflate if is_zlib(body) => {
-                    read(ZlibDecoder::new(&mut body), &mut decoded, limit)
+                    read(&mut ZlibDecoder::new(&mut body), &mut decoded, limit)
                 }
                 // Some clients omit the zlib header (RFC 9110, 8.4.1.2).
-                Self::Deflate => read(DeflateDecoder::new(&mut body), &mut decoded, limit),
+                Self::Deflate => read(&mut DeflateDecoder::new(&mut body), &mut decoded, limit),
             };
             read.map_err(|_| CodingError::Broken(name))?;
             if decoded.len() > limit {
@@ -92,7 +92,7 @@ impl Coding {
 }
 
 /// Appends the output of `decoder`, and stops one byte past the limit.
-fn read(decoder: impl Read, decoded: &mut Vec<u8>, limit: usize) -> io::Result<usize> {
+fn read(decoder: &mut dyn Read, decoded: &mut Vec<u8>, limit: usize) -> io::Result<usize> {
     decoder.take((limit.saturating_add(1) - decoded.len()) as u64).read_to_end(decoded)
 }
 

@@ -1,10 +1,10 @@
 use std::collections::BTreeSet;
 
 use catga_core::sorted::VecMap;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::request::spelling::is_alike;
-use crate::schema::json::{alternatives, list, properties, types};
+use crate::schema::json::{alternatives, list, object, properties, types};
 use crate::schema::type_schema::TypeSchema;
 
 /// The deepest nesting of schemas that is followed.
@@ -148,7 +148,7 @@ impl Field {
         }
         match self.schema.get_mut("anyOf").and_then(Value::as_array_mut) {
             Some(known) => known.push(other.clone()),
-            None => self.schema = json!({ "anyOf": [self.schema, other] }),
+            None => self.schema = object! { "anyOf": [&self.schema, other] },
         }
     }
 }

@@ -12,7 +12,6 @@ use axum::response::{IntoResponse, Response};
 use catga_core::{Context, DomainError, Failure, Fault, FaultCode, Outcome, RejectionKind};
 use catga_telemetry::FaultTexts;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::base::invalid::Invalid;
 use crate::response::side_effects;
@@ -51,13 +50,13 @@ pub struct Problem {
 }
 
 /// Problem details (RFC 9457): why a request failed.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = Problem)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = Problem))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ProblemBody {
     /// The kind of problem: `urn:catga:fault:…` for an error of the framework, `urn:catga:refusal:…` for a
     /// rejection by the service.
-    #[schema(example = "urn:catga:refusal:order.not-found")]
+    #[cfg_attr(test, schema(example = "urn:catga:refusal:order.not-found"))]
     r#type: String,
     /// The kind of problem in words.
     title: String,
@@ -69,7 +68,7 @@ pub(crate) struct ProblemBody {
     code: &'static str,
     /// `not-executed`: this request certainly had no effect. `unknown`: it may have had one. An earlier
     /// request with the same key may have had one in either case.
-    #[schema(example = "not-executed")]
+    #[cfg_attr(test, schema(example = "not-executed"))]
     outcome: &'static str,
     /// True if the same request may succeed later, and a retry repeats no effect.
     retryable: bool,

@@ -25,6 +25,11 @@ pub(crate) fn json<T: Serialize + 'static>(
     Ok(json_bytes(status, to_json(reply)?))
 }
 
+/// As [`json`], for a type of our own.
+pub(crate) fn own_json(status: StatusCode, reply: &impl Serialize) -> Response {
+    json_bytes(status, serde_json::to_vec(reply).expect("the keys of our maps are texts"))
+}
+
 /// Empty for a reply without a body.
 pub(crate) fn to_json<T: Serialize + 'static>(reply: &T) -> Result<Vec<u8>, Fault> {
     if is_empty::<T>() {

@@ -7,7 +7,6 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use catga_core::{Fault, FaultCode};
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::base::forwarded_prefix::add_forwarded_prefix;
 use crate::response::location::set_location;
@@ -15,7 +14,8 @@ use crate::response::problem::fault_status;
 use crate::response::reply::json;
 
 /// A saga that has begun and has not answered yet.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct SagaAccepted {
     /// Always `saga-running`.
     code: &'static str,

@@ -62,8 +62,7 @@ impl Routes {
     /// The errors in the paths and the names of the routes, for a server with an admin token.
     pub(crate) fn faults_without_node(&self) -> Vec<String> {
         let operations: Vec<_> = self.routes.iter().map(|route| &route.operation).collect();
-        let built_in: Vec<_> =
-            std::iter::once(cluster_status::OPERATION).chain(admin::operations()).collect();
+        let built_in = admin::operations();
         let mut faults = self.conflicts(&built_in, true);
         faults.extend(self.events.iter().flat_map(|events| path_faults(&events.path)));
         check(None, &operations, &built_in, faults).err().map(|error| error.0).unwrap_or_default()
@@ -125,8 +124,7 @@ impl Routes {
             operation.handler = Handler::of(operation.message, node);
         }
         let operations: Vec<_> = self.routes.iter().map(|route| &route.operation).collect();
-        let mut built_in: Vec<_> =
-            std::iter::once(cluster_status::OPERATION).chain(admin::operations()).collect();
+        let mut built_in = admin::operations();
         faults.extend(self.conflicts(&built_in, access.has_operators()));
         check(Some(node), &operations, &built_in, faults)?;
         built_in.extend(admin::unreserved_operations(&operations, &self.aggregates));
@@ -136,7 +134,7 @@ impl Routes {
     }
 
     /// Returns why the routes do not fit into one router with those of `built_in` that are served.
-    fn conflicts(&self, built_in: &[BuiltIn], has_operators: bool) -> Vec<String> {
+    fn conflicts(&self, built_in: &[&BuiltIn], has_operators: bool) -> Vec<String> {
         let served = built_in.iter().filter(|it| has_operators || !it.for_operators);
         let mut served: Vec<(&Method, &str)> = served.map(|it| (&it.method, it.path)).collect();
         served.extend(self.exports.map(|_| (&Method::POST, exports::PATH)));
@@ -189,7 +187,7 @@ impl Assembly {
         let spare = connection_limiter::router(node.host(), health.clone().merge(peers.clone()));
         // Peer connections are long-lived, so they are not observed.
         let always = observed(health, outer).merge(peers);
-        let regular = merged([regular, always.clone()])?;
+        let regular = merged(vec![regular, always.clone()])?;
         let close = |router| close_connections(router, settings.drain.clone());
         let regular = close(fallback::reject_methods(regular, outer));
         Ok(Routers { regular, spare, plain: close(plain_router(always)) })
@@ -213,9 +211,12 @@ impl Assembly {
             Audience::Anyone => router,
             audience => self.guarded(router, audience),
         };
-        let others = merged([
-            self.of_program(merged(routes.others)?.with_state(node.clone()), Audience::Callers),
-            self.of_program(merged(routes.open_others)?.with_state(node.clone()), Audience::Anyone),
+        let own = |all: Vec<Router<Node>>| {
+            merged(all.into_iter().map(|it| it.with_state(node.clone())).collect())
+        };
+        let others = merged(vec![
+            self.of_program(own(routes.others)?, Audience::Callers),
+            self.of_program(own(routes.open_others)?, Audience::Anyone),
             page(metrics, access.metrics).merge(page(swagger::router(document), access.api_page)),
         ])?;
         let (others, unreserved) = match catalog {
@@ -229,7 +230,7 @@ impl Assembly {
                     version,
                     catalog,
                 );
-                (merged([others, routers.reserved])?, Some(routers.unreserved))
+                (merged(vec![others, routers.reserved])?, Some(routers.unreserved))
             }
             None => (others, None),
         };
@@ -237,7 +238,7 @@ impl Assembly {
             messages = reconnect::allow(messages);
         }
         let others = reconnect::allow(observed(others, observer));
-        let matched = merged([messages, others])?;
+        let matched = merged(vec![messages, others])?;
         let unreserved = unreserved.map_or_else(Router::new, |routes| {
             let about = About::new(&self.title, &settings.dashboard, &matched);
             routes.layer(extension(about)).merge(admin::page::router(&settings.dashboard))
@@ -315,7 +316,7 @@ fn peers(node: &Node) -> Router {
 fn check(
     node: Option<&Node>,
     operations: &[&Operation],
-    built_in: &[BuiltIn],
+    built_in: &[&BuiltIn],
     mut faults: Vec<String>,
 ) -> Result<(), RoutesError> {
     let mut paths = HashSet::new();

@@ -277,7 +277,7 @@ impl AdmittedRequest {
                 Err(problem) => (sse::problem(&problem), None),
             })
         });
-        Ok(open.respond(&first, events))
+        Ok(open.respond(&first, Box::pin(events)))
     }
 
     fn sleep(&self, time: Duration) -> BoxFuture<'static, ()> {

@@ -2,7 +2,7 @@
 
 mod verdict;
 
-use axum::http::request::Parts;
+use axum::http::Method;
 use axum::routing::MethodRouter;
 use catga_core::{Aggregate, KeyKind, Query};
 use utoipa::ToSchema;
@@ -12,7 +12,7 @@ use super::policy_faults::policy_faults;
 use super::{Assembly, Routes};
 use crate::Route;
 use crate::auth::access::{Access, Policy};
-use crate::base::handler::get;
+use crate::base::handler::Handler;
 use crate::openapi::document::EventsDescription;
 use crate::openapi::operation::Operation;
 use crate::openapi::route_path::{has_shape, path_faults, path_params};
@@ -207,6 +207,7 @@ impl EventsOperation {
         let check = self.check.map(|(query, make)| make(&query, assembly));
         let key = self.key.expect("the routes were checked");
         let route = EventRoute::new(&self.path, &self.policy, (self.writers, key), check, assembly);
-        get(move |request: Parts| route.call(request))
+        Handler::new(move |request| Box::pin(route.clone().call(request.into_parts().0)))
+            .on(&Method::GET)
     }
 }

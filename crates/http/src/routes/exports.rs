@@ -17,7 +17,7 @@ use super::{Assembly, Routes};
 use crate::Problem;
 use crate::auth::access::{Access, AccessError, AdmittedClient, Guard};
 use crate::base::drain::DrainState;
-use crate::base::handler::handler;
+use crate::base::handler::Handler;
 use crate::base::trace::{new_trace, trace_in};
 use crate::calls::{call_headers, http_headers};
 use crate::observer::RouteMetrics;
@@ -83,12 +83,12 @@ fn mount(assembly: &Assembly) -> Router {
         drain: assembly.settings.drain.clone(),
         body_wait: assembly.settings.body_wait,
     });
-    let respond = handler(async move |request: Request| route.respond(request).await);
+    let respond = Handler::new(move |request| Box::pin(Arc::clone(&route).respond(request)));
     Router::new().route(PATH, respond.on(&Method::POST))
 }
 
 impl ExportRoute {
-    async fn respond(&self, request: Request) -> Response {
+    async fn respond(self: Arc<Self>, request: Request) -> Response {
         let (host, (head, body)) = (&**self.node.host(), request.into_parts());
         let started = host.now();
         let trace = trace_in(&head.headers).unwrap_or_else(|| new_trace(host));

@@ -28,7 +28,7 @@ pub(crate) fn add(
 
 fn reject_paths(router: Router, observer: &Arc<Observer>) -> Router {
     let unmatched = observer.clone();
-    router.fallback(handler(move |request: Request| async move {
+    router.fallback(handler(move |request| {
         if request.uri().path() == "/" && [Method::GET, Method::HEAD].contains(request.method()) {
             // Relative, since a proxy may serve the node below a prefix.
             return Redirect::temporary("swagger-ui/").into_response();
@@ -40,7 +40,7 @@ fn reject_paths(router: Router, observer: &Arc<Observer>) -> Router {
 
 pub(crate) fn reject_methods(router: Router, observer: &Arc<Observer>) -> Router {
     let observer = observer.clone();
-    router.method_not_allowed_fallback(handler(move |request: Request| async move {
+    router.method_not_allowed_fallback(handler(move |request| {
         let (status, detail) = (StatusCode::METHOD_NOT_ALLOWED, "this path has other methods");
         reject(&observer, &request, status, "method-not-allowed", detail)
     }))

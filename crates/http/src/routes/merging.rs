@@ -15,9 +15,7 @@ use crate::base::middleware::Next;
 /// # Errors
 /// When two of them serve the same path. axum does not list the paths of a router, so its panic is the only way to
 /// learn that.
-pub(super) fn merged<S: Clone + Send + Sync + 'static>(
-    routers: impl IntoIterator<Item = Router<S>>,
-) -> Result<Router<S>, RoutesError> {
+pub(super) fn merged(routers: Vec<Router>) -> Result<Router, RoutesError> {
     routers.into_iter().try_fold(Router::new(), |all, router| {
         catch_unwind(AssertUnwindSafe(|| all.merge(router))).map_err(|panic| {
             let text = panic.downcast_ref::<String>().map(String::as_str);

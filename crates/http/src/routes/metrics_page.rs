@@ -19,8 +19,8 @@ const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 pub(crate) fn router(node: &Node) -> Router {
     let node = node.clone();
-    let metrics = async move |request: HeaderMap| page(&request, node.metrics_text());
-    Router::new().route("/metrics", get(metrics))
+    let metrics = get(move |request| page(request.headers(), node.metrics_text()));
+    Router::new().route("/metrics", metrics)
 }
 
 /// The page of a node that is starting, so that an alert fires if it never reaches a quorum. It says no more than the
@@ -28,8 +28,8 @@ pub(crate) fn router(node: &Node) -> Router {
 pub(crate) fn starting() -> Router {
     let text = "# HELP catga_has_leader 1 if this node knows a leader.\n\
                 # TYPE catga_has_leader gauge\ncatga_has_leader 0\n# EOF\n";
-    let metrics = async move |request: HeaderMap| page(&request, text.to_owned());
-    Router::new().route("/metrics", get(metrics))
+    let metrics = get(move |request| page(request.headers(), text.to_owned()));
+    Router::new().route("/metrics", metrics)
 }
 
 fn page(request: &HeaderMap, open_metrics: String) -> Response {

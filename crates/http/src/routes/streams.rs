@@ -4,7 +4,6 @@ mod changes;
 mod counts;
 
 use std::convert::Infallible;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use catga_host::{BoxFuture, Host, timeout};
 use catga_runtime::Node;
-use futures_util::stream::{Stream, StreamExt, iter, unfold};
+use futures_util::stream::{BoxStream, StreamExt, iter, unfold};
 use parking_lot::Mutex;
 
 use self::changes::ChangeNotifier;
@@ -117,12 +116,7 @@ impl OpenStream {
     }
 
     /// Sends `first` and then `events`. The next event is produced only when the client can receive it.
-    pub(crate) fn respond(
-        self,
-        first: &str,
-        events: impl Stream<Item = String> + Send + 'static,
-    ) -> Response {
-        let events: Pin<Box<dyn Stream<Item = String> + Send>> = Box::pin(events);
+    pub(crate) fn respond(self, first: &str, events: BoxStream<'static, String>) -> Response {
         let rest = unfold(Some((self, events)), |state| async move {
             let (mut open, mut events) = state?;
             let host = Arc::clone(&open.host);

@@ -2,15 +2,14 @@ use std::io::Read;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::Path;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE, VARY};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Redirect, Response};
 use bytes::Bytes;
-use flate2::read::GzDecoder;
+use flate2::bufread::GzDecoder;
 
 use crate::base::accept::takes_gzip;
-use crate::base::handler::get;
+use crate::base::handler::{get, get_files};
 
 /// A file of Swagger UI.
 struct File {
@@ -35,14 +34,11 @@ pub(crate) fn router(document: String) -> Router {
     Router::new()
         .route(
             "/openapi.json",
-            get(async move || ([(CONTENT_TYPE, "application/json")], document.clone())),
+            get(move |_| ([(CONTENT_TYPE, "application/json")], document.clone()).into_response()),
         )
-        .route("/swagger-ui", get(async || Redirect::permanent("swagger-ui/")))
-        .route("/swagger-ui/", get(async |headers: HeaderMap| file("/", &headers)))
-        .route(
-            "/swagger-ui/{*path}",
-            get(async |Path(path): Path<String>, headers: HeaderMap| file(&path, &headers)),
-        )
+        .route("/swagger-ui", get(|_| Redirect::permanent("swagger-ui/").into_response()))
+        .route("/swagger-ui/", get(|request| file("/", request.headers())))
+        .route("/swagger-ui/{*path}", get_files(file))
 }
 
 fn file(path: &str, request: &HeaderMap) -> Response {
@@ -59,8 +55,8 @@ fn file(path: &str, request: &HeaderMap) -> Response {
         if takes_gzip(request) {
             headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
         } else {
-            let mut plain = Vec::new();
-            if GzDecoder::new(file.bytes).read_to_end(&mut plain).is_err() {
+            let (mut gzip, mut plain) = (file.bytes, Vec::new());
+            if GzDecoder::new(&mut gzip).read_to_end(&mut plain).is_err() {
                 return StatusCode::INTERNAL_SERVER_ERROR.into_response();
             }
             *response.body_mut() = Body::from(plain);

@@ -1,9 +1,9 @@
-//! Reads and changes JSON schemas, and names those of the built-in routes.
+//! Reads and changes JSON schemas.
 
-use serde_json::{Value, json};
-use utoipa::ToSchema;
-use utoipa::openapi::schema::{AllOfBuilder, Schema, SchemaType, Type};
-use utoipa::openapi::{Ref, RefOr};
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+use utoipa::openapi::RefOr;
+use utoipa::openapi::schema::Schema;
 
 /// Schemas by their names.
 pub(crate) type Schemas = Vec<(String, RefOr<Schema>)>;
@@ -14,17 +14,37 @@ pub(crate) const NAMED: &str = "#/components/schemas/";
 /// The keywords whose schemas describe the same value as their parent.
 pub(crate) const COMPOSITIONS: [&str; 3] = ["oneOf", "anyOf", "allOf"];
 
-/// Adds the schema of a built-in type to `schemas`, with those that it refers to. Returns a reference to it.
-pub(crate) fn named<T: ToSchema>(schemas: &mut Schemas) -> RefOr<Schema> {
-    T::schemas(schemas);
-    schemas.push((T::name().into_owned(), T::schema()));
-    RefOr::Ref(Ref::from_schema_name(T::name()))
+/// As `json!` for an object whose values are expressions. It takes a fraction of the code.
+macro_rules! object {
+    ($($key:tt: $value:expr),* $(,)?) => {
+        $crate::schema::json::object_of(&[$(($key, &$value)),*])
+    };
+}
+pub(crate) use object;
+
+/// A value in an [`object`].
+pub(crate) trait ToValue {
+    fn to_value(&self) -> Value;
 }
 
-/// As [`named`], for a reply that earlier releases have described as any object. It still says that it is one.
-pub(crate) fn named_object<T: ToSchema>(schemas: &mut Schemas) -> RefOr<Schema> {
-    let object = AllOfBuilder::new().schema_type(SchemaType::Type(Type::Object));
-    RefOr::T(Schema::AllOf(object.item(named::<T>(schemas)).build()))
+impl<T: Serialize> ToValue for T {
+    fn to_value(&self) -> Value {
+        json!(self)
+    }
+}
+
+#[inline(never)]
+pub(crate) fn object_of(fields: &[(&str, &dyn ToValue)]) -> Value {
+    let mut object = Map::new();
+    for &(key, value) in fields {
+        object.insert(key.to_owned(), value.to_value());
+    }
+    Value::Object(object)
+}
+
+/// The name that a schema refers to.
+pub(crate) fn name_in(schema: &Value) -> Option<&str> {
+    schema["$ref"].as_str()?.strip_prefix(NAMED)
 }
 
 /// The schema as JSON. The formats of its integers fit their values.
@@ -108,7 +128,7 @@ fn widen(schema: &mut Value) {
 
 #[cfg(test)]
 mod tests {
-    use utoipa::PartialSchema;
+    use utoipa::{PartialSchema, ToSchema};
 
     use super::*;
 

@@ -19,7 +19,7 @@ use std::thread;
 
 use catga_core::sorted::VecSet;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::Value;
 use utoipa::ToSchema;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::Schema;
@@ -27,7 +27,7 @@ use utoipa::openapi::schema::Schema;
 use self::linker::Linker;
 use self::probe::Probe;
 use self::tracer::Tracer;
-use crate::schema::json::{COMPOSITIONS, Schemas, list, properties, to_json, visit};
+use crate::schema::json::{COMPOSITIONS, Schemas, list, object, properties, to_json, visit};
 
 /// The longest chain of references and compositions that is followed.
 pub(crate) const DEPTH_MAX: usize = 16;
@@ -174,7 +174,7 @@ fn collect(nested: fn(&mut Schemas), rust: &str) -> Schemas {
 }
 
 pub(crate) fn reference(index: usize) -> Value {
-    json!({ "$ref": index })
+    object! { "$ref": index }
 }
 
 /// The index of the definition that `schema` refers to.

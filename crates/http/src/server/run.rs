@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::Router;
 use catga_config::{HttpSettings, Settings};
-use catga_host::{Listener, listen_with_localhost, timeout};
+use catga_host::{BoxFuture, Listener, listen_with_localhost, timeout};
 use catga_runtime::Node;
 
 use super::exit_watch::ExitWatch;
@@ -207,14 +207,14 @@ async fn drain(
     grace: Duration,
 ) -> bool {
     let host = &**node.host();
-    wait_unless_failed(node, grace, connections.accept_from(&listener)).await;
+    wait_unless_failed(node, grace, Box::pin(connections.accept_from(&listener))).await;
     settings.drain.reject();
     let grace = grace.min(DRAIN_STEP_MAX);
-    wait_unless_failed(node, grace, connections.accept_from(&listener)).await;
+    wait_unless_failed(node, grace, Box::pin(connections.accept_from(&listener))).await;
     // Clients in the backlog have connected already, and have a moment to send a request.
     connections.accept_pending(&listener).await;
     drop(listener);
-    wait_unless_failed(node, grace, connections.closed()).await;
+    wait_unless_failed(node, grace, Box::pin(connections.closed())).await;
     node.sagas().release_callers();
     let wait = node.limits().drain_wait;
     let is_drained = timeout(host, wait, connections.drain()).await.is_ok();
@@ -226,7 +226,7 @@ async fn drain(
     }
     if node.cluster().status().members.len() > 1 {
         // Other members may be draining too, and their requests need this node for a quorum.
-        wait_unless_failed(node, grace, pending()).await;
+        wait_unless_failed(node, grace, Box::pin(pending())).await;
     }
     if let Some(monitor) = settings.monitor.get() {
         // Before the node unlocks its data directory.
@@ -236,7 +236,7 @@ async fn drain(
 }
 
 /// Runs `work` for at most `limit`. A node that has failed is of no use to new clients or to peers, so it does not wait.
-async fn wait_unless_failed(node: &Node, limit: Duration, work: impl Future<Output = ()>) {
+async fn wait_unless_failed(node: &Node, limit: Duration, work: BoxFuture<'_, ()>) {
     tokio::select! {
         biased;
         _ = node.failed() => {}

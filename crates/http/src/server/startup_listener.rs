@@ -120,10 +120,8 @@ fn router(host: &Arc<dyn Host>, peers: upgrade::AcceptPeer) -> Router {
     let router = health::starting()
         .merge(metrics_page::starting())
         .merge(upgrade::router(host, peers))
-        .fallback(handler(async move |request: Request| starting(&*unmatched, &request)))
-        .method_not_allowed_fallback(handler(async move |request: Request| {
-            starting(&*other_method, &request)
-        }));
+        .fallback(handler(move |request| starting(&*unmatched, &request)))
+        .method_not_allowed_fallback(handler(move |request| starting(&*other_method, &request)));
     router.layer(map_response(close_after))
 }
 

@@ -4,11 +4,10 @@ use catga_core::Position;
 use catga_journal::EffectOutline;
 use catga_runtime::SagaName;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 /// A page of the tree to which an effect belongs.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
-#[schema(as = CatgaCauseTree)]
+#[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaCauseTree))]
 #[non_exhaustive]
 pub struct CauseTree {
     /// The position that was asked for, in the present incarnation.
@@ -20,20 +19,20 @@ pub struct CauseTree {
     /// Where the tree is incomplete.
     pub gaps: Vec<Gap>,
     /// The `after` of the next page; null if the search has reached the end of the journal.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub next: Option<String>,
 }
 
 /// A node of the tree.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
-#[schema(as = CatgaCause)]
+#[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaCause))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Cause {
     /// Unique in its tree.
     pub id: String,
     /// The id of its cause; null for the root.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub parent: Option<String>,
     /// What it is.
     pub kind: CauseKind,
@@ -72,8 +71,8 @@ pub struct Cause {
 }
 
 /// The kind of a [`Cause`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
-#[schema(as = CatgaCauseKind)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaCauseKind))]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum CauseKind {
@@ -103,8 +102,8 @@ pub enum CauseKind {
 }
 
 /// The state of a [`Cause`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
-#[schema(as = CatgaCauseState)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaCauseState))]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum CauseState {
@@ -131,8 +130,8 @@ pub enum CauseState {
     Stuck,
 }
 
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = CatgaCauseEvent)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaCauseEvent))]
 pub struct CauseEvent {
     pub stream: String,
     pub version: u64,
@@ -140,29 +139,29 @@ pub struct CauseEvent {
     pub index: u32,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[schema(as = CatgaNamedSaga)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaNamedSaga))]
 pub struct NamedSaga {
     pub command: String,
     pub key: String,
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub principal: Option<String>,
 }
 
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = CatgaCauseRemote)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaCauseRemote))]
 pub struct Remote {
     /// Null for a job of another application that has run as a user.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub application: Option<String>,
     /// The position of the effect in the journal of that application.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub position: Option<String>,
 }
 
 /// An effect of the tree. The route of its position returns its events.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = CatgaCauseEffect)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaCauseEffect))]
 #[serde(rename_all = "camelCase")]
 pub struct CauseEffect {
     pub position: String,
@@ -179,8 +178,8 @@ pub struct CauseEffect {
 }
 
 /// A reason why a tree is incomplete.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[schema(as = CatgaCauseGap)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaCauseGap))]
 #[serde(rename_all = "kebab-case")]
 pub enum Gap {
     /// The position is from before a restore, and its effect was in the backup.

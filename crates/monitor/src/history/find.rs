@@ -5,7 +5,6 @@ use catga_core::{Fault, MessageId, Offset, Position, SessionId, StreamName};
 use catga_journal::{EffectSearch, Filter, Search};
 use catga_runtime::{Node, SagaFilter, SagaState, Trails};
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::cause_tree::NamedSaga;
 use super::streams::{PAGE, StreamHead, recent_streams};
@@ -15,8 +14,8 @@ use crate::ScanBudget;
 const SAGAS_MAX: usize = 20;
 
 /// All that an id stands for.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
-#[schema(as = CatgaFoundIds)]
+#[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaFoundIds))]
 #[non_exhaustive]
 pub struct FoundIds {
     /// The streams with this name or this key.
@@ -24,10 +23,10 @@ pub struct FoundIds {
     /// The sagas with this key.
     pub sagas: Vec<NamedSaga>,
     /// The position of the effect with this message id, or the id itself if it is a position.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub position: Option<String>,
     /// The last event with this correlation id.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub correlated: Option<StreamHead>,
     /// False if the time ran out. The id then stands for at least these.
     pub complete: bool,

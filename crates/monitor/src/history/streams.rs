@@ -7,7 +7,6 @@ use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::Filter;
 use catga_runtime::{Inventory, Node, Trails};
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::ScanBudget;
 
@@ -18,8 +17,8 @@ const CATEGORIES_MAX: usize = 200;
 pub(super) const PAGE: usize = 512;
 
 /// The streams that changed last.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = CatgaRecentStreams)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaRecentStreams))]
 #[non_exhaustive]
 pub struct RecentStreams {
     /// At most 100 streams, the newest first.
@@ -31,8 +30,8 @@ pub struct RecentStreams {
 }
 
 /// A stream, with its last event.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = CatgaStreamHead)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaStreamHead))]
 pub struct StreamHead {
     pub stream: String,
     pub version: u64,

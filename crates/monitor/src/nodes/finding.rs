@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use catga_runtime::{Finding, FindingCode};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::answers::clip;
 
@@ -18,9 +17,9 @@ const PARAMETER_BYTES_MAX: usize = 200;
 const DECLARED_WORK: &[&str] = &["subscriber", "inbox", "outbox", "table", "projection"];
 
 /// One reason why a member is not healthy.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaFinding))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaFinding)]
 pub struct NodeFinding {
     /// The member that reports it.
     pub node: String,
@@ -33,7 +32,7 @@ pub struct NodeFinding {
     /// True if the member is not ready because of it.
     pub blocking: bool,
     /// The problem and its remedy in English. It may quote data, so a viewer does not get it.
-    #[schema(required = false)]
+    #[cfg_attr(feature = "schemas", schema(required = false))]
     pub message: String,
 }
 

@@ -5,7 +5,6 @@ use std::cmp::Reverse;
 use catga_core::sorted::{VecMap, sort_by, sort_by_key};
 use catga_runtime::{ClusterStatus, Node, SubscriberState};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::ServerFacts;
 use crate::answers::clip;
@@ -17,16 +16,16 @@ pub(crate) const SAGA_STATES: [&str; 5] = ["stuck", "paused", "compensating", "r
 const VERSION_BYTES_MAX: usize = 100;
 
 /// What a member says about itself.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaNodeReport))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaNodeReport)]
 pub struct NodeReport {
     /// `leader`, `follower`, `learner`, `candidate`, `draining` or `no-quorum`.
     pub state: String,
     /// True if it accepts commands and queries.
     pub is_ready: bool,
     /// The leader that it knows.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub leader: Option<String>,
     /// The latest term that it knows.
     pub term: u64,
@@ -41,42 +40,42 @@ pub struct NodeReport {
     /// When its server started, in milliseconds since 1970.
     pub started_ms: u64,
     /// The free space for its data directory, if it has one.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub disk_free_bytes: Option<u64>,
     /// How long its certificate for peers is still valid, if it has one.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub certificate_expires_in_s: Option<u64>,
     /// True if its server can make backups.
     pub has_backup_directory: bool,
     /// When it made its last backup, if it remembers one.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub last_backup_ms: Option<u64>,
     /// The readers of events that run on it, with those that need an operator first.
     pub readers: Vec<Reader>,
     /// The other systems and applications that it calls.
     pub systems: Vec<System>,
     /// The open jobs of the cluster, if this node counts them.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub jobs: Option<Jobs>,
     /// The number of findings and other items that did not fit into its answer.
     pub omitted: usize,
 }
 
 /// A build of the program.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = CatgaBuild)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaBuild))]
 pub struct Build {
     /// The version that the program gives its routes.
     pub version: String,
     /// The hash of the executable, if it can be read.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub hash: Option<String>,
 }
 
 /// A reader of events on one node.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaReader))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaReader)]
 pub struct Reader {
     /// Its name.
     pub name: String,
@@ -93,9 +92,9 @@ pub struct Reader {
 }
 
 /// Another system that a node calls.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaSystem))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaSystem)]
 pub struct System {
     /// Its name.
     pub name: String,
@@ -106,9 +105,9 @@ pub struct System {
 }
 
 /// The open jobs of a cluster, as they were last counted.
-#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaJobs))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaJobs)]
 pub struct Jobs {
     /// The open sagas.
     pub sagas: Vec<SagaCount>,
@@ -119,8 +118,8 @@ pub struct Jobs {
 }
 
 /// The open sagas of one command in one state.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
-#[schema(as = CatgaOpenSagas)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaOpenSagas))]
 pub struct SagaCount {
     /// The command that began them.
     pub command: String,

@@ -7,7 +7,6 @@ use catga_runtime::Inventory;
 use futures_util::future::join4;
 use serde::Serialize;
 use serde_json::{Value, json};
-use utoipa::ToSchema;
 
 use super::{HotStreams, LastProfile};
 use crate::{ClusterSeries, Metric, MissingNode, Monitor, SeriesQuery, Split};
@@ -34,8 +33,8 @@ const LAG_MINUTES: usize = 5;
 const LAG_GROWTH_MIN: f32 = 100.0;
 
 /// What slows the cluster down. A healthy cluster has no advice.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaAdviceList)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaAdviceList))]
 pub struct AdviceList {
     advice: Vec<Advice>,
     /// The commands of the last minute. Advice needs 100.
@@ -43,13 +42,13 @@ pub struct AdviceList {
     missing: Vec<MissingNode>,
 }
 
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaAdvice)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaAdvice))]
 struct Advice {
     /// `slow-disk`, `slow-network`, `hot-stream`, `blocking-code`, `slow-view` or `growing-lag`.
     code: &'static str,
     /// The names and the numbers of the message.
-    #[schema(value_type = BTreeMap<String, Value>)]
+    #[cfg_attr(feature = "schemas", schema(value_type = BTreeMap<String, Value>))]
     parameters: Value,
     /// The advice in English.
     message: String,

@@ -4,7 +4,6 @@ use catga_core::sorted::{VecMap, sort_by};
 use catga_host::BoxFuture;
 use catga_runtime::{Contended, Performance, Question};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::{WAIT, millis};
 use crate::answers::answered;
@@ -15,17 +14,17 @@ const HOT_STREAMS: Question = Question { name: "hot-streams", bytes_max: 256 << 
 const LISTED_MAX: usize = 32;
 
 /// The streams and tags with the most conflicts and waiting in the last minute, hottest first.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaHotStreams)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaHotStreams))]
 pub struct HotStreams {
     pub(super) items: Vec<HotStream>,
     #[serde(flatten)]
     pub(super) totals: Totals,
 }
 
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaHotTotals))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaHotTotals)]
 pub(super) struct Totals {
     /// The time that the counts cover.
     seconds: f64,
@@ -34,20 +33,20 @@ pub(super) struct Totals {
     missing: Vec<MissingNode>,
 }
 
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
-#[schema(as = CatgaHotStream)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaHotStream))]
 pub(super) struct HotStream {
     /// The stream or the tag. A viewer does not get it.
-    #[schema(required = false)]
+    #[cfg_attr(feature = "schemas", schema(required = false))]
     pub(super) name: String,
     #[serde(flatten)]
     pub(super) heat: Heat,
 }
 
 /// All that a viewer gets of a stream.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaStreamHeat))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaStreamHeat)]
 pub(super) struct Heat {
     /// The category of the stream; null for a tag.
     pub(super) category: Option<String>,

@@ -7,7 +7,6 @@ use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 use catga_runtime::{Performance, Question};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::{WAIT, millis};
 use crate::answers::answered;
@@ -20,17 +19,17 @@ const PROFILE: Question = Question { name: "profile", bytes_max: 256 << 10, wait
 const FRAMES_MAX: usize = 500;
 
 /// The running or the last profile. It has only the names that the program declares, so viewers get all of it.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = CatgaLastProfile)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaLastProfile))]
 pub struct LastProfile {
     /// Null if no node has recorded one since its start.
     pub(super) profile: Option<Profile>,
     missing: Vec<MissingNode>,
 }
 
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaProfile))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaProfile)]
 pub(super) struct Profile {
     /// The time since its start.
     pub(super) age_ms: f64,
@@ -44,9 +43,9 @@ pub(super) struct Profile {
 }
 
 /// What one handler, subscriber, saga or fold did on one node.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaProfileFrame))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaProfileFrame)]
 pub(super) struct Frame {
     node: String,
     /// `command`, `query`, `saga`, `subscriber`, `outbox`, `projection` or `table`.

@@ -3,7 +3,6 @@
 use catga_core::sorted::sort_by_key;
 use catga_runtime::{NotedCommand, NotedCommands, Performance, Question};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::{WAIT, millis};
 use crate::answers::answered;
@@ -12,9 +11,9 @@ use crate::{MissingNode, Monitor};
 const SLOW: Question = Question { name: "slow", bytes_max: 1 << 20, wait: WAIT };
 
 /// The last slow and the last failed commands, newest first. A command is listed by the node that it was sent to.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaSlowCommands))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaSlowCommands)]
 pub struct SlowCommands {
     slow: Vec<Command>,
     /// Those that ended in a fault. A rejection is no fault.
@@ -23,9 +22,9 @@ pub struct SlowCommands {
     totals: Totals,
 }
 
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaSlowTotals))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaSlowTotals)]
 struct Totals {
     /// The time from which a command is slow on the asked node.
     threshold_ms: f64,
@@ -36,9 +35,9 @@ struct Totals {
     missing: Vec<MissingNode>,
 }
 
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaSlowCommand))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaSlowCommand)]
 struct Command {
     #[serde(flatten)]
     summary: Summary,
@@ -55,9 +54,9 @@ struct Command {
 }
 
 /// All that a viewer gets of a command.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaSlowSummary))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaSlowSummary)]
 struct Summary {
     node: String,
     message: String,
@@ -74,8 +73,8 @@ struct Summary {
     forwarded_to: Option<String>,
 }
 
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
-#[schema(as = CatgaSlowStage)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaSlowStage))]
 struct Stage {
     name: String,
     ms: f64,

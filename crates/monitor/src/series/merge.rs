@@ -6,7 +6,6 @@ use catga_core::NodeName;
 use catga_core::sorted::VecMap;
 use catga_runtime::Unanswered;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::metric::{Key, Metric};
 use super::store::Store;
@@ -30,9 +29,9 @@ pub(crate) struct NodeSeries {
 }
 
 /// The series of a cluster. They contain only numbers and the names that the program declares, so viewers get them too.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaSeries))]
 #[serde(rename_all = "camelCase")]
-#[schema(as = CatgaSeries)]
 pub struct ClusterSeries {
     /// The beginning of the first point, in milliseconds since 1970.
     pub start_ms: u64,
@@ -51,16 +50,16 @@ pub struct ClusterSeries {
 }
 
 /// One series.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-#[schema(as = CatgaSeriesLine)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaSeriesLine))]
 pub struct SeriesLine {
     /// What it measures.
     pub metric: Metric,
     /// The message, reader, node or system; null for the sum of all.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub subject: Option<String>,
     /// The bucket, stage or state; null for the sum of all.
-    #[schema(required)]
+    #[cfg_attr(feature = "schemas", schema(required))]
     pub part: Option<String>,
     /// The value of each point; null if it is not known.
     pub values: Vec<Option<f32>>,

@@ -1,12 +1,9 @@
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 /// What a series measures. A count is the increase within a point, and a level is the highest value in it.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaMetric))]
 #[serde(rename_all = "kebab-case")]
-#[schema(as = CatgaMetric)]
 pub enum Metric {
     /// The answered commands of each message.
     Commands,

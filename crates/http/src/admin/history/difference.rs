@@ -1,13 +1,12 @@
 use serde::Serialize;
 use serde_json::Value;
-use utoipa::ToSchema;
 
 /// A value that differs between two states.
-#[derive(Debug, PartialEq, Serialize, ToSchema)]
-#[schema(as = HistoryStateChange)]
+#[derive(Debug, PartialEq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = HistoryStateChange))]
 pub(super) struct Change {
     /// The path of the value, as a JSON pointer (RFC 6901); empty for the whole state.
-    #[schema(example = "/items/0/quantity")]
+    #[cfg_attr(test, schema(example = "/items/0/quantity"))]
     pub(super) path: String,
     /// The old value; absent if it was added.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -4,16 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::HeaderMap;
-use axum::response::Response;
 use catga_core::{Fault, FaultCode, RecordedEvent};
 use catga_host::timeout;
 use catga_runtime::{Events, HistoryCursor, LiveEvents, Node};
 use futures_util::stream::unfold;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{AdminState, Rejection, parameters, views};
+use super::{Rejection, parameters, views};
 use crate::Caller;
+use crate::admin::request::{AdminRequest, Answer};
 use crate::base::drain::DrainState;
 use crate::base::invalid::Invalid;
 use crate::response::sse;
@@ -28,18 +27,14 @@ const LOOK: Duration = Duration::from_secs(1);
 const SILENT_LOOKS: u32 = 15;
 
 /// Streams the recorded events, and then new events as they are recorded.
-pub(super) fn respond(
-    state: &AdminState,
-    mut events: Events,
-    headers: &HeaderMap,
-    caller: Option<Caller>,
-) -> Result<Response, Rejection> {
+pub(super) fn respond(request: &AdminRequest, mut events: Events) -> Answer {
+    let state = &request.state;
     let Ok(permit) = Arc::clone(&state.history.live_readers).try_acquire_owned() else {
         let message =
             format!("{READERS_MAX} live readers are connected to this node; try another one");
         return Err(Fault::new(FaultCode::Overloaded, message).into());
     };
-    if let Some(last) = headers.get(sse::LAST_EVENT_ID) {
+    if let Some(last) = request.head.headers.get(sse::LAST_EVENT_ID) {
         let last = parameters::cursor(last.to_str().unwrap_or("?"));
         let last =
             last.map_err(|why| Rejection::Invalid(vec![Invalid::header("Last-Event-ID", why)]))?;
@@ -49,9 +44,9 @@ pub(super) fn respond(
     events.check_places()?;
     let reader = LiveHistory {
         events: events.live(),
-        node: state.node.clone(),
+        node: request.node.clone(),
         drain: state.history.drain.clone(),
-        caller,
+        caller: Caller::of(&request.head),
         _permit: permit,
     };
     let next = async |mut reader: Box<LiveHistory>| {

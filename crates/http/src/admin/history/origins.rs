@@ -7,7 +7,6 @@ use catga_monitor::ScanBudget;
 use catga_runtime::{At, Node, StateError, Trails};
 use serde::Serialize;
 use serde_json::Value;
-use utoipa::ToSchema;
 
 use super::aggregates::state_json;
 use super::difference::changes;
@@ -16,8 +15,8 @@ use super::difference::changes;
 const WINDOWS: [u64; 2] = [32, 1000];
 
 /// The versions that last set the fields of a state.
-#[derive(Debug, Default, Serialize, ToSchema)]
-#[schema(as = CatgaStateOrigins)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaStateOrigins))]
 pub(super) struct Origins {
     /// By JSON pointer. A field that is not listed has the version of its closest listed parent.
     fields: BTreeMap<String, u64>,

@@ -77,6 +77,14 @@ impl Parameters {
         parsed.map_err(|why| self.invalid.push(Invalid::field(name, why))).ok()
     }
 
+    /// A number from 1 to `most`.
+    pub(in crate::admin) fn up_to(&mut self, name: &'static str, most: u64) -> Option<u64> {
+        self.one(name, |text| {
+            let number = text.trim().parse().ok().filter(|number| (1..=most).contains(number));
+            number.ok_or_else(|| format!("expected a number from 1 to {most}, got `{text}`"))
+        })
+    }
+
     /// As [`text`](Self::text), for a parameter whose value may be empty.
     pub(in crate::admin) fn text_or_empty(&mut self, name: &'static str) -> Option<String> {
         self.text(name)

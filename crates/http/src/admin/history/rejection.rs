@@ -5,7 +5,7 @@ use catga_runtime::StateError;
 use crate::base::invalid::Invalid;
 use crate::response::problem::Problem;
 
-/// Why a history request failed.
+/// Why the request of an operator failed.
 #[derive(Debug)]
 pub(in crate::admin) enum Rejection {
     Invalid(Vec<Invalid>),

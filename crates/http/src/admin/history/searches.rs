@@ -2,37 +2,35 @@
 
 use std::time::Duration;
 
-use axum::Json;
-use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use axum::http::request::Parts;
-use axum::response::{IntoResponse, Response};
 use catga_core::{Offset, Position};
 use catga_host::timeout;
-use catga_monitor::{CauseTree, FoundIds, RecentStreams, WrongPosition, find_id, recent_streams};
+use catga_monitor::{WrongPosition, find_id, recent_streams};
 use catga_runtime::Trails;
 
 use super::parameters::{self, Parameters};
-use super::{AdminState, EVENTS, Rejection, param};
-use crate::base::handler::{Handler, handler};
-use crate::openapi::document::{BuiltIn, ParamType};
+use super::{EVENTS, Rejection};
+use crate::admin::request::{AdminRequest, AdminRoute, Answer, found};
+use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::response::problem::Problem;
-use crate::schema::json::named;
+use crate::schema::built_in::named;
 
 /// How long a node waits for a position that it has not applied. A link may come from a node that is ahead.
 const LAG_WAIT: Duration = Duration::from_millis(500);
 
-pub(super) fn routes() -> [(BuiltIn, Handler<AdminState>); 3] {
-    [(STREAMS, handler(streams)), (CAUSES, handler(causes)), (FIND, handler(find))]
-}
+pub(in crate::admin) const ROUTES: &[AdminRoute] = &[
+    (STREAMS, |it| Box::pin(streams(it))),
+    (CAUSES, |it| Box::pin(causes(it))),
+    (FIND, |it| Box::pin(find(it))),
+];
 
 const STREAMS: BuiltIn = BuiltIn {
     path: "/cluster/history/streams",
     name: "CatgaRecentStreams",
     summary: "Lists the 100 streams that changed last",
-    query: &[param("category", ParamType::Text, "Streams of this category, such as `order`")],
+    query: &[QueryParam::text("category", "Streams of this category, such as `order`")],
     answer: "The streams, the newest first",
-    reply: Some(named::<RecentStreams>),
+    reply: Reply::Named(named!(catga_monitor::RecentStreams, "CatgaRecentStreams")),
     ..EVENTS
 };
 
@@ -41,9 +39,9 @@ const CAUSES: BuiltIn = BuiltIn {
     name: "CatgaCauses",
     summary: "Reads the tree of causes to which an effect belongs",
     params: &[("position", "The position of any effect of the tree")],
-    query: &[param("after", ParamType::Text, "The `next` of the former page")],
+    query: &[QueryParam::text("after", "The `next` of the former page")],
     answer: "Up to 500 effects of the tree",
-    reply: Some(named::<CauseTree>),
+    reply: Reply::Named(named!(catga_monitor::CauseTree, "CatgaCauseTree")),
     ..EVENTS
 };
 
@@ -51,66 +49,52 @@ const FIND: BuiltIn = BuiltIn {
     path: "/cluster/history/find",
     name: "CatgaFindId",
     summary: "Finds what an id stands for",
-    query: &[param(
+    query: &[QueryParam::text(
         "id",
-        ParamType::Text,
         "Required: a stream, the key of a stream or a saga, a position, a message id or a correlation id",
     )],
     answer: "All that has this id",
-    reply: Some(named::<FoundIds>),
+    reply: Reply::Named(named!(catga_monitor::FoundIds, "CatgaFoundIds")),
     ..EVENTS
 };
 
-async fn streams(State(state): State<AdminState>, request: Parts) -> Response {
-    let read = async {
-        let (mut parameters, node) = (Parameters::of(&request), state.node.clone());
-        let category = parameters.text("category");
-        parameters.finish()?;
-        let scan =
-            move |budget| async move { recent_streams(&node, category.as_deref(), &budget).await };
-        Ok(Json(state.scans.run(scan).await??).into_response())
-    };
-    state.respond(read.await, &request)
+async fn streams(request: &mut AdminRequest) -> Answer {
+    let (mut parameters, node) = (Parameters::of(&request.head), request.node.clone());
+    let category = parameters.text("category");
+    parameters.finish()?;
+    let scan =
+        move |budget| async move { recent_streams(&node, category.as_deref(), &budget).await };
+    found(&request.state.scans.run(scan).await??)
 }
 
-async fn find(State(state): State<AdminState>, request: Parts) -> Response {
-    let read = async {
-        let (mut parameters, node) = (Parameters::untrimmed(&request), state.node.clone());
-        let id = parameters.text("id");
-        parameters.finish()?;
-        let id = id.ok_or_else(|| Rejection::invalid("id", "is required"))?;
-        let categories = state.history.aggregates.categories().map(str::to_owned).collect();
-        let scan = move |budget| async move { find_id(&node, &id, categories, &budget).await };
-        Ok(Json(state.scans.run(scan).await??).into_response())
-    };
-    state.respond(read.await, &request)
+async fn find(request: &mut AdminRequest) -> Answer {
+    let (mut parameters, node) = (Parameters::untrimmed(&request.head), request.node.clone());
+    let id = parameters.text("id");
+    parameters.finish()?;
+    let id = id.ok_or_else(|| Rejection::invalid("id", "is required"))?;
+    let categories = request.state.history.aggregates.categories().map(str::to_owned).collect();
+    let scan = move |budget| async move { find_id(&node, &id, categories, &budget).await };
+    found(&request.state.scans.run(scan).await??)
 }
 
-async fn causes(
-    State(state): State<AdminState>,
-    Path(position): Path<String>,
-    request: Parts,
-) -> Response {
-    let read = async {
-        let (mut parameters, node) = (Parameters::of(&request), state.node.clone());
-        let after = parameters.one("after", parameters::cursor);
-        parameters.finish()?;
-        let after = after.map_or(Offset::ZERO, |after| after.position().offset);
-        let position = parameters::cursor(&position);
-        let position = position.map_err(|why| Rejection::invalid("position", why))?.position();
-        if position.incarnation == node.position().incarnation {
-            let applied = Trails(&node).journal().applied();
-            // The tree says if the position is still in the future.
-            let _ = timeout(&**node.host(), LAG_WAIT, applied.reach(position.offset)).await;
-        }
-        let trees = state.history.trees.clone();
-        let scan = move |budget| async move { trees.read(&node, position, after, &budget).await };
-        Ok(match state.scans.run(scan).await?? {
-            Ok(tree) => Json(tree).into_response(),
-            Err(wrong) => problem(position, wrong, state.trace(&request.headers)).into_response(),
-        })
-    };
-    state.respond(read.await, &request)
+async fn causes(request: &mut AdminRequest) -> Answer {
+    let (mut parameters, node) = (Parameters::of(&request.head), request.node.clone());
+    let after = parameters.one("after", parameters::cursor);
+    parameters.finish()?;
+    let after = after.map_or(Offset::ZERO, |after| after.position().offset);
+    let position = parameters::cursor(&request.param("position"));
+    let position = position.map_err(|why| Rejection::invalid("position", why))?.position();
+    if position.incarnation == node.position().incarnation {
+        let applied = Trails(&node).journal().applied();
+        // The tree says if the position is still in the future.
+        let _ = timeout(&**node.host(), LAG_WAIT, applied.reach(position.offset)).await;
+    }
+    let trees = request.state.history.trees.clone();
+    let scan = move |budget| async move { trees.read(&node, position, after, &budget).await };
+    match request.state.scans.run(scan).await?? {
+        Ok(tree) => found(&tree),
+        Err(wrong) => Ok(problem(position, wrong, request.trace).into_response()),
+    }
 }
 
 fn problem(position: Position, wrong: WrongPosition, trace: u128) -> Problem {

@@ -6,6 +6,8 @@ use std::any::type_name;
 use serde::ser::{self, Serialize, Serializer};
 use serde_json::{Error, Map, Number, Value};
 
+use crate::schema::json::object;
+
 /// The items of hashed sets are sorted. Numbers that a [`Value`] cannot hold, and all keys of maps, become strings.
 pub(super) fn to_json<T: Serialize + ?Sized>(value: &T) -> Result<Value, Error> {
     value.serialize(Writer)
@@ -46,7 +48,7 @@ fn number(number: Option<Number>, value: impl ToString) -> Value {
 
 fn within(variant: Option<&str>, value: Value) -> Value {
     match variant {
-        Some(variant) => [(variant, value)].into_iter().collect(),
+        Some(variant) => object! { variant: value },
         None => value,
     }
 }

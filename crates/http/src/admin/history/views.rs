@@ -2,28 +2,27 @@ use catga_core::{RecordedEvent, StreamName, TraceContext};
 use catga_runtime::{Node, payload_json, payload_json_in};
 use serde::Serialize;
 use serde_json::Value;
-use utoipa::ToSchema;
 
 use super::difference::Change;
 use super::origins::Origins;
 
 /// A page of recorded events.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = HistoryPage)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = HistoryPage))]
 #[serde(rename_all = "camelCase")]
 pub(super) struct EventList {
     /// The events.
     pub(super) events: Vec<Event>,
     /// The query string of the next page, relative to the request URL. On the last page, it points to future events.
-    #[schema(example = "?limit=100&after=1a2b-0-ff")]
+    #[cfg_attr(test, schema(example = "?limit=100&after=1a2b-0-ff"))]
     pub(super) next: String,
     /// False if there are no more events yet. If few events match, a page may be empty although more follow.
     pub(super) has_more: bool,
 }
 
 /// The events that one command recorded.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = HistoryEffect)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = HistoryEffect))]
 pub(super) struct Effect {
     /// Their position in the journal.
     pub(super) position: String,
@@ -32,8 +31,8 @@ pub(super) struct Effect {
 }
 
 /// A recorded event. Its payload is decoded without its type: ids and bytes are hexadecimal.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = HistoryEvent)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = HistoryEvent))]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Event {
     /// The position of the command's events in the journal.
@@ -41,12 +40,12 @@ pub(super) struct Event {
     /// The number of this event among them, from 0.
     index: u32,
     /// The stream.
-    #[schema(example = "order/17")]
+    #[cfg_attr(test, schema(example = "order/17"))]
     stream: String,
     /// The version in the stream, from 1.
     version: u64,
     /// The name of the event.
-    #[schema(example = "order.placed")]
+    #[cfg_attr(test, schema(example = "order.placed"))]
     name: String,
     /// The version of its schema.
     schema: u32,
@@ -105,11 +104,11 @@ impl Event {
 }
 
 /// A state that an aggregate had.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = HistoryState)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = HistoryState))]
 pub(super) struct PastState {
     /// The stream of the aggregate.
-    #[schema(example = "order/17")]
+    #[cfg_attr(test, schema(example = "order/17"))]
     stream: String,
     /// The last event in the state.
     #[serde(flatten)]
@@ -129,8 +128,8 @@ impl PastState {
 }
 
 /// The last event in a state.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = HistoryStateVersion)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = HistoryStateVersion))]
 pub(super) struct StateVersion {
     /// Its version in the stream.
     version: u64,
@@ -148,11 +147,11 @@ impl StateVersion {
 }
 
 /// The differences between two states of an aggregate.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = HistoryStateChanges)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = HistoryStateChanges))]
 pub(super) struct StateChanges {
     /// The stream of the aggregate.
-    #[schema(example = "order/17")]
+    #[cfg_attr(test, schema(example = "order/17"))]
     pub(super) stream: String,
     /// The first state; null before the first event.
     pub(super) from: Option<StateVersion>,

@@ -1,68 +1,52 @@
 //! Lists sagas, and groups them by cause.
 
-use std::collections::BTreeMap;
-
-use axum::extract::State;
-use axum::http::Method;
-use axum::response::Response;
 use catga_core::Fault;
+use catga_core::sorted::VecMap;
 use catga_runtime::{Node, SagaCount, SagaFilter, SagaGroups, SagaState, SagasSeen};
 use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::schemas;
 use crate::Role;
-use crate::admin::AdminState;
 use crate::admin::history::rejection::Rejection;
-use crate::admin::request::{AdminRequest, FROM, LIMIT, page};
-use crate::openapi::document::{BuiltIn, ParamType, QueryParam};
-use crate::schema::json::named_object;
+use crate::admin::request::{AdminRequest, Answer, FROM, LIMIT, found, page};
+use crate::openapi::document::{BuiltIn, QueryParam, Reply};
+use crate::schema::built_in::named;
 
-const STATE: QueryParam = QueryParam {
-    name: "state",
-    kind: ParamType::Text,
-    description: "`running`, `waiting`, `paused`, `compensating`, `stuck` or `ended`",
-};
+const STATE: QueryParam =
+    QueryParam::text("state", "`running`, `waiting`, `paused`, `compensating`, `stuck` or `ended`");
 
-const COMMAND: QueryParam =
-    QueryParam { name: "command", kind: ParamType::Text, description: "The name of their command" };
+const COMMAND: QueryParam = QueryParam::text("command", "The name of their command");
 
-const KEY: QueryParam =
-    QueryParam { name: "key", kind: ParamType::Text, description: "The beginning of their keys" };
+const KEY: QueryParam = QueryParam::text("key", "The beginning of their keys");
 
-const CAUSE: QueryParam =
-    QueryParam { name: "cause", kind: ParamType::Text, description: "The `id` of their group" };
+const CAUSE: QueryParam = QueryParam::text("cause", "The `id` of their group");
 
-const SEEN: QueryParam = QueryParam {
-    name: "seen",
-    kind: ParamType::Text,
-    description: "The `seen` of their group. Leaves out the sagas that have joined it or moved on since",
-};
+const SEEN: QueryParam = QueryParam::text(
+    "seen",
+    "The `seen` of their group. Leaves out the sagas that have joined it or moved on since",
+);
 
-const GROUP: QueryParam = QueryParam {
-    name: "group",
-    kind: ParamType::Text,
-    description: "`cause` counts the open sagas, and groups the blocked and failing ones",
-};
+const GROUP: QueryParam = QueryParam::text(
+    "group",
+    "`cause` counts the open sagas, and groups the blocked and failing ones",
+);
 
 pub(super) const OPERATION: BuiltIn = BuiltIn {
-    method: Method::GET,
     path: "/cluster/sagas",
     name: "ListSagas",
     summary: "Lists sagas, by default those that have not ended",
     role: Some(Role::Viewer),
     query: &[STATE, COMMAND, KEY, CAUSE, SEEN, GROUP, FROM, LIMIT],
     answer: "A page, or with `group` the groups. A viewer always gets counts",
-    reply: Some(named_object::<schemas::Found>),
+    reply: Reply::NamedObject(named!(super::schemas::Found, "CatgaSagas")),
     ..BuiltIn::FOR_OPERATORS
 };
 
 /// The open sagas as a viewer sees them.
-#[derive(Serialize, ToSchema)]
-#[schema(as = CatgaSagaCounts)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSagaCounts))]
 pub(super) struct Counts {
     /// By command and state.
-    #[schema(value_type = Vec<schemas::Count>)]
+    #[cfg_attr(test, schema(value_type = Vec<super::schemas::Count>))]
     counts: Vec<CountOfState>,
     /// The blocked and the failing sagas, by command, state and code.
     groups: Vec<CountOfCode>,
@@ -78,20 +62,20 @@ struct CountOfState {
 }
 
 /// The sagas of a command that are blocked or failing with the same code.
-#[derive(Serialize, ToSchema)]
-#[schema(as = CatgaSagaCodeCount)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSagaCodeCount))]
 struct CountOfCode {
     command: String,
     /// `paused`, `stuck` or `failing`.
     state: &'static str,
-    #[schema(required)]
+    #[cfg_attr(test, schema(required))]
     code: Option<String>,
     count: u64,
 }
 
 impl From<SagaGroups> for Counts {
     fn from(all: SagaGroups) -> Self {
-        let mut by_code = BTreeMap::<_, u64>::new();
+        let mut by_code = VecMap::<_, u64>::new();
         for group in all.groups {
             *by_code.entry((group.command, group.state, group.code)).or_default() += group.count;
         }
@@ -106,52 +90,50 @@ impl From<SagaGroups> for Counts {
     }
 }
 
-pub(super) async fn list(State(state): State<AdminState>, mut request: AdminRequest) -> Response {
+pub(super) async fn list(request: &mut AdminRequest) -> Answer {
     let mut filter = SagaFilter::default();
     filter.state = request.query.one(STATE.name, parse_state);
     filter.command = request.query.text(COMMAND.name).map(|name| name.trim().to_owned());
     let is_grouped = request.query.one(GROUP.name, parse_group).is_some() || request.is_viewer();
     if is_grouped && filter.state == Some(SagaState::Ended) {
-        return request.reject(Rejection::invalid(STATE.name, "only open sagas are grouped"));
+        return Err(Rejection::invalid(STATE.name, "only open sagas are grouped"));
     }
     if request.is_viewer() {
         // A viewer cannot filter by key, since a count would tell whether the key exists.
-        return request.found(async { groups(&state, filter).await.map(Counts::from) }).await;
+        return found(&Counts::from(groups(request, filter).await?));
     }
     filter.key = request.query.text(KEY.name).unwrap_or_default();
     if is_grouped {
-        return request.found(groups(&state, filter)).await;
+        return found(&groups(request, filter).await?);
     }
     filter.cause = request.query.text(CAUSE.name).map(|id| id.trim().to_owned());
     filter.seen = request.query.one(SEEN.name, parse_seen);
     let (from, limit) = page(&mut request.query);
-    let found = async {
-        let node = caught_up(&state).await?;
-        // Earlier clients expect that a page of the open sagas of a state is full unless it is the last.
-        if filter.state != Some(SagaState::Ended)
-            && (filter.command.is_none() && filter.key.is_empty() && filter.cause.is_none())
-        {
-            return node.sagas().find(&filter, &from, limit, &|| false).await;
-        }
-        let scan = state.scans.run(move |budget| async move {
-            node.sagas().find(&filter, &from, limit, &|| budget.is_spent()).await
-        });
-        scan.await?
-    };
-    request.found(found).await
+    let node = caught_up(request).await?;
+    // Earlier clients expect that a page of the open sagas of a state is full unless it is the last.
+    if filter.state != Some(SagaState::Ended)
+        && (filter.command.is_none() && filter.key.is_empty() && filter.cause.is_none())
+    {
+        return found(&node.sagas().find(&filter, &from, limit, &|| false).await?);
+    }
+    let scan = request.state.scans.run(move |budget| async move {
+        node.sagas().find(&filter, &from, limit, &|| budget.is_spent()).await
+    });
+    found(&scan.await??)
 }
 
-async fn groups(state: &AdminState, filter: SagaFilter) -> Result<SagaGroups, Fault> {
-    let node = caught_up(state).await?;
-    let scan = state.scans.run(move |budget| async move {
+async fn groups(request: &AdminRequest, filter: SagaFilter) -> Result<SagaGroups, Rejection> {
+    let node = caught_up(request).await?;
+    let scan = request.state.scans.run(move |budget| async move {
         node.sagas().groups(&filter, &|| budget.is_spent()).await
     });
-    scan.await?
+    Ok(scan.await??)
 }
 
 /// Waits for the leader here, so that this wait does not occupy the thread of the scans.
-async fn caught_up(state: &AdminState) -> Result<Node, Fault> {
-    state.node.sagas().catch_up().await.map(|()| state.node.clone())
+async fn caught_up(request: &AdminRequest) -> Result<Node, Rejection> {
+    request.checked()?.node.sagas().catch_up().await?;
+    Ok(request.node.clone())
 }
 
 fn parse_state(text: &str) -> Result<SagaState, String> {

@@ -81,7 +81,7 @@ impl Caller {
         guard.recheck(principal, &self.request).await.is_some()
     }
 
-    async fn extract(request: &Parts) -> Option<Self> {
+    pub(crate) async fn extract(request: &Parts) -> Option<Self> {
         let Some(CallerWanted(wanted)) = request.extensions.get() else { return Self::of(request) };
         // The guard drops this future, and responds itself.
         wanted.notify_one();

@@ -1,7 +1,5 @@
 use axum::http::Method;
 use serde_json::{Value, json};
-use utoipa::openapi::RefOr;
-use utoipa::openapi::schema::Schema;
 
 use super::parameters::{self, in_query, text, trace_context};
 use super::responses::response;
@@ -9,7 +7,8 @@ use super::security::Security;
 use super::{CLUSTER_TAG, Document};
 use crate::Role;
 use crate::auth::access::Audience;
-use crate::schema::json::Schemas;
+use crate::schema::built_in::Named;
+use crate::schema::json::object;
 
 /// The OpenAPI description of a route that is not a message.
 pub(crate) struct BuiltIn {
@@ -29,18 +28,28 @@ pub(crate) struct BuiltIn {
     /// The status of a successful response.
     pub(crate) status: &'static str,
     pub(crate) answer: &'static str,
-    /// The schema of the response's body, if it has one.
-    pub(crate) reply: Option<fn(&mut Schemas) -> RefOr<Schema>>,
+    pub(crate) reply: Reply,
+}
+
+/// The body of a successful response.
+#[derive(Clone, Copy)]
+pub(crate) enum Reply {
+    Empty,
+    /// Any object.
+    Object,
+    Named(Named),
+    /// Earlier releases have described it as any object, so its schema still says that it is one.
+    NamedObject(Named),
 }
 
 /// A parameter in the query string.
 pub(crate) struct QueryParam {
     pub(crate) name: &'static str,
-    pub(crate) kind: ParamType,
+    kind: ParamType,
     pub(crate) description: &'static str,
 }
 
-pub(crate) enum ParamType {
+enum ParamType {
     Text,
     Flag,
     /// A whole number from 0 on.
@@ -49,19 +58,37 @@ pub(crate) enum ParamType {
     UpTo(u64),
 }
 
+impl QueryParam {
+    pub(crate) const fn text(name: &'static str, description: &'static str) -> Self {
+        Self { name, kind: ParamType::Text, description }
+    }
+
+    pub(crate) const fn flag(name: &'static str, description: &'static str) -> Self {
+        Self { name, kind: ParamType::Flag, description }
+    }
+
+    pub(crate) const fn count(name: &'static str, description: &'static str) -> Self {
+        Self { name, kind: ParamType::Count, description }
+    }
+
+    pub(crate) const fn up_to(name: &'static str, most: u64, description: &'static str) -> Self {
+        Self { name, kind: ParamType::UpTo(most), description }
+    }
+}
+
 impl ParamType {
     fn schema(&self) -> Value {
         match self {
             Self::Text => text(),
-            Self::Flag => json!({ "type": "boolean" }),
-            Self::Count => json!({ "type": "integer", "minimum": 0 }),
-            Self::UpTo(most) => json!({ "type": "integer", "minimum": 1, "maximum": most }),
+            Self::Flag => object! { "type": "boolean" },
+            Self::Count => object! { "type": "integer", "minimum": 0 },
+            Self::UpTo(most) => object! { "type": "integer", "minimum": 1, "maximum": most },
         }
     }
 }
 
 impl BuiltIn {
-    /// The defaults of a route for operators. Each route sets its method, its texts and its role.
+    /// The defaults of a route for operators. Each route sets its texts, and its role if it admits passes.
     pub(crate) const FOR_OPERATORS: Self = Self {
         method: Method::GET,
         path: "",
@@ -74,7 +101,7 @@ impl BuiltIn {
         takes_body: false,
         status: "200",
         answer: "",
-        reply: None,
+        reply: Reply::Empty,
     };
 
     pub(super) fn add_to(&self, document: &mut Document<'_>) {
@@ -94,18 +121,26 @@ impl BuiltIn {
         security.extend(self.role.map(Security::pass));
         let can_fail = self.for_operators || !security.is_empty();
         let mut responses = if can_fail { document.other_problems() } else { json!({}) };
-        let reply = self.reply.map(|reply| document.components.built_in(reply));
+        let reply = match self.reply {
+            Reply::Empty => None,
+            Reply::Object => Some(object! { "type": "object" }),
+            Reply::Named(named) => Some(document.components.built_in(named)),
+            Reply::NamedObject(named) => {
+                Some(object! { "type": "object", "allOf": [document.components.built_in(named)] })
+            }
+        };
         responses[self.status] = response(self.answer, reply);
-        let object = json!({ "application/json": { "schema": { "type": "object" } } });
-        let described = json!({
+        let media = object! { "schema": object! { "type": "object" } };
+        let content = object! { "application/json": media };
+        let described = object! {
             "operationId": self.name,
             "tags": [CLUSTER_TAG],
             "summary": self.summary,
             "parameters": parameters,
-            "requestBody": self.takes_body.then(|| json!({ "required": true, "content": object })),
+            "requestBody": self.takes_body.then(|| object! { "required": true, "content": content }),
             "responses": responses,
             "security": security,
-        });
+        };
         document.add(&self.method, self.path, described);
     }
 }

@@ -2,7 +2,6 @@
 
 use axum::http::Method;
 use catga_core::KeyKind;
-use serde_json::json;
 use utoipa::PartialSchema;
 
 use super::Document;
@@ -14,7 +13,7 @@ use crate::auth::access::Policy;
 use crate::openapi::operation::Operation;
 use crate::response::event_json::EventJson;
 use crate::response::page::{LIMIT, LIMIT_MAX};
-use crate::schema::json::to_json;
+use crate::schema::json::{object, to_json};
 
 pub(crate) struct EventsDescription<'a> {
     pub(crate) path: &'a str,
@@ -29,11 +28,11 @@ pub(crate) struct EventsDescription<'a> {
 pub(super) fn add(document: &mut Document<'_>, events: &EventsDescription<'_>) {
     let EventsDescription { path, category, policy, query, .. } = *events;
     let mut parameters = parameters::of_path(path, |name| match (events.kind_of)(name) {
-        KeyKind::Integer => json!({ "type": "integer", "format": "int64" }),
-        KeyKind::Uuid => json!({ "type": "string", "format": "uuid" }),
+        KeyKind::Integer => object! { "type": "integer", "format": "int64" },
+        KeyKind::Uuid => object! { "type": "string", "format": "uuid" },
         KeyKind::Text | KeyKind::Unknown => text(),
     });
-    let limit = json!({ "type": "integer", "minimum": 1, "maximum": LIMIT_MAX, "default": LIMIT });
+    let limit = object! { "type": "integer", "minimum": 1, "maximum": LIMIT_MAX, "default": LIMIT };
     parameters.extend([
         in_query("after", "The `id` of an event, or the `next` of a page", cursor()),
         in_query("limit", "The most events of a page", limit),
@@ -41,11 +40,12 @@ pub(super) fn add(document: &mut Document<'_>, events: &EventsDescription<'_>) {
         session_token(),
         trace_context(),
     ]);
-    let data = json!({ "type": "object", "properties": { "data": {} }, "required": ["data"] });
-    let items =
-        json!({ "type": "array", "items": { "allOf": [to_json(&EventJson::schema()), data] } });
-    let properties = json!({ "items": items, "next": { "type": ["string", "null"] } });
-    let page = json!({ "type": "object", "properties": properties, "required": ["items"] });
+    let any = object! { "data": object! {} };
+    let data = object! { "type": "object", "properties": any, "required": ["data"] };
+    let item = object! { "allOf": [to_json(&EventJson::schema()), data] };
+    let items = object! { "type": "array", "items": item };
+    let properties = object! { "items": items, "next": object! { "type": ["string", "null"] } };
+    let page = object! { "type": "object", "properties": properties, "required": ["items"] };
     let mut success = response("The events, oldest first", Some(page));
     add_link(&mut success);
     add_stream(&mut success);
@@ -53,14 +53,14 @@ pub(super) fn add(document: &mut Document<'_>, events: &EventsDescription<'_>) {
     let mut responses = document.problems(policy, own, query.and_then(|query| query.rejections));
     responses["200"] = success;
     let id = document.free_id(&format!("Read{}Events", camel_case(category)));
-    let described = json!({
+    let described = object! {
         "operationId": id,
         "tags": [document.title],
         "summary": format!("Reads the events of one stream of `{category}`"),
         "parameters": parameters,
         "responses": responses,
         "security": document.security.required(policy.audience(), &policy.grants),
-    });
+    };
     document.add(&Method::GET, path, described);
 }
 

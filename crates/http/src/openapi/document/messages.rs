@@ -3,15 +3,14 @@
 use axum::http::Method;
 use serde_json::{Value, json};
 
-use super::Document;
 use super::parameters::{self, in_header, in_query, prefer, session_token, text, trace_context};
 use super::responses::{add_header, add_link, add_stream, response};
+use super::{Document, SAGA_ACCEPTED};
 use crate::auth::access::Audience;
 use crate::openapi::components::Added;
 use crate::openapi::operation::{Handler, Operation};
 use crate::request::call_headers::ANONYMOUS_KEY_BYTES_MIN;
-use crate::response::saga_accepted::SagaAccepted;
-use crate::schema::json::{alternatives, list, named};
+use crate::schema::json::{alternatives, list, object};
 use crate::schema::type_schema::{DEPTH_MAX, TypeSchema};
 
 /// Adds `operation`, and the route of its answers at `answer_path`.
@@ -36,7 +35,7 @@ pub(super) fn add(
     parameters.extend(headers(document, operation));
     let responses = responses(document, operation);
     let security = document.security.required(policy.audience(), &policy.grants);
-    let mut described = json!({
+    let mut described = object! {
         "operationId": operation.name,
         "tags": [document.title],
         "summary": operation.summary,
@@ -44,7 +43,7 @@ pub(super) fn add(
         "requestBody": body,
         "responses": responses,
         "security": security,
-    });
+    };
     document.add(method, path, described.clone());
     if let Some(answer_path) = answer_path {
         let id = document.free_id(&format!("{}Answer", operation.name));
@@ -68,7 +67,7 @@ const OF_A_BODY: [u16; 3] = [408, 413, 415];
 const OF_AN_EFFECT: [u16; 3] = [409, 429, 507];
 
 fn answer_parameters() -> Value {
-    let schema = json!({ "type": "string", "minLength": 1 });
+    let schema = object! { "type": "string", "minLength": 1 };
     let mut key = in_query("key", "The key of a saga of the caller", schema);
     key["required"] = json!(true);
     json!([key, prefer("`wait=SECONDS`: how long to wait for the answer"), trace_context()])
@@ -82,7 +81,7 @@ fn query_string(operation: &Operation, added: &Added, given: &[&str]) -> Vec<Val
     let mut parameters = Vec::new();
     for (name, field) in fields {
         let mut parameter =
-            json!({ "name": name, "in": "query", "required": required.contains(name) });
+            object! { "name": name, "in": "query", "required": required.contains(name) };
         let schema = added.part(field.schema.clone());
         match field.shape.is_json() {
             true => parameter["content"]["application/json"]["schema"] = schema,
@@ -109,9 +108,8 @@ fn request_body(
     let schema = of.without(given);
     let is_required = !fields.is_object || needs_a_field(&schema, of, DEPTH_MAX);
     let schema = document.components.name(&name, added.part(schema), of);
-    Some(
-        json!({ "required": is_required, "content": { "application/json": { "schema": schema } } }),
-    )
+    let content = object! { "application/json": object! { "schema": schema } };
+    Some(object! { "required": is_required, "content": content })
 }
 
 fn needs_a_field(schema: &Value, of: &TypeSchema, depth: usize) -> bool {
@@ -136,7 +134,7 @@ fn headers(document: &Document<'_>, operation: &Operation) -> Vec<Value> {
     if operation.is_command {
         headers.push(idempotency_key(document, operation));
     } else {
-        let levels = json!({ "type": "string", "enum": ["local", "session", "linearizable"] });
+        let levels = object! { "type": "string", "enum": ["local", "session", "linearizable"] };
         headers.push(in_header("Catga-Read", "How recent the reply must be", levels));
         let description = "The `ETag` of an earlier reply: 304 if the reply is the same";
         headers.push(in_header("If-None-Match", description, text()));
@@ -144,7 +142,7 @@ fn headers(document: &Document<'_>, operation: &Operation) -> Vec<Value> {
     if operation.version_field.is_some() {
         let description = "The `ETag` of a query: 412 if the version is another one";
         headers.push(in_header("If-Match", description, text()));
-        let any = json!({ "type": "string", "enum": ["*"] });
+        let any = object! { "type": "string", "enum": ["*"] };
         headers.push(in_header("If-None-Match", "412 if the subject exists", any));
     }
     if operation.is_live {
@@ -164,7 +162,7 @@ fn idempotency_key(document: &Document<'_>, operation: &Operation) -> Value {
     let is_anonymous =
         document.access.callers.is_some() && operation.policy.audience() == Audience::Anyone;
     let length_min = if is_anonymous { ANONYMOUS_KEY_BYTES_MIN } else { 1 };
-    let schema = json!({ "type": "string", "pattern": format!("^[!-~]{{{length_min},255}}$") });
+    let schema = object! { "type": "string", "pattern": format!("^[!-~]{{{length_min},255}}$") };
     let mut header = in_header("Idempotency-Key", description, schema);
     // It stays listed, since clients that were generated earlier have an argument for it.
     if operation.handler == Handler::Plain {
@@ -221,8 +219,7 @@ fn responses(document: &mut Document<'_>, operation: &Operation) -> Value {
 
 fn accepted(document: &mut Document<'_>) -> Value {
     let description = "The saga goes on, and has not answered within the wait (`Prefer: wait` or `respond-async`)";
-    let mut accepted =
-        response(description, Some(document.components.built_in(named::<SagaAccepted>)));
+    let mut accepted = response(description, Some(document.components.built_in(SAGA_ACCEPTED)));
     add_header(&mut accepted, "Location", "Where the caller gets the answer");
     add_header(&mut accepted, "Retry-After", "The seconds until it should ask");
     accepted

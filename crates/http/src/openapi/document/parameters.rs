@@ -3,22 +3,23 @@
 use serde_json::{Value, json};
 
 use crate::openapi::route_path::path_params;
+use crate::schema::json::object;
 
 /// A position has three hexadecimal numbers of 64, 32 and 64 bits, without leading zeros.
 const POSITION: &str =
     "(0|[1-9a-f][0-9a-f]{0,15})-(0|[1-9a-f][0-9a-f]{0,7})-(0|[1-9a-f][0-9a-f]{0,15})";
 
 pub(super) fn text() -> Value {
-    json!({ "type": "string" })
+    object! { "type": "string" }
 }
 
 pub(super) fn position() -> Value {
-    json!({ "type": "string", "pattern": format!("^{POSITION}$") })
+    object! { "type": "string", "pattern": format!("^{POSITION}$") }
 }
 
 /// A position, or the place of one of its events.
 pub(super) fn cursor() -> Value {
-    json!({ "type": "string", "pattern": format!("^{POSITION}(\\.[0-9]{{1,9}})?$") })
+    object! { "type": "string", "pattern": format!("^{POSITION}(\\.[0-9]{{1,9}})?$") }
 }
 
 /// The parameters of `path`. `schema_of` gives the schema for a name.
@@ -33,7 +34,7 @@ pub(super) fn of_path(path: &str, schema_of: impl Fn(&str) -> Value) -> Vec<Valu
             schema["minLength"] = json!(1);
         }
         let mut parameter =
-            json!({ "name": name, "in": "path", "required": true, "schema": schema });
+            object! { "name": name, "in": "path", "required": true, "schema": schema };
         if path.ends_with(&format!("{{*{name}}}")) {
             parameter["description"] =
                 json!("The rest of the path. It may contain `/`, plain or encoded");
@@ -55,7 +56,7 @@ pub(super) fn in_header(name: &str, description: &str, schema: Value) -> Value {
 
 fn optional(name: &str, place: &str, description: &str, schema: Value) -> Value {
     let mut parameter =
-        json!({ "name": name, "in": place, "required": false, "description": description });
+        object! { "name": name, "in": place, "required": false, "description": description };
     parameter["schema"] = schema;
     parameter
 }

@@ -2,12 +2,13 @@
 
 use catga_core::FaultCode;
 use catga_core::sorted::VecSet;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Document;
 use super::responses::{add_header, response};
 use crate::auth::access::{Audience, Policy};
 use crate::openapi::operation::Rejections;
+use crate::schema::json::object;
 
 /// The codes of the framework that are no [`FaultCode`], with their statuses.
 const ONLY_OVER_HTTP: &[(&str, u16)] = &[
@@ -50,10 +51,10 @@ impl Document<'_> {
 
     /// A handler, or a layer around it, may fail with any fault.
     pub(super) fn other_problems(&self) -> Value {
-        json!({
+        object! {
             "4XX": problem("The request was rejected", self.problem.clone()),
             "5XX": problem("The node cannot serve the request", self.problem.clone()),
-        })
+        }
     }
 
     fn problem_with(&self, status: u16, rejections: Rejections) -> Value {
@@ -67,9 +68,9 @@ impl Document<'_> {
             let codes: Vec<_> = own.iter().copied().chain(faults).collect();
             // A layer of tower may respond with problems of its own.
             let keyword = if self.access.has_layers { "examples" } else { "enum" };
-            let code = json!({ "type": "string", keyword: codes });
-            schema =
-                json!({ "allOf": [schema, { "type": "object", "properties": { "code": code } }] });
+            let code = object! { "type": "string", keyword: codes };
+            let own = object! { "type": "object", "properties": object! { "code": code } };
+            schema = object! { "allOf": [schema, own] };
         }
         let mut response = problem(&description, schema);
         match status {

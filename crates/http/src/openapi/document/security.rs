@@ -1,12 +1,12 @@
 //! The OpenAPI security schemes and requirements.
 
-use utoipa::openapi::security::{
-    ApiKey, ApiKeyValue, Http, HttpAuthScheme, SecurityRequirement, SecurityScheme,
-};
+use serde_json::Value;
+use utoipa::openapi::security::{ApiKey, ApiKeyValue, Http, HttpAuthScheme, SecurityScheme};
 
 use crate::Role;
 use crate::auth::access::{Access, Audience, METRICS_GRANT};
 use crate::auth::passes::PASS_HEADER;
+use crate::schema::json::object;
 
 /// The name of the security scheme of the admin token.
 const OPERATORS: &str = "operators";
@@ -26,35 +26,33 @@ impl<'a> Security<'a> {
     }
 
     /// The credentials that admit `audience`, with the grants as role names (OpenAPI 3.1, 4.8.30).
-    pub(super) fn required(
-        &self,
-        audience: Audience,
-        grants: &[String],
-    ) -> Vec<SecurityRequirement> {
-        let Access { admin_token, operator_grant, .. } = self.access;
-        let callers = |grants: &[String]| -> Vec<_> {
-            let names = self.callers.iter().map(|(name, _)| name);
-            names.map(|name| SecurityRequirement::new(name, grants)).collect()
-        };
-        let operators = admin_token.iter().map(|_| SecurityRequirement::new(OPERATORS, [""; 0]));
-        match (audience, operator_grant) {
-            (Audience::Anyone, _) => Vec::new(),
-            (Audience::Callers, _) => callers(grants),
-            (Audience::CallersAndOperators, _) => operators.chain(callers(&[])).collect(),
-            (Audience::Monitors, grant) => {
-                let grants = [METRICS_GRANT.to_owned()].into_iter().chain(grant.clone());
-                operators.chain(grants.flat_map(|grant| callers(&[grant]))).collect()
-            }
-            (Audience::Operators, None) => operators.collect(),
-            (Audience::Operators, Some(grant)) => {
-                operators.chain(callers(std::slice::from_ref(grant))).collect()
-            }
+    pub(super) fn required(&self, audience: Audience, grants: &[String]) -> Vec<Value> {
+        let (mut all, none): (_, &[String]) = (Vec::new(), &[]);
+        if self.access.admin_token.is_some()
+            && !matches!(audience, Audience::Anyone | Audience::Callers)
+        {
+            all.push(object! { OPERATORS: none });
         }
+        let mut admit_callers = |grants: &[String]| {
+            all.extend(self.callers.iter().map(|(name, _)| object! { name: grants }));
+        };
+        match audience {
+            Audience::Anyone | Audience::Operators => {}
+            Audience::Callers => admit_callers(grants),
+            Audience::CallersAndOperators => admit_callers(none),
+            Audience::Monitors => admit_callers(&[METRICS_GRANT.to_owned()]),
+        }
+        if let (Audience::Monitors | Audience::Operators, Some(grant)) =
+            (audience, &self.access.operator_grant)
+        {
+            admit_callers(std::slice::from_ref(grant));
+        }
+        all
     }
 
     /// A pass with at least this role.
-    pub(super) fn pass(role: Role) -> SecurityRequirement {
-        SecurityRequirement::new(PASSES, [role.as_str()])
+    pub(super) fn pass(role: Role) -> Value {
+        object! { PASSES: [role.as_str()] }
     }
 
     pub(super) fn schemes(self) -> impl Iterator<Item = (String, SecurityScheme)> + use<> {

@@ -102,7 +102,7 @@ impl Endpoint {
         if is_stream {
             let first = format!("{}{}", if is_reset { sse::RESET } else { "" }, reply.event());
             let events = unfold(Some((query, reply.tag)), |state| Box::pin(next_event(state)));
-            return Ok(open.respond(&first, events));
+            return Ok(open.respond(&first, Box::pin(events)));
         }
         if reply.tag.is_known_to(&query.request.headers) {
             let changed = timeout(&**node.host(), wait, Box::pin(query.changed_from(reply.tag)));

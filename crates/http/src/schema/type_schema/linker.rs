@@ -1,6 +1,6 @@
 //! Walks a derived schema beside its type, repairs it, and replaces each name in it by the definition that is meant.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use utoipa::PartialSchema;
 
 use super::fit::{field_step, fit};
@@ -9,7 +9,8 @@ use super::tracer::Tracer;
 use super::{Definition, Usage, bare_name, is_standard, map_keys, reference, repairs};
 use crate::response::page::PAGED;
 use crate::schema::json::{
-    COMPOSITIONS, NAMED, Schemas, has_type, is_option, list_mut, properties, remove, to_json,
+    COMPOSITIONS, NAMED, Schemas, has_type, is_option, list_mut, name_in, object, properties,
+    remove, to_json,
 };
 
 pub(super) struct Linker {
@@ -126,7 +127,7 @@ impl Linker {
         if !is_wrong {
             return false;
         }
-        let description = json!({ "description": schema["description"] });
+        let description = object! { "description": schema["description"] };
         let inner = |(_, inner): &(&String, &Value)| fit(inner, self.probe, path).is_some();
         match &*fields {
             [field] if inner(field) => {
@@ -198,7 +199,7 @@ impl Linker {
             name: name.to_owned(),
             rust,
             derived,
-            schema: json!({}),
+            schema: object! {},
         });
         self.link(&mut schema, place);
         self.definitions[index].schema = schema;
@@ -228,7 +229,7 @@ impl Linker {
         match &*found {
             [] => None,
             [one] => Some((*one).clone()),
-            several => Some(json!({ "anyOf": several })),
+            several => Some(object! { "anyOf": several }),
         }
     }
 
@@ -240,10 +241,10 @@ impl Linker {
         // Another route may describe the argument of this generic type.
         let Some(rust) = self.arguments().find(|it| bare_name(it) == name && !is_standard(it))
         else {
-            return json!({});
+            return object! {};
         };
         let (name, rust) = (name.to_owned(), Some(rust));
-        self.definitions.push(Definition { name, rust, derived: None, schema: json!({}) });
+        self.definitions.push(Definition { name, rust, derived: None, schema: object! {} });
         reference(self.definitions.len() - 1)
     }
 
@@ -283,9 +284,4 @@ fn primitive(name: &str) -> Option<Value> {
         _ => return None,
     };
     Some(to_json(&schema))
-}
-
-/// The name that a derived schema refers to.
-fn name_in(schema: &Value) -> Option<&str> {
-    schema["$ref"].as_str()?.strip_prefix(NAMED)
 }

@@ -1,9 +1,9 @@
 //! The keys of a map are texts in JSON, whatever their type is. `ToSchema` describes them by that type.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::probe::{Form, Probe, Step, with};
-use crate::schema::json::has_type;
+use crate::schema::json::{has_type, object};
 
 /// Allows exactly the numbers that the keys of the map at `path` can be.
 pub(super) fn bound(schema: &mut Value, probe: Probe, path: &[Step]) {
@@ -17,17 +17,17 @@ pub(super) fn bound(schema: &mut Value, probe: Probe, path: &[Step]) {
         true => format!("-?({})|-{}", from_one_to(most), most + 1),
         false => from_one_to(most),
     };
-    schema["propertyNames"] = json!({ "type": "string", "pattern": format!("^(0|{numbers})$") });
+    schema["propertyNames"] = object! { "type": "string", "pattern": format!("^(0|{numbers})$") };
 }
 
 pub(super) fn describe_as_texts(schema: &mut Value) {
     let Some(keys) = schema.get_mut("propertyNames") else { return };
     if has_type(keys, "boolean") {
-        *keys = json!({ "type": "string", "enum": ["false", "true"] });
+        *keys = object! { "type": "string", "enum": ["false", "true"] };
     } else if has_type(keys, "integer") {
-        *keys = json!({ "type": "string", "pattern": "^(0|-?[1-9][0-9]*)$" });
+        *keys = object! { "type": "string", "pattern": "^(0|-?[1-9][0-9]*)$" };
     } else if has_type(keys, "number") {
-        *keys = json!({ "type": "string" });
+        *keys = object! { "type": "string" };
     }
 }
 

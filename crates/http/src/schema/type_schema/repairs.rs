@@ -4,7 +4,9 @@ use serde_json::{Value, json};
 
 use super::Usage;
 use super::probe::Form;
-use crate::schema::json::{alternatives, has_type, list, list_mut, properties, remove, types};
+use crate::schema::json::{
+    alternatives, has_type, list, list_mut, object, properties, remove, types,
+};
 
 const ANNOTATIONS: [&str; 5] = ["description", "title", "default", "readOnly", "writeOnly"];
 
@@ -18,28 +20,28 @@ pub(super) fn add_bounds(schema: &mut Value, form: Form, usage: Usage) {
             // The format bounds the others. Generators for Java fail on a maximum beyond 63 bits.
             match (bits, is_signed) {
                 (..=16, true) => {
-                    json!({ "minimum": -(1 << (bits - 1)), "maximum": (1 << (bits - 1)) - 1 })
+                    object! { "minimum": -(1 << (bits - 1)), "maximum": (1 << (bits - 1)) - 1 }
                 }
-                (32, true) if schema["format"] != "int32" => json!({ "maximum": i32::MAX }),
-                (..=32, false) => json!({ "minimum": 0, "maximum": (1_u64 << bits) - 1 }),
-                (_, false) => json!({ "minimum": 0 }),
+                (32, true) if schema["format"] != "int32" => object! { "maximum": i32::MAX },
+                (..=32, false) => object! { "minimum": 0, "maximum": (1_u64 << bits) - 1 },
+                (_, false) => object! { "minimum": 0 },
                 (_, true) => return,
             }
         }
-        Form::Char if has_type(schema, "string") => json!({ "minLength": 1, "maxLength": 1 }),
+        Form::Char if has_type(schema, "string") => object! { "minLength": 1, "maxLength": 1 },
         Form::Tuple(count) if has_type(schema, "array") => {
-            json!({ "minItems": count, "maxItems": count })
+            object! { "minItems": count, "maxItems": count }
         }
         // The only field is the variant.
         Form::Enum(_) if properties(schema).count() == 1 => {
-            json!({ "additionalProperties": false })
+            object! { "additionalProperties": false }
         }
         Form::Struct(_) if usage == Usage::Body && has_type(schema, "object") => {
             // `value_type = Object` lists no fields.
             if properties(schema).next().is_none() && form != Form::Struct(&[]) {
                 return;
             }
-            json!({ "additionalProperties": false })
+            object! { "additionalProperties": false }
         }
         _ => return,
     };
@@ -55,8 +57,9 @@ pub(super) fn rename_fields(schema: &mut Value, form: Form) {
     let Form::Struct(names) = form else { return };
     let renamed = |name: &str| serde_name(name, names).unwrap_or(name).to_owned();
     if let Some(fields) = schema.get_mut("properties").and_then(Value::as_object_mut) {
-        *fields =
-            std::mem::take(fields).into_iter().map(|(name, it)| (renamed(&name), it)).collect();
+        for (name, field) in std::mem::take(fields) {
+            fields.insert(renamed(&name), field);
+        }
     }
     for name in list_mut(schema, "required") {
         *name = json!(name.as_str().map(renamed));
@@ -77,7 +80,7 @@ pub(super) fn allow_null(schema: &mut Value) {
     }
     match schema["type"].as_str() {
         Some(name) if schema["enum"].is_null() => schema["type"] = json!([name, "null"]),
-        _ => *schema = json!({ "oneOf": [schema.take(), { "type": "null" }] }),
+        _ => *schema = object! { "oneOf": [schema.take(), object! { "type": "null" }] },
     }
 }
 
@@ -114,7 +117,7 @@ fn correct_flattened(schema: &mut Value) {
     for part in list_mut(schema, "allOf") {
         // A flattened `None` has no fields, and is not `null`.
         if let Some(at) = list(part, "oneOf").iter().position(|it| types(it).eq(["null"])) {
-            part["oneOf"][at] = json!({ "type": "object" });
+            part["oneOf"][at] = object! { "type": "object" };
             part["anyOf"] = remove(part, "oneOf").unwrap_or_default();
         }
         // A flattened map has only the fields that no other part has.

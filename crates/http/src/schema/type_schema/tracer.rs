@@ -4,6 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::probe::{Form, Probe, Seen, Step, with};
 use super::{Definition, Usage, bare_name, is_standard, map_keys, reference, repairs};
+use crate::schema::json::object;
 
 /// Ends the tracing of a recursive type without a name.
 const PATH_MAX: usize = 32;
@@ -34,7 +35,7 @@ impl<'a> Tracer<'a> {
     pub(super) fn trace(&mut self, path: &[Step]) -> Value {
         let Some(seen) = self.probe.at(path).filter(|_| path.len() <= PATH_MAX) else {
             self.is_complete = false;
-            return json!({});
+            return object! {};
         };
         let mut schema = self.named(bare_name(seen.rust), path, seen);
         if seen.is_optional {
@@ -64,29 +65,31 @@ impl<'a> Tracer<'a> {
     pub(super) fn inline(&mut self, path: &[Step], seen: Seen) -> Value {
         let mut part = |step| self.trace(&with(path, step));
         let mut schema = match seen.form {
-            Form::List => json!({ "items": part(Step::Item(0)) }),
-            Form::Tuple(0) => json!({}),
+            Form::List => object! { "items": part(Step::Item(0)) },
+            Form::Tuple(0) => object! {},
             Form::Tuple(count) if seen.rust.starts_with('[') => {
-                json!({ "items": part(Step::Item(0)), "maxItems": count })
+                object! { "items": part(Step::Item(0)), "maxItems": count }
             }
             Form::Tuple(count) => {
-                json!({ "prefixItems": (0..count).map(Step::Item).map(part).collect::<Value>() })
+                object! { "prefixItems": (0..count).map(Step::Item).map(part).collect::<Value>() }
             }
-            Form::Map => json!({ "additionalProperties": part(Step::MapValue) }),
+            Form::Map => object! { "additionalProperties": part(Step::MapValue) },
             Form::Struct(fields) => {
-                let field = |&name: &&str| (name.to_owned(), part(Step::Field(name.to_owned())));
-                let properties: Map<_, _> = fields.iter().map(field).collect();
-                json!({ "properties": properties, "required": self.probe.required(path, fields) })
+                let mut properties = Map::new();
+                for &name in fields {
+                    properties.insert(name.to_owned(), part(Step::Field(name.to_owned())));
+                }
+                object! { "properties": properties, "required": self.probe.required(path, fields) }
             }
             Form::Enum(variants) => self.variants(path, variants),
-            Form::Integer { bits: ..=32, is_signed: true } => json!({ "format": "int32" }),
-            Form::Integer { .. } => json!({ "format": "int64" }),
-            Form::Text if seen.rust == "uuid::Uuid" => json!({ "format": "uuid" }),
+            Form::Integer { bits: ..=32, is_signed: true } => object! { "format": "int32" },
+            Form::Integer { .. } => object! { "format": "int64" },
+            Form::Text if seen.rust == "uuid::Uuid" => object! { "format": "uuid" },
             Form::Unknown => {
                 self.is_complete &= is_standard(seen.rust);
-                json!({})
+                object! {}
             }
-            _ => json!({}),
+            _ => object! {},
         };
         if let Some(name) = seen.form.json_type() {
             schema["type"] = json!(name);
@@ -104,17 +107,17 @@ impl<'a> Tracer<'a> {
                 units.push(name);
                 continue;
             }
-            let properties = json!({ name: self.trace(&path) });
+            let properties = object! { name: self.trace(&path) };
             let mut choice =
-                json!({ "type": "object", "properties": properties, "required": [name] });
+                object! { "type": "object", "properties": properties, "required": [name] };
             repairs::add_bounds(&mut choice, Form::Enum(&[]), self.usage);
             choices.push(choice);
         }
-        let texts = json!({ "type": "string", "enum": units });
+        let texts = object! { "type": "string", "enum": units };
         if choices.is_empty() {
             return texts;
         }
         choices.extend((!units.is_empty()).then_some(texts));
-        json!({ "oneOf": choices })
+        object! { "oneOf": choices }
     }
 }
