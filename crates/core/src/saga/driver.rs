@@ -169,12 +169,12 @@ impl Driver {
         let mut state = self.link.lock();
         state.is_driving = true;
         let LinkState { woken, open, .. } = &mut *state;
-        let mut waker_of = |id| open.get_mut(&id)?.waker.take();
+        let waker_of = |id| open.get_mut(&id)?.waker.take();
         if woken.len() > 1 {
             let wakers: Vec<_> = woken.drain(..).filter_map(waker_of).collect();
             drop(state);
             wakers.into_iter().for_each(Waker::wake);
-        } else if let Some(waker) = woken.pop().and_then(&mut waker_of) {
+        } else if let Some(waker) = woken.pop().and_then(waker_of) {
             // The usual case, which needs no allocation.
             drop(state);
             waker.wake();

@@ -62,6 +62,13 @@ struct Options {
     unused_layers: UnusedLayers,
 }
 
+/// A builder without its types, so that this crate compiles the start of a node, and no program does.
+struct Plan {
+    options: Options,
+    backend: AnyBackend,
+    steps: Vec<Step>,
+}
+
 const DEFAULT_NAME: &str = "node1";
 
 /// Adds a service or a subscriber when the node starts.
@@ -252,12 +259,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     }
 }
 
-impl<B: fmt::Debug, E, H> fmt::Debug for Builder<B, E, H> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Builder")
-            .field("name", &self.options.name)
-            .field("backend", &self.backend)
-            .field("limits", &self.options.limits)
-            .finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!(
+    [B: fmt::Debug, E, H] Builder<B, E, H>,
+    |it| name: it.options.name, backend: it.backend, limits: it.options.limits
+);

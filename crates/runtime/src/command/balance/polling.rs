@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::NodeName;
-use futures_util::future::join_all;
+use catga_host::join_all;
+use futures_util::FutureExt;
 
 use super::{Announcement, Directory};
 use crate::base::race::unless;
@@ -44,8 +45,9 @@ impl Balancer {
                 }
                 self.note_announcement(member, announcement);
             }
+            .boxed()
         };
-        join_all(members.iter().map(exchange)).await;
+        join_all(members.iter().map(exchange).collect()).await;
     }
 
     pub(crate) fn note_announcement(&self, peer: &NodeName, announcement: Option<Announcement>) {

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use catga_core::NodeName;
 use catga_core::sorted::VecMap;
-use catga_host::timeout;
+use catga_host::{join_all, timeout};
 use catga_journal::Role;
-use futures_util::future::join_all;
+use futures_util::FutureExt;
 
 use super::assessment::{Assessment, SurveyedPeer};
 use crate::base::context::NodeContext;
@@ -127,7 +127,8 @@ impl Survey<'_> {
             (&self.gate.releases, &*self.gate.node);
         let (asked_at, mut members) = (host.now(), self.peers.members());
         members.retain(|member| member.name != *node);
-        let answers = join_all(members.iter().map(|it| release_of(self.peers, &it.name))).await;
+        let asked = members.iter().map(|it| release_of(self.peers, &it.name).boxed()).collect();
+        let answers = join_all(asked).await;
         let (mut peers, mut silent_since) = (Vec::new(), VecMap::new());
         for (member, answer) in members.into_iter().zip(answers) {
             let release = match answer {

@@ -8,9 +8,8 @@ use bytes::Bytes;
 use catga_calls::{CallHandler, CallRequest, CallResponse, CallTransport, header};
 use catga_core::sorted::sort_by_key;
 use catga_core::{CatchPanic, Fault, FaultCode, Offset, Outcome};
-use catga_host::{BoxFuture, Host, Task, timeout};
+use catga_host::{BoxFuture, Host, Task, join_all, timeout};
 use catga_journal::Watermark;
-use futures_util::future::join_all;
 use futures_util::{FutureExt, TryFutureExt};
 use tokio::sync::{Semaphore, oneshot};
 
@@ -98,7 +97,7 @@ impl ExportServer {
     /// Waits until the last responses have left this process, which may end at once. The task of [`serve`](Self::serve)
     /// must have ended. False if they have not left within `left`, or a short time if that is over.
     pub(crate) async fn flush(&self, host: &dyn Host, left: Duration) -> bool {
-        let flushed = join_all(self.transports.iter().map(|it| it.flush()));
+        let flushed = join_all(self.transports.iter().map(|it| it.flush()).collect());
         timeout(host, left.max(FLUSH_WAIT), flushed).await.is_ok()
     }
 
@@ -112,8 +111,10 @@ impl ExportServer {
             let needs_claim = own.any(|it| it.needs_one_journal(&node.agenda));
             let claim = needs_claim.then(|| NameClaim::new(&*node.context.journal));
             let medium = Arc::new(Medium { node: Arc::downgrade(node), name, claim });
-            served.push(keep_serving(transport.clone(), medium, node.agenda.clone(), has_tried));
-            tried.push(is_tried);
+            served.push(
+                keep_serving(transport.clone(), medium, node.agenda.clone(), has_tried).boxed(),
+            );
+            tried.push(is_tried.map(drop).boxed());
         }
         let (stop, agenda) = (Stop(self.clone()), node.agenda.clone());
         let task = async move {

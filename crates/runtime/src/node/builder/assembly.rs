@@ -53,6 +53,7 @@ use crate::upkeep::single_node_upgrade::SingleNodeUpgrade;
 use crate::{Node, OpenListener, SagaHook, StartFault, Wiring};
 
 /// The parts of a node before its journal is open.
+#[derive(Default)]
 pub(super) struct Assembly {
     pub(super) wiring: Wiring,
     /// The service that handles each message type.
@@ -100,36 +101,6 @@ type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Arc<Agenda>, &Metrics) + Send
 type RegisterEphemeral = Box<dyn FnOnce(&mut Registry, &NodeContext) + Send>;
 
 impl Assembly {
-    pub(super) fn new() -> Self {
-        Self {
-            wiring: Wiring::new(),
-            handled: HashMap::new(),
-            views: HashMap::new(),
-            modules: Vec::new(),
-            settings: None,
-            subscribers: HashSet::new(),
-            subscriptions: Subscriptions::default(),
-            registry: Registry::default(),
-            durable: Vec::new(),
-            sagas: Vec::new(),
-            outlines: Vec::new(),
-            ephemeral: Vec::new(),
-            subscriber_crates: Vec::new(),
-            remote: Vec::new(),
-            catalog: Catalog::default(),
-            schedules: Vec::new(),
-            singletons: Vec::new(),
-            table_projectors: Vec::new(),
-            person_cipher: None,
-            person_ids_are_global: false,
-            saga_hook: None,
-            checks: Checks::default(),
-            applications: Applications::default(),
-            copied: CopiedStreams::default(),
-            profiler: Arc::default(),
-        }
-    }
-
     pub(super) fn add_service<S: Service, X: fmt::Display, E: Layer, H: Layer>(
         &mut self,
         make: impl FnOnce(&mut Wiring) -> Result<Arc<S>, X>,

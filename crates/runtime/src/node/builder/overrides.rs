@@ -8,7 +8,7 @@ use catga_config::Settings;
 use catga_core::{Fault, Layer, NodeName};
 use catga_host::{BoxFuture, Host};
 
-use super::Builder;
+use super::{Builder, Plan};
 use crate::base::limits::add_origins;
 use crate::{Backend, Limits, Parts, StartFault};
 
@@ -40,14 +40,16 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    pub(super) fn overridden(self) -> Builder<AnyBackend, E, H> {
-        let Self { mut options, backend, edge, handlers, mut steps } = self;
-        let mut node = Overridable {
-            name: options.name,
-            backend: AnyBackend::new(backend),
-            settings: None,
-            faults: Vec::new(),
-        };
+    pub(super) fn into_plan(self) -> Plan {
+        Plan { options: self.options, backend: AnyBackend::new(self.backend), steps: self.steps }
+    }
+}
+
+impl Plan {
+    pub(super) fn overridden(self) -> Self {
+        let Self { mut options, backend, mut steps } = self;
+        let mut node =
+            Overridable { name: options.name, backend, settings: None, faults: Vec::new() };
         if let Some(change) = options.change.take() {
             change(&mut node);
         }
@@ -66,7 +68,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             }
             assembly.settings = settings;
         }));
-        Builder { options, backend, edge, handlers, steps }
+        Self { options, backend, steps }
     }
 }
 

@@ -10,7 +10,7 @@ use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;
 use super::standing_down::without_leading;
-use super::{Builder, DEFAULT_NAME, Options, balancing, help};
+use super::{Builder, DEFAULT_NAME, Options, Plan, balancing, help};
 use crate::base::context::NodeContext;
 use crate::base::error_texts::ErrorTexts;
 use crate::base::findings::FindingStore;
@@ -46,25 +46,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     ///
     /// # Cancel safety
     /// Dropping the future stops the node. A session may have been opened in the journal.
-    pub async fn start(mut self) -> Result<Node, StartError> {
-        help::check_arguments(self.options.change.is_some())?;
-        let custom = self.options.signals.take();
-        let is_custom = custom.is_some();
-        let signals = custom.or_else(StopSignals::listen_as_first_process);
-        let start = Box::pin(async { start_on(self.overridden().open().await?).await });
-        let Some(mut signals) = signals else { return start.await };
-        let started = match select(start, pin!(signals.next())).await {
-            Either::Left((started, _)) => started,
-            Either::Right(_) => {
-                tracing::info!("stopping: the process got a signal before the node had started");
-                if is_custom {
-                    return Err(StartError::new(vec![StartFault::Stopped]));
-                }
-                // Emulates the default action of the signal, which PID 1 of a container lacks.
-                std::process::exit(0);
-            }
-        };
-        started.inspect(|node| node.keep_signals(signals))
+    pub async fn start(self) -> Result<Node, StartError> {
+        self.into_plan().start().await
     }
 
     /// Opens the journal and replays its open sagas with the services of this builder, without starting a node. No
@@ -82,7 +65,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// As [`start`](Self::start).
     pub async fn rehearse(self) -> Result<Rehearsal, StartError> {
         help::check_arguments(self.options.change.is_some())?;
-        let OpenedNode { assembly, parts: Parts { journal, .. }, .. } = self.open().await?;
+        let OpenedNode { assembly, parts: Parts { journal, .. }, .. } =
+            self.into_plan().open().await?;
         let rehearsal = async {
             journal.head(ReadLevel::Linearizable).await?;
             rehearse(assembly.catalog, &*journal).await
@@ -99,7 +83,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// As [`start`](Self::start), and if the run cannot be decoded.
     #[doc(hidden)]
     pub async fn replay(self, run: &IncidentRun) -> Result<Result<Vec<String>, String>, String> {
-        let opened = self.open().await.map_err(|error| error.to_string())?;
+        let opened = self.into_plan().open().await.map_err(|error| error.to_string())?;
         opened.parts.journal.shutdown().await;
         replay_run(opened.assembly.catalog, run).map_err(|fault| fault.message().to_owned())
     }
@@ -109,13 +93,40 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[doc(hidden)]
     pub fn option_faults(mut self) -> Vec<StartFault> {
         self.steps.clear();
-        let (mut builder, mut assembly) = (self.overridden(), Assembly::new());
+        let (mut builder, mut assembly) = (self.into_plan().overridden(), Assembly::default());
         builder.check_options(&mut assembly.wiring.faults);
         // The only step adds the errors of the settings.
         for step in builder.steps {
             step(&mut assembly);
         }
         std::mem::take(&mut assembly.wiring.faults)
+    }
+}
+
+impl Plan {
+    fn start(mut self) -> BoxFuture<'static, Result<Node, StartError>> {
+        Box::pin(async move {
+            help::check_arguments(self.options.change.is_some())?;
+            let custom = self.options.signals.take();
+            let is_custom = custom.is_some();
+            let signals = custom.or_else(StopSignals::listen_as_first_process);
+            let start = Box::pin(async { start_on(self.overridden().open().await?).await });
+            let Some(mut signals) = signals else { return start.await };
+            let started = match select(start, pin!(signals.next())).await {
+                Either::Left((started, _)) => started,
+                Either::Right(_) => {
+                    tracing::info!(
+                        "stopping: the process got a signal before the node had started"
+                    );
+                    if is_custom {
+                        return Err(StartError::new(vec![StartFault::Stopped]));
+                    }
+                    // Emulates the default action of the signal, which PID 1 of a container lacks.
+                    std::process::exit(0);
+                }
+            };
+            started.inspect(|node| node.keep_signals(signals))
+        })
     }
 
     fn check_options(&mut self, faults: &mut Vec<StartFault>) {
@@ -133,40 +144,29 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self.backend.check(faults);
     }
 
-    async fn open(mut self) -> Result<OpenedNode, StartError> {
-        let mut assembly = Assembly::new();
+    fn open(self) -> BoxFuture<'static, Result<OpenedNode, StartError>> {
+        Box::pin(self.check_and_open())
+    }
+
+    async fn check_and_open(mut self) -> Result<OpenedNode, StartError> {
+        let mut assembly = Assembly::default();
         self.check_options(&mut assembly.wiring.faults);
-        let Options {
-            name,
-            host,
-            limits,
-            tables,
-            person_cipher,
-            person_ids_are_global,
-            saga_id_salt,
-            schedules,
-            is_balanced,
-            remote_steps,
-            inboxes,
-            exports,
-            unused_layers,
-            ..
-        } = self.options;
-        let name = name.unwrap_or_else(|| NodeName::new(DEFAULT_NAME));
-        assembly.wiring.table_backend = tables;
-        assembly.person_cipher = person_cipher;
-        let unused = unused_layers.findings();
+        let Self { options, backend, steps } = self;
+        let name = options.name.unwrap_or_else(|| NodeName::new(DEFAULT_NAME));
+        assembly.wiring.table_backend = options.tables;
+        assembly.person_cipher = options.person_cipher;
+        let unused = options.unused_layers.findings();
         if !unused.is_empty() {
             unused.iter().for_each(|finding| tracing::error!("{finding}"));
             assembly.checks.add(Arc::new(move || Some(unused.clone())));
         }
-        assembly.person_ids_are_global = person_ids_are_global;
-        for step in self.steps.into_iter().chain(remote_steps) {
+        assembly.person_ids_are_global = options.person_ids_are_global;
+        for step in steps.into_iter().chain(options.remote_steps) {
             step(&mut assembly);
         }
-        inboxes.into_iter().for_each(|inbox| assembly.add_inbox(inbox));
-        assembly.add_exports(exports);
-        for schedule in schedules {
+        options.inboxes.into_iter().for_each(|inbox| assembly.add_inbox(inbox));
+        assembly.add_exports(options.exports);
+        for schedule in options.schedules {
             match schedule.check(&assembly.catalog, &assembly.schedules) {
                 Ok(schedule) => assembly.schedules.push(schedule),
                 Err(fault) => assembly.wiring.faults.push(fault),
@@ -183,11 +183,10 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         if !faults.is_empty() {
             return Err(StartError::new(faults));
         }
-        let host = host.unwrap_or_else(|| Arc::new(TokioHost::current()));
-        // Boxed, since the future is large.
-        let opened = Box::pin(self.backend.open(host.clone(), name.clone())).await;
-        let mut parts = opened.map_err(journal_fault)?;
-        parts.is_balanced |= is_balanced;
+        let host = options.host.unwrap_or_else(|| Arc::new(TokioHost::current()));
+        let mut parts = backend.open(host.clone(), name.clone()).await.map_err(journal_fault)?;
+        parts.is_balanced |= options.is_balanced;
+        let Options { limits, saga_id_salt, .. } = options;
         Ok(OpenedNode { name, host, limits, is_held, saga_id_salt, assembly, parts })
     }
 }
@@ -204,7 +203,7 @@ struct OpenedNode {
 }
 
 fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> {
-    // Boxed, so that this crate compiles it, instead of every program.
+    // Boxed, since the future is large.
     Box::pin(async move {
         let OpenedNode { name, host, limits, is_held, saga_id_salt, mut assembly, parts } = opened;
         let Parts { journal, views, cursors, data_dir, peers, is_balanced, listener } = parts;

@@ -1,5 +1,4 @@
 use std::any::TypeId;
-use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
@@ -51,8 +50,9 @@ pub struct Wiring {
     pub(crate) faults: Vec<StartFault>,
 }
 
-impl Wiring {
-    pub(crate) fn new() -> Self {
+#[doc(hidden)]
+impl Default for Wiring {
+    fn default() -> Self {
         Self {
             cells: TypeMap::default(),
             projectors: Vec::new(),
@@ -72,7 +72,9 @@ impl Wiring {
             faults: Vec::new(),
         }
     }
+}
 
+impl Wiring {
     /// Returns a view of the projection `P`.
     ///
     /// The service's commands run once the view holds everything that was committed before, and are
@@ -246,12 +248,7 @@ impl Wiring {
 /// The `TypeMap` key of a table. It differs from `T`, which may also be a projection.
 struct TableOf<T>(PhantomData<T>);
 
-impl fmt::Debug for Wiring {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Wiring")
-            .field("projectors", &self.projectors)
-            .field("tables", &self.tables)
-            .field("faults", &self.faults)
-            .finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!(
+    Wiring,
+    |it| projectors: it.projectors, tables: it.tables, faults: it.faults
+);
