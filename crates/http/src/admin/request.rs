@@ -64,7 +64,7 @@ pub(super) async fn serve(
     let path = match path_params(&mut head).await {
         _ if operation.params.is_empty() => None,
         Ok(path) => Some(path),
-        Err(invalid) => return invalid,
+        Err(invalid) => return invalid.into_response(),
     };
     let trace = trace_in(&head.headers).unwrap_or_else(|| state.observer.new_trace());
     let (node, mut body) = (state.observer.node.clone(), Bytes::new());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::{FromRequestParts, RawPathParams, Request};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, Method};
+use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter};
 use catga_host::BoxFuture;
@@ -33,7 +33,7 @@ pub(crate) fn get_files(
         Box::pin(async move {
             match path_params(&mut head).await {
                 Ok(params) => file(&path_param(&params, "path"), &head.headers),
-                Err(invalid) => invalid,
+                Err(invalid) => invalid.into_response(),
             }
         })
     });
@@ -42,10 +42,9 @@ pub(crate) fn get_files(
 
 /// # Errors
 /// The response of axum's `Path` to a parameter that is not UTF-8.
-pub(crate) async fn path_params(head: &mut Parts) -> Result<RawPathParams, Response> {
+pub(crate) async fn path_params(head: &mut Parts) -> Result<RawPathParams, (StatusCode, String)> {
     let params = RawPathParams::from_request_parts(head, &()).await;
-    params
-        .map_err(|why| (why.status(), format!("Invalid URL: {}", why.body_text())).into_response())
+    params.map_err(|why| (why.status(), format!("Invalid URL: {}", why.body_text())))
 }
 
 /// The last parameter of this name, since the program may nest our routes below one of its own.
