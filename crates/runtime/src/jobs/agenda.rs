@@ -25,7 +25,6 @@ mod supervision;
 pub(crate) mod time;
 pub(crate) mod workers;
 
-use std::fmt;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
@@ -148,8 +147,4 @@ impl Agenda {
     }
 }
 
-impl fmt::Debug for Agenda {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Agenda").field("node", &self.node.name).finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!(Agenda, |it| node: it.node.name);

@@ -11,8 +11,6 @@ mod fuzz;
 mod occurrence;
 mod status;
 
-use std::fmt;
-
 use catga_core::{Command, EncodedCommand, Fault, StreamName, Timestamp};
 use prost::Message;
 
@@ -162,11 +160,4 @@ impl Schedule {
     }
 }
 
-impl fmt::Debug for Schedule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Schedule")
-            .field("name", &self.name)
-            .field("cron", &self.text)
-            .finish_non_exhaustive()
-    }
-}
+catga_core::debug_struct!(Schedule, |it| name: it.name, cron: it.text);

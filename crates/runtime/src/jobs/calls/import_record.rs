@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset, Outcome, Position, StreamName};
-use catga_host::BoxFuture;
 use catga_journal::{Journal, Survives};
 use prost::Message;
 
@@ -88,20 +87,16 @@ impl ImportRecord {
     }
 
     /// The application, the offset and the record of each import that any release has had.
-    pub(crate) fn all(
-        journal: &dyn Journal,
-    ) -> BoxFuture<'_, Result<Vec<(String, Offset, Self)>, Fault>> {
-        Box::pin(async move {
-            // The journal of another backend may have no agenda, and then lists no records.
-            if journal.time_ms().is_none() {
-                return Ok(Vec::new());
-            }
-            let (mut scan, mut all) = (RecordScan::new(journal, PREFIX, ""), Vec::new());
-            while let Some(ScannedRecord { name, offset, record }) = scan.next().await? {
-                all.push((name, offset, record));
-            }
-            Ok(all)
-        })
+    pub(crate) async fn all(journal: &dyn Journal) -> Result<Vec<(String, Offset, Self)>, Fault> {
+        // The journal of another backend may have no agenda, and then lists no records.
+        if journal.time_ms().is_none() {
+            return Ok(Vec::new());
+        }
+        let (mut scan, mut all) = (RecordScan::new(journal, PREFIX, ""), Vec::new());
+        while let Some(ScannedRecord { name, offset, record }) = scan.next().await? {
+            all.push((name, offset, record));
+        }
+        Ok(all)
     }
 
     pub(crate) fn removal(application: &str, offset: Offset) -> Writes {

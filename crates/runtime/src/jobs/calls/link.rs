@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_calls::{CallError, CallRequest, CallTransport, header};
 use catga_core::{CallSite, Fault, FaultCode, NO_CONTEXT, Offset, Outcome, Position, StreamName};
-use catga_host::Backoff;
+use catga_host::{Backoff, BoxFuture};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{Filter, Journal};
 use futures_util::stream::FuturesUnordered;
@@ -189,29 +189,36 @@ impl Link {
     }
 
     /// Asks what the callee exports.
-    pub(crate) async fn describe(&self, agenda: &Agenda) -> Result<Description, Fault> {
-        let request = request::new((description::NAME, 1), Bytes::new(), &NO_CONTEXT);
-        let repeat = if self.is_down() { Repeat::Never } else { Repeat::Query };
-        let body = self.reply(agenda, request, repeat, PATIENCE * 2).await?;
-        let described: Description =
-            serde_json::from_slice(&body).map_err(|error| self.unreadable(&error))?;
-        self.deadline_ms.store(described.deadline_ms, Ordering::Relaxed);
-        Ok(described)
+    pub(crate) fn describe<'a>(
+        &'a self,
+        agenda: &'a Agenda,
+    ) -> BoxFuture<'a, Result<Description, Fault>> {
+        Box::pin(async move {
+            let request = request::new((description::NAME, 1), Bytes::new(), &NO_CONTEXT);
+            let repeat = if self.is_down() { Repeat::Never } else { Repeat::Query };
+            let body = self.reply(agenda, request, repeat, PATIENCE * 2).await?;
+            let described: Description =
+                serde_json::from_slice(&body).map_err(|error| self.unreadable(&error))?;
+            self.deadline_ms.store(described.deadline_ms, Ordering::Relaxed);
+            Ok(described)
+        })
     }
 
     /// The reply to one of Catga's own queries.
-    pub(crate) async fn reply(
-        &self,
-        agenda: &Agenda,
+    pub(crate) fn reply<'a>(
+        &'a self,
+        agenda: &'a Agenda,
         request: CallRequest,
         repeat: Repeat,
         within: Duration,
-    ) -> Result<Bytes, Fault> {
-        match self.call(agenda, request, repeat, within).await.said {
-            Said::Reply(body) => Ok(body),
-            Said::Fault(fault) => Err(fault),
-            other => Err(self.unreadable(&format_args!("it is {other:?}"))),
-        }
+    ) -> BoxFuture<'a, Result<Bytes, Fault>> {
+        Box::pin(async move {
+            match self.call(agenda, request, repeat, within).await.said {
+                Said::Reply(body) => Ok(body),
+                Said::Fault(fault) => Err(fault),
+                other => Err(self.unreadable(&format_args!("it is {other:?}"))),
+            }
+        })
     }
 
     pub(crate) fn unreadable(&self, why: &dyn std::fmt::Display) -> Fault {

@@ -1,4 +1,4 @@
-use std::fmt::{self, Write};
+use std::fmt::Write;
 
 use bytes::Bytes;
 use catga_core::saga::CATEGORY;
@@ -118,8 +118,4 @@ impl SagaId {
     }
 }
 
-impl fmt::Display for SagaId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.job())
-    }
-}
+catga_core::format_by!(Display for SagaId, |it, f| f.write_str(it.job()));

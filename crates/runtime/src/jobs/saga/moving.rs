@@ -51,11 +51,8 @@ fn end(saga: &mut Instance, commands: &Commands, there: &str) {
     saga.pending.delete(saga.id.cancel_key());
     if saga.history.answer().is_none() {
         let why = format!("the saga goes on in `{there}`; ask there");
-        saga.push(
-            now.wall,
-            0,
-            SagaChange::Answered(StoredResult::of_fault(FaultCode::InDoubt, &why)),
-        );
+        let answer = StoredResult::of_fault(FaultCode::InDoubt, &why);
+        saga.push(now.wall, 0, SagaChange::Answered(answer));
     }
     saga.end(commands, now);
 }

@@ -67,11 +67,8 @@ impl SagaHandle<'_> {
                 Some(SagaChange::Completed(stored_result(&agenda.catalog, Some(name), reply)))
             }
             None => {
-                let message = "an operator has said that the step has not run";
-                Some(SagaChange::Completed(StoredResult::of_fault(
-                    FaultCode::StepTimedOut,
-                    message,
-                )))
+                let why = "an operator has said that the step has not run";
+                Some(SagaChange::Completed(StoredResult::of_fault(FaultCode::StepTimedOut, why)))
             }
         };
         let settled = SagaChange::Settled(Settlement::new(reply.is_some(), is_compensation));

@@ -1,7 +1,6 @@
 //! All open sagas and sends of a journal, as a hand-over sees them.
 
 use catga_core::{Fault, FaultCode};
-use catga_host::BoxFuture;
 use futures_util::StreamExt;
 
 use crate::command::Commands;
@@ -49,22 +48,20 @@ impl Job {
 }
 
 impl Jobs {
-    pub(super) fn read(agenda: &Agenda) -> BoxFuture<'_, Result<Self, Fault>> {
-        Box::pin(async move {
-            let (journal, mut jobs) = (agenda.node.current_journal().await?, Vec::new());
-            let mut scan = RecordScan::new(journal, saga::PREFIX, "");
-            while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
-                let (command, incarnation) = (saga::moving::command_of(&name), record.incarnation);
-                jobs.push(Job { name, command, is_saga: true, is_named: false, incarnation });
-            }
-            let mut scan = RecordScan::new(journal, sends::PREFIX, "");
-            while let Some(ScannedRecord { name, record, .. }) = scan.next::<SendRecord>().await? {
-                let (is_named, incarnation) = (name != record.id, record.incarnation);
-                let command = record.command.name;
-                jobs.push(Job { name, command, is_saga: false, is_named, incarnation });
-            }
-            Ok(Self(jobs))
-        })
+    pub(super) async fn read(agenda: &Agenda) -> Result<Self, Fault> {
+        let (journal, mut jobs) = (agenda.node.current_journal().await?, Vec::new());
+        let mut scan = RecordScan::new(journal, saga::PREFIX, "");
+        while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
+            let (command, incarnation) = (saga::moving::command_of(&name), record.incarnation);
+            jobs.push(Job { name, command, is_saga: true, is_named: false, incarnation });
+        }
+        let mut scan = RecordScan::new(journal, sends::PREFIX, "");
+        while let Some(ScannedRecord { name, record, .. }) = scan.next::<SendRecord>().await? {
+            let (is_named, incarnation) = (name != record.id, record.incarnation);
+            let command = record.command.name;
+            jobs.push(Job { name, command, is_saga: false, is_named, incarnation });
+        }
+        Ok(Self(jobs))
     }
 
     /// Fails if a saga and its child would end up in two journals.
