@@ -78,6 +78,7 @@ fn a_new_program_has_the_tested_sources_dependencies_and_profiles() {
         written.retain(|(_, line)| !matches!(*line, "incremental = false" | "codegen-units = 1"));
         assert_eq!(written, expected);
     }
+    assert_eq!(settings(&manifest, "[profile.release"), settings(&ours, "[profile.release"));
 }
 
 #[test]
