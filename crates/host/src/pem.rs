@@ -5,8 +5,6 @@
 
 #[cfg(test)]
 mod fuzz;
-#[doc(hidden)]
-pub mod x509;
 
 use std::fmt::Display;
 use std::path::Path;
@@ -15,8 +13,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::pem::{Error, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use x509_parser::asn1_rs::{FromDer, Sequence};
+use x509_parser::nom::combinator::{complete, consumed};
+use x509_parser::nom::multi::many0;
 
-use self::x509::{Certificate, Value, tag};
 use crate::text::{NotUtf8, read_bytes};
 
 /// Reads the file at `path` as [`decode`] does. Blocks.
@@ -35,14 +35,11 @@ pub fn read(path: &Path) -> Result<String, String> {
 /// When it is encoded as UTF-16 or UTF-32, or is an archive such as PKCS #12. Text between the blocks may have any other
 /// encoding.
 pub fn decode(pem: &[u8], from: impl Display) -> Result<String, String> {
-    decode_from(pem, &from)
-}
-
-fn decode_from(pem: &[u8], from: &dyn Display) -> Result<String, String> {
-    if let Some(all) = Value::split(pem).filter(|all| !all.is_empty())
-        && all.iter().all(|it| it.tag == tag::SEQUENCE)
+    // The tag of a sequence.
+    if pem.starts_with(&[0x30])
+        && let Ok(([], all)) = many0(complete(consumed(Sequence::from_der)))(pem)
     {
-        return all.iter().map(der_block).collect::<Option<_>>().ok_or_else(|| archive(from));
+        return all.iter().map(der_block).collect::<Option<_>>().ok_or_else(|| archive(&from));
     }
     if let Some(encoding) = NotUtf8::of(pem) {
         return Err(format!("{from} cannot be read: {encoding}"));
@@ -121,13 +118,13 @@ pub fn read_private_key_text(path: &Path) -> Result<String, String> {
 }
 
 /// None if it is neither a certificate nor a private key.
-fn der_block(sequence: &Value<'_>) -> Option<String> {
+fn der_block((der, sequence): &(&[u8], Sequence<'_>)) -> Option<String> {
     // PKCS #12 begins like a key, but with the version 3.
-    let is_archive = sequence.content.starts_with(&[tag::INTEGER, 1, 3]);
-    match Certificate::read(sequence.der) {
-        Some(_) => Some(block("CERTIFICATE", sequence.der)),
-        None if is_archive => None,
-        None => PrivateKeyDer::try_from(sequence.der).ok().map(|key| key_block(&key)),
+    let is_archive = matches!(u8::from_der(&sequence.content), Ok((_, 3)));
+    match x509_parser::parse_x509_certificate(der) {
+        Ok(_) => Some(block("CERTIFICATE", der)),
+        Err(_) if is_archive => None,
+        Err(_) => PrivateKeyDer::try_from(*der).ok().map(|key| key_block(&key)),
     }
 }
 
@@ -140,8 +137,8 @@ fn key_block(key: &PrivateKeyDer<'_>) -> String {
     block(label, key.secret_der())
 }
 
-/// Encodes `der` as a block of PEM, with lines of 64 characters (RFC 7468, 2).
-pub fn block(label: &str, der: &[u8]) -> String {
+/// RFC 7468, 2: lines of 64 characters.
+fn block(label: &str, der: &[u8]) -> String {
     let lines: String = der.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
     format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
 }

@@ -94,7 +94,7 @@ impl Signer {
             .map_err(|why| format!("peers would reject the new certificate: {why}"))?;
         let millis = u64::try_from(not_after.as_millis()).unwrap_or(u64::MAX);
         Ok(IssuedCertificate {
-            ca: catga_host::pem::block("CERTIFICATE", &self.ca),
+            ca: pem(&self.ca),
             certificate: made.pem(),
             issued_at,
             expires_at: Timestamp::from_millis(millis),
@@ -119,4 +119,17 @@ fn params(
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     params.serial_number = Some(serial.to_be_bytes().to_vec().into());
     Ok(params)
+}
+
+fn pem(certificate: &CertificateDer<'_>) -> String {
+    use base64::Engine;
+
+    let text = base64::engine::general_purpose::STANDARD.encode(certificate);
+    let mut pem = "-----BEGIN CERTIFICATE-----\n".to_owned();
+    for line in text.as_bytes().chunks(64) {
+        pem.push_str(std::str::from_utf8(line).expect("base64 is ASCII"));
+        pem.push('\n');
+    }
+    pem.push_str("-----END CERTIFICATE-----\n");
+    pem
 }

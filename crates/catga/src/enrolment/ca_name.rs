@@ -1,7 +1,8 @@
 //! Parses the name of a CA, which becomes the issuer of the certificates that it signs.
 
-use catga_host::pem::x509::{Value, tag};
 use rcgen::{DistinguishedName, DnType, DnValue};
+use x509_parser::asn1_rs::Tag;
+use x509_parser::prelude::{FromDer, RelativeDistinguishedName};
 
 /// Parses `subject`, the content of a DER sequence. If the name is not re-encoded to the same bytes, the signed
 /// certificate fails verification.
@@ -14,30 +15,22 @@ pub(super) fn read(subject: &[u8]) -> Result<DistinguishedName, String> {
     })
 }
 
-fn name(subject: &[u8]) -> Option<DistinguishedName> {
+fn name(mut subject: &[u8]) -> Option<DistinguishedName> {
     let mut name = DistinguishedName::new();
-    for part in Value::split(subject)? {
-        let [pair] = part.items(tag::SET)?[..] else { return None };
-        let [kind, value] = pair.items(tag::SEQUENCE)?[..] else { return None };
-        let text = str::from_utf8(value.content).ok()?.to_owned();
-        let value = match value.tag {
-            tag::UTF8_STRING => DnValue::Utf8String(text),
-            tag::PRINTABLE_STRING => DnValue::PrintableString(text.try_into().ok()?),
-            tag::IA5_STRING => DnValue::Ia5String(text.try_into().ok()?),
+    while !subject.is_empty() {
+        let (rest, part) = RelativeDistinguishedName::from_der(subject).ok()?;
+        let [pair] = Vec::from_iter(part.iter())[..] else { return None };
+        let text = pair.as_str().ok()?.to_owned();
+        let value = match pair.attr_value().tag() {
+            Tag::Utf8String => DnValue::Utf8String(text),
+            Tag::PrintableString => DnValue::PrintableString(text.try_into().ok()?),
+            Tag::Ia5String => DnValue::Ia5String(text.try_into().ok()?),
             _ => return None,
         };
-        name.push(DnType::CustomDnType(arcs(kind.content)?), value);
+        name.push(DnType::CustomDnType(pair.attr_type().iter()?.collect()), value);
+        subject = rest;
     }
     Some(name)
-}
-
-/// The numbers of an OID have seven bits in each byte, and the first two are joined (X.690, 8.19).
-fn arcs(oid: &[u8]) -> Option<Vec<u64>> {
-    let add = |sum: u64, byte: &u8| Some(sum.checked_mul(128)? | u64::from(byte & 0x7f));
-    let mut arcs = oid.split_inclusive(|byte| *byte < 0x80).map(|it| it.iter().try_fold(0, add));
-    let joined = arcs.next()??;
-    let first = (joined / 40).min(2);
-    [Some(first), Some(joined - 40 * first)].into_iter().chain(arcs).collect()
 }
 
 #[cfg(test)]

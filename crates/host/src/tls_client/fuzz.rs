@@ -4,9 +4,9 @@ use catga_fuzz::Choices;
 use rustls::RootCertStore;
 use rustls::pki_types::UnixTime;
 
+use super::certificate::Certificate;
 use super::provider;
 use crate::pem::certificates_in;
-use crate::pem::x509::Certificate;
 
 /// A CA, and a certificate of version 1 for `localhost` that `openssl x509 -req` has made with it.
 const CHAIN: &[u8] = include_bytes!("version-1.pem");
@@ -24,7 +24,7 @@ fn a_changed_certificate_is_not_signed_by_its_ca() {
             let algorithms = provider().signature_verification_algorithms.all;
             let in_2050 = UnixTime::since_unix_epoch(Duration::from_secs(2_524_608_000));
             let checks = [
-                certificate.is_version_1,
+                certificate.is_version_1(),
                 certificate.check_dates(in_2050).is_ok(),
                 certificate.common_name() == Some("localhost"),
                 certificate.is_signed_by(&roots.roots[0], algorithms),

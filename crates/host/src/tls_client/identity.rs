@@ -7,9 +7,9 @@ use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
 use rustls::sign::CertifiedKey;
 
+use super::certificate::Certificate;
 use super::provider;
 use super::renewed::Renewed;
-use crate::pem::x509::Certificate;
 use crate::pem::{read_certificates, read_private_key};
 
 /// Presents the certificate to each server that asks for one.
@@ -37,7 +37,7 @@ pub(super) fn read(chain_file: &Path, key_file: &Path) -> Result<CertifiedKey, S
         unusable("it must be RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519")
     })?;
     let own = Certificate::read(&chain[0]).ok_or_else(|| unusable("the certificate is damaged"))?;
-    if key.public_key().is_some_and(|public| *public != *own.key.der) {
+    if key.public_key().is_some_and(|public| *public != *own.key()) {
         return Err(unusable("the first certificate of the file is for another key"));
     }
     Ok(CertifiedKey::new(chain, key))

@@ -7,11 +7,10 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, RootCertStore};
 
-use super::certificate::Algorithm;
+use super::certificate::{Algorithm, Certificate};
 use super::explanation::refusal;
 use super::{TlsClient, Verify};
 use crate::pem::read_certificates;
-use crate::pem::x509::Certificate;
 
 /// The certificates of a file, or of the system.
 pub(super) struct Trust {
@@ -52,7 +51,7 @@ impl Trust {
         let may_be_legacy = is_pinned || self.accepts_legacy && !self.limits_names(intermediates);
         let is_of_root =
             || self.roots.roots.iter().any(|ca| certificate.is_signed_by(ca, algorithms));
-        if is_pinned || certificate.is_version_1 && may_be_legacy && is_of_root() {
+        if is_pinned || certificate.is_version_1() && may_be_legacy && is_of_root() {
             certificate.check_dates(now)?;
         } else {
             let verified = ParsedCertificate::try_from(der).and_then(|parsed| {
@@ -70,7 +69,7 @@ impl Trust {
         if !self.checks_name {
             return Ok(());
         }
-        if !certificate.is_version_1 {
+        if !certificate.is_version_1() {
             match verify_server_name(&ParsedCertificate::try_from(der)?, server) {
                 Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext {
                     presented,
@@ -105,7 +104,7 @@ impl Trust {
             _ if certificate.is_self_issued() => format!(
                 "it is self-signed, and is not in {source}: name the file of this very certificate as the CA"
             ),
-            _ if certificate.is_version_1 => format!(
+            _ if certificate.is_version_1() => format!(
                 "it has X.509 version 1, and is not in {source}: issue it with a `subjectAltName`, or add it there"
             ),
             CertificateError::UnknownIssuer | CertificateError::BadSignature => format!(

@@ -6,10 +6,9 @@ use rustls::crypto::{
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 
-use super::certificate::has_signed;
+use super::certificate::{Certificate, content, has_signed};
 use super::renewed::Renewed;
 use super::trust::Trust;
-use crate::pem::x509::Certificate;
 
 /// Verifies the certificate of a server, and that the server has its key.
 #[derive(Debug)]
@@ -45,7 +44,7 @@ impl ServerCertVerifier for Verifier {
         };
         let schemes = self.algorithms.mapping.iter().filter(|(it, _)| *it == signed.scheme);
         let algorithms = schemes.flat_map(|(_, algorithms)| *algorithms);
-        match has_signed(certificate.key.content, algorithms, message, signed.signature()) {
+        match has_signed(content(certificate.key()), algorithms, message, signed.signature()) {
             true => Ok(HandshakeSignatureValid::assertion()),
             false => Err(CertificateError::BadSignature.into()),
         }
@@ -60,7 +59,7 @@ impl ServerCertVerifier for Verifier {
         let Some(certificate) = of_version_1(der) else {
             return verify_tls13_signature(message, der, signed, &self.algorithms);
         };
-        let key = certificate.key.der.into();
+        let key = certificate.key().into();
         verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms)
     }
 
@@ -71,5 +70,5 @@ impl ServerCertVerifier for Verifier {
 
 /// rustls reads the key of all other certificates.
 fn of_version_1<'a>(der: &'a CertificateDer<'_>) -> Option<Certificate<'a>> {
-    Certificate::read(der).filter(|certificate| certificate.is_version_1)
+    Certificate::read(der).filter(|certificate| certificate.is_version_1())
 }

@@ -1,7 +1,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_host::pem::x509::{Certificate, tag};
 use parking_lot::Mutex;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::EndEntityCert;
@@ -55,7 +54,8 @@ fn name_in(der: &CertificateDer<'_>) -> Option<Arc<str>> {
 
 /// None if the subject has no or several common names.
 pub(super) fn common_name(der: &[u8]) -> Option<&str> {
-    let [name] = Certificate::read(der)?.common_names()?[..] else { return None };
-    let texts = [tag::NUMERIC_STRING, tag::PRINTABLE_STRING, tag::UTF8_STRING, tag::IA5_STRING];
-    str::from_utf8(name.content).ok().filter(|_| texts.contains(&name.tag))
+    let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+    let names = Vec::from_iter(certificate.subject.iter_common_name());
+    let [name] = names[..] else { return None };
+    name.as_str().ok()
 }
