@@ -70,6 +70,7 @@ fn the_errors_of_a_file_name_the_cause_and_no_key() {
     for (text, cause) in [
         (format!("\u{feff}[[key]]\r\nid = 'a'\r\nsha256 = '{hash} '\r\ngrants = ['b',]"), None),
         (format!("[[key]]\nid = 'a'\nsha256 = '{hash}'\nexpires = 2030-01-31T00:00:00Z"), None),
+        (format!("key = [['a', 'b', ['c'], 2030-01-31T00:00:00Z, '{hash}']]"), None),
         (
             format!("[[key]]\nid = 'a'\nsha256 = '{hash}'\nexpires = 2030-01-31"),
             Some("a time such"),

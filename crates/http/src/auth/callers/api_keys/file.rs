@@ -109,7 +109,20 @@ fn entries<'t>(file: &'t DeTable<'t>) -> Result<Vec<Entry<'t>>, Mistake> {
 fn read_entry<'t>(table: &'t Value<'t>) -> Result<Entry<'t>, Mistake> {
     let text = |it: &'t Value<'t>| it.get_ref().as_str().ok_or_else(|| mistyped(it, "a string"));
     let (mut entry, mut id, mut sha256) = (Entry::default(), None, None);
-    for (name, value) in table.get_ref().as_table().ok_or_else(|| mistyped(table, "a table"))? {
+    let fields: Vec<(Spanned<DeString<'t>>, &'t Value<'t>)> = match table.get_ref() {
+        DeValue::Table(fields) => fields.iter().map(|(name, it)| (name.clone(), it)).collect(),
+        // Earlier releases also accept a list of all values.
+        DeValue::Array(values) => {
+            let named = |name: &'t str| Spanned::new(table.span(), DeString::from(name));
+            ["id", "tenant", "grants", "expires", "sha256"]
+                .into_iter()
+                .map(named)
+                .zip(values)
+                .collect()
+        }
+        _ => return Err(mistyped(table, "a table")),
+    };
+    for (name, value) in fields {
         match (&**name.get_ref(), value.get_ref()) {
             ("id", _) => id = Some(text(value)?),
             ("tenant", _) => entry.tenant = Some(text(value)?),
@@ -121,7 +134,9 @@ fn read_entry<'t>(table: &'t Value<'t>) -> Result<Entry<'t>, Mistake> {
             ("expires", DeValue::Datetime(time)) => entry.expires = Some(time.to_string()),
             ("expires", other) => entry.expires = Some(other.as_str().unwrap_or("").to_owned()),
             ("sha256", _) => sha256 = Some(text(value)?),
-            _ => return Err(unknown(name, "one of `id`, `tenant`, `grants`, `expires`, `sha256`")),
+            _ => {
+                return Err(unknown(&name, "one of `id`, `tenant`, `grants`, `expires`, `sha256`"));
+            }
         }
     }
     let missing = |name| (table.span().start, format!("missing field `{name}`"));
