@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -15,7 +16,7 @@ use crate::base::supervisor::{Supervisor, Work, WorkKind};
 pub(super) struct Workers {
     supervisor: Arc<Supervisor>,
     kind: WorkKind,
-    mailboxes: Mutex<VecMap<String, Arc<Mailbox>>>,
+    mailboxes: Mutex<BTreeMap<String, Arc<Mailbox>>>,
     emptied: Notify,
     slots: Mutex<VecMap<String, Arc<Slots>>>,
     shared: Arc<Semaphore>,

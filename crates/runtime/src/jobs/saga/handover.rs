@@ -2,7 +2,8 @@
 //!
 //! This only saves work: without it, the worker loads the saga and the caller watches its record.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use catga_core::{Fault, MessageId, Offset};
 use catga_journal::Journal;
 use parking_lot::Mutex;
@@ -20,7 +21,7 @@ pub(super) type AnswerWithOffset = (StoredResult, Offset);
 pub(crate) struct Handovers(Mutex<Option<OfferTable>>);
 
 struct OfferTable {
-    by_job: VecMap<String, Handover>,
+    by_job: BTreeMap<String, Handover>,
     limit: usize,
 }
 
@@ -46,7 +47,7 @@ pub(crate) struct OpenHandovers<'a>(&'a Handovers);
 impl Handovers {
     /// Accepts up to `limit` offers at a time.
     pub(crate) fn open(&self, limit: usize) -> OpenHandovers<'_> {
-        *self.0.lock() = Some(OfferTable { by_job: VecMap::new(), limit });
+        *self.0.lock() = Some(OfferTable { by_job: BTreeMap::new(), limit });
         OpenHandovers(self)
     }
 

@@ -6,9 +6,9 @@
 //! The sagas of a series are one round. Reminders must all see a payment, and instalments must not, so an event that
 //! two of them get is a finding.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, Offset, RecordedEvent, payload_hash};
 use catga_journal::{Filter, Journal, KeptFrom};
 use parking_lot::Mutex;
@@ -36,7 +36,7 @@ const KEPT_MAX: usize = 16_384;
 /// An event of a chain, by its offset and index.
 type Claimed = (Chain, Offset, u32);
 
-type Offers = VecMap<Claimed, (u64, bool)>;
+type Offers = BTreeMap<Claimed, (u64, bool)>;
 
 /// What this node has offered to the sagas of chains.
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ pub(in crate::jobs::saga) struct Claims {
     /// The second map has the older claims, so that none is dropped just after it was made.
     offered: Mutex<[Offers; 2]>,
     /// The last event that a chain is known to have got, so that a round does not check those of all rounds before.
-    taken: Mutex<VecMap<(Chain, Search), EventCursor>>,
+    taken: Mutex<BTreeMap<(Chain, Search), EventCursor>>,
     /// Results up to this offset may have no claim here: they are those of a former leader, or their claims were dropped.
     unclaimed_upto: Mutex<Option<Offset>>,
     results: Mutex<Arc<Mutex<ResultIndex>>>,
