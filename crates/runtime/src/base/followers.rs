@@ -2,9 +2,9 @@
 //!
 //! One task reads the new events for all of them. If each did, an event would cost as much as there are readers.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Offset, StreamName};
 use catga_host::AbortOnDrop;
 use catga_journal::{Filter, Journal, Watermark};
@@ -26,7 +26,8 @@ pub(crate) struct Followers(Arc<Mutex<Followed>>);
 #[derive(Debug, Default)]
 struct Followed {
     /// The number of followers of each stream, and the last offset at which it may have changed.
-    streams: VecMap<StreamName, (usize, Arc<Watermark>)>,
+    /// A tree, since tens of thousands may come and go.
+    streams: BTreeMap<StreamName, (usize, Arc<Watermark>)>,
     /// How far the task has read. That may be ahead of the applied watermark.
     upto: Offset,
     /// Runs while there are streams.

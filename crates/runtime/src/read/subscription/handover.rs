@@ -66,10 +66,10 @@ impl SubscriberAdmin<'_> {
             let files = self.subscriptions.ownerless_files.as_ref().filter(|it| it.has(name));
             if !subscription.is_cluster_wide() {
                 let files = files.ok_or_else(|| {
-                wrong_state(format!(
-                    "`{successor}` has `each = \"node\"`, and this node has no ownerless cursor of `{name}`"
-                ))
-            })?;
+                    wrong_state(format!(
+                        "`{successor}` has `each = \"node\"`, and this node has no ownerless cursor of `{name}`"
+                    ))
+                })?;
                 return files.remove(self.commands, name, Some(subscription.clone())).await;
             }
             let cursor_at = self.check_ownerless(name).await?;

@@ -75,7 +75,6 @@ impl<'o> Publishing<'o> {
     pub(super) async fn publish_page(
         &mut self,
         recorder: &mut Recorder<'_>,
-
         events: &[RecordedEvent],
     ) -> Result<bool, StopReason> {
         let (mut window, watch) = (Window::new(), self.owner.commands.node.error_texts.watch());
@@ -100,7 +99,6 @@ impl<'o> Publishing<'o> {
     pub(super) async fn publish_one(
         &mut self,
         recorder: &mut Recorder<'_>,
-
         event: &RecordedEvent,
         next: SubscriberProgress,
     ) -> Result<DeliveryOutcome, StopReason> {
@@ -128,7 +126,6 @@ impl<'o> Publishing<'o> {
     async fn publish_window(
         &mut self,
         recorder: &mut Recorder<'_>,
-
         mut window: Window<'_>,
         watch: ErrorWatch,
     ) -> Result<bool, StopReason> {
