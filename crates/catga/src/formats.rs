@@ -32,7 +32,7 @@ impl Format for MessagePack {
         }
         let mut reader = Reader::new(bytes);
         match T::deserialize(&mut reader) {
-            Ok(value) if reader.rest.is_empty() => Ok(value),
+            Ok(value) if reader.rest.is_empty() || reader.is_rest_unfinished() => Ok(value),
             Ok(_) => Err(DecodeError::new("unexpected bytes after the value")),
             Err(error) => Err(DecodeError::new(error)),
         }
@@ -155,6 +155,11 @@ mod tests {
             pairs: [((1, "one".to_owned()), ())].into(),
         };
         assert_eq!(round_trip::<MessagePack, _, Book>(&book), Ok(book));
+    }
+
+    #[test]
+    fn unfinished_array_after_the_value_is_ignored() {
+        assert_eq!(MessagePack::decode::<u8>(&[7, 0x91]), Ok(7));
     }
 
     #[test]

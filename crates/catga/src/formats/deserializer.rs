@@ -10,7 +10,7 @@ use serde::de::{
     Visitor,
 };
 
-use super::reader::{DEPTH_MAX, NIL, Reader, Token, Wanted, wrong_length, wrong_marker};
+use super::reader::{NIL, Reader, Token, Wanted, wrong_length, wrong_marker};
 
 /// A unit struct is written as this.
 const EMPTY_ARRAY: u8 = 0x90;
@@ -49,7 +49,7 @@ fn visit<'de, V: Visitor<'de>>(
         Token::Bytes(value) => visitor.visit_borrowed_bytes(value),
         Token::Extension => visitor.visit_newtype_struct(reader),
         token @ (Token::Array(length) | Token::Map(length)) => {
-            let mut items = Items::open(reader, length)?;
+            let mut items = Items::open(reader, length);
             let value = match token {
                 Token::Map(_) => visitor.visit_map(&mut items),
                 _ => visitor.visit_seq(&mut items),
@@ -99,6 +99,9 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        if self.is_within_data() {
+            return visitor.visit_u8(self.byte()?);
+        }
         if self.skip(NIL)? { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
@@ -115,9 +118,12 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         name: &str,
         visitor: V,
     ) -> Result<V::Value, Error> {
+        if self.is_within_data() {
+            return visitor.visit_u8(self.byte()?);
+        }
         if name == MSGPACK_EXT_STRUCT_NAME {
             let marker = self.peek()?;
-            let Token::Extension = self.token(Wanted::Any)? else {
+            let Token::Extension = self.token(Wanted::Wrapper)? else {
                 return Err(wrong_marker(marker));
             };
         }
@@ -130,6 +136,9 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         _: &[&str],
         visitor: V,
     ) -> Result<V::Value, Error> {
+        if self.is_within_data() {
+            return visitor.visit_u8(self.byte()?);
+        }
         visitor.visit_enum(Variant::open(self)?)
     }
 
@@ -140,12 +149,9 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
 
 impl<'a, 'de> Items<'a, 'de> {
     #[inline]
-    fn open(reader: &'a mut Reader<'de>, unread: usize) -> Result<Self, Error> {
-        if reader.depth + 1 == DEPTH_MAX {
-            return Err(Error::custom("depth limit exceeded"));
-        }
+    fn open(reader: &'a mut Reader<'de>, unread: usize) -> Self {
         reader.depth += 1;
-        Ok(Self { reader, unread })
+        Self { reader, unread }
     }
 
     /// False if the visitor has left items.
@@ -198,7 +204,7 @@ impl<'de> MapAccess<'de> for Items<'_, 'de> {
 impl<'a, 'de> Variant<'a, 'de> {
     fn open(reader: &'a mut Reader<'de>) -> Result<Self, Error> {
         let has_value = matches!(reader.peek()?, 0x80..=0x8f | 0xde | 0xdf);
-        if has_value && let Token::Map(length @ (0 | 2..)) = reader.token(Wanted::Any)? {
+        if has_value && let Token::Map(length @ (0 | 2..)) = reader.token(Wanted::Wrapper)? {
             return Err(wrong_length(length));
         }
         Ok(Self { reader, has_value })

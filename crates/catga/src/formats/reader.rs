@@ -4,8 +4,8 @@ use std::io;
 
 use catga_core::utf8_text;
 use rmp_serde::decode::Error as Malformed;
-use serde::de::Error as _;
 use serde::de::value::Error;
+use serde::de::{Deserialize, Error as _, IgnoredAny};
 
 /// The maximum nesting of a payload. Decoding is recursive, and payloads may be malicious.
 pub(super) const DEPTH_MAX: usize = 128;
@@ -44,6 +44,8 @@ pub(super) enum Wanted {
     Items,
     /// Only nil, a boolean or a number.
     Number,
+    /// Any token, for a wrapper that does not count as a level of nesting.
+    Wrapper,
 }
 
 /// A token that has no marker of its own.
@@ -90,6 +92,11 @@ impl<'de> Reader<'de> {
             0xd2 => Token::I32(i32::from_be_bytes(self.array()?)),
             0xd3 => Token::I64(i64::from_be_bytes(self.array()?)),
             _ if wanted == Wanted::Number => return Err(wrong_marker(marker)),
+            0x80..=0x9f | 0xdc..=0xdf | 0xc7..=0xc9 | 0xd4..=0xd8
+                if self.depth + 1 >= DEPTH_MAX && wanted != Wanted::Wrapper =>
+            {
+                return Err(Error::custom(Malformed::DepthLimitExceeded));
+            }
             0x80..=0x8f => Token::Map(usize::from(marker & 0xf)),
             0xde | 0xdf => Token::Map(self.length(marker - 0xdd)?),
             0x90..=0x9f => Token::Array(usize::from(marker & 0xf)),
@@ -118,6 +125,29 @@ impl<'de> Reader<'de> {
     /// The marker of the next token; that of a number if it has none.
     pub(super) fn peek(&self) -> Result<u8, Error> {
         if self.part.is_some() { Ok(0) } else { self.rest.first().copied().ok_or_else(truncated) }
+    }
+
+    /// True within binary data or an extension, where no option, newtype or variant can begin.
+    #[inline]
+    pub(super) fn is_within_data(&self) -> bool {
+        self.part.is_some()
+    }
+
+    /// Reads a byte of binary data. Fails within an extension.
+    #[cold]
+    pub(super) fn byte(&mut self) -> Result<u8, Error> {
+        match self.token(Wanted::Any)? {
+            Token::U8(byte) => Ok(byte),
+            _ => Err(Error::custom("an extension has only a type and data")),
+        }
+    }
+
+    /// True if the rest is an array or a map that lacks items. Earlier releases accept that after a value.
+    #[cold]
+    pub(super) fn is_rest_unfinished(&self) -> bool {
+        let mut rest = rmp_serde::Deserializer::from_read_ref(self.rest);
+        rest.set_max_depth(DEPTH_MAX);
+        matches!(IgnoredAny::deserialize(&mut rest), Err(Malformed::InvalidMarkerRead(_)))
     }
 
     /// Skips the next marker if it is `marker`.
