@@ -1,3 +1,4 @@
+use std::any::type_name;
 use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, de};
@@ -51,12 +52,15 @@ impl<T> fmt::Debug for Private<T> {
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Private<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        match T::deserialize(deserializer) {
-            Ok(value) => Ok(Self(value)),
-            // Serde reports a missing field through this call too, and that error has no value.
-            Err(error) if error.to_string().starts_with("missing field") => Err(error),
-            // The errors of serde quote the value.
-            Err(_) => Err(de::Error::custom("invalid private value")),
+        // Serde reports a missing field through this call too. Its deserializer for that is not public, and has no input.
+        if type_name::<D>().contains("::MissingFieldDeserializer<") {
+            return T::deserialize(deserializer).map(Self);
         }
+        #[cfg(feature = "http")]
+        let read = catga_http::hide_keys_in(|| T::deserialize(deserializer));
+        #[cfg(not(feature = "http"))]
+        let read = T::deserialize(deserializer);
+        // The errors of serde and of validators quote the value.
+        read.map(Self).map_err(|_| de::Error::custom("invalid private value"))
     }
 }

@@ -1,5 +1,6 @@
 //! The value of a private field is in no line of the log and in no error.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs::{self, File};
 use std::sync::Arc;
@@ -21,6 +22,13 @@ struct SaveCard {
     #[schema(value_type = u64)]
     card: Private<u64>,
     panics: bool,
+    #[schema(value_type = Option<Object>)]
+    shares: Option<Private<BTreeMap<String, Share>>>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Share {
+    cents: Option<u32>,
 }
 
 #[derive(Debug, Event, Serialize, Deserialize)]
@@ -53,6 +61,24 @@ impl Wallets {
     }
 }
 
+#[test]
+fn the_error_of_a_validator_is_hidden_whatever_it_says() {
+    #[derive(Deserialize)]
+    #[serde(try_from = "String")]
+    struct Address;
+
+    impl TryFrom<String> for Address {
+        type Error = String;
+
+        fn try_from(text: String) -> Result<Self, String> {
+            Err(format!("missing field `{text}`"))
+        }
+    }
+
+    let read = serde_json::from_str::<Private<Address>>(r#""secret""#);
+    assert_eq!(read.err().map(|it| it.to_string()).as_deref(), Some("invalid private value"));
+}
+
 #[tokio::test]
 async fn a_private_value_reaches_the_handler_and_no_log_or_error() -> Result<(), Box<dyn Error>> {
     let dir = tempfile::tempdir()?;
@@ -66,7 +92,9 @@ async fn a_private_value_reaches_the_handler_and_no_log_or_error() -> Result<(),
         (format!(r#"{{"card": {CARD}, "panics": false}}"#), 200, "true"),
         (format!(r#"{{"card": {CARD}, "panics": true}}"#), 500, "panicked"),
         (format!(r#"{{"card": "{CARD}", "panics": false}}"#), 400, "invalid private value"),
-        (r#"{"panics": false}"#.to_owned(), 400, "card"),
+        (r#"{"panics": false}"#.to_owned(), 400, r#""detail":"card: is required""#),
+        (format!(r#"{{"shares": {{"{CARD}": 1}}}}"#), 400, "invalid private value"),
+        (format!(r#"{{"shares": {{"{CARD}": {{"x": 1}}}}}}"#), 400, "shares.•••.x"),
     ] {
         let request = Request::post("/cards").header("content-type", "application/json");
         let response = router.clone().oneshot(request.body(Body::from(body))?).await?;

@@ -68,6 +68,7 @@ pub use calls::HttpCalls;
 #[cfg(feature = "https")]
 pub use connections::https::Https;
 pub use error::{RoutesError, ServeError};
+pub use request::message::watch::hide_keys_in;
 pub use response::location::path_segment;
 pub use response::page::{Page, Paged};
 pub use response::problem::Problem;

@@ -2,7 +2,7 @@
 
 pub(crate) mod draft;
 pub(crate) mod json_with_params;
-mod watch;
+pub(crate) mod watch;
 mod watched;
 mod whole_numbers;
 
@@ -16,7 +16,7 @@ use serde_json::Error;
 
 use self::draft::{Draft, Source};
 use self::json_with_params::JsonWithParams;
-use self::watch::{Watch, unknown_field};
+use self::watch::{HIDES_KEYS, Watch, unknown_field};
 use crate::base::invalid::Invalid;
 use crate::request::fields::Fields;
 use crate::request::params::Params;
@@ -28,7 +28,7 @@ const UNKNOWN_MAX: usize = 100;
 
 /// Reads a message from the parameters of its path; false if that fails. [`read`] then reports why.
 ///
-/// The path has only fields of the message: that was checked when the routes were built.
+/// The route's own parameters are fields of the message: that was checked when the routes were built.
 pub(crate) fn from_path<'p>(
     draft: &mut dyn Draft,
     fields: &'p Fields,
@@ -36,6 +36,16 @@ pub(crate) fn from_path<'p>(
 ) -> bool {
     let mut values = path.map(|(name, text)| (name, ParamValue::one(fields, name, text)));
     decode(draft, Source::Params(&mut values), &Watch::default()).is_ok()
+}
+
+/// True if the message would reject the parameter `name` as unknown. Only serde knows the aliases of a field.
+pub(crate) fn lacks(draft: &mut dyn Draft, fields: &Fields, name: &str, text: &str) -> bool {
+    let found = RefCell::default();
+    let watch = Watch { unknown: Some(&found), place: None };
+    let mut alone = std::iter::once((name, ParamValue::one(fields, name, text)));
+    let read = decode(draft, Source::Params(&mut alone), &watch);
+    read.is_err_and(|error| error.to_string().starts_with(&format!("unknown field `{name}`")))
+        || found.take().iter().any(|it| it.field.as_deref() == Some(name))
 }
 
 /// Reads a message from a body and the parameters of the path or the query string. True if it is valid.
@@ -179,6 +189,7 @@ fn attempt(
 }
 
 fn decode(draft: &mut dyn Draft, source: Source<'_, '_>, watch: &Watch<'_>) -> Result<(), Error> {
+    HIDES_KEYS.set(false);
     Decryption::refuse_in(|| draft.decode(source, watch))
 }
 

@@ -62,7 +62,8 @@ pub(crate) struct Endpoint {
     fields: Arc<Fields>,
     /// The required fields, if the message is an object of fields.
     required: Option<Vec<String>>,
-    has_path_params: bool,
+    /// The number of parameters in the route's own path.
+    path_params: usize,
     ignores_unknown_fields: bool,
     body_wait: Duration,
     principal: Option<PrincipalReader>,
@@ -138,7 +139,7 @@ impl Endpoint {
             version_field: operation.version_field.clone(),
             fields: operation.fields.clone(),
             required: operation.required(),
-            has_path_params: !operation.path_params().is_empty(),
+            path_params: operation.path_params().len(),
             ignores_unknown_fields: operation.ignores_unknown_fields,
             body_wait: settings.body_wait,
             principal: settings.principal.clone(),

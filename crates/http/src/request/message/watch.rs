@@ -1,10 +1,25 @@
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::fmt::Display;
 
 use serde_ignored::Path;
 use serde_path_to_error::{Segment, Track};
 
 use crate::base::invalid::Invalid;
+
+thread_local! {
+    /// True within a private value, and after one has failed. Each decoding of a message resets it.
+    pub(super) static HIDES_KEYS: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Reads a private value. The keys of its maps stay out of the errors of a request.
+///
+/// # Errors
+/// Those of `read`.
+#[doc(hidden)]
+pub fn hide_keys_in<T, E>(read: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+    let former = HIDES_KEYS.replace(true);
+    read().inspect(|_| HIDES_KEYS.set(former))
+}
 
 /// What is noted while a message is decoded.
 #[derive(Default)]
@@ -20,7 +35,13 @@ type Start<'a> = Option<&'a dyn Display>;
 impl Watch<'_> {
     pub(super) fn note_unknown(&self, start: Start<'_>, path: &Path<'_>) {
         if let Some(found) = self.unknown {
-            found.borrow_mut().push(unknown_field(path_text(start, path)));
+            let hidden = || Path::Map { parent: &Path::Root, key: "•••".to_owned() };
+            let name = match path {
+                _ if !HIDES_KEYS.get() => path_text(start, path),
+                Path::Map { key, .. } => format!("{}.{key}", path_text(start, &hidden())),
+                _ => path_text(start, &hidden()),
+            };
+            found.borrow_mut().push(unknown_field(name));
         }
     }
 
@@ -29,6 +50,7 @@ impl Watch<'_> {
         let Some(place) = self.place else { return };
         let path = track.path();
         place.get_or_init(|| match (start, path.iter().next()) {
+            _ if HIDES_KEYS.get() => start.unwrap_or(&".").to_string(),
             (None, _) => path.to_string(),
             (Some(start), None) => start.to_string(),
             (Some(start), Some(Segment::Seq { .. })) => format!("{start}{path}"),

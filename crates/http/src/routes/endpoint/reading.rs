@@ -22,7 +22,7 @@ impl Endpoint {
         admitted: &AdmittedClient,
         mut invalid: Vec<Invalid>,
     ) -> Result<(), CallError> {
-        let path = if self.has_path_params {
+        let path = if self.path_params > 0 {
             RawPathParams::from_request_parts(parts, &()).await.ok()
         } else {
             None
@@ -43,13 +43,19 @@ impl Endpoint {
         {
             return Ok(());
         }
-        let mut given = Vec::new();
+        let mut given: Vec<Param<'_>> = Vec::new();
         match &path {
             Some(path) => given.extend(path.iter().map(|(k, v)| (k.into(), v.into()))),
-            None if self.has_path_params => invalid.push(Invalid::body("the path is not UTF-8")),
+            None if self.path_params > 0 => invalid.push(Invalid::body("the path is not UTF-8")),
             None => {}
         }
         let missing = outside_path(&filled, &given)?;
+        // The captures of an outer router need not be fields.
+        if given.len() > self.path_params {
+            given.retain(|(name, text)| {
+                fields.takes(name) || !message::lacks(draft, fields, name, text)
+            });
+        }
         let mut params = if self.is_command {
             Params::of_command(fields, given)
         } else {
