@@ -1,5 +1,9 @@
 //! What the table declares about each finding.
 
+use std::collections::BTreeMap;
+
+use catga_core::Timestamp;
+
 use super::table::DECLARATIONS;
 use crate::{Finding, FindingClass, FindingCode};
 
@@ -67,14 +71,14 @@ impl FindingCode {
     #[inline(never)]
     pub fn finding(self, message: impl Into<String>) -> Finding {
         let Declaration { code, class, .. } = DECLARATIONS[self as usize];
-        let mut finding = Finding::new(code, message);
-        (finding.class, finding.is_blocking) = (class, class == FindingClass::NotReady);
-        finding
+        let (parameters, since) = (BTreeMap::new(), Timestamp::from_millis(0));
+        let is_blocking = class == FindingClass::NotReady;
+        Finding { code, class, parameters, message: message.into(), since, is_blocking }
     }
 
     /// True if a viewer may see this `parameter` of a finding with `code`.
     pub fn is_public(code: &str, parameter: &str) -> bool {
-        let declared = Declaration::of(code).map_or(&[][..], |it| it.parameters);
-        declared.iter().any(|(visibility, name)| *name == parameter && visibility.trim() == "pub")
+        let mut declared = Declaration::of(code).into_iter().flat_map(|it| it.parameters);
+        declared.any(|(visibility, name)| *name == parameter && visibility.trim() == "pub")
     }
 }
