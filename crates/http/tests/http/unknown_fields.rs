@@ -139,12 +139,12 @@ async fn a_newtype_gets_its_fields_as_its_content_does() {
 
 #[tokio::test]
 async fn a_capture_of_an_outer_router_fills_its_field_or_is_ignored() {
-    for outer in ["/{region}/{tenant}", "/{region}/{org}"] {
+    for outer in ["/in/{region}/{tenant}", "/in/{region}/{org}"] {
         let node = Catga::builder().service(|_| Bank).start().await.expect("it starts");
         let mut http =
             TestApp::new(node, Routes::new("").route("/pay/{payment}", post::<Confirm>()));
         http.app = axum::Router::new().nest(outer, http.app);
-        let receipt = http.send("POST /eu/acme/pay/7", &[], r#"{"amounts":[]}"#).await.json();
+        let receipt = http.send("POST /in/eu/acme/pay/7", &[], r#"{"amounts":[]}"#).await.json();
         assert_eq!(receipt["tenant"], "acme", "{outer}: {receipt}");
     }
 }
