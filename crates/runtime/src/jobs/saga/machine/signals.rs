@@ -37,7 +37,7 @@ type Signal = ((Offset, u32), u32, AttemptResult);
 /// The hash of the awaited stream or child, the hash of the event's name, and the step.
 type WaitKey = (u64, u64, u32);
 
-/// A step, its stream, the events that it takes, and the last one that its saga has got.
+/// A waiting step: its index, its stream, its filter, and the cursor of the last event that the saga has received.
 type Awaited = (u32, StreamName, fn(&RecordedEvent) -> bool, EventCursor);
 
 /// The waits of a run, and how far they are read.
