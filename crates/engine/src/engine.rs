@@ -21,13 +21,18 @@ use crate::{
 /// | 3 | effects contain the digest of their command ([`Effect::digest`]) |
 /// | 4 | the history keeps the whole [metadata](crate::Metadata) of a command |
 /// | 5 | [`KEYS_IN_STATE`], [`FORGETS_EVENTS`] |
-pub const ENGINE_VERSION: u32 = 5;
+/// | 6 | [`COMPACT_STORAGE`] |
+pub const ENGINE_VERSION: u32 = 6;
 
 /// The first engine version whose idempotency keys are in the [`State`], each with its own expiry time.
 pub const KEYS_IN_STATE: u32 = 5;
 
 /// The first engine version whose journals leave forgotten events out, and compact their histories.
 pub const FORGETS_EVENTS: u32 = 5;
+
+/// The first engine version whose journals compress and merge sealed segments, drop overwritten records, and write
+/// the second format of backups. It decides entries as version 5 does.
+pub const COMPACT_STORAGE: u32 = 6;
 
 /// The engine version of a new journal.
 pub const FIRST_ENGINE_VERSION: u32 = 1;
