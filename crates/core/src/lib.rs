@@ -85,8 +85,8 @@ pub use stream::{Stream, StreamKey, StreamName, Tag};
 pub use table::conformance;
 pub use table::{
     Cancelled, ReadRowError, ReadTable, RowSet, Rows, SqlParams, SqlValue, Statement, Table,
-    TableBackend, TableError, TableFuture, TablePlace, TableProjection, TableQuery, TableStore,
-    ToSqlValue, checked_statement, varying_sql,
+    TableBackend, TableCopies, TableError, TableFuture, TablePlace, TableProjection, TableQuery,
+    TableStore, ToSqlValue, checked_statement, varying_sql,
 };
 pub use tx::{
     AggregateSlice, AggregateState, AggregateType, Due, IndexName, Loaded, Opened, SendOptions,

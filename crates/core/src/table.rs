@@ -3,6 +3,7 @@
 
 #[cfg(feature = "conformance")]
 pub mod conformance;
+mod copies;
 
 mod params;
 mod read;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 
+pub use self::copies::TableCopies;
 pub use self::params::SqlParams;
 pub use self::read::{ReadRowError, RowSet};
 pub use self::rows::{Rows, Statement};

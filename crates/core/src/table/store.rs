@@ -8,7 +8,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::sql::{check_query, schema_hash};
-use crate::{Offset, RowSet, SqlValue, Statement};
+use crate::{Offset, RowSet, SqlValue, Statement, TableCopies};
 
 /// A boxed future, as the ports of tables return it.
 pub type TableFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -22,6 +22,11 @@ pub trait TableBackend: fmt::Debug + Send + Sync + 'static {
     /// When the database cannot be opened, its rows were made by [another schema](TableError::OtherSchema), or
     /// the schema is invalid.
     fn open(&self, place: TablePlace) -> TableFuture<'_, Result<Arc<dyn TableStore>, TableError>>;
+
+    /// Copies its tables. Without that, they are in no backup, and no node fetches them from a member.
+    fn copies(&self) -> Option<&dyn TableCopies> {
+        None
+    }
 }
 
 /// Stores the rows of one table, with the offset up to which events are folded into them.
