@@ -105,6 +105,32 @@ pub(crate) fn path() -> Kind<PathBuf> {
     Kind::new(ValueKind::Path, Environment::path)
 }
 
+/// A directory, or the URL of a bucket.
+pub(crate) fn location() -> Kind<PathBuf> {
+    Kind::new(ValueKind::Path, |from, name| {
+        let written = from.text(name).unwrap_or_else(|wrong| Some(wrong.value)).unwrap_or_default();
+        if !written.contains("://") && !written.starts_with("s3:") {
+            return from.path(name);
+        }
+        if written.contains(['@', '?']) {
+            let expected = "it must have no credentials and no query: use the variables AWS_*";
+            return Err(VariableError { name, value: String::new(), expected });
+        }
+        // Reports quotes and comments.
+        from.text(name)?;
+        let expected = match written.strip_prefix("s3://") {
+            Some(rest) if rest.contains('$') => {
+                "no shell expands the `$` in it: write the whole URL"
+            }
+            Some(rest) if rest.starts_with(char::is_alphanumeric) => {
+                return Ok(Some(written.into()));
+            }
+            _ => "it must be a path, such as /backups, or s3://BUCKET/PREFIX",
+        };
+        Err(VariableError { name, value: written, expected })
+    })
+}
+
 pub(crate) fn list() -> Kind<Vec<String>> {
     Kind::new(ValueKind::List, |from, name| from.list(name).map(Some))
 }

@@ -12,8 +12,9 @@ use std::time::Duration;
 
 use crate::LimitSettings;
 use crate::kind::{
-    JournalKind, alternatives, bind, bytes, connection, count, journal, links, list, number, path,
-    port, positive, positive_time, secret, shared_secret, switch, text, time, trace_url, unchecked,
+    JournalKind, alternatives, bind, bytes, connection, count, journal, links, list, location,
+    number, path, port, positive, positive_time, secret, shared_secret, switch, text, time,
+    trace_url, unchecked,
 };
 use crate::typed_section::sections;
 
@@ -158,7 +159,7 @@ sections! {
         sampler_arg: String = unchecked().variable("OTEL_TRACES_SAMPLER_ARG"), "The ratio of `traceidratio`";
     }
     BackupSettings {
-        dir: PathBuf = path().variable("BACKUP_DIR"), "Where backups go";
+        dir: PathBuf = location().variable("BACKUP_DIR"), "Where backups go";
         keep: NonZeroUsize = positive().variable("BACKUP_KEEP"), "How many backups are kept, in place of all";
     }
 }

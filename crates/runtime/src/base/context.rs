@@ -24,7 +24,7 @@ use crate::base::lifecycle::Lifecycle;
 use crate::base::misses::Misses;
 use crate::base::supervisor::Supervisor;
 use crate::base::telemetry::Recorder;
-use crate::{Limits, PeerCalls};
+use crate::{Backups, Limits, PeerCalls};
 
 /// The backoff between two requests for the confirmed head: short, so that a read continues soon after a failover.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
@@ -39,6 +39,8 @@ pub(crate) struct NodeContext {
     pub(crate) deadlines: Arc<Deadlines>,
     /// None for a single process.
     pub(crate) peers: Option<Arc<dyn PeerCalls>>,
+    /// Gives backups whose directory is a URL their store.
+    pub(crate) locate: fn(Backups) -> Backups,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) supervisor: Arc<Supervisor>,
     pub(crate) misses: Misses,

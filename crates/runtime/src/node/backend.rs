@@ -11,7 +11,7 @@ use catga_host::{BoxFuture, Files, Host};
 use catga_journal::{Journal, LogLimits, MemoryLog, Replica, ReplicaOptions};
 
 pub use self::open_listener::OpenListener;
-use crate::{CursorStore, PeerCalls, ViewStore};
+use crate::{Backups, CursorStore, PeerCalls, ViewStore};
 
 /// Opens the journal of a node.
 ///
@@ -54,6 +54,7 @@ pub struct Parts {
     pub is_balanced: bool,
     /// The listener that is open while the node starts, if peers must reach it before it serves.
     pub listener: Option<Arc<dyn OpenListener>>,
+    pub(crate) locate: fn(Backups) -> Backups,
 }
 
 impl Parts {
@@ -67,6 +68,7 @@ impl Parts {
             peers: None,
             is_balanced: false,
             listener: None,
+            locate: |backups| backups,
         }
     }
 
@@ -92,6 +94,13 @@ impl Parts {
     #[must_use]
     pub fn with_data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
         self.data_dir = Some(dir.into());
+        self
+    }
+
+    /// Sets the function that finds the store of backups whose directory is a URL. Without it, a URL is rejected.
+    #[must_use]
+    pub fn with_locator(mut self, locate: fn(Backups) -> Backups) -> Self {
+        self.locate = locate;
         self
     }
 

@@ -268,6 +268,12 @@ impl Node {
         self.0.backups.erasures.list_in(&self.0.commands, dir.as_ref(), true);
     }
 
+    /// Gives `backups` the store that their URL names. Clones of the result share its connections.
+    #[doc(hidden)]
+    pub fn locate_backups(&self, backups: impl Into<Backups>) -> Backups {
+        (self.0.context.locate)(backups.into())
+    }
+
     /// Logs and counts a backup into `dir` that was not started.
     #[doc(hidden)]
     pub fn backup_not_started(&self, dir: &Path, why: &str) {

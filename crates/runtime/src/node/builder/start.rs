@@ -206,7 +206,8 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
     // Boxed, since the future is large.
     Box::pin(async move {
         let OpenedNode { name, host, limits, is_held, saga_id_salt, mut assembly, parts } = opened;
-        let Parts { journal, views, cursors, data_dir, peers, is_balanced, listener } = parts;
+        let Parts { journal, views, cursors, data_dir, peers, is_balanced, listener, locate } =
+            parts;
         if let Some(command) = assembly.remote.first().copied().filter(|_| peers.is_none()) {
             journal.shutdown().await;
             return Err(balancing::without_peers(command));
@@ -238,6 +239,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             limits,
             deadlines,
             peers,
+            locate,
             lifecycle: Lifecycle::running(),
             supervisor,
             findings: FindingStore::new(host.clone()),
