@@ -89,7 +89,9 @@ impl Default for Options {
     fn default() -> Self {
         // A disk writes the minimum budget in less than the second between two checkpoints. It is four times the size
         // of a usual batch.
-        Self { merge_bytes_min: 64 << 20, merge_factor: 8, tier_bytes: 16 << 20 }
+        //
+        // Each third checkpoint rewrites the lowest tier, and a backup then stores it again. So that tier is small.
+        Self { merge_bytes_min: 64 << 20, merge_factor: 8, tier_bytes: 256 << 10 }
     }
 }
 

@@ -288,3 +288,15 @@ async fn tier_that_exceeds_the_size_of_a_table_is_merged_in_parts() {
     assert_eq!(next_group(&[14, 4, 4, 15]), Some(1..3));
     assert_eq!(next_group(&[9, 9, 9, 9]), None);
 }
+
+#[tokio::test]
+async fn small_changes_do_not_rewrite_a_megabyte() {
+    let fixture = Fixture::new();
+    let empty = Index::empty(Arc::clone(&fixture.files), fixture.dir()).expect("a directory");
+    let mut index = with(&empty, &Model::from([(key(0), Some(vec![7; 1 << 20].into()))])).await;
+    let large = index.tables()[0];
+    for number in 1..=4 {
+        index = with(&index, &Model::from([(key(number), Some(key(number)))])).await;
+    }
+    assert_eq!(index.tables()[1..], [large]);
+}
