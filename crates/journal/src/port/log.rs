@@ -1,4 +1,5 @@
 use std::future::{pending, ready};
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -91,6 +92,21 @@ pub trait Log: Send + Sync + 'static {
     /// When storage failed.
     fn sync_applied(&self) -> impl Future<Output = Result<(), Fault>> + Send {
         ready(Ok(()))
+    }
+
+    /// Where a node with the checkpoint at `upto` resumes reading, if the log outlives the node's disk. A backup of that
+    /// checkpoint stores it. Blocks.
+    ///
+    /// # Errors
+    /// When storage failed.
+    fn bookmark(&self, upto: LogIndex) -> Result<Option<Bytes>, Fault> {
+        let _ = upto;
+        Ok(None)
+    }
+
+    /// Notes that a backup with this [`bookmark`](Self::bookmark) is durable in `dir`.
+    fn note_backup(&self, dir: &Path, bookmark: Bytes) {
+        let _ = (dir, bookmark);
     }
 
     /// The reason why the log takes no entries, once that has lasted longer than an election.

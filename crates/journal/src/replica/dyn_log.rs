@@ -1,5 +1,6 @@
 //! The log as the tasks of a replica see it. They do not know its type, so they are compiled once.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -17,6 +18,8 @@ pub(super) trait DynLog: Send + Sync {
     fn snapshot(&self) -> BoxFuture<'_, Result<(), Fault>>;
     fn trim_limit(&self, checkpoint: LogIndex, kept_bytes: usize) -> Option<LogIndex>;
     fn trim(&self, upto: LogIndex) -> BoxFuture<'_, ()>;
+    fn bookmark(&self, upto: LogIndex) -> Result<Option<Bytes>, Fault>;
+    fn note_backup(&self, dir: &Path, bookmark: Bytes);
     fn failed(&self) -> BoxFuture<'_, Fault>;
 }
 
@@ -47,6 +50,14 @@ impl<L: Log> DynLog for L {
 
     fn trim(&self, upto: LogIndex) -> BoxFuture<'_, ()> {
         Box::pin(Log::trim(self, upto))
+    }
+
+    fn bookmark(&self, upto: LogIndex) -> Result<Option<Bytes>, Fault> {
+        Log::bookmark(self, upto)
+    }
+
+    fn note_backup(&self, dir: &Path, bookmark: Bytes) {
+        Log::note_backup(self, dir, bookmark);
     }
 
     fn failed(&self) -> BoxFuture<'_, Fault> {
