@@ -56,7 +56,7 @@ sections! {
         checkpoint_interval: Duration = time().default("1s"), "The time before the next checkpoint";
         log_kept_bytes: usize = bytes().default("64MiB"), "The Raft log that a trim leaves for lagging followers";
         segment_bytes: usize = bytes().default("16MiB"), "The length of a segment of the Raft log";
-        archive: PathBuf = path().never_blank(), "Where segments of the history are copied before their compaction";
+        archive: PathBuf = location().never_blank(), "Where segments of the history are copied before their compaction";
     }
     ClusterSettings {
         members: Vec<String> = list().variable("CLUSTER_MEMBERS"), "The first members of a Raft cluster";
@@ -72,6 +72,7 @@ sections! {
     }
     JournalSettings {
         r#in: JournalKind = journal().variable("Journal__In"), "The store: `jetstream`, `redis`, `postgres` or `mongodb`";
+        cut_log: bool = switch().default("false"), "Whether the leader removes old records from the store";
         saga_id_salt: u64 = number(0, i64::MAX as u64), "The salt of `saga.id` for new sagas, in place of the journal's; 0 for none";
     }
     NatsSettings {
@@ -160,6 +161,7 @@ sections! {
     }
     BackupSettings {
         dir: PathBuf = location().variable("BACKUP_DIR"), "Where backups go";
+        every: Duration = positive_time().variable("BACKUP_EVERY"), "How often the leader makes a backup";
         keep: NonZeroUsize = positive().variable("BACKUP_KEEP"), "How many backups are kept, in place of all";
     }
 }

@@ -6,7 +6,7 @@ use catga_config::Settings;
 use catga_core::{Fault, NodeName};
 use catga_host::Host;
 use catga_http::{StartupListener, setting_faults};
-use catga_runtime::{AnyBackend, Backend, Limits, Memory, Overridable, Parts, StartFault};
+use catga_runtime::{AnyBackend, Backend, Backups, Limits, Memory, Overridable, Parts, StartFault};
 
 pub(super) fn apply(settings: &Arc<Settings>, node: &mut Overridable) {
     // Only a warning: the program may run no server, or its own server with the same variables.
@@ -31,6 +31,10 @@ impl Backend for WithOrigins {
 
     fn set_limits(&mut self, limits: &Limits) {
         self.backend.set_limits(limits);
+    }
+
+    fn set_backups(&mut self, backups: &Backups) {
+        self.backend.set_backups(backups);
     }
 
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {

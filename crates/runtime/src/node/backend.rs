@@ -28,6 +28,11 @@ pub trait Backend: fmt::Debug + Send + 'static {
         let _ = limits;
     }
 
+    /// Passes the directory of the scheduled backups to the backend, if there is one. Called before `check`.
+    fn set_backups(&mut self, backups: &Backups) {
+        let _ = backups;
+    }
+
     /// Opens the journal of `node`.
     fn open(
         self,

@@ -65,6 +65,7 @@ impl Servers {
             None => Self::new(kind, settings),
         };
         servers.data = data;
+        config.framework().journal.cut_log.assign(&mut servers.cuts_log)?;
         #[cfg(feature = "postgres")]
         {
             let (links, settings) = (&mut servers.links, config.framework());

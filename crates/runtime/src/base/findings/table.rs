@@ -42,6 +42,9 @@ findings! {
     }
 
     NeedsOperator, "warning" {
+        /// [Scheduled backups](backup.md#when-backups-fail) fail or hang, or the newest backup in their directory is of
+        /// another journal.
+        BackupsFailing = "backups-failing" (), Cause, "Scheduled backups fail on {node}";
         /// The [backup directory](backup.md) could not be used at the start, or was missing at a backup. It lasts until
         /// an operator makes a backup.
         BackupsUnusable = "backups-unusable" (), Cause, "No backups can be made on {node}";

@@ -10,7 +10,7 @@ use catga_host::{BoxFuture, Host};
 
 use super::{Builder, Plan};
 use crate::base::limits::add_origins;
-use crate::{Backend, Limits, Parts, StartFault};
+use crate::{Backend, Backups, Limits, Parts, StartFault};
 
 /// The settings that a configuration can override before a node starts.
 #[derive(Debug)]
@@ -97,6 +97,10 @@ impl Backend for AnyBackend {
         self.0.set_limits_boxed(limits);
     }
 
+    fn set_backups(&mut self, backups: &Backups) {
+        self.0.set_backups_boxed(backups);
+    }
+
     fn open(
         self,
         host: Arc<dyn Host>,
@@ -109,6 +113,7 @@ impl Backend for AnyBackend {
 trait BoxedBackend: Any + fmt::Debug + Send {
     fn check_boxed(&self, faults: &mut Vec<StartFault>);
     fn set_limits_boxed(&mut self, limits: &Limits);
+    fn set_backups_boxed(&mut self, backups: &Backups);
     fn open_boxed(self: Box<Self>, host: Arc<dyn Host>, node: NodeName) -> Opening;
 }
 
@@ -121,6 +126,10 @@ impl<B: Backend> BoxedBackend for B {
 
     fn set_limits_boxed(&mut self, limits: &Limits) {
         self.set_limits(limits);
+    }
+
+    fn set_backups_boxed(&mut self, backups: &Backups) {
+        self.set_backups(backups);
     }
 
     fn open_boxed(self: Box<Self>, host: Arc<dyn Host>, node: NodeName) -> Opening {
