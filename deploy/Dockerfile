@@ -12,8 +12,9 @@ FROM scratch
 # For servers and issuers of tokens that are reached by TLS.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /src/target/dist/order-cluster /usr/local/bin/
-# A new volume gets the owner of this directory.
+# A new volume gets the owner of its directory.
 COPY --from=build --chown=10001:10001 /data /data
+COPY --from=build --chown=10001:10001 /data /backups
 USER 10001:10001
 ENV BIND=0.0.0.0 DATA_DIR=/data PATH=/usr/local/bin
 VOLUME /data

@@ -18,6 +18,14 @@ x-node: &node
 x-environment: &environment
   CLUSTER_MEMBERS: http://node1:5001,http://node2:5001,http://node3:5001
   CLUSTER_SECRET: ${CLUSTER_SECRET:?write a secret into deploy/.env}
+  BACKUP_EVERY: 1m
+  # The volume is lost with this machine. For a bucket, write s3://BUCKET/PREFIX and the next variables into deploy/.env.
+  BACKUP_DIR: ${BACKUP_DIR:-/backups}
+  AWS_ENDPOINT_URL:
+  AWS_REGION:
+  AWS_ACCESS_KEY_ID:
+  AWS_SECRET_ACCESS_KEY:
+  AWS_ALLOW_HTTP:
 
 # The ports are only on localhost, because the order service authenticates no callers.
 services:
@@ -27,23 +35,24 @@ services:
       <<: *environment
       NODE_ID: node1
     ports: ["127.0.0.1:5001:5001"]
-    volumes: ["node1:/data"]
+    volumes: ["node1:/data", "backups:/backups"]
   node2:
     <<: *node
     environment:
       <<: *environment
       NODE_ID: node2
     ports: ["127.0.0.1:5002:5001"]
-    volumes: ["node2:/data"]
+    volumes: ["node2:/data", "backups:/backups"]
   node3:
     <<: *node
     environment:
       <<: *environment
       NODE_ID: node3
     ports: ["127.0.0.1:5003:5001"]
-    volumes: ["node3:/data"]
+    volumes: ["node3:/data", "backups:/backups"]
 
 volumes:
   node1:
   node2:
   node3:
+  backups:

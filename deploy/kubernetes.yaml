@@ -89,6 +89,10 @@ spec:
           ports:
             - name: http
               containerPort: 5001
+          # BACKUP_DIR=s3://BUCKET/PREFIX, and the variables AWS_* of that bucket.
+          envFrom:
+            - secretRef:
+                name: orders-backups
           env:
             - name: NODE_ID
               valueFrom:
@@ -108,6 +112,8 @@ spec:
               value: 0.0.0.0
             - name: DATA_DIR
               value: /data/node
+            - name: BACKUP_EVERY
+              value: 1m
             - name: DRAIN_WAIT
               value: 10s
             # The addresses of the ingress controller. Narrow this range to those of its pods.
