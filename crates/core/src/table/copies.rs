@@ -3,19 +3,13 @@ use std::sync::Arc;
 
 use super::{TableError, TablePlace, TableStore};
 
-/// Copies tables as single files, for backups and for other nodes. Its methods block.
+/// Takes in the files of [`TableStore::write_copy`], from backups and from other nodes. Its methods block.
 ///
 /// # Contract
 /// 1. A copy has the rows, the position and the notes of whole transactions, and all that were committed before it
 ///    began. Transactions and queries go on meanwhile.
 /// 2. A copy can be adopted in another incarnation of the journal.
 pub trait TableCopies: Send + Sync {
-    /// Writes the open table at `place` to the new file `copy`, and verifies that.
-    ///
-    /// # Errors
-    /// When the table is damaged, or the file cannot be written.
-    fn write_copy(&self, place: &TablePlace, copy: &Path) -> Result<(), TableError>;
-
     /// Verifies and opens the file `copy`, which is meant for `place`.
     ///
     /// # Errors
