@@ -8,7 +8,7 @@ use crate::{step::Step, workspace::Workspace};
 
 /// Without `kafka`, whose build needs OpenSSL for macOS, and `mongodb`, whose driver takes minutes.
 const PACKAGES: &str = "--package catga --package order-cluster --package xtask \
-                        --features catga/personal,catga/postgres,catga/rabbitmq,catga/redis,catga/sqlite";
+                        --features catga/personal,catga/postgres,catga/rabbitmq,catga/redis,catga/s3,catga/sqlite";
 
 pub(super) fn check() -> Result<()> {
     let mut check = arguments(&format!("check --locked --target {MACOS} {PACKAGES}"));

@@ -21,6 +21,7 @@ const ADAPTERS: Patterns = &[
     "catga-redis-adapter",
     "catga-rabbitmq",
     "catga-kafka",
+    "catga-s3",
     "catga-sqlite",
 ];
 const CLIENTS: Patterns = &[
@@ -29,6 +30,7 @@ const CLIENTS: Patterns = &[
     "fred",
     "lapin",
     "mongodb",
+    "object_store",
     "postgres",
     "rdkafka",
     "redis",
