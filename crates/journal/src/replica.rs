@@ -16,6 +16,7 @@ mod clock;
 mod commands;
 mod compaction_plan;
 mod compactor;
+mod compressor;
 mod disk;
 mod dyn_log;
 mod effect_search;

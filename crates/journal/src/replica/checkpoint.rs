@@ -15,6 +15,7 @@ use super::shared::ReplicaShared;
 use super::state::ReplicaState;
 use crate::gather::Gather;
 use crate::observed;
+use crate::storage::archive::Form;
 use crate::storage::checkpoint::{DurableState, Manifest, storage_fault};
 use crate::storage::heads::{Memtable, is_expired_key, stream_head};
 use crate::storage::history::History;
@@ -154,7 +155,7 @@ async fn write_layers(
         let below = move |stream: &StreamName| last_offset_below(&layers[..depth], durable, stream);
         history.records(below)
     });
-    let archive = durable.archive.append(records).await?;
+    let archive = durable.archive.append(records, Form::of_engine(job.engine.version())).await?;
     let changes = Memtable::merge(&layers.iter().map(|(_, memtable)| &**memtable).gather());
     let time_ms = job.engine.time_ms();
     let is_expired = |key: &[u8], value: &[u8]| is_expired_key(key, value, time_ms);

@@ -15,7 +15,7 @@ use super::disk::ReplicaDisk;
 use super::dyn_log::DynLog;
 use super::reads;
 use super::shared::ReplicaShared;
-use crate::storage::archive::{RewrittenSegment, SealedSegment, SegmentName};
+use crate::storage::archive::{Form, RewrittenSegment, SealedSegment, SegmentName};
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::compaction::{CompactionPlan, CompactionRequest, REQUESTS};
 use crate::storage::record::Record;
@@ -198,7 +198,8 @@ async fn compact(
             let record = Record::decode_in(&path, bytes.clone())?;
             Ok(plan.next(&record).apply(offset, record, bytes))
         });
-    let rewritten = archive.rewrite(name, records).await.map_err(storage_fault)?;
+    let form = Form::of_engine(shared.engine_version());
+    let rewritten = archive.rewrite(name, records, form).await.map_err(storage_fault)?;
     let replaced = async {
         disk.check_open()?;
         if rewritten.sealed.hash != request.hash {

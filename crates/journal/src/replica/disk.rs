@@ -47,6 +47,8 @@ pub(super) struct ReplicaDisk {
     progress: Mutex<Progress>,
     /// Notified when a checkpoint or a trim may be due.
     pub(super) due: Notify,
+    /// Notified when the archive may have a sealed segment that is not compressed.
+    pub(super) segments_changed: Notify,
     /// Counts the checkpoints that were written or installed.
     pub(super) finished: Watermark,
     /// Held shared by the background work on the history, which must end before another replica opens the directory.
@@ -148,6 +150,7 @@ pub(super) fn open<'a>(
             applied_bytes: AtomicU64::new(0),
             progress: Mutex::new(Progress { fallback, ..Progress::default() }),
             due: Notify::new(),
+            segments_changed: Notify::new(),
             finished: Watermark::default(),
             maintenance: tokio::sync::RwLock::default(),
             is_closing: AtomicBool::new(false),
@@ -251,6 +254,7 @@ impl ReplicaDisk {
         }
         drop(progress);
         self.finished.advance(self.finished.get().next());
+        self.segments_changed.notify_one();
         self.due.notify_one();
     }
 
@@ -259,6 +263,7 @@ impl ReplicaDisk {
         self.checkpoint_started();
         self.checkpoint_finished(manifest);
         self.taken_over.fetch_add(1, Ordering::Relaxed);
+        self.segments_changed.notify_one();
     }
 
     /// Notes why a checkpoint cannot be written, or that it was written.
@@ -283,13 +288,18 @@ impl ReplicaDisk {
         }
     }
 
-    /// Notes a repaired segment. `archive` has the same records, but its files may differ in
-    /// length.
+    /// Notes a repaired segment.
     pub(super) fn segment_repaired(&self, archive: &Archive) {
+        self.lengths_changed(archive);
+        self.repaired.fetch_add(1, Ordering::Relaxed);
+        self.segments_changed.notify_one();
+    }
+
+    /// Notes that `archive` has the records of the newest checkpoint in files of other lengths.
+    pub(super) fn lengths_changed(&self, archive: &Archive) {
         if let Some(newest) = &mut *self.newest.lock() {
             newest.archive.update_lengths(&archive.segments());
         }
-        self.repaired.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Notes that the newest checkpoint now lists the tables of `index`.

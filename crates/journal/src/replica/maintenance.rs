@@ -1,4 +1,5 @@
-//! Background work on the history of a replica on disk: compaction, summaries, the scrub and the repair of the index.
+//! Background work on the history of a replica on disk: compaction, compression, summaries, the scrub and the repair
+//! of the index.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -8,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::dyn_log::DynLog;
 use super::shared::ReplicaShared;
-use super::{compactor, history_scrub, index_repair, summarizer, sweeper};
+use super::{compactor, compressor, history_scrub, index_repair, summarizer, sweeper};
 
 /// The tasks of that work.
 #[derive(Debug)]
@@ -24,6 +25,7 @@ impl MaintenanceTasks {
         if shared.disk.is_some() {
             let compactor = compactor::run(Arc::downgrade(log), Arc::clone(shared));
             tasks.push(host.spawn("compactor", Box::pin(compactor)));
+            tasks.push(host.spawn("compressor", Box::pin(compressor::run(Arc::clone(shared)))));
             let scrub = history_scrub::run(Arc::clone(shared));
             tasks.push(host.spawn("history-scrub", Box::pin(scrub)));
             tasks.push(host.spawn("index-repair", Box::pin(index_repair::run(Arc::clone(shared)))));

@@ -33,11 +33,17 @@ impl SnapshotChunks for ReplicaChunks {
         if snapshot.upto.is_none() {
             return Ok(Box::new(OutgoingPieces::none(checkpoints, snapshot.clone())));
         }
+        // From here on, no compression changes the length of a file.
+        let _pin = checkpoints.pin_segments();
         // The manifest of an installed snapshot names the files of the node that it came from.
         let own = disk.newest().filter(|newest| Some(newest.index) == snapshot.upto);
         let manifest = match own {
             Some(own) => own,
-            None => install::read(&shared, snapshot)?,
+            None => {
+                let mut older = install::read(&shared, snapshot)?;
+                shared.archive()?.measure(&mut older.archive).map_err(storage_fault)?;
+                older
+            }
         };
         let index = shared.durable()?.index;
         let opened = OutgoingPieces::open(checkpoints, &manifest, index).map_err(storage_fault)?;

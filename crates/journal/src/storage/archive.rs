@@ -4,14 +4,20 @@
 //! same segments. A sealed segment ends with the [locations] of its records. The locations for the tail segment, which
 //! still grows, are in memory. So memory grows with the number of segments and not with that of records.
 //!
+//! A frame has one record, or a compressed [block] of them. Nodes may frame the same records differently: the size and
+//! the hash of a segment count only the records.
+//!
 //! An archive is an immutable value: appending returns a new one, and the old one stays readable.
 //! The checkpoint that holds its [manifest] decides which one is current.
 
 mod append;
 mod backward_reader;
+mod block;
+mod compress;
 mod corrupt_segments;
 mod locations;
 mod manifest;
+mod record_writer;
 mod records;
 mod repair;
 mod rewrite;
@@ -42,6 +48,7 @@ use crate::storage::segment::{FrameKind, SegmentError};
 pub(crate) use self::backward_reader::BackwardReader;
 pub(crate) use self::corrupt_segments::CorruptSegments;
 pub(crate) use self::manifest::{ArchiveManifest, TailState};
+pub(crate) use self::record_writer::Form;
 pub(crate) use self::records::read_segment;
 pub(crate) use self::rewrite::RewrittenSegment;
 pub(crate) use self::sealed::SealedSegment;
@@ -53,9 +60,12 @@ const RECORD: FrameKind = FrameKind::OWNER;
 /// A frame with the locations of some records; its position is the offset of the first.
 const LOCATIONS: FrameKind = FrameKind(FrameKind::OWNER.0 + 1);
 
+/// A frame with a [block] of records.
+const BLOCK: FrameKind = FrameKind(FrameKind::OWNER.0 + 2);
+
 #[derive(Clone, Debug)]
 pub(crate) struct ArchiveOptions {
-    /// A segment is sealed once its record frames reach this size. The same on all nodes.
+    /// A segment is sealed once its records would have this size in frames of their own. The same on all nodes.
     pub(crate) segment_bytes: u64,
     /// Where corrupt segments are reported.
     pub(crate) corrupt_segments: Arc<CorruptSegments>,
@@ -133,14 +143,10 @@ impl Archive {
     /// # Errors
     /// When it does not exist, is corrupt or cannot be read.
     pub(crate) fn read(&self, offset: Offset) -> Result<Bytes, SegmentError> {
-        let (first, record) = match self.sealed_with(offset.0) {
-            Some(sealed) => (sealed.first, sealed.read(&self.dir, offset.0)),
-            None => (self.tail.first, self.tail.read(&self.dir, offset.0)),
-        };
-        record.inspect_err(|error| _ = self.dir.report_if_corrupt(first, error))
+        BackwardReader::new(self).read(offset)
     }
 
-    /// Reads all records after `offset`, in order, with large reads.
+    /// Reads all records after `offset`, in order, with reads that grow.
     pub(crate) fn records_after(
         &self,
         offset: Offset,
@@ -152,7 +158,7 @@ impl Archive {
     /// part of a checkpoint.
     pub(crate) fn remove_others(&self) -> io::Result<()> {
         for name in self.dir.segments()? {
-            let is_sealed = self.sealed_from(name.first).is_some();
+            let is_sealed = self.sealed_with(name.first).is_some();
             if !is_sealed && (name != self.tail.name() || self.tail.end == 0) {
                 self.dir.remove(name)?;
             }

@@ -1,19 +1,13 @@
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::payload_hash;
-use catga_host::Files;
+use catga_core::Offset;
 
-use super::locations::LOCATIONS_PER_FRAME;
-use super::sealed::SealedSegment;
+use super::record_writer::RecordWriter;
 use super::segment_dir::SegmentName;
 use super::tail::TailSegment;
-use super::{Archive, LOCATIONS, RECORD};
-use crate::storage::segment::{AtPath, FileKind, Head, SYNC_BYTES, SegmentError, SegmentWriter};
-
-/// The smallest size that can be allocated for a new file.
-const HEADER_BYTES: u64 = 64;
+use super::{Archive, Form};
+use crate::storage::segment::{AtPath, SegmentError, SegmentWriter, unfinished};
 
 impl Archive {
     /// Appends records. They are durable on return.
@@ -24,21 +18,42 @@ impl Archive {
     pub(crate) async fn append(
         &self,
         records: impl Iterator<Item = Result<Bytes, SegmentError>>,
+        form: Form,
     ) -> Result<Self, SegmentError> {
         self.tail.check(&self.dir)?;
-        let mut appender = Appender { archive: self.clone(), writer: None, created: Vec::new() };
+        let mut before = self.clone();
+        if self.tail.ends_within_block {
+            before.tail = Box::pin(self.rewrite_tail(form)).await?;
+        }
+        let mut appender = Appender { archive: before.clone(), form, created: Vec::new() };
         if let Err(error) = appender.run(records).await {
-            appender.free_space(self);
+            appender.free_space(&before);
             return Err(error);
         }
         Ok(appender.archive)
+    }
+
+    /// Replaces the file of the tail by one that ends with its last record, since a block cannot be truncated.
+    async fn rewrite_tail(&self, form: Form) -> Result<TailSegment, SegmentError> {
+        let (files, own) = (&*self.dir.files, self.dir.path(self.tail.name()));
+        let path = unfinished(files, &own).at(&own)?;
+        let mut records = self.records_after(Offset(self.tail.first - 1)).map(|next| Ok(next?.1));
+        let written = async {
+            let tail =
+                self.write(&path, self.tail.first, &mut records, form).await?.pause().await?;
+            files.rename(&path, &own).at(&path).map(|()| tail)
+        };
+        // If the removal fails, the next attempt removes the file.
+        let mut tail = written.await.inspect_err(|_| _ = files.remove(&path))?;
+        files.sync_dir(&self.dir.path).await.at(&self.dir.path)?;
+        tail.reader = Some(self.dir.open(tail.name())?);
+        Ok(tail)
     }
 }
 
 struct Appender {
     archive: Archive,
-    /// The writer of the tail segment, once a record was appended to it.
-    writer: Option<SegmentWriter>,
+    form: Form,
     created: Vec<SegmentName>,
 }
 
@@ -47,26 +62,24 @@ impl Appender {
         &mut self,
         records: impl Iterator<Item = Result<Bytes, SegmentError>>,
     ) -> Result<(), SegmentError> {
+        // The writer of the tail segment, once a record was appended to it.
+        let mut open: Option<RecordWriter> = None;
+        let segment_bytes = self.archive.dir.options.segment_bytes;
         for record in records {
             let record = record?;
-            let mut writer = match self.writer.take() {
+            let writer = match &mut open {
                 Some(writer) => writer,
-                None => self.open(&record)?,
+                None => open.insert(self.open(&record)?),
             };
-            let tail = &mut self.archive.tail;
-            let at = writer.push(RECORD, tail.last() + 1, &[&record]);
-            tail.push(at, &record);
-            if tail.record_bytes >= self.archive.dir.options.segment_bytes {
-                self.seal(writer).await?;
-                continue;
+            writer.push(record).await?;
+            if let Some(full) = open.take_if(|writer| writer.record_bytes() >= segment_bytes) {
+                let sealed = full.seal().await?;
+                Arc::make_mut(&mut self.archive.sealed).push(sealed);
+                self.archive.tail = TailSegment::new(sealed.last + 1);
             }
-            if at - writer.end() >= SYNC_BYTES {
-                writer.commit().await?;
-            }
-            self.writer = Some(writer);
         }
-        if let Some(mut writer) = self.writer.take() {
-            writer.commit().await?;
+        if let Some(writer) = open {
+            self.archive.tail = writer.pause().await?;
         }
         if !self.created.is_empty() {
             let dir = &self.archive.dir;
@@ -76,30 +89,21 @@ impl Appender {
     }
 
     /// Opens the writer of the tail segment, to which `record` is appended next.
-    fn open(&mut self, record: &Bytes) -> Result<SegmentWriter, SegmentError> {
-        let Archive { dir, tail, .. } = &mut self.archive;
+    fn open(&mut self, record: &Bytes) -> Result<RecordWriter, SegmentError> {
+        let Archive { dir, tail, .. } = &self.archive;
         if let Some(reader) = &tail.reader {
             let mut writer = SegmentWriter::resume(&*dir.files, reader, tail.end)?;
             if reader.len()? > tail.end {
                 writer.truncate()?;
             }
-            return Ok(writer);
+            return Ok(RecordWriter::after(tail.clone(), writer, self.form));
         }
         let path = dir.path(tail.name());
         // A failed attempt may have left a file.
         dir.remove(tail.name()).at(&path)?;
-        let writer = create(&*dir.files, &path, tail.first, record)?;
+        let writer = RecordWriter::create(&*dir.files, &path, tail.first, record, self.form)?;
         self.created.push(tail.name());
-        tail.reader = Some(writer.reader().clone());
         Ok(writer)
-    }
-
-    /// Seals the tail segment. The next record goes into a new one.
-    async fn seal(&mut self, writer: SegmentWriter) -> Result<(), SegmentError> {
-        let sealed = seal(writer, &self.archive.tail).await?;
-        Arc::make_mut(&mut self.archive.sealed).push(sealed);
-        self.archive.tail = TailSegment::new(sealed.last + 1);
-        Ok(())
     }
 
     /// Frees the disk space of a failed attempt, which the log may need. Errors are ignored, since the next attempt
@@ -114,35 +118,4 @@ impl Appender {
             let _ = writer.and_then(|mut writer| writer.truncate());
         }
     }
-}
-
-/// Creates the file of a segment that begins with `record`, at the offset `first`.
-pub(super) fn create(
-    files: &dyn Files,
-    path: &Path,
-    first: u64,
-    record: &[u8],
-) -> Result<SegmentWriter, SegmentError> {
-    // Derived from the first record, so that the frames of another history do not pass the
-    // checksum.
-    let head = Head { kind: FileKind::History, first, salt: payload_hash(record), note: 0 };
-    // No space is reserved: a write that finds the disk full is retried as a whole.
-    SegmentWriter::create(files, path, head, HEADER_BYTES)
-}
-
-/// Ends the file of `records` with their locations and the seal, and syncs it.
-pub(super) async fn seal(
-    mut writer: SegmentWriter,
-    records: &TailSegment,
-) -> Result<SealedSegment, SegmentError> {
-    writer.write()?;
-    let mut first = records.first;
-    for payload in records.locations.frames(records.end) {
-        writer.push(LOCATIONS, first, &[&payload]);
-        first += LOCATIONS_PER_FRAME;
-    }
-    writer.seal();
-    writer.commit().await?;
-    let (first, last, hash) = (records.first, records.last(), records.hash);
-    Ok(SealedSegment { first, last, length: writer.end(), hash, generation: 0 })
 }

@@ -1,11 +1,14 @@
 //! Reads records from newer to older ones, and coalesces the reads of nearby records.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use catga_core::Offset;
 
-use super::Archive;
+use super::block::Block;
 use super::segment_verifier::record;
-use crate::storage::segment::{SegmentError, SegmentReader};
+use super::{Archive, BLOCK, SealedSegment};
+use crate::storage::segment::{Frame, SegmentError, SegmentReader};
 
 /// Two records are close if their starts are at most this many bytes apart. Copying more costs as much as another
 /// read.
@@ -20,6 +23,8 @@ const WINDOW_BYTES: u64 = 64 << 10;
 pub(crate) struct BackwardReader<'a> {
     archive: &'a Archive,
     window: Option<Window>,
+    /// The block that was read last.
+    block: Option<Arc<Block>>,
 }
 
 /// The bytes of one segment that were read last.
@@ -27,6 +32,8 @@ pub(crate) struct BackwardReader<'a> {
 struct Window {
     /// The first offset of the segment.
     first: u64,
+    /// None for the tail.
+    sealed: Option<SealedSegment>,
     reader: SegmentReader,
     start: u64,
     bytes: Bytes,
@@ -38,7 +45,7 @@ struct Window {
 
 impl<'a> BackwardReader<'a> {
     pub(crate) fn new(archive: &'a Archive) -> Self {
-        Self { archive, window: None }
+        Self { archive, window: None, block: None }
     }
 
     #[cfg(test)]
@@ -48,35 +55,53 @@ impl<'a> BackwardReader<'a> {
 
     /// As [`Archive::read`]. The checksum of each record is verified when it is returned.
     pub(crate) fn read(&mut self, Offset(offset): Offset) -> Result<Bytes, SegmentError> {
+        if let Some(record) = self.in_block(offset) {
+            return Ok(record);
+        }
         let Archive { dir, tail, .. } = self.archive;
         let sealed = self.archive.sealed_with(offset);
         let first = sealed.map_or(tail.first, |sealed| sealed.first);
         let mut read = || {
-            let mut window = match self.window.take().filter(|window| window.first == first) {
+            let window = match self.window.take().filter(|window| window.first == first) {
                 Some(window) => window,
-                None => {
-                    let reader = match sealed {
-                        Some(sealed) => dir.sealed(sealed.name())?,
-                        None => tail.reader(dir)?.clone(),
-                    };
-                    Window { first, reader, start: 0, bytes: Bytes::new(), last: 0, run_start: 0 }
-                }
+                None => match sealed {
+                    Some(sealed) => {
+                        sealed.open(dir).map(|(it, reader)| Window::new(Some(it), reader))?
+                    }
+                    None => Window::new(None, tail.reader(dir)?.clone()),
+                },
             };
-            let (at, end) = match sealed {
+            let window = self.window.insert(window);
+            let (at, end) = match window.sealed {
                 Some(sealed) => sealed.locate(dir, &window.reader, offset)?,
                 None => tail.locate(offset).ok_or_else(|| dir.no_record())?,
             };
-            let bytes = window.read(offset, at, end);
-            self.window = Some(window);
-            bytes
+            let frame = window.read(at, end)?;
+            if frame.kind == BLOCK
+                && let Some(record) =
+                    self.block.insert(dir.block(&window.reader, &frame)?).copy(offset)
+            {
+                return Ok(record);
+            }
+            record(&window.reader, frame, offset)
         };
         read().inspect_err(|error| _ = dir.report_if_corrupt(first, error))
+    }
+
+    fn in_block(&self, offset: u64) -> Option<Bytes> {
+        // The archive may end within the block.
+        self.block.as_ref().filter(|_| offset <= self.archive.tail.last())?.copy(offset)
     }
 }
 
 impl Window {
-    /// Reads the record `offset`, which is between `at` and `end` in the file.
-    fn read(&mut self, offset: u64, at: u64, end: u64) -> Result<Bytes, SegmentError> {
+    fn new(sealed: Option<SealedSegment>, reader: SegmentReader) -> Self {
+        let first = reader.head().first;
+        Self { first, sealed, reader, start: 0, bytes: Bytes::new(), last: 0, run_start: 0 }
+    }
+
+    /// Reads the frame that is between `at` and `end` in the file.
+    fn read(&mut self, at: u64, end: u64) -> Result<Frame, SegmentError> {
         if !(at..=at + CLOSE_BYTES).contains(&self.last) {
             self.run_start = at;
         }
@@ -88,6 +113,6 @@ impl Window {
             (self.start, self.bytes) = (start, bytes.into());
         }
         let bytes = self.bytes.slice((at - self.start) as usize..(end - self.start) as usize);
-        record(&self.reader, self.reader.parse(at, &bytes)?, offset)
+        self.reader.parse(at, &bytes)
     }
 }

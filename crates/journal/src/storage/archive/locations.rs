@@ -3,7 +3,7 @@
 //! A frame has the locations of [`LOCATIONS_PER_FRAME`] records, fewer in the last one, and an
 //! upper bound for the end of the last record. All numbers are 32-bit little-endian, in units of
 //! the frame alignment. The frames are contiguous, so the frame of any record is found by its
-//! index.
+//! index. All records of a block have the location of the block.
 
 use std::sync::Arc;
 
@@ -48,14 +48,22 @@ impl RecordLocations {
         Some(u64::from(*location) * UNIT)
     }
 
+    /// The start of the first frame after that of the record at `index`; none if that is the last.
+    pub(super) fn next_frame(&self, index: u64) -> Option<u64> {
+        let at = self.get(index)?;
+        (index + 1..self.len).filter_map(|later| self.get(later)).find(|next| *next != at)
+    }
+
     /// Encodes all frames of locations, in order. The last record ends at `end`.
     pub(super) fn frames(&self, end: u64) -> impl Iterator<Item = Vec<u8>> + '_ {
         let starts = (0..self.len).step_by(LOCATIONS_PER_FRAME as usize);
         starts.map(move |start| {
             let mut payload = Vec::new();
-            for index in start..=(start + LOCATIONS_PER_FRAME).min(self.len) {
-                payload.put_u32_le(unit(self.get(index).unwrap_or(end)));
+            let last = (start + LOCATIONS_PER_FRAME).min(self.len) - 1;
+            for at in (start..=last).filter_map(|index| self.get(index)) {
+                payload.put_u32_le(unit(at));
             }
+            payload.put_u32_le(unit(self.next_frame(last).unwrap_or(end)));
             payload
         })
     }
@@ -77,11 +85,13 @@ pub(super) fn all_locations_bytes(count: u64) -> u64 {
     count / LOCATIONS_PER_FRAME * locations_frame_bytes(LOCATIONS_PER_FRAME) + rest
 }
 
-/// The start of a record and an upper bound for its end, by its index in a frame of locations. None
+/// The start of a record's frame and an upper bound for its end, by its index in a frame of locations. None
 /// if the payload is invalid.
 pub(super) fn location_in(payload: &Bytes, index: u64) -> Option<(u64, u64)> {
     let at = usize::try_from(index).ok()?.checked_mul(4)?;
-    let mut both = payload.get(at..at + 8)?;
-    let (start, end) = (both.get_u32_le(), both.get_u32_le());
+    let mut rest = payload.get(at..)?;
+    let mut locations = std::iter::from_fn(|| rest.try_get_u32_le().ok());
+    let start = locations.next()?;
+    let end = locations.find(|next| *next != start)?;
     (start < end).then_some((u64::from(start) * UNIT, u64::from(end) * UNIT))
 }

@@ -61,12 +61,12 @@ impl ArchiveManifest {
         (compacted.next().is_none() && manifest.is_dense()).then_some(manifest)
     }
 
-    /// Copies the tail state and the lengths of shared segment files from `other`, since a repair may have changed
-    /// them.
+    /// Copies the tail state and the lengths of shared segment files from `other`, since a repair or a compression
+    /// may have changed them.
     pub(crate) fn update_lengths(&mut self, other: &Self) {
-        for (own, other) in self.sealed.iter_mut().zip(&other.sealed) {
-            if own.name() == other.name() {
-                own.length = other.length;
+        for own in &mut self.sealed {
+            if let Ok(index) = other.sealed.binary_search_by_key(&own.name(), SealedSegment::name) {
+                own.length = other.sealed[index].length;
             }
         }
         self.tail = other.tail;

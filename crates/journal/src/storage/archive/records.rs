@@ -1,8 +1,9 @@
 use bytes::Bytes;
 use catga_core::Offset;
 
-use super::Archive;
+use super::block::Block;
 use super::segment_verifier::record;
+use super::{Archive, BLOCK};
 use crate::storage::rolling_hash::extend_hash;
 use crate::storage::segment::{Scan, SegmentError, SegmentReader};
 
@@ -12,7 +13,7 @@ pub(super) struct RecordIter {
     archive: Archive,
     next: u64,
     /// The open segment, and the offset of its last record.
-    segment: Option<(SegmentReader, Scan, u64)>,
+    segment: Option<(RecordScan, u64)>,
     /// Ends the iteration after an error, so that no record is skipped silently.
     failed: bool,
 }
@@ -22,35 +23,36 @@ impl RecordIter {
         Self { archive, next: next.max(1), segment: None, failed: false }
     }
 
-    fn open_segment(&self) -> Result<(SegmentReader, Scan, u64), SegmentError> {
+    fn open_segment(&self) -> Result<(RecordScan, u64), SegmentError> {
         let Archive { dir, tail, .. } = &self.archive;
-        let (reader, at, end, last) = match self.archive.sealed_with(self.next) {
+        let (reader, (at, frame_end), end, last) = match self.archive.sealed_with(self.next) {
             Some(sealed) => {
-                let reader = dir.sealed(sealed.name())?;
-                let (at, _) = sealed.locate(dir, &reader, self.next)?;
+                let (sealed, reader) = sealed.open(dir)?;
+                let frame = sealed.locate(dir, &reader, self.next)?;
                 let end = sealed.locations_start(&reader)?;
-                (reader, at, end, sealed.last)
+                (reader, frame, end, sealed.last)
             }
             None => {
                 let reader = tail.reader(dir)?.clone();
-                let (at, _) = tail.locate(self.next).ok_or_else(|| dir.no_record())?;
-                (reader, at, tail.end, tail.last())
+                let frame = tail.locate(self.next).ok_or_else(|| dir.no_record())?;
+                (reader, frame, tail.end, tail.last())
             }
         };
-        let scan = reader.scan_between(at, end);
-        Ok((reader, scan, last))
+        let scan = reader.scan_between(at, end).beginning_with((frame_end - at) as usize);
+        Ok((RecordScan { reader, scan, block: None }, last))
     }
 
     fn step(&mut self) -> Result<(Offset, Bytes), SegmentError> {
-        let (reader, mut scan, last) = match self.segment.take() {
+        let (scan, last) = match &mut self.segment {
             Some(segment) => segment,
-            None => self.open_segment()?,
+            None => {
+                let segment = self.open_segment()?;
+                self.segment.insert(segment)
+            }
         };
-        let frame = scan.expect_next()?;
-        let bytes = record(&reader, frame, self.next)?;
-        let offset = Offset(self.next);
-        if self.next < last {
-            self.segment = Some((reader, scan, last));
+        let (offset, bytes) = (Offset(self.next), scan.read(self.next)?);
+        if self.next == *last {
+            self.segment = None;
         }
         self.next += 1;
         Ok((offset, bytes))
@@ -76,6 +78,32 @@ impl Iterator for RecordIter {
     }
 }
 
+/// Reads consecutive records of one file.
+#[derive(Debug)]
+struct RecordScan {
+    reader: SegmentReader,
+    scan: Scan,
+    /// The block that was read last.
+    block: Option<Block>,
+}
+
+impl RecordScan {
+    /// The record at `offset`, which is in the last block or in the next frame.
+    fn read(&mut self, offset: u64) -> Result<Bytes, SegmentError> {
+        if let Some(record) = self.block.as_ref().and_then(|block| block.record(offset)) {
+            return Ok(record.clone());
+        }
+        let frame = self.scan.expect_next()?;
+        if frame.kind == BLOCK
+            && let Some(record) =
+                self.block.insert(Block::read(&self.reader, &frame)?).record(offset)
+        {
+            return Ok(record.clone());
+        }
+        record(&self.reader, frame, offset)
+    }
+}
+
 /// Passes the records `first` to `last` of one segment file to `each`. Stops and returns false if `each` returns
 /// false. Verifies the records against `hash` after the last one.
 pub(crate) fn read_segment(
@@ -84,19 +112,18 @@ pub(crate) fn read_segment(
     hash: u64,
     each: &mut dyn FnMut(Offset, Bytes) -> Result<bool, SegmentError>,
 ) -> Result<bool, SegmentError> {
-    let (mut scan, mut found) = (reader.scan(), 0);
+    let mut records = RecordScan { reader: reader.clone(), scan: reader.scan(), block: None };
+    let mut found = 0;
     for offset in first..=last {
-        let frame = scan.expect_next()?;
-        let bytes = record(reader, frame, offset)?;
+        let bytes = records.read(offset)?;
         found = extend_hash(found, &bytes);
         if !each(Offset(offset), bytes)? {
             return Ok(false);
         }
     }
     if found != hash {
-        return Err(
-            reader.corrupt(scan.at(), "the hash of its records differs from the manifest's")
-        );
+        return Err(reader
+            .corrupt(records.scan.at(), "the hash of its records differs from the manifest's"));
     }
     Ok(true)
 }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use catga_core::Offset;
 use catga_host::Open;
 
 use super::tail::TailSegment;
-use super::{Archive, CorruptSegments, SealedSegment, SegmentName, TailState};
-use crate::storage::segment::{AtPath, SegmentError, frame_bytes};
+use super::{Archive, ArchiveManifest, CorruptSegments, SealedSegment, SegmentName, TailState};
+use crate::storage::segment::{AtPath, SegmentError};
 use crate::{HistoryPart, HistorySegment};
 
 impl Archive {
@@ -94,7 +94,7 @@ impl Archive {
         Ok(Some(HistoryPart { length, bytes: part.freeze() }))
     }
 
-    /// The size of this node's file up to the last record of `wanted`, if it has these records.
+    /// The size of this node's file up to the frame with the last record of `wanted`, if it has these records.
     fn length_of(&self, wanted: &HistorySegment) -> Result<Option<u64>, SegmentError> {
         let HistorySegment { first, last, hash, is_sealed } = *wanted;
         let sealed = self.sealed_from(first);
@@ -103,17 +103,29 @@ impl Archive {
             return Ok(same.map(|own| own.length));
         }
         // The other node's tail segment may have grown here, and may have been sealed since.
-        let at = match sealed {
-            Some(sealed) if sealed.generation == 0 && (first..=sealed.last).contains(&last) => {
-                let reader = self.dir.sealed(sealed.name())?;
-                Some(sealed.locate(&self.dir, &reader, last)?.0)
+        let frame = match (sealed, self.tail.locate(last)) {
+            (Some(sealed), _)
+                if sealed.generation == 0 && (first..=sealed.last).contains(&last) =>
+            {
+                let (sealed, reader) = sealed.open(&self.dir)?;
+                reader.read(sealed.locate(&self.dir, &reader, last)?.0)
             }
-            None if self.tail.first == first => self.tail.locate(last).map(|(at, _)| at),
-            _ => None,
+            (None, Some((at, _))) if self.tail.first == first => {
+                self.tail.reader(&self.dir)?.read(at)
+            }
+            _ => return Ok(None),
         };
-        let Some(at) = at else { return Ok(None) };
-        let record: Bytes = self.read(Offset(last))?;
-        Ok(Some(at + frame_bytes(record.len())))
+        let frame = frame.inspect_err(|error| _ = self.dir.report_if_corrupt(first, error))?;
+        Ok(Some(frame.end()))
+    }
+
+    /// Gives an `older` manifest of this history the lengths that its files have now.
+    pub(crate) fn measure(&self, older: &mut ArchiveManifest) -> Result<(), SegmentError> {
+        let TailState { first, last, hash, end } = older.tail;
+        let present = self.length_of(&HistorySegment { first, last, hash, is_sealed: false })?;
+        older.update_lengths(&self.segments());
+        older.tail = TailState { first, last, hash, end: present.unwrap_or(end) };
+        Ok(())
     }
 
     /// Reopens the archive after the segment with the first offset `first` was replaced.

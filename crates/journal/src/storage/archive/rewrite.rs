@@ -4,21 +4,22 @@
 //! it.
 
 use std::io;
-use std::path::PathBuf;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::Offset;
 
-use super::tail::TailSegment;
-use super::{Archive, RECORD, SealedSegment, SegmentName, append};
-use crate::storage::segment::{AtPath, SYNC_BYTES, SegmentError, unfinished};
+use super::record_writer::RecordWriter;
+use super::{Archive, Form, SealedSegment, SegmentName};
+use crate::storage::segment::{AtPath, SegmentError, unfinished};
 
 /// A durable file with a later generation of a segment, under a temporary name.
 #[derive(Debug)]
 pub(crate) struct RewrittenSegment {
     pub(crate) sealed: SealedSegment,
-    path: PathBuf,
+    pub(super) path: PathBuf,
 }
 
 impl Archive {
@@ -38,27 +39,13 @@ impl Archive {
     pub(crate) async fn rewrite(
         &self,
         name: SegmentName,
-        records: impl Iterator<Item = Result<Bytes, SegmentError>>,
+        mut records: impl Iterator<Item = Result<Bytes, SegmentError>> + Send,
+        form: Form,
     ) -> Result<RewrittenSegment, SegmentError> {
         let (files, own) = (&*self.dir.files, self.dir.path(name));
         let path = unfinished(files, &own).at(&own)?;
-        let written = async {
-            let (mut writer, mut written) = (None, TailSegment::new(name.first));
-            for record in records {
-                let record = record?;
-                let writer = match &mut writer {
-                    Some(writer) => writer,
-                    None => writer.insert(append::create(files, &path, name.first, &record)?),
-                };
-                let at = writer.push(RECORD, written.last() + 1, &[&record]);
-                written.push(at, &record);
-                if at - writer.end() >= SYNC_BYTES {
-                    writer.commit().await?;
-                }
-            }
-            let writer = writer.ok_or_else(|| self.dir.foreign("a segment has no records"))?;
-            append::seal(writer, &written).await
-        };
+        let written =
+            async { self.write(&path, name.first, &mut records, form).await?.seal().await };
         match written.await {
             Ok(sealed) => {
                 let sealed = SealedSegment { generation: name.generation, ..sealed };
@@ -72,14 +59,34 @@ impl Archive {
         }
     }
 
+    /// Creates a file at `path` with `records`, which begin at the offset `first`. The caller ends it.
+    pub(super) async fn write(
+        &self,
+        path: &Path,
+        first: u64,
+        records: &mut (dyn Iterator<Item = Result<Bytes, SegmentError>> + Send),
+        form: Form,
+    ) -> Result<RecordWriter, SegmentError> {
+        let record =
+            records.next().ok_or_else(|| self.dir.foreign("a segment has no records"))??;
+        let mut writer = RecordWriter::create(&*self.dir.files, path, first, &record, form)?;
+        writer.push(record).await?;
+        for record in records {
+            writer.push(record?).await?;
+        }
+        Ok(writer)
+    }
+
     /// Renames the file durably to its final name, and returns the archive with the new generation. No other segment
     /// may be installed or removed meanwhile.
     pub(crate) async fn install(&self, rewritten: &RewrittenSegment) -> Result<Self, SegmentError> {
         let (dir, RewrittenSegment { sealed, path }) = (&self.dir, rewritten);
         dir.files.rename(path, &dir.path(sealed.name())).at(path)?;
         dir.files.sync_dir(&dir.path).await.at(&dir.path)?;
-        // Any reported corruption was in the replaced file.
-        self.corrupt_segments().mark_repaired(sealed.first);
+        // Any reported corruption was in the replaced files.
+        for replaced in &self.sealed[self.covered_by(sealed)] {
+            self.corrupt_segments().mark_repaired(replaced.first);
+        }
         Ok(self.with_generation(*sealed))
     }
 
@@ -89,21 +96,27 @@ impl Archive {
         let _ = self.dir.files.remove(&rewritten.path);
     }
 
-    /// The archive with `sealed` in place of the segment that has the same offsets.
+    /// The archive with `sealed` in place of the segments that have its offsets.
     pub(crate) fn with_generation(&self, sealed: SealedSegment) -> Self {
         let mut archive = self.clone();
-        if let Some(index) = self.sealed_index_of(sealed.first) {
-            Arc::make_mut(&mut archive.sealed)[index] = sealed;
+        let covered = self.covered_by(&sealed);
+        if !covered.is_empty() {
+            let (before, after) = (&self.sealed[..covered.start], &self.sealed[covered.end..]);
+            archive.sealed = Arc::new([before, &[sealed], after].concat());
         }
         archive
+    }
+
+    /// The indexes of the sealed segments that begin within `sealed`.
+    fn covered_by(&self, sealed: &SealedSegment) -> Range<usize> {
+        let start = self.sealed.partition_point(|own| own.first < sealed.first);
+        start..self.sealed.partition_point(|own| own.first <= sealed.last)
     }
 
     /// The files with other generations of its sealed segments.
     pub(crate) fn other_generations(&self) -> io::Result<Vec<SegmentName>> {
         let mut names = self.dir.segments()?;
-        names.retain(|name| {
-            self.sealed_from(name.first).is_some_and(|own| own.generation != name.generation)
-        });
+        names.retain(|name| self.sealed_with(name.first).is_some_and(|own| own.name() != *name));
         Ok(names)
     }
 

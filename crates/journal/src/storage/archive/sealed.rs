@@ -1,11 +1,9 @@
-use bytes::Bytes;
-
 use super::LOCATIONS;
 use super::locations::{
     LOCATIONS_PER_FRAME, all_locations_bytes, location_in, locations_frame_bytes,
 };
 use super::segment_dir::{SegmentDir, SegmentName};
-use super::segment_verifier::{SegmentVerifier, record};
+use super::segment_verifier::SegmentVerifier;
 use crate::storage::segment::{SegmentError, SegmentReader, frame_bytes};
 
 /// A sealed segment, as it is held in memory.
@@ -14,7 +12,7 @@ pub(crate) struct SealedSegment {
     pub(crate) first: u64,
     pub(crate) last: u64,
     /// The size of the file. It differs between nodes, which write the records in batches of their
-    /// own.
+    /// own, and changes when the file is [compressed](super::compress).
     pub(crate) length: u64,
     /// The hash over its records, which is the same on all nodes.
     pub(crate) hash: u64,
@@ -39,16 +37,30 @@ impl SealedSegment {
     }
 
     /// Checks the header and the length, and returns the segment with its actual length. If that
-    /// differs, the whole file is read: it may be another node's copy with the same records.
+    /// differs, the file may have been compressed since. Otherwise all of it is read: it may be another node's copy.
     pub(super) fn check(&self, dir: &SegmentDir) -> Result<Self, SegmentError> {
         let reader = dir.open(self.name())?;
         let length = reader.len()?;
         let this = Self { length, ..*self };
-        if length != self.length && this.read_through(&reader).is_err() {
+        if length != self.length
+            && !self.is_compressed(&reader)?
+            && this.read_through(&reader).is_err()
+        {
             let at = length.min(self.length);
             return Err(reader.corrupt(at, "its length differs from that of the checkpoint"));
         }
         this.locations_start(&reader).map(|_| this)
+    }
+
+    /// True if the seal of the file says that it has these records, and that compressing it would gain little.
+    pub(super) fn is_compressed(&self, reader: &SegmentReader) -> Result<bool, SegmentError> {
+        Ok(reader.seal_note()? == Some(compressed_note(self.hash)))
+    }
+
+    /// Opens the file for reads, and returns the segment with the length of that file.
+    pub(super) fn open(&self, dir: &SegmentDir) -> Result<(Self, SegmentReader), SegmentError> {
+        let (reader, length) = dir.sealed(self.name())?;
+        Ok((Self { length, ..*self }, reader))
     }
 
     /// Verifies the whole file.
@@ -57,10 +69,12 @@ impl SealedSegment {
         let mut scan = reader.scan();
         verifier.read_to(reader, &mut scan, self.last)?;
         verifier.check_hash(reader, self.hash)?;
-        verifier.check_end(reader, scan, self.length)
+        let length = if self.is_compressed(reader)? { reader.len()? } else { self.length };
+        verifier.check_end(reader, scan, length)
     }
 
-    /// The start of the record at `offset`, and an upper bound for its end.
+    /// The start of the frame with the record at `offset`, and an upper bound for its end. The segment and `reader`
+    /// are those from [`open`](Self::open).
     pub(super) fn locate(
         &self,
         dir: &SegmentDir,
@@ -71,7 +85,7 @@ impl SealedSegment {
         let before = index / LOCATIONS_PER_FRAME * LOCATIONS_PER_FRAME;
         let at = self.locations_start(reader)? + all_locations_bytes(before);
         let wrong = || reader.corrupt(at, "the locations of its records are wrong");
-        let payload = dir.locations(self.name(), self.first + before, || {
+        let payload = dir.locations((self.name(), self.length, before), || {
             let bytes = locations_frame_bytes((self.count() - before).min(LOCATIONS_PER_FRAME));
             let frame = reader.read_within(at, bytes as usize)?;
             let own = frame.kind == LOCATIONS && frame.position == self.first + before;
@@ -79,11 +93,9 @@ impl SealedSegment {
         })?;
         location_in(&payload, index - before).filter(|(_, end)| *end <= at).ok_or_else(wrong)
     }
+}
 
-    /// Reads the record at `offset`: one small read, and another one if its location is not cached.
-    pub(super) fn read(&self, dir: &SegmentDir, offset: u64) -> Result<Bytes, SegmentError> {
-        let reader = dir.sealed(self.name())?;
-        let (at, end) = self.locate(dir, &reader, offset)?;
-        record(&reader, reader.read_within(at, (end - at) as usize)?, offset)
-    }
+/// The note in the seal of a compressed file whose records have `hash`. Other files have zero there.
+pub(super) fn compressed_note(hash: u64) -> u64 {
+    hash | 1
 }

@@ -3,6 +3,7 @@ use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use catga_host::Files;
@@ -11,8 +12,9 @@ use quick_cache::UnitWeighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
 use super::ArchiveOptions;
+use super::block::{BLOCK_BYTES, Block, BlockHead};
 use crate::gather::Gather;
-use crate::storage::segment::{FileKind, SegmentError, SegmentReader, remove_if_found};
+use crate::storage::segment::{FileKind, Frame, SegmentError, SegmentReader, remove_if_found};
 
 const EXTENSION: &str = ".history";
 
@@ -22,6 +24,9 @@ const OPEN_MAX: usize = 64;
 
 /// The number of cached frames of locations, of 2 KiB each: those of half a million records.
 const LOCATION_FRAMES_CACHED: usize = 1024;
+
+/// The number of cached blocks, of 16 KiB each.
+const BLOCKS_CACHED: usize = 256;
 
 /// Names the file of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,11 +64,19 @@ pub(super) struct SegmentDir {
     pub(super) files: Arc<dyn Files>,
     pub(super) path: PathBuf,
     pub(super) options: ArchiveOptions,
-    /// Recently read sealed segments, the latest last. Never locked during I/O.
-    open: Mutex<VecDeque<(SegmentName, SegmentReader)>>,
-    /// Recently used frames of locations, by their segment and the offset of their first record.
-    locations: Cache<(SegmentName, u64), Bytes, UnitWeighter, Hasher>,
+    /// Recently read sealed segments with their lengths, the latest last. Never locked during I/O.
+    open: Mutex<VecDeque<(SegmentName, (SegmentReader, u64))>>,
+    /// Counts the calls of [`close`](Self::close).
+    closes: AtomicU64,
+    /// Recently used frames of locations.
+    locations: Cache<LocationsKey, Bytes, UnitWeighter, Hasher>,
+    /// Recently decompressed blocks, each in the slot that its hash selects.
+    blocks: Mutex<Vec<Option<Arc<Block>>>>,
 }
+
+/// A segment, the length of its file, and the number of its records before those of the frame. The length tells a
+/// compressed file from the one that it has replaced.
+type LocationsKey = (SegmentName, u64, u64);
 
 /// Not randomized, so that simulations are deterministic.
 type Hasher = BuildHasherDefault<DefaultHasher>;
@@ -74,7 +87,9 @@ impl SegmentDir {
         let lifecycle = DefaultLifecycle::default();
         let locations =
             Cache::with(LOCATION_FRAMES_CACHED, capacity, UnitWeighter, hasher, lifecycle);
-        Self { files, path: dir, options, open: Mutex::default(), locations }
+        let (open, closes) = Default::default();
+        let blocks = Mutex::new(vec![None; BLOCKS_CACHED]);
+        Self { files, path: dir, options, open, closes, locations, blocks }
     }
 
     pub(super) fn path(&self, name: SegmentName) -> PathBuf {
@@ -100,34 +115,56 @@ impl SegmentDir {
         error.is_loss() && self.options.is_repaired
     }
 
-    /// Returns a sealed segment, from the cache if possible.
-    pub(super) fn sealed(&self, name: SegmentName) -> Result<SegmentReader, SegmentError> {
-        if let Some((_, reader)) = self.open.lock().iter().rev().find(|(open, _)| *open == name) {
-            return Ok(reader.clone());
+    /// Returns the file of a sealed segment and its length, from the cache if possible.
+    pub(super) fn sealed(&self, name: SegmentName) -> Result<(SegmentReader, u64), SegmentError> {
+        if let Some((_, file)) = self.open.lock().iter().rev().find(|(open, _)| *open == name) {
+            return Ok(file.clone());
         }
+        let closes = self.closes.load(Ordering::SeqCst);
         let reader = self.open(name)?;
+        let length = reader.len()?;
         let mut open = self.open.lock();
-        if open.len() >= OPEN_MAX {
-            open.pop_front();
+        // A file that was replaced meanwhile would keep its disk space.
+        if closes == self.closes.load(Ordering::SeqCst) {
+            if open.len() >= OPEN_MAX {
+                open.pop_front();
+            }
+            open.push_back((name, (reader.clone(), length)));
         }
-        open.push_back((name, reader.clone()));
-        Ok(reader)
+        Ok((reader, length))
     }
 
-    /// Returns the frame of locations that begins with the record at `first`, from the cache if
-    /// possible.
+    /// Returns a frame of locations, from the cache if possible.
     pub(super) fn locations(
         &self,
-        name: SegmentName,
-        first: u64,
+        key: LocationsKey,
         read: impl FnOnce() -> Result<Bytes, SegmentError>,
     ) -> Result<Bytes, SegmentError> {
-        if let Some(known) = self.locations.get(&(name, first)) {
+        if let Some(known) = self.locations.get(&key) {
             return Ok(known);
         }
         let locations = read()?;
-        self.locations.insert((name, first), locations.clone());
+        self.locations.insert(key, locations.clone());
         Ok(locations)
+    }
+
+    /// Decompresses `frame`, unless its block is cached. A head identifies the records, so no entry becomes stale.
+    pub(super) fn block(
+        &self,
+        reader: &SegmentReader,
+        frame: &Frame,
+    ) -> Result<Arc<Block>, SegmentError> {
+        let Some(head) = BlockHead::of(frame).filter(|it| it.record_bytes <= BLOCK_BYTES) else {
+            return Block::read(reader, frame).map(Arc::new);
+        };
+        let slot = head.hash as usize % BLOCKS_CACHED;
+        if let Some(known) = self.blocks.lock()[slot].as_ref().filter(|it| it.head == head) {
+            return Ok(Arc::clone(known));
+        }
+        let block = Arc::new(Block::read(reader, frame)?);
+        // The former one is freed outside of the lock.
+        let _former = self.blocks.lock()[slot].replace(Arc::clone(&block));
+        Ok(block)
     }
 
     /// All segments in the directory.
@@ -138,7 +175,14 @@ impl SegmentDir {
 
     /// Drops what is cached of a segment, since another file may get the same name.
     pub(super) fn close(&self, name: SegmentName) {
-        self.open.lock().retain(|(open, _)| *open != name);
+        self.closes.fetch_add(1, Ordering::SeqCst);
+        // Closed outside of the lock, since the last close of a replaced file frees its space.
+        let _closed: VecDeque<_> = {
+            let mut open = self.open.lock();
+            let (closed, others) = open.drain(..).partition(|(open, _)| *open == name);
+            *open = others;
+            closed
+        };
         self.locations.clear();
     }
 

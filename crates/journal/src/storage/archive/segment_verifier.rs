@@ -1,8 +1,12 @@
+use std::ops::Range;
+
 use bytes::Bytes;
 
+use super::block::{Block, BlockHead};
 use super::locations::LOCATIONS_PER_FRAME;
 use super::tail::TailSegment;
-use super::{LOCATIONS, RECORD};
+use super::{BLOCK, LOCATIONS, RECORD};
+use crate::storage::rolling_hash::extend_hash;
 use crate::storage::segment::{Frame, Scan, SegmentError, SegmentReader, Tail};
 
 /// Verifies a segment record by record, down to the last byte.
@@ -10,11 +14,13 @@ use crate::storage::segment::{Frame, Scan, SegmentError, SegmentReader, Tail};
 pub(super) struct SegmentVerifier {
     /// The records that were read so far.
     pub(super) read: TailSegment,
+    /// The block that was read last, and its bytes in the file.
+    block: Option<(Block, Range<u64>)>,
 }
 
 impl SegmentVerifier {
     pub(super) fn new(first: u64) -> Self {
-        Self { read: TailSegment::new(first) }
+        Self { read: TailSegment::new(first), block: None }
     }
 
     /// The offset of the next record.
@@ -28,10 +34,51 @@ impl SegmentVerifier {
         reader: &SegmentReader,
         scan: &mut Scan,
     ) -> Result<bool, SegmentError> {
+        if self.read.ends_within_block {
+            return self.next_in_block(reader).map(|()| true);
+        }
         let Some(frame) = scan.next()? else { return Ok(false) };
+        self.first_in(reader, frame).map(|()| true)
+    }
+
+    /// Reads the first record of `frame`.
+    fn first_in(&mut self, reader: &SegmentReader, frame: Frame) -> Result<(), SegmentError> {
+        if frame.kind == BLOCK && frame.position == self.next() {
+            self.block = Some((Block::read(reader, &frame)?, frame.at..frame.end()));
+            return self.next_in_block(reader);
+        }
         let (at, bytes) = (frame.at, record(reader, frame, self.next())?);
-        self.read.push(at, &bytes);
-        Ok(true)
+        self.read.push_plain(at, &bytes);
+        Ok(())
+    }
+
+    fn next_in_block(&mut self, reader: &SegmentReader) -> Result<(), SegmentError> {
+        let (block, frame) = self.block.as_ref().expect("a block has been read");
+        let record = block.record(self.next()).expect("the block has further records");
+        let is_last = self.next() == block.head.last();
+        if is_last && extend_hash(self.read.hash, record) != block.head.hash {
+            return Err(reader.corrupt(frame.start, "a block states a wrong hash"));
+        }
+        self.read.push(frame.clone(), record);
+        self.read.ends_within_block = !is_last;
+        Ok(())
+    }
+
+    /// As [`read_to`](Self::read_to), but believes what a block with a right checksum states about its records.
+    pub(super) fn skim_to(
+        &mut self,
+        reader: &SegmentReader,
+        scan: &mut Scan,
+        last: u64,
+    ) -> Result<(), SegmentError> {
+        while self.next() <= last && !self.read.ends_within_block {
+            let frame = scan.expect_next()?;
+            match BlockHead::of(&frame).filter(|it| it.first == self.next() && it.last() <= last) {
+                Some(head) => self.read.push_block(frame.at..frame.end(), &head),
+                None => self.first_in(reader, frame)?,
+            }
+        }
+        self.read_to(reader, scan, last)
     }
 
     /// Reads up to the record at offset `last`.
@@ -63,6 +110,9 @@ impl SegmentVerifier {
         mut scan: Scan,
         length: u64,
     ) -> Result<(), SegmentError> {
+        if self.read.ends_within_block {
+            return Err(reader.corrupt(self.read.end, "unexpected record"));
+        }
         let mut next = self.read.first;
         for expected in self.read.locations.frames(self.read.end) {
             let frame = scan.expect_next()?;

@@ -1,9 +1,10 @@
-use bytes::Bytes;
+use std::ops::Range;
 
 use super::TailState;
+use super::block::{BLOCK_BYTES_MAX, BlockHead};
 use super::locations::RecordLocations;
 use super::segment_dir::{SegmentDir, SegmentName};
-use super::segment_verifier::{SegmentVerifier, record};
+use super::segment_verifier::SegmentVerifier;
 use crate::storage::rolling_hash::extend_hash;
 use crate::storage::segment::{SegmentError, SegmentReader, frame_bytes};
 
@@ -11,13 +12,19 @@ use crate::storage::segment::{SegmentError, SegmentReader, frame_bytes};
 #[derive(Clone, Debug)]
 pub(super) struct TailSegment {
     pub(super) first: u64,
-    /// The end of its last record in the file; zero if there is no file. Later bytes belong to
+    /// The end of its last frame in the file; zero if there is no file. Later bytes belong to
     /// records that never became part of a checkpoint.
     pub(super) end: u64,
     /// The hash over its records.
     pub(super) hash: u64,
-    /// The size of its record frames, which decides when it is sealed.
+    /// The size that its records would have in frames of their own. It is equal on all nodes, and decides when the
+    /// segment is sealed.
     pub(super) record_bytes: u64,
+    /// The size of the frames whose records could be in blocks, and are not.
+    pub(super) loose_bytes: u64,
+    /// True if its last frame is a block that also has later records, as in a file that was compressed after the
+    /// checkpoint, or on another node.
+    pub(super) ends_within_block: bool,
     pub(super) locations: RecordLocations,
     pub(super) reader: Option<SegmentReader>,
     /// The last offset, if the file is corrupt. It can then neither be read nor appended to.
@@ -33,6 +40,8 @@ impl TailSegment {
             end: 0,
             hash: 0,
             record_bytes: 0,
+            loose_bytes: 0,
+            ends_within_block: false,
             locations,
             reader: None,
             corrupt_last: None,
@@ -64,17 +73,33 @@ impl TailSegment {
         }
         let reader = dir.open(SegmentName::original(known.first))?;
         let mut verifier = SegmentVerifier::new(known.first);
-        verifier.read_to(&reader, &mut reader.scan(), known.last)?;
+        verifier.skim_to(&reader, &mut reader.scan(), known.last)?;
         verifier.check_hash(&reader, known.hash)?;
         Ok(Self { reader: Some(reader), ..verifier.read })
     }
 
-    pub(super) fn push(&mut self, at: u64, record: &[u8]) {
-        self.locations.push(at);
-        // Independent of batching, so equal on all nodes.
+    /// Adds a record that is in the frame with the bytes `frame` of the file.
+    pub(super) fn push(&mut self, frame: Range<u64>, record: &[u8]) {
+        self.locations.push(frame.start);
         self.record_bytes += frame_bytes(record.len());
         self.hash = extend_hash(self.hash, record);
-        self.end = at + frame_bytes(record.len());
+        self.end = frame.end;
+    }
+
+    /// Adds a record that has a frame of its own.
+    pub(super) fn push_plain(&mut self, at: u64, record: &[u8]) {
+        let bytes = frame_bytes(record.len());
+        self.push(at..at + bytes, record);
+        if bytes <= BLOCK_BYTES_MAX {
+            self.loose_bytes += bytes;
+        }
+    }
+
+    /// Adds all records of a block.
+    pub(super) fn push_block(&mut self, frame: Range<u64>, head: &BlockHead) {
+        (0..head.count).for_each(|_| self.locations.push(frame.start));
+        self.record_bytes += head.record_bytes;
+        (self.hash, self.end) = (head.hash, frame.end);
     }
 
     /// The offset of its last record; one below `first` if it is empty.
@@ -87,18 +112,12 @@ impl TailSegment {
         TailState { first: self.first, last: self.last(), end: self.end, hash: self.hash }
     }
 
-    /// The start of the record at `offset`, and an upper bound for its end; none if there is no
+    /// The start of the frame with the record at `offset`, and an upper bound for its end; none if there is no
     /// such record.
     pub(super) fn locate(&self, offset: u64) -> Option<(u64, u64)> {
         let index = offset.checked_sub(self.first)?;
         let at = self.locations.get(index)?;
-        Some((at, self.locations.get(index + 1).unwrap_or(self.end)))
-    }
-
-    pub(super) fn read(&self, dir: &SegmentDir, offset: u64) -> Result<Bytes, SegmentError> {
-        let reader = self.reader(dir)?;
-        let (at, end) = self.locate(offset).ok_or_else(|| dir.no_record())?;
-        record(reader, reader.read_within(at, (end - at) as usize)?, offset)
+        Some((at, self.locations.next_frame(index).unwrap_or(self.end)))
     }
 
     /// Fails if it is corrupt or empty.

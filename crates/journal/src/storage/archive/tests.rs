@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use super::manifest::ArchiveManifest;
 use super::verify::ReferencedSegments;
-use super::{Archive, ArchiveOptions, BackwardReader, SegmentName};
+use super::{Archive, ArchiveOptions, BackwardReader, Form, SegmentName};
 use crate::conformance::Random;
 use crate::storage::segment::SegmentError;
 use crate::tests::full_disk::FullDisk;
@@ -60,7 +60,7 @@ fn record(offset: u64) -> Bytes {
 async fn append(archive: &Archive, count: u64) -> Archive {
     let last = archive.last().0;
     let records = (last + 1..=last + count).map(record);
-    archive.append(records.map(Ok)).await.expect("appended")
+    archive.append(records.map(Ok), Form::Plain).await.expect("appended")
 }
 
 fn check(archive: &Archive, last: u64) {
@@ -263,7 +263,7 @@ async fn archive_is_unchanged_after_a_full_disk() {
         disk.set_room(bytes);
         let last = archive.last().0;
         let records = (last + 1..=last + 1200).map(record);
-        match archive.append(records.map(Ok)).await {
+        match archive.append(records.map(Ok), Form::Plain).await {
             Ok(_) => {}
             Err(error) => {
                 assert!(error.is_full(), "{error}");

@@ -47,7 +47,7 @@ pub(crate) struct CheckpointStore {
     pub(crate) removals: Arc<Removals>,
 }
 
-/// Keeps the former generations of compacted segments from being removed, for a reader of an older checkpoint.
+/// Keeps the files of segments from being removed or compressed, for a reader of a checkpoint.
 pub(crate) type SegmentPin = Arc<()>;
 
 /// Keeps files from being removed while one of its holders exists.
@@ -310,6 +310,12 @@ impl CheckpointStore {
 
     pub(crate) fn pin_segments(&self) -> SegmentPin {
         self.segment_pin.hold()
+    }
+
+    /// Calls `replace` if no [`SegmentPin`] exists. None is taken before it returns.
+    pub(crate) fn unless_pinned<T>(&self, replace: impl FnOnce() -> T) -> Option<T> {
+        let pin = self.segment_pin.0.lock();
+        (pin.strong_count() == 0).then(replace)
     }
 
     /// Keeps all tables until the result is dropped.

@@ -137,6 +137,15 @@ impl SegmentReader {
         }
     }
 
+    /// The note in the seal with which the file ends; none if it ends otherwise.
+    pub(crate) fn seal_note(&self) -> Result<Option<u64>, SegmentError> {
+        match self.read_within(self.len()?.saturating_sub(FRAME_BYTES as u64), FRAME_BYTES) {
+            Ok(frame) => Ok((frame.kind == FrameKind::SEAL).then_some(frame.position)),
+            Err(SegmentError::Damaged { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Scans all frames.
     pub fn scan(&self) -> Scan {
         self.scan_from(self.start())

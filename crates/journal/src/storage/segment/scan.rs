@@ -16,6 +16,8 @@ pub struct Scan {
     limit: Option<u64>,
     /// The buffered bytes from `at` on.
     ahead: Bytes,
+    /// The size of the next read.
+    read: usize,
     /// The highest synced position that any frame states.
     synced: u64,
     sealed: bool,
@@ -53,7 +55,22 @@ pub enum Tail {
 impl Scan {
     pub(super) fn new(reader: SegmentReader, at: u64, limit: Option<u64>) -> Self {
         let ahead = Bytes::new();
-        Self { reader, at, limit, ahead, synced: 0, sealed: false, at_end: false, ran_out: false }
+        Self {
+            reader,
+            at,
+            limit,
+            ahead,
+            read: READ,
+            synced: 0,
+            sealed: false,
+            at_end: false,
+            ran_out: false,
+        }
+    }
+
+    /// Makes the first read have `bytes`, for a caller that may want a single frame. Later reads grow.
+    pub(crate) fn beginning_with(self, bytes: usize) -> Self {
+        Self { read: bytes.clamp(FRAME_BYTES, READ), ..self }
     }
 
     /// The start of the next frame, or the end of the valid ones.
@@ -153,7 +170,7 @@ impl Scan {
     /// Reads the next frame, if it is valid.
     fn step(&mut self) -> Result<Option<Frame>, SegmentError> {
         if self.ahead.len() < FRAME_BYTES {
-            self.read_ahead(self.at, READ, self.len()?)?;
+            self.read_ahead(self.at, self.read, self.len()?)?;
             self.ran_out = self.ahead.len() < FRAME_BYTES;
         }
         let Some(head) = FrameHead::decode(&self.ahead).filter(|head| head.is_at(self.at)) else {
@@ -167,7 +184,7 @@ impl Scan {
                 self.ran_out = head.kind >= FrameKind::OWNER.0 || head.len <= 8;
                 return Ok(None);
             }
-            self.read_ahead(self.at, whole.max(READ), len)?;
+            self.read_ahead(self.at, whole.max(self.read), len)?;
         }
         match self.reader.parse(self.at, &self.ahead) {
             Ok(frame) => {
@@ -214,6 +231,7 @@ impl Scan {
         let mut ahead = BytesMut::zeroed(bytes.min(there));
         self.reader.fill(&mut ahead, at)?;
         self.ahead = ahead.freeze();
+        self.read = (self.read * 4).min(READ);
         Ok(())
     }
 }

@@ -229,7 +229,12 @@ impl SegmentWriter {
 
     /// Adds the seal to the batch: the file gets no more frames.
     pub fn seal(&mut self) {
-        self.put(FrameKind::SEAL, 0, &[]);
+        self.seal_noted(0);
+    }
+
+    /// As [`seal`](Self::seal), with a [note](SegmentReader::seal_note) that the file's owner defines.
+    pub(crate) fn seal_noted(&mut self, note: u64) {
+        self.put(FrameKind::SEAL, note, &[]);
     }
 
     /// Notes after the seal that the next file of the series exists durably. If that file is

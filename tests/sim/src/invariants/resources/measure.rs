@@ -70,7 +70,9 @@ impl MeasuredNode<'_> {
             | "membership" | "raft" | "session" | "engine-upgrade" | "releases" | "agenda" => 1,
             "compaction" | "compactor" | "summarizer" | "sweeper" | "retention" => 1,
             "health" | "foreign-cursors" | "index-repair" | "followers" | "leases" => 1,
-            "history-scrub" | "segment-scrub" | "unknown-events" => 1,
+            "history-scrub" | "segment-scrub" | "unknown-events" | "compressor" | "compression" => {
+                1
+            }
             // One cluster subscriber, and the per-node subscribers.
             "subscriber" => 1 + NODE_SUBSCRIBERS,
             "cursors" => 1,
