@@ -175,6 +175,12 @@ impl CommandPath {
             commands.node.deadlines.by(until, self.views.reach(offset)).await.is_ok()
         };
         // A balanced node may have the verdict of the leader before it has applied the effect.
-        report.visible &= commands.node.journal.applied().get() >= offset;
+        let applied = commands.node.journal.applied();
+        if report.visible && applied.get() < offset {
+            // The next query of a deferred table shows only what is applied.
+            let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
+            report.visible = self.views.guarded.has_deferred_table()
+                && commands.node.deadlines.by(until, applied.reach(offset)).await.unwrap_or(false);
+        }
     }
 }

@@ -11,6 +11,7 @@ mod audit;
 mod batch;
 mod connection_use;
 mod dead_letters;
+mod demand;
 mod fence;
 mod folder;
 #[cfg(test)]
@@ -38,6 +39,8 @@ use catga_journal::{Journal, Watermark};
 use parking_lot::Mutex;
 
 use self::dead_letters::DeadLetters;
+pub(crate) use self::demand::DeferredReader;
+use self::demand::Demand;
 use self::notes::REBUILD;
 pub(crate) use self::opening::open;
 pub(crate) use self::projector::TableProjector;
@@ -76,6 +79,7 @@ pub(crate) struct TableState {
     pub(crate) definition: TableDefinition,
     /// The offset up to which rows are committed, by any node. Closed while the table is stopped.
     pub(crate) folded: Arc<Watermark>,
+    pub(crate) demand: Demand,
     /// The position in the database, after which the next start begins to fold. It is behind `folded` by effects
     /// that change no rows.
     stored: AtomicU64,
@@ -108,6 +112,7 @@ impl TableState {
         Self {
             definition,
             folded: Arc::default(),
+            demand: Demand::default(),
             stored: AtomicU64::new(0),
             stopped: Stop::default(),
             least: AtomicU64::new(0),
@@ -222,7 +227,8 @@ impl Tables {
     /// a table may take minutes.
     pub(crate) async fn reach(&self, offset: Offset, host: &Arc<dyn Host>) {
         for table in &self.0 {
-            while timeout(&**host, PROGRESS_INTERVAL, table.folded.reach(offset)).await.is_err() {
+            let catch_up = || table.demand.catch_up(&table.folded, offset);
+            while timeout(&**host, PROGRESS_INTERVAL, catch_up()).await.is_err() {
                 let (name, folded) = (table.definition.name, table.folded.get());
                 tracing::info!(table = name, %folded, of = %offset, "filling a table before the node is ready");
             }

@@ -31,6 +31,7 @@ const LAST_BIT: usize = 62;
 struct AllViews {
     numbered: Vec<Arc<Watermark>>,
     tables: Vec<(ViewSet, Arc<dyn Gaps>)>,
+    has_deferred_table: bool,
     /// Each view, with a text that is set once it lacks forgotten events.
     lacks: Vec<(ViewSet, Arc<OnceLock<String>>)>,
     /// The tags of each view, and those of the declared aggregates, which count for all services.
@@ -85,6 +86,11 @@ pub(crate) struct Guard {
 }
 
 impl GuardedViews {
+    /// True if any service of the node reads a deferred table.
+    pub(crate) fn has_deferred_table(&self) -> bool {
+        self.all.get().is_some_and(|all| all.has_deferred_table)
+    }
+
     /// Begins an attempt on a node that has applied `applied`. A quarantined view does not count: it rejects reads,
     /// and would make each effect with a `Tx::require` conflict for good.
     pub(crate) fn begin(&self, applied: Offset) -> Guard {
@@ -290,6 +296,10 @@ impl ViewReach {
         let set = self.add_view(folded);
         self.added.tables.push((set, gaps));
         set
+    }
+
+    pub(crate) fn add_deferred_table(&mut self) {
+        self.added.has_deferred_table = true;
     }
 
     /// Notes the text that is set once `view` lacks forgotten events.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use catga_core::sorted::VecMap;
 use catga_core::{
-    Aggregate, Contract, ContractList, IndexName, Message, Projection, Table, TableBackend,
-    TableProjection, TypeMap, View, ViewCell,
+    Aggregate, Contract, ContractList, IndexName, Message, Offset, Projection, Table, TableBackend,
+    TableProjection, TypeMap, View, ViewCell, ViewSet,
 };
 use catga_journal::Watermark;
 
@@ -19,7 +19,7 @@ use crate::jobs::outside::Dependencies;
 use crate::node::NodeInner;
 use crate::node::inventory::Inventory;
 use crate::read::projector::Projector;
-use crate::read::tables::TableState;
+use crate::read::tables::{DeferredReader, TableState};
 use crate::{Client, ImportHandle, NodeHandle, Outside, People, StartFault};
 
 /// Gives a service its dependencies while it is built: views of projections, tables, and clients of other
@@ -105,7 +105,28 @@ impl Wiring {
     /// As with a [`projection`](Self::projection), the service's commands run once the table holds everything
     /// that was committed before, and are answered once it holds their own events.
     pub fn table<T: TableProjection>(&mut self) -> Table<T> {
-        let table = match self.cells.get::<TableOf<T>, Arc<TableState>>() {
+        let table = self.table_state::<T>();
+        table.demand.make_eager();
+        let set = self.add_table::<T>(&table, &table.folded);
+        Table::over(table).noted_as(set)
+    }
+
+    /// Returns the table `T`, for which queries wait instead of commands. Use it for a table that is written much more
+    /// often than it is read.
+    ///
+    /// The table gathers events for up to half a second, and writes them together, unless a service also has it from
+    /// [`table`](Self::table). Each SQL query first waits until the rows have all that this node has applied. It fails
+    /// with `position-not-reached` if they cannot be written.
+    pub fn deferred_table<T: TableProjection>(&mut self) -> Table<T> {
+        let table = self.table_state::<T>();
+        // Each read catches up by itself, so the table is never behind for commands and their guards.
+        let set = self.add_table::<T>(&table, &Arc::new(Watermark::new(Offset(u64::MAX))));
+        self.views.add_deferred_table();
+        Table::over(Arc::new(DeferredReader { table, node: self.running.clone() })).noted_as(set)
+    }
+
+    fn table_state<T: TableProjection>(&mut self) -> Arc<TableState> {
+        match self.cells.get::<TableOf<T>, Arc<TableState>>() {
             Some(table) => table.clone(),
             None => {
                 if self.has_projection(T::NAME) {
@@ -129,11 +150,19 @@ impl Wiring {
                 self.cells.insert::<TableOf<T>, _>(table.clone());
                 table
             }
-        };
-        let set = self.views.add_table(&table.folded, table.clone());
+        }
+    }
+
+    /// Gives `table` to the service that is being built, whose commands wait for `folded`.
+    fn add_table<T: TableProjection>(
+        &mut self,
+        table: &Arc<TableState>,
+        folded: &Arc<Watermark>,
+    ) -> ViewSet {
+        let set = self.views.add_table(folded, table.clone());
         self.views.add_lacks(set, table.provenance.lacks.clone());
         self.views.add_tags(Some(set), DeclaredTags::of(T::visit_events));
-        Table::over(table).noted_as(set)
+        set
     }
 
     /// Declares that handlers load the aggregate `A`, so that its events can change in a rolling upgrade.
@@ -227,9 +256,8 @@ impl Wiring {
     /// The views of all services.
     pub(crate) fn all_views(&self) -> Views {
         let projections = self.projectors.iter().map(|projector| projector.folded.clone());
-        Views::new(
-            projections.chain(self.tables.iter().map(|table| table.folded.clone())).collect(),
-        )
+        let tables = self.tables.iter().filter(|table| table.demand.is_eager());
+        Views::new(projections.chain(tables.map(|table| table.folded.clone())).collect())
     }
 
     /// Adds a fault for each message of a contract that has no handler.

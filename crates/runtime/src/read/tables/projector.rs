@@ -137,7 +137,9 @@ impl TableProjector {
                     *self.table.foreign_change.lock() = change;
                 }
             }
-            match self.advance(&commands, &mut check).await {
+            let advanced = self.advance(&commands, &mut check).await;
+            self.table.demand.set_working(!matches!(advanced, Err(Setback::Outage(_))));
+            match advanced {
                 Ok(()) => {
                     self.folder.work.advanced();
                     self.table.stopped.end_if_caught_up(&self.table.folded, journal);
@@ -167,6 +169,9 @@ impl TableProjector {
         self.folder.work.set_waiting(false);
         let next = commands.node.journal.applied().reach(self.folded.next());
         let is_open = timeout(&*commands.node.host, IDLE_POLL_INTERVAL, next).await;
+        if let Ok(true) = is_open {
+            self.table.demand.gather(self.folded.next(), &commands.node).await;
+        }
         self.folder.work.set_waiting(true);
         let moved = match is_open {
             Ok(true) => {
