@@ -61,8 +61,9 @@ pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
     let variables = config.variables();
     let _telemetry = catga::telemetry::start_from(variables)?;
     over.check(&config)?;
-    let builder =
-        Catga::builder().service(|n| Orders { book: n.projection() }).service(|_| EventLog);
+    let builder = Catga::builder()
+        .service(|n| Orders { node: n.node_handle(), book: n.deferred_table() })
+        .service(|_| EventLog);
     let builder = match role {
         Role::Api => builder,
         Role::Worker => builder.service(|_| Billing),
@@ -77,7 +78,7 @@ pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
         #[cfg(not(feature = "mongodb"))]
         Over::Mongodb => return Err(Fault::invalid(WITHOUT_MONGODB).into()),
     };
-    // Checkpoints are stored in DATA_DIR. Without it, a node reads the whole journal at each start.
+    // The history and the table are in DATA_DIR. Without it, a node reads the whole journal into memory at each start.
     let node = builder.config(&config).start().await?;
     Ok(catga::serve(node, routes()).await?)
 }

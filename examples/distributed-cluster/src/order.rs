@@ -1,6 +1,4 @@
-//! An order: its events, the state that they fold to, and the read model of all orders.
-
-use std::collections::BTreeMap;
+//! An order: its events, the state that they fold to, and the table of each customer's orders.
 
 use catga::prelude::*;
 use utoipa::ToSchema;
@@ -78,40 +76,17 @@ impl Order {
     }
 }
 
-/// All orders. Each node folds them from the events, so each node answers queries by itself.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct OrderBook {
-    orders: BTreeMap<Uuid, Order>,
-    by_customer: BTreeMap<String, Vec<Uuid>>,
-}
+/// The ids of each customer's orders. Each node folds them from the events, so each node answers queries by itself.
+pub(crate) struct OrderBook;
 
-#[projection(name = "orders", version = 1)]
+#[table(
+    name = "orders",
+    version = 1,
+    schema = "create table orders (line integer primary key, customer text, id text);
+              create index by_customer on orders (customer)"
+)]
 impl OrderBook {
-    fn created(&mut self, event: &OrderCreated) {
-        self.by_customer.entry(event.customer_id.clone()).or_default().push(event.order_id);
-        self.orders.insert(event.order_id, Order::created(event));
-    }
-
-    fn shipped(&mut self, event: &OrderShipped) {
-        self.orders.entry(event.order_id).and_modify(|order| order.shipped(event));
-    }
-
-    fn invoiced(&mut self, event: &OrderInvoiced) {
-        self.orders.entry(event.order_id).and_modify(|order| order.invoiced(event));
-    }
-}
-
-impl OrderBook {
-    pub(crate) fn order(&self, id: &Uuid) -> Option<Order> {
-        self.orders.get(id).cloned()
-    }
-
-    pub(crate) fn of_customer(&self, customer: &str) -> Vec<Order> {
-        self.by_customer
-            .get(customer)
-            .into_iter()
-            .flatten()
-            .filter_map(|id| self.order(id))
-            .collect()
+    fn created(event: &OrderCreated) -> Rows {
+        rows!("insert into orders values (null, $1, $2)", event.customer_id, event.order_id)
     }
 }

@@ -2,10 +2,14 @@
 
 use catga::http::{Routes, get, post};
 use catga::prelude::*;
+use catga::{At, NodeHandle, StateError};
 use tracing::info;
 
 use crate::messages::{CreateOrder, GetCustomerOrders, GetOrder, OrderError, ShipOrder};
 use crate::order::{Order, OrderBook, OrderCreated, OrderInvoiced, OrderShipped, Status};
+
+/// The number of ids in one query of the table, whose results are limited.
+const PAGE: u32 = 1000;
 
 pub(crate) fn routes() -> Routes {
     Routes::new("Distributed cluster")
@@ -18,7 +22,8 @@ pub(crate) fn routes() -> Routes {
 
 /// Runs on the node that receives the request. After a crash a handler may run again, but only one run takes effect.
 pub(crate) struct Orders {
-    pub(crate) book: View<OrderBook>,
+    pub(crate) node: NodeHandle,
+    pub(crate) book: Table<OrderBook>,
 }
 
 #[service]
@@ -41,11 +46,39 @@ impl Orders {
     }
 
     async fn get(&self, query: GetOrder) -> Answer<Order, OrderError> {
-        self.book.with(|book| book.order(&query.id).ok_or(OrderError::NotFound(query.id)))
+        let order = self.order(query.id, At::Latest).await?;
+        Ok(order.ok_or(OrderError::NotFound(query.id))?)
     }
 
     async fn of_customer(&self, query: GetCustomerOrders) -> Answer<Vec<Order>> {
-        Ok(self.book.read(|book| book.of_customer(&query.customer_id))?)
+        let sql =
+            "select line, id from orders where customer = $1 and line > $2 order by line limit $3";
+        // All orders are read at one position, although commands go on.
+        let at = At::Position(self.node.get()?.position());
+        let (mut orders, mut after) = (Vec::new(), 0);
+        loop {
+            let ids: Vec<(i64, Uuid)> =
+                self.book.rows(sql, (&query.customer_id, after, PAGE)).await?;
+            for &(line, id) in &ids {
+                let Some(order) = self.order(id, at).await? else { return Ok(orders) };
+                orders.push(order);
+                after = line;
+            }
+            if ids.len() < PAGE as usize {
+                return Ok(orders);
+            }
+        }
+    }
+}
+
+impl Orders {
+    /// One aggregate needs no view: the journal finds its events by its key.
+    async fn order(&self, id: Uuid, at: At) -> Result<Option<Order>, Fault> {
+        match self.node.get()?.state::<Order>(&id).at(at).await {
+            Ok(found) => Ok(Some(found.state)),
+            Err(StateError::Fault(fault)) => Err(fault),
+            Err(_) => Ok(None),
+        }
     }
 }
 

@@ -57,12 +57,13 @@ pub struct LineTaken {
 }
 
 /// How far the file has been read.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Feed {
     end: u64,
 }
 
-#[aggregate(name = "feed")]
+// Its stream has an event for each line, which the first load after a start would otherwise fold.
+#[aggregate(name = "feed", snapshots)]
 impl Feed {
     fn taken(&mut self, event: &LineTaken) {
         self.end = event.end;

@@ -3,6 +3,7 @@
 
 pub mod book;
 pub mod feed;
+mod in_memory;
 pub mod messages;
 pub mod order;
 pub mod routes;

@@ -11,7 +11,7 @@ use catga::{Builder, Cluster, Limits};
 use catga_crash_test::{Demo, demo};
 use catga_fleet::Launcher;
 use order_cluster::routes::{routes, routes_of_callers};
-use order_cluster::service::{Orders, OwnOrders, readers};
+use order_cluster::service::{self, readers};
 use order_cluster::{CLUSTER, feed};
 
 /// The order service.
@@ -78,11 +78,7 @@ fn services(builder: Builder) -> Builder {
     let mut limits = Limits::default();
     // A node may have no supervisor that restarts it, so it waits for a majority without a time limit.
     limits.start_wait = Duration::MAX;
-    builder
-        .limits(limits)
-        .service(|n| Orders { book: n.projection() })
-        // Also without callers: the leader handles the commands of members that have them.
-        .service(|n| OwnOrders { book: n.projection() })
+    service::add(builder.limits(limits))
 }
 
 fn fast_elections(cluster: Cluster) -> Cluster {

@@ -10,6 +10,13 @@ use utoipa::ToSchema;
 #[serde(transparent)]
 pub struct OrderId(Uuid);
 
+impl OrderId {
+    /// The id in a table, where its text would take 20 bytes more.
+    pub(crate) fn as_bytes(&self) -> &[u8; 16] {
+        self.0.as_bytes()
+    }
+}
+
 /// An order was placed.
 #[derive(Event, Debug, Serialize, Deserialize)]
 #[event(name = "order.created", stream = Order, key = order_id, tag = customer_id)]

@@ -1,13 +1,14 @@
 //! Unit tests of the handlers: given past events, when a message is handled, then new events.
 
 mod history;
+mod queries;
 
 use catga::Uuid;
-use catga_testkit::{Given, Golden, given};
-use order_cluster::book::OrderBook;
-use order_cluster::messages::{CancelOrder, CreateOrder, GetCustomerOrders, OrderError, OrderId};
+use catga_testkit::{Golden, given};
+use order_cluster::book::OrderTable;
+use order_cluster::messages::{CancelOrder, CreateOrder, OrderError, OrderId};
 use order_cluster::order::{Order, OrderCancelled, OrderCreated, Status};
-use order_cluster::service::Orders;
+use order_cluster::service::OrderCommands;
 
 fn id() -> OrderId {
     Uuid::from_u128(7).into()
@@ -30,23 +31,18 @@ fn cancel() -> CancelOrder {
     CancelOrder { order_id: id(), reason: "ordered twice".into() }
 }
 
-/// Creates the service with a read model of the past events.
-fn orders(past: &Given) -> Orders {
-    Orders { book: past.view::<OrderBook>() }
-}
-
 #[test]
 fn an_order_is_created_with_an_id_of_its_own() {
     let past = given();
     let new = CreateOrder { product_id: "PROD-001".into(), quantity: 2, customer_id: "ann".into() };
     let expected = OrderCreated { order_id: past.new_id(0), ..created() };
-    past.when(&orders(&past), new).then_events([expected]);
+    past.when(&OrderCommands, new).then_events([expected]);
 }
 
 #[test]
 fn a_concurrent_cancellation_of_the_same_order_conflicts() {
     let past = given().event(created());
-    past.when(&orders(&past), cancel())
+    past.when(&OrderCommands, cancel())
         .then_events([cancelled()])
         .then_conflicts_with([cancelled()]);
 }
@@ -54,19 +50,16 @@ fn a_concurrent_cancellation_of_the_same_order_conflicts() {
 #[test]
 fn cancelling_a_missing_or_cancelled_order_is_rejected() {
     let nothing = given();
-    nothing.when(&orders(&nothing), cancel()).then_rejected(OrderError::NotFound(id()));
+    nothing.when(&OrderCommands, cancel()).then_rejected(OrderError::NotFound(id()));
     let past = given().event(created()).event(cancelled());
-    past.when(&orders(&past), cancel()).then_rejected(OrderError::AlreadyCancelled(id()));
+    past.when(&OrderCommands, cancel()).then_rejected(OrderError::AlreadyCancelled(id()));
 }
 
 #[test]
-fn the_aggregate_and_the_read_model_reflect_the_events() {
+fn the_aggregate_reflects_the_events() {
     let past = given().event(created()).event(cancelled());
     let order = past.state::<Order>(&id()).expect("the order exists");
     assert_eq!((order.status, order.quantity), (Status::Cancelled, 2));
-    let of_ann = GetCustomerOrders { customer_id: "ann".into() };
-    let reply = past.when(&orders(&past), of_ann).then_nothing().into_reply();
-    assert_eq!(reply.orders, [order]);
 }
 
 #[test]
@@ -75,6 +68,6 @@ fn events_of_former_releases_can_be_read() {
         .sample(created())
         .sample(cancelled())
         .aggregate::<Order>()
-        .projection::<OrderBook>()
+        .table::<OrderTable>()
         .check();
 }

@@ -58,7 +58,12 @@ pub(crate) async fn serve(role: Role) -> catga::Result<()> {
 pub(crate) fn shop() -> Builder {
     Catga::builder()
         .try_service(|n| {
-            partners().map(|(bank, warehouse)| Shop { bank, warehouse, book: n.projection() })
+            partners().map(|(bank, warehouse)| Shop {
+                bank,
+                warehouse,
+                node: n.node_handle(),
+                book: n.projection(),
+            })
         })
         .try_service(|_| partners().map(|(bank, warehouse)| Baskets { bank, warehouse }))
         .service(|_| Mail)

@@ -8,9 +8,9 @@ pub(crate) mod partner;
 
 use std::time::Duration;
 
-use catga::Loaded;
 use catga::http::{Routes, get, post};
 use catga::prelude::*;
+use catga::{At, Loaded, NodeHandle, StateError};
 use futures_util::future::{Either, select};
 
 use self::messages::{
@@ -28,6 +28,7 @@ pub(crate) const CALLER: &str = "x-user";
 pub(crate) struct Shop {
     pub(crate) bank: Partner,
     pub(crate) warehouse: Partner,
+    pub(crate) node: NodeHandle,
     pub(crate) book: View<OrderBook>,
 }
 
@@ -100,7 +101,11 @@ impl Shop {
     }
 
     async fn get(&self, query: GetOrder) -> Answer<Order, ShopError> {
-        self.book.with(|book| book.order(query.order).ok_or(ShopError::NotFound(query.order)))
+        match self.node.get()?.state::<Order>(&query.order).at(At::Latest).await {
+            Ok(found) => Ok(found.state),
+            Err(StateError::Fault(fault)) => Err(fault.into()),
+            Err(_) => Err(ShopError::NotFound(query.order).into()),
+        }
     }
 
     async fn sales(&self, _query: GetSales) -> Answer<Sales> {

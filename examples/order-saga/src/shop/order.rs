@@ -81,32 +81,37 @@ impl Order {
     }
 }
 
+/// The sales. A paid order cannot be cancelled, so only its sums stay in memory.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct OrderBook(BTreeMap<u64, Order>);
+pub(crate) struct OrderBook {
+    paid: Sales,
+    unpaid: BTreeMap<u64, Item>,
+}
 
-#[projection(name = "orders", version = 1)]
+#[projection(name = "orders", version = 2)]
 impl OrderBook {
     fn created(&mut self, event: &Created) {
-        self.0.insert(event.order, Order::created(event));
+        match event.status {
+            Status::Unpaid => drop(self.unpaid.insert(event.order, event.item.clone())),
+            Status::Paid => self.paid = self.paid.with(&event.item),
+            Status::Cancelled => {}
+        }
     }
 
     fn paid(&mut self, event: &Paid) {
-        self.0.entry(event.order).and_modify(|order| order.paid(event));
+        if let Some(item) = self.unpaid.remove(&event.order) {
+            self.paid = self.paid.with(&item);
+        }
     }
 
     fn cancelled(&mut self, event: &Cancelled) {
-        self.0.entry(event.order).and_modify(|order| order.cancelled(event));
+        self.unpaid.remove(&event.order);
     }
 }
 
 impl OrderBook {
-    pub(crate) fn order(&self, order: u64) -> Option<Order> {
-        self.0.get(&order).cloned()
-    }
-
     pub(crate) fn sales(&self) -> Sales {
-        let orders = self.0.values().filter(|order| order.status != Status::Cancelled);
-        orders.fold(Sales::default(), |sales, order| sales.with(&order.item))
+        self.unpaid.values().fold(self.paid, Sales::with)
     }
 }
 
