@@ -2,8 +2,8 @@ use bytes::Bytes;
 use catga_core::Offset;
 
 use super::block::Block;
-use super::segment_verifier::record;
-use super::{Archive, BLOCK};
+use super::segment_verifier::{SegmentVerifier, record};
+use super::{Archive, BLOCK, TailState};
 use crate::storage::rolling_hash::extend_hash;
 use crate::storage::segment::{Scan, SegmentError, SegmentReader};
 
@@ -126,4 +126,18 @@ pub(crate) fn read_segment(
             .corrupt(records.scan.at(), "the hash of its records differs from the manifest's"));
     }
     Ok(true)
+}
+
+/// True if the bytes of a tail segment between the ends of `from` and `to` have the records between them. Reads nothing
+/// before these bytes.
+pub(crate) fn continues_tail(
+    reader: &SegmentReader,
+    from: &TailState,
+    to: &TailState,
+) -> Result<bool, SegmentError> {
+    let (mut scan, mut verifier) =
+        (reader.scan_between(from.end, to.end), SegmentVerifier::new(from.last + 1));
+    (verifier.read.hash, verifier.read.end) = (from.hash, from.end);
+    verifier.read_to(reader, &mut scan, to.last)?;
+    Ok(TailState { first: from.first, ..verifier.read.state() } == *to)
 }
