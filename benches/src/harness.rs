@@ -29,5 +29,5 @@ pub(crate) use self::latency::{Latency, Recorder, SharedLatency};
 pub(crate) use self::measure::{Cost, measured};
 pub(crate) use self::options::Options;
 pub(crate) use self::report::{Report, folder};
-pub(crate) use self::resident::resident_mb;
+pub(crate) use self::resident::{process_count, resident_mb};
 pub(crate) use self::turns::{Measurement, progress, take_turns, take_turns_by};

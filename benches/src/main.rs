@@ -48,7 +48,7 @@ enum Bench {
     Edge(Options),
     /// Appends compared with UmaDB and PostgreSQL; hot and long streams, the history, keys
     Events(Options),
-    /// A journal on disk that grows to millions of events
+    /// Memory, disk, starts and reads of the order service and of a journal, up to ten million events
     Growth(Options),
     /// Startup time, size and build time of a node
     Start(Options),

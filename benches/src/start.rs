@@ -1,6 +1,6 @@
 //! Startup time, idle resources, program size and build time of a single-process node.
 
-mod build;
+pub(crate) mod build;
 pub(crate) mod build_time;
 #[path = "../../xtask/src/budget/code_size.rs"]
 mod code_size;

@@ -8,7 +8,7 @@ use catga::{Backend, DataDir, NodeName, Parts, StartError, StreamName};
 use parking_lot::Mutex;
 
 /// Size of an event's note.
-pub(super) const PAYLOAD_BYTES: usize = 256;
+const PAYLOAD_BYTES: usize = 256;
 
 /// Events per stream.
 pub(super) const EVENTS_PER_STREAM: u64 = 100;

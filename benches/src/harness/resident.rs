@@ -4,9 +4,13 @@ use anyhow::{Context, Result};
 
 /// Returns the resident memory of a process in megabytes.
 pub(crate) fn resident_mb(process: u32) -> Result<f64> {
-    let status = fs::read_to_string(format!("/proc/{process}/status"))?;
-    let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kib = resident.and_then(|text| text.trim().strip_suffix("kB"));
-    let kib: f64 = kib.context("no resident size in the status")?.trim().parse()?;
-    Ok(kib * 1024.0 / 1e6)
+    Ok(process_count(process, "status", "VmRSS")? as f64 * 1024.0 / 1e6)
+}
+
+/// Returns the number called `name` in a file of `/proc/PROCESS`.
+pub(crate) fn process_count(process: u32, file: &str, name: &str) -> Result<u64> {
+    let text = fs::read_to_string(format!("/proc/{process}/{file}"))?;
+    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    let number = value.and_then(|value| value.split_whitespace().next());
+    Ok(number.with_context(|| format!("no {name} in /proc/{process}/{file}"))?.parse()?)
 }

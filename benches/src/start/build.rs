@@ -23,7 +23,7 @@ pub(super) fn clone() -> Result<PathBuf> {
 }
 
 /// Builds the order service in release mode in the `target` of its clone, and returns its path.
-pub(super) fn release() -> Result<PathBuf> {
+pub(crate) fn release() -> Result<PathBuf> {
     let target = clone()?.join("target");
     run(&mut release_in(&target)?)?;
     Ok(target.join("release").join(PACKAGE))

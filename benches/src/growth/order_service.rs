@@ -1,0 +1,230 @@
+//! The shipped order service with 200,000, 2 million and 10 million orders, measured from outside.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Instant;
+
+use anyhow::{Result, ensure};
+use tempfile::TempDir;
+
+use super::customers::{CLIENTS, CUSTOMERS, Customers, PRODUCTS};
+use super::process::{NodeProcess, free_addresses};
+use crate::harness::{Figures, Goal, Options, Report, Row, bytes_in, folder};
+
+pub(super) const SUBJECT: &str = "order-cluster";
+
+/// The rounds in which a small and a large service take turns.
+const ROUNDS: usize = 5;
+
+/// Adds its cases to `report`.
+pub(super) fn run(program: &Path, options: &Options, report: &mut Report) -> Result<()> {
+    report.notes.push(format!(
+        "{SUBJECT}: one node, {CLIENTS} clients, {PRODUCTS} products and {CUSTOMERS} customers; \
+         rss is the peak, and an event is an order."
+    ));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(Cases { program, report }.all(options.pick(20_000, 200_000)))
+}
+
+/// A stopped service, and the orders that it has.
+struct Shop {
+    dir: TempDir,
+    customers: Customers,
+}
+
+impl Shop {
+    fn new(customers: Customers) -> Result<Self> {
+        Ok(Self { dir: temporary_dir()?, customers })
+    }
+
+    /// The bytes below `path` of its data directory, for each order.
+    fn bytes_per_order(&self, path: &str) -> Result<f64> {
+        let bytes = bytes_in(&self.dir.path().join("node1").join(path))?;
+        Ok(bytes as f64 / self.customers.placed as f64)
+    }
+}
+
+struct Cases<'a> {
+    program: &'a Path,
+    report: &'a mut Report,
+}
+
+impl Cases<'_> {
+    async fn all(&mut self, least: u64) -> Result<()> {
+        let mut small = Shop::new(Customers::default())?;
+        let mut large = Shop::new(Customers::default())?;
+        self.fill("small/fill", &mut small, least).await?;
+        self.reads("small", &small).await?;
+
+        self.fill("middle/fill", &mut large, 10 * least).await?;
+        self.starts("middle/start", [&small, &large]).await?;
+        let without_keys = self.disk("middle", &large)?;
+        self.backup(&mut large).await?;
+        self.restore_and_join(&large).await?;
+
+        let mut keyed = Shop::new(Customers::with_keys())?;
+        self.fill("keys/fill", &mut keyed, 5 * least).await?;
+        let bytes_per_op = Some(keyed.bytes_per_order("journal")? - without_keys);
+        self.row("keys/disk", &keyed, Figures { bytes_per_op, ..Figures::default() });
+
+        self.fill("large/fill", &mut large, 50 * least).await?;
+        self.reads("large", &large).await?;
+        self.starts("large/start", [&small, &large]).await?;
+        self.disk("large", &large)?;
+        self.rates([&mut small, &mut large], least / 4).await
+    }
+
+    async fn start(&self, shop: &Shop) -> Result<NodeProcess> {
+        NodeProcess::single(self.program, shop.dir.path()).await
+    }
+
+    async fn fill(&mut self, case: &str, shop: &mut Shop, orders: u64) -> Result<()> {
+        let mut node = self.start(shop).await?;
+        let missing = orders - shop.customers.placed;
+        let figures = shop.customers.place(&mut node, missing).await?;
+        self.row(case, shop, Figures { rss_mb: Some(node.stop().await?), ..figures });
+        Ok(())
+    }
+
+    async fn reads(&mut self, size: &str, shop: &Shop) -> Result<()> {
+        let node = self.start(shop).await?;
+        for case in ["read-by-id", "read-again"].map(|case| format!("{size}/{case}")) {
+            let figures = shop.customers.read(&node).await?;
+            self.at_most(&case, "µs p50", figures.p50_us.unwrap_or(f64::NAN), 1000.0);
+            self.row(&case, shop, figures);
+        }
+        node.stop().await.map(drop)
+    }
+
+    /// Starts after an orderly stop, until the first answer of a query.
+    async fn starts(&mut self, case: &str, shops: [&Shop; 2]) -> Result<()> {
+        let mut rounds = [[0.0; 2]; ROUNDS];
+        for round in &mut rounds {
+            for (ms, shop) in round.iter_mut().zip(shops) {
+                let start = Instant::now();
+                let node = self.start(shop).await?;
+                *ms = start.elapsed().as_secs_f64() * 1e3;
+                node.stop().await?;
+            }
+        }
+        let [small, large] = median_round(rounds);
+        self.at_most(case, "times the smallest", large / small, 1.5);
+        self.row(case, shops[1], Figures { ms: Some(large), ..Figures::default() });
+        Ok(())
+    }
+
+    /// Returns the bytes of the whole journal for each order.
+    fn disk(&mut self, size: &str, shop: &Shop) -> Result<f64> {
+        let [history, index, table] =
+            ["journal/history", "journal/index", "views"].map(|it| shop.bytes_per_order(it));
+        let (history, index, table) = (history?, index?, table?);
+        for (part, bytes, limit) in [
+            ("history", history, Some(90.0)),
+            ("index", index, None),
+            ("table", table, None),
+            ("these-three", history + index + table, Some(370.0)),
+            ("directory", shop.bytes_per_order("")?, None),
+        ] {
+            let case = format!("{size}/disk/{part}");
+            if let Some(limit) = limit {
+                self.at_most(&case, "bytes", bytes, limit);
+            }
+            self.row(&case, shop, Figures { bytes_per_op: Some(bytes), ..Figures::default() });
+        }
+        shop.bytes_per_order("journal")
+    }
+
+    /// A first backup, and the median of three that each follow one more order.
+    async fn backup(&mut self, shop: &mut Shop) -> Result<()> {
+        let mut node = self.start(shop).await?;
+        let backups = shop.dir.path().join("backups");
+        let mut made = [(0.0, 0.0); 4];
+        for (mb, seconds) in &mut made {
+            shop.customers.place(&mut node, 1).await?;
+            let (before, start) = (bytes_in(&backups)?, Instant::now());
+            node.call("POST", "/cluster/backup", "2").await?;
+            *seconds = start.elapsed().as_secs_f64();
+            *mb = (bytes_in(&backups)? - before) as f64 / 1e6;
+        }
+        made[1..].sort_by(|one, other| one.0.total_cmp(&other.0));
+        let peak = Figures { rss_mb: Some(node.stop().await?), ..Figures::default() };
+        self.at_most("middle/backup/next", "MB", made[2].0, 2.0);
+        for (case, (mb, seconds)) in [("first", made[0]), ("next", made[2])] {
+            let figures = Figures { mb: Some(mb), seconds: Some(seconds), ..peak.clone() };
+            self.row(&format!("middle/backup/{case}"), shop, figures);
+        }
+        Ok(())
+    }
+
+    /// Restores the backup as the first member of a cluster, which fills its table as for a new version of it.
+    /// Then a second member joins.
+    async fn restore_and_join(&mut self, shop: &Shop) -> Result<()> {
+        let (dir, members) = (temporary_dir()?, free_addresses::<3>()?);
+        let mut start = Instant::now();
+        let mut restore = Command::new(self.program);
+        restore.arg("restore").arg(shop.dir.path().join("backups")).args(["--name", "node1"]);
+        let output = restore.arg("--into").arg(dir.path().join("node1")).output()?;
+        ensure!(output.status.success(), "restore: {}", String::from_utf8_lossy(&output.stderr));
+        let mut started = Vec::new();
+        for (case, number) in [("middle/restore", 1), ("middle/join", 2)] {
+            let node = NodeProcess::member(self.program, dir.path(), number, &members).await?;
+            let seconds = Some(start.elapsed().as_secs_f64());
+            shop.customers.read(&node).await?;
+            started.push((case, seconds, node));
+            start = Instant::now();
+        }
+        for (case, seconds, node) in started.into_iter().rev() {
+            let rss_mb = Some(node.stop().await?);
+            self.row(case, shop, Figures { seconds, rss_mb, ..Figures::default() });
+        }
+        Ok(())
+    }
+
+    /// Both run all the time, and take `orders` in turns.
+    async fn rates(&mut self, mut shops: [&mut Shop; 2], orders: u64) -> Result<()> {
+        let mut nodes = [self.start(shops[0]).await?, self.start(shops[1]).await?];
+        let mut rounds = [[0.0; 2]; ROUNDS];
+        for round in &mut rounds {
+            for ((rate, shop), node) in round.iter_mut().zip(&mut shops).zip(&mut nodes) {
+                *rate = shop.customers.place(node, orders).await?.ops_per_s.unwrap_or(f64::NAN);
+            }
+        }
+        let [small, large] = median_round(rounds);
+        let goal = Goal::at_least("large/rate", SUBJECT, "of the smallest", large / small, 0.8);
+        self.report.goals.push(goal);
+        self.row("large/rate", shops[1], Figures { ops_per_s: Some(large), ..Figures::default() });
+        Ok(())
+    }
+
+    fn at_most(&mut self, case: &str, what: &str, value: f64, limit: f64) {
+        self.report.goals.push(Goal::at_most(case, SUBJECT, what, value, limit));
+    }
+
+    /// Adds a row, and prints it at once, since the whole run is long.
+    fn row(&mut self, case: &str, shop: &Shop, figures: Figures) {
+        if let Some(mb) = figures.rss_mb {
+            self.at_most(case, "MiB", mb * 1e6 / f64::from(1 << 20), 200.0);
+        }
+        let figures = Figures { events: Some(shop.customers.placed), ..figures };
+        println!("{case}: {}", serde_json::json!(figures));
+        self.report.rows.push(Row {
+            case: case.to_owned(),
+            subject: SUBJECT,
+            clients: None,
+            figures,
+            rounds: 1,
+            spread: 0.0,
+            settings: "",
+        });
+    }
+}
+
+/// The round with the median ratio of its two values.
+fn median_round(mut rounds: [[f64; 2]; ROUNDS]) -> [f64; 2] {
+    rounds.sort_by(|one, other| (one[1] / one[0]).total_cmp(&(other[1] / other[0])));
+    rounds[ROUNDS / 2]
+}
+
+fn temporary_dir() -> Result<TempDir> {
+    Ok(tempfile::Builder::new().prefix("growth-").tempdir_in(folder()?)?)
+}
