@@ -1,4 +1,6 @@
 //! A projection of all orders, and the query that reads it.
+//!
+//! A projection is in memory, so it keeps only sums. A list of all orders belongs in a `#[table]`.
 
 use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
