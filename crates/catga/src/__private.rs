@@ -2,5 +2,5 @@
 
 pub use catga_core::{
     DebugDigest, DebugOf, DeclaredContract, KeyKind, KindOf, NotAKey, NotDebug, RequestVisitor,
-    check_command_shapes, check_folded_names, check_shapes, count_names, join_names,
+    Streaming, check_command_shapes, check_folded_names, check_shapes, count_names, join_names,
 };

@@ -5,11 +5,13 @@ mod deserializer;
 mod fuzz;
 mod reader;
 
-use catga_core::{DecodeError, Decryption, EncodeError, Format};
+use std::io::{Read, Write};
+
+use catga_core::{DecodeError, Decryption, EncodeError, Format, StreamFormat};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use self::reader::Reader;
+use self::reader::{DEPTH_MAX, Reader};
 
 /// MessagePack with field names, the default format: compact, self-describing and extensible.
 ///
@@ -51,6 +53,19 @@ impl Format for MessagePack {
     ) -> Result<bool, EncodeError> {
         serde_json::to_writer(&mut *out, value).map_err(EncodeError::new)?;
         Ok(is_json(out))
+    }
+}
+
+impl StreamFormat for MessagePack {
+    fn encode_to<T: Serialize>(value: &T, out: &mut dyn Write) -> Result<(), EncodeError> {
+        rmp_serde::encode::write_named(out, value).map_err(EncodeError::new)
+    }
+
+    fn decode_from<T: DeserializeOwned>(bytes: &mut dyn Read) -> Result<T, DecodeError> {
+        let _stored = Decryption::allow_stored();
+        let mut reader = rmp_serde::Deserializer::new(bytes);
+        reader.set_max_depth(DEPTH_MAX);
+        T::deserialize(&mut reader).map_err(DecodeError::new)
     }
 }
 

@@ -9,7 +9,7 @@ pub(crate) mod read_back;
 mod reread;
 pub(crate) mod skipped_fields;
 mod text;
-mod value_hash;
+pub(crate) mod value_hash;
 
 use std::fmt;
 

@@ -71,7 +71,9 @@ pub use personal::{
     person_id, person_record,
 };
 pub use position::{Offset, ParsePositionError, Position};
-pub use projection::{Checkpointed, Projection, Quarantined, View, ViewCell};
+pub use projection::{
+    Checkpointed, Projection, Quarantined, StreamFormat, Streaming, View, ViewCell,
+};
 pub use retry::Retry;
 pub use service::{
     Call, Class, Contract, ContractList, DeclaredContract, Delivery, Each, Identity, Layer, Offers,

@@ -1,10 +1,12 @@
 //! Read models in memory. Events go into a projection's fold; its state comes out through a view.
 
+mod streaming;
 mod view;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use self::streaming::{StreamFormat, Streaming};
 pub use self::view::{Quarantined, View, ViewCell};
 use crate::format::read_back::write_readable;
 use crate::format::skipped_fields::struct_with_skipped_field;
@@ -88,6 +90,12 @@ pub trait Projection: Default + Send + Sync + 'static {
         let _ = bytes;
         None
     }
+
+    /// How a large state is saved and restored. Without it, a node holds all of its encoded bytes too.
+    #[doc(hidden)]
+    fn streaming_steps() -> Option<Streaming<Self>> {
+        None
+    }
 }
 
 /// A state that can be written to a checkpoint: any owned type that derives serde's two traits.
@@ -118,6 +126,12 @@ pub trait Checkpointed: Sized {
         let _ = bytes;
         None
     }
+
+    /// The steps that stream the state in the format `F`.
+    #[doc(hidden)]
+    fn streaming_as<F: StreamFormat>() -> Option<Streaming<Self>> {
+        None
+    }
 }
 
 // So that the compiler shows the note of `Checkpointed` and not the missing serde trait.
@@ -137,5 +151,9 @@ impl<T: Serialize + DeserializeOwned> Checkpointed for T {
 
     fn unsaved_struct_as<F: Format>(bytes: &[u8]) -> Option<&'static str> {
         struct_with_skipped_field::<F, Self>(bytes)
+    }
+
+    fn streaming_as<F: StreamFormat>() -> Option<Streaming<Self>> {
+        Some(Streaming::of::<F>())
     }
 }

@@ -8,6 +8,7 @@
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
 use std::fmt;
+use std::io::Read;
 use std::marker::PhantomData;
 
 use serde::de::{
@@ -18,7 +19,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::format::value_hash::{converted_fields, omitted_fields};
 use crate::sorted::{VecMap, VecSet};
-use crate::{AlikeVariants, Format};
+use crate::{AlikeVariants, DecodeError, Format, StreamFormat};
 
 /// Stands for the struct of a field that is converted when it is written, and not when it is read.
 #[doc(hidden)]
@@ -34,6 +35,18 @@ pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwn
     }
     let Probe(found, value) = F::decode_stored::<Probe<T>>(bytes).ok()?;
     found.skipped(converted_fields(&value), &|| omitted_fields(&value))
+}
+
+/// Decodes a `T`, and gives it with the result of [`struct_with_skipped_field`].
+pub(crate) fn read_with_skipped_field<F: StreamFormat, T: Serialize + DeserializeOwned>(
+    bytes: &mut dyn Read,
+) -> Result<(T, Option<&'static str>), DecodeError> {
+    let Probe(found, value) = F::decode_from::<Probe<T>>(bytes)?;
+    let skipped = match AlikeVariants::of::<T>() {
+        Some(alike) => Some(alike.within),
+        None => found.skipped(converted_fields(&value), &|| omitted_fields(&value)),
+    };
+    Ok((value, skipped))
 }
 
 /// The type for which a derive of serde has generated the type `name`, as in `_::<impl Serialize for Row>::…`.
@@ -289,6 +302,10 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Values<'_, A> {
         let value = self.access.next_element_seed(Watched(seed, self.found))?;
         Ok(value.inspect(|_| self.add::<S::Value>()))
     }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.access.size_hint()
+    }
 }
 
 impl<'de, A: MapAccess<'de>> MapAccess<'de> for Values<'_, A> {
@@ -304,6 +321,10 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Values<'_, A> {
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
         self.add::<S::Value>();
         self.access.next_value_seed(Watched(seed, self.found))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.access.size_hint()
     }
 }
 

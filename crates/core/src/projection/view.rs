@@ -220,6 +220,13 @@ impl<P: Projection> ViewCell<P> {
         Ok(Some((self.offset(), bytes, is_faithful)))
     }
 
+    /// Passes the state to `read`, under the rules of [`save`](Self::save). None if the projection is quarantined.
+    #[doc(hidden)]
+    pub fn inspect<R>(&self, read: impl FnOnce(&P) -> R) -> Option<R> {
+        let state = self.state.read();
+        self.is_whole().then(|| read(&state))
+    }
+
     /// Replaces the state by the one that is encoded as `bytes`, folded up to `offset`. Returns false if the
     /// projection has no checkpoints. Panics of the projection are not caught.
     ///

@@ -114,6 +114,11 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The size of its files on this node; none if it has no such files. It must not wait for the database.
+    fn file_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// Checks the statement `sql` against the schema without running it, outside of a transaction.
     ///
     /// # Errors

@@ -11,6 +11,8 @@
 mod error;
 mod frame;
 mod head;
+mod payload_reader;
+mod payload_writer;
 mod reader;
 mod scan;
 mod single_frame;
@@ -28,6 +30,8 @@ pub(crate) use frame::frame_bytes;
 pub use frame::{Frame, FrameKind, PAYLOAD_MAX};
 pub(crate) use head::replace_first;
 pub use head::{FileKind, Head};
+pub use payload_reader::PayloadReader;
+pub use payload_writer::PayloadWriter;
 pub use reader::SegmentReader;
 pub use scan::{Scan, Tail};
 pub use single_frame::{read_whole, remove_unfinished, write_whole, write_whole_noted};

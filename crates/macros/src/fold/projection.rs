@@ -130,6 +130,9 @@ fn checkpoint(root: &TokenStream, state: &Type) -> TokenStream {
         fn unsaved_struct(bytes: &[u8]) -> ::core::option::Option<&'static str> {
             <#state as #root::Checkpointed>::unsaved_struct_as::<#root::MessagePack>(bytes)
         }
+        fn streaming_steps() -> ::core::option::Option<#root::__private::Streaming<Self>> {
+            <#state as #root::Checkpointed>::streaming_as::<#root::MessagePack>()
+        }
     }
 }
 
@@ -232,6 +235,9 @@ mod tests {
                 }
                 fn unsaved_struct(bytes: &[u8]) -> ::core::option::Option<&'static str> {
                     <Book as ::catga::Checkpointed>::unsaved_struct_as::<::catga::MessagePack>(bytes)
+                }
+                fn streaming_steps() -> ::core::option::Option<::catga::__private::Streaming<Self>> {
+                    <Book as ::catga::Checkpointed>::streaming_as::<::catga::MessagePack>()
                 }
             }
         };

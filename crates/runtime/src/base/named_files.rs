@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes, TryGetError};
 use catga_core::payload_hash;
 use catga_host::Files;
-use catga_journal::segment::{PAYLOAD_MAX, SegmentError};
+use catga_journal::segment::SegmentError;
 
 /// File systems limit names to 255 bytes.
 const STEM_MAX: usize = 200;
@@ -60,8 +60,6 @@ pub(crate) enum WriteError {
     Dir { dir: PathBuf, source: io::Error },
     #[error(transparent)]
     File(#[from] SegmentError),
-    #[error("its {0} bytes exceed the limit of {PAYLOAD_MAX}")]
-    TooLarge(usize),
 }
 
 impl NamedFiles {

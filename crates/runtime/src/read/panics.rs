@@ -16,3 +16,8 @@ pub(super) fn caught<T, E: Display>(
         Err(panic) => Err(format!("{what} panicked: {}", panic_message(&*panic))),
     }
 }
+
+/// Runs `code`; none if it panics.
+pub(super) fn unless_panicked<T>(code: impl FnOnce() -> Option<T>) -> Option<T> {
+    catch_unwind(AssertUnwindSafe(code)).ok()?
+}

@@ -5,11 +5,13 @@
 
 mod checkpoint_schedule;
 mod checkpointer;
+mod draft;
 mod durable_offset;
 mod erased;
 mod forced_pace;
 mod refolding;
 mod restoring;
+mod stored_state;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicBool;
@@ -39,6 +41,13 @@ const PAGE: usize = 512;
 
 /// The number of events that are folded under one lock. It bounds the wait of readers.
 const CHUNK: usize = 64;
+
+/// A state of this size takes some milliseconds to encode. Folding, and all commands that wait for the
+/// view, would stop meanwhile. So it is saved from a copy, and streamed.
+const LARGE: u64 = 1 << 20;
+
+/// The bytes of one read or write of a streamed state.
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// How long a stopping node waits for the last checkpoints, enough for some gigabytes.
 const FINAL_WRITE_WAIT: Duration = Duration::from_secs(10);
@@ -330,6 +339,11 @@ impl Projections {
             }
         };
         self.0.iter().map(status).collect()
+    }
+
+    /// The name of each projection with a checkpoint, and the size of that.
+    pub(crate) fn sizes(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        self.0.iter().filter_map(|it| Some((it.name(), it.checkpointer.get()?.bytes()?)))
     }
 
     pub(crate) fn warnings(&self) -> Vec<Finding> {

@@ -6,15 +6,14 @@
 #[cfg(test)]
 mod fuzz;
 
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bytes::{Buf, BufMut, Bytes, TryGetError};
-use catga_core::Offset;
+use bytes::{Buf, BufMut, Bytes};
 use catga_host::Files;
 use catga_journal::segment::{
-    FileKind, PAYLOAD_MAX, SegmentError, SegmentReader, read_whole, write_whole, write_whole_noted,
+    FileKind, PayloadReader, PayloadWriter, SegmentError, read_whole, write_whole,
 };
 use prost::Message;
 
@@ -24,6 +23,9 @@ use crate::read::provenance::Proof;
 /// The layout of a checkpoint within its file.
 const LAYOUT: u32 = 1;
 
+/// The length of the numbers before the name.
+const FIXED_BYTES: usize = 20;
+
 /// Stores the checkpoints of a node's projections in a directory, one file for each projection, and one with
 /// the proof of its origin.
 ///
@@ -32,7 +34,6 @@ const LAYOUT: u32 = 1;
 /// checkpoint has, and the events of the last 10 s; after writes failed on a full disk, all since the last
 /// checkpoint. A checkpoint that is corrupt, or of another version or journal, is not used: all
 /// events are folded again. Once events are forgotten, an I/O error on a checkpoint prevents the start.
-/// A state of more than 256 MiB has no checkpoint.
 #[derive(Clone, Debug)]
 pub struct ViewStore(NamedFiles);
 
@@ -64,7 +65,10 @@ impl ViewStore {
     fn has_state_of_next_proof(&self, key: &CheckpointKey) -> Result<bool, ReadError> {
         let Some(next) = self.read_proof_at(&self.next_proof_path(key))? else { return Ok(false) };
         let key = CheckpointKey { version: next.version, incarnation: next.incarnation, ..*key };
-        Ok(self.read(&key)?.is_some_and(|(offset, _)| offset.0 == next.offset))
+        let Some(file) = self.open(&key)? else { return Ok(false) };
+        let offset = file.head().first;
+        file.finish()?;
+        Ok(offset == next.offset)
     }
 
     fn promote_next_proof(&self, key: &CheckpointKey) -> Result<(), SegmentError> {
@@ -73,17 +77,39 @@ impl ViewStore {
         renamed.map_err(|source| SegmentError::Io { path, source })
     }
 
-    /// Reads the last checkpoint: the offset up to which it is folded, and the state. Blocks.
-    pub(crate) fn read(&self, key: &CheckpointKey) -> Result<Option<(Offset, Bytes)>, ReadError> {
-        let found = read_whole(&*self.0.files, &self.path(key.projection), FileKind::View)?;
-        let Some((offset, content)) = found else { return Ok(None) };
-        Ok(Some((Offset(offset), decode(content, key)?)))
+    /// Opens the last checkpoint at the start of its state. Its header has the offset, and as its note the
+    /// [stamp](crate::base::stamp::stamp), or zero from an earlier release. Blocks.
+    pub(crate) fn open(&self, key: &CheckpointKey) -> Result<Option<PayloadReader>, ReadError> {
+        self.open_at(&self.path(key.projection), key)
     }
 
-    /// The [stamp](crate::base::stamp::stamp) in the last checkpoint; none if an earlier release has written it. Blocks.
-    pub(crate) fn read_stamp(&self, key: &CheckpointKey) -> Result<Option<u64>, ReadError> {
-        let file = SegmentReader::open(&*self.0.files, &self.path(key.projection), FileKind::View);
-        Ok(Some(file?.head().note).filter(|stamp| *stamp != 0))
+    /// As [`open`](Self::open), for a finished checkpoint that has not replaced the last one yet.
+    pub(crate) fn open_new(&self, key: &CheckpointKey) -> Result<Option<PayloadReader>, ReadError> {
+        self.open_at(&self.new_path(key), key)
+    }
+
+    fn open_at(
+        &self,
+        path: &Path,
+        key: &CheckpointKey,
+    ) -> Result<Option<PayloadReader>, ReadError> {
+        let found = PayloadReader::open(&*self.0.files, path, FileKind::View)?;
+        let Some(mut file) = found else { return Ok(None) };
+        if let Err(error) = check_key(&mut file, key) {
+            // Corruption must not pass for another version.
+            file.finish()?;
+            return Err(error);
+        }
+        Ok(Some(file))
+    }
+
+    /// Begins a checkpoint beside the last one. The caller adds the state, and finishes the file. Blocks.
+    pub(crate) async fn create(&self, key: &CheckpointKey) -> Result<PayloadWriter, WriteError> {
+        self.0.create_dir().await?;
+        let mut file = PayloadWriter::create(Arc::clone(&self.0.files), &self.new_path(key))?;
+        // `finish` reports an error.
+        let _ = file.write_all(&encode(key));
+        Ok(file)
     }
 
     /// Stores the first checkpoint of a view that was folded from the first event. A crash leaves no checkpoint with
@@ -92,20 +118,19 @@ impl ViewStore {
         &self,
         key: &CheckpointKey,
         proof: &Proof,
-        state: &[u8],
+        state: PayloadWriter,
     ) -> Result<(), WriteError> {
-        let place = (Offset(proof.offset), proof.stamp);
-        self.0.create_dir().await?;
-        if let Err(ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_)) = self.read(key) {
+        let path = self.path(key.projection);
+        if let Err(ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_)) = self.open(key) {
             // A rollback may need the former checkpoint, so its proof stays as long as it does.
             self.write_proof_at(&self.next_proof_path(key), proof).await?;
-            self.write(key, place, state).await?;
+            state.rename(&path).await?;
             self.promote_next_proof(key)?;
             return Ok(self.0.sync().await?);
         }
         self.remove(key).await?;
         self.write_proof(key, proof).await?;
-        self.write(key, place, state).await
+        Ok(state.rename(&path).await?)
     }
 
     /// Replaces a checkpoint of the same view. A crash may leave the new state with the former proof, so a proof with
@@ -114,7 +139,7 @@ impl ViewStore {
         &self,
         key: &CheckpointKey,
         proof: &Proof,
-        state: &[u8],
+        state: PayloadWriter,
     ) -> Result<(), WriteError> {
         if proof.has_finding() {
             // Another executable may have folded the former state.
@@ -122,27 +147,8 @@ impl ViewStore {
             early.build = Some(0);
             self.write_proof(key, &early).await?;
         }
-        self.write(key, (Offset(proof.offset), proof.stamp), state).await?;
+        state.rename(&self.path(key.projection)).await?;
         self.write_proof(key, proof).await
-    }
-
-    /// Replaces the last checkpoint by `state`, folded up to `offset`. The new one is durable when this
-    /// returns; until then the old one stays intact. Blocks.
-    async fn write(
-        &self,
-        key: &CheckpointKey,
-        (offset, stamp): (Offset, Option<u64>),
-        state: &[u8],
-    ) -> Result<(), WriteError> {
-        let content = encode(key, state);
-        if content.len() > PAYLOAD_MAX {
-            return Err(WriteError::TooLarge(content.len()));
-        }
-        self.0.create_dir().await?;
-        let path = self.path(key.projection);
-        let place = (offset.0, stamp.unwrap_or(0));
-        write_whole_noted(&*self.0.files, &path, FileKind::View, place, &content).await?;
-        Ok(())
     }
 
     /// Reads the proof of the checkpoint; none if a release without proofs has written that. Blocks.
@@ -183,6 +189,11 @@ impl ViewStore {
         self.0.sync().await
     }
 
+    /// Differs from the temporary path of the proof, which is written meanwhile.
+    fn new_path(&self, key: &CheckpointKey) -> PathBuf {
+        self.path(key.projection).with_extension("state.new")
+    }
+
     /// Where a proof waits until its checkpoint has replaced that of another version.
     fn next_proof_path(&self, key: &CheckpointKey) -> PathBuf {
         self.path(key.projection).with_extension("next-proof")
@@ -213,30 +224,38 @@ impl ViewStore {
 }
 
 /// Encodes, in little-endian: the layout (u32), the version (u32), the length of the name (u32), the incarnation
-/// (u64), the name and the state.
-fn encode(key: &CheckpointKey, state: &[u8]) -> Vec<u8> {
+/// (u64) and the name. The state follows.
+fn encode(key: &CheckpointKey) -> Vec<u8> {
     let name = key.projection.as_bytes();
-    let mut content = Vec::with_capacity(20 + name.len() + state.len());
+    let mut content = Vec::with_capacity(FIXED_BYTES + name.len());
     content.put_u32_le(LAYOUT);
     content.put_u32_le(key.version);
     content.put_u32_le(u32::try_from(name.len()).expect("a name is a few bytes"));
     content.put_u64_le(key.incarnation);
     content.put_slice(name);
-    content.put_slice(state);
     content
 }
 
-/// Returns the state, if the checkpoint belongs to `key`.
-fn decode(mut content: Bytes, key: &CheckpointKey) -> Result<Bytes, ReadError> {
+/// Reads the rest of `file` into memory, and verifies all of it.
+pub(crate) fn read_rest(mut file: PayloadReader) -> Result<Bytes, SegmentError> {
+    let rest = read_upto(&mut file, usize::MAX);
+    file.finish().map(|()| rest)
+}
+
+/// Empty after an error, which `finish` reports.
+fn read_upto(file: &mut PayloadReader, len: usize) -> Bytes {
+    let mut bytes = vec![0; file.unread().min(len as u64) as usize];
+    file.read_exact(&mut bytes).map(|()| Bytes::from(bytes)).unwrap_or_default()
+}
+
+/// Reads up to the state, if the checkpoint belongs to `key`.
+fn check_key(file: &mut PayloadReader, key: &CheckpointKey) -> Result<(), ReadError> {
+    let mut content = read_upto(file, FIXED_BYTES);
     check_layout(&mut content, LAYOUT)?;
     let version = content.try_get_u32_le()?;
     let name_len = content.try_get_u32_le()? as usize;
     let incarnation = content.try_get_u64_le()?;
-    if name_len > content.len() {
-        let (requested, available) = (name_len, content.len());
-        return Err(TryGetError { requested, available }.into());
-    }
-    let name = content.split_to(name_len);
+    let name = read_upto(file, name_len);
     if name != key.projection.as_bytes() {
         let name = String::from_utf8_lossy(&name);
         return Err(ReadError::OtherName(format!("the projection `{name}`")));
@@ -247,17 +266,42 @@ fn decode(mut content: Bytes, key: &CheckpointKey) -> Result<Bytes, ReadError> {
     if incarnation != key.incarnation {
         return Err(ReadError::OtherIncarnation(incarnation));
     }
-    Ok(content)
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
+    use catga_core::Offset;
     use catga_host::Disk;
 
     use super::*;
 
     const ORDERS: CheckpointKey =
         CheckpointKey { projection: "orders/Böok", version: 2, incarnation: 7 };
+
+    impl ViewStore {
+        /// A state of more than a few bytes gets several frames.
+        pub(super) async fn write(
+            &self,
+            key: &CheckpointKey,
+            (offset, stamp): (Offset, Option<u64>),
+            state: &[u8],
+        ) -> Result<(), WriteError> {
+            let mut file = self.create(key).await?;
+            file.limit_frames(32);
+            file.write_all(state).expect("written");
+            file.finish(FileKind::View, (offset.0, stamp.unwrap_or(0))).await?;
+            Ok(file.rename(&self.path(key.projection)).await?)
+        }
+
+        pub(super) fn read(
+            &self,
+            key: &CheckpointKey,
+        ) -> Result<Option<(Offset, Bytes)>, ReadError> {
+            let Some(file) = self.open(key)? else { return Ok(None) };
+            Ok(Some((Offset(file.head().first), read_rest(file)?)))
+        }
+    }
 
     fn store(dir: &tempfile::TempDir) -> ViewStore {
         ViewStore::new(Arc::new(Disk), dir.path().join("views"))
@@ -300,7 +344,9 @@ mod tests {
             let read = store.read(&ORDERS).ok().flatten();
             assert!(read.is_none() || at + 8 > whole.len(), "byte {at}: {read:?}");
         }
-        std::fs::write(&path, &whole[..whole.len() - 8]).expect("written");
-        assert!(store.read(&ORDERS).is_err(), "it is truncated");
+        for len in 0..whole.len() {
+            std::fs::write(&path, &whole[..len]).expect("written");
+            assert!(store.read(&ORDERS).is_err(), "it is truncated to {len} bytes");
+        }
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catga_core::Fault;
 use catga_host::{Files, Lock};
-use catga_journal::segment::{FileKind, SegmentError, SlotFile, read_whole};
+use catga_journal::segment::{FileKind, PayloadReader, SegmentError, SlotFile, read_whole};
 use catga_journal::{DumpedEffect, FileReport, dump_history, verify_history};
 
 use super::applied_point::APPLIED;
@@ -58,7 +58,8 @@ impl Inspection {
         reports.extend(self.each("", LOST_ENTRIES, lost, &whole(FileKind::LostEntries)));
         reports.extend(self.each("bookmarks", BOOKMARK, "a bookmark", &whole(FileKind::Bookmark)));
         reports.extend(verify_history(&self.files, &self.dir.join("journal")));
-        reports.extend(self.each("views", VIEW, "a projection", &whole(FileKind::View)));
+        let view = |path: &Path| PayloadReader::verify(files, path, FileKind::View).map(drop);
+        reports.extend(self.each("views", VIEW, "a projection", &view));
         reports.extend(self.each("subscribers", CURSOR, "a cursor", &slots(FileKind::Cursor)));
         reports
     }

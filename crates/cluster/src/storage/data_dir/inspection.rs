@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode};
 use catga_host::{Files, Lock};
-use catga_journal::segment::{FileKind, SegmentError, SlotFile, read_whole};
+use catga_journal::segment::{FileKind, PayloadReader, SegmentError, SlotFile};
 use catga_journal::{DumpedEffect, FileReport, dump_history, verify_history};
 
 use super::contents::{CURSOR_FILE, VIEW_FILE, data_in, has_log, is_named};
@@ -79,8 +79,7 @@ impl Inspection {
         reports.extend(verify_history(&self.files, &self.dir.join("journal")));
         reports.extend(self.verify_missing(had_log, has_snapshots));
         reports.extend(self.verify_each("views", VIEW_FILE, |files, path| {
-            let found = read_whole(files, path, FileKind::View)?;
-            let bytes = found.map_or(0, |(_, payload)| payload.len());
+            let bytes = PayloadReader::verify(files, path, FileKind::View)?;
             Ok(format!("a projection of {bytes} bytes"))
         }));
         reports.extend(self.verify_each("subscribers", CURSOR_FILE, |files, path| {

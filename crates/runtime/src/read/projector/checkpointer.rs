@@ -5,30 +5,36 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use catga_core::{Offset, RecordedEvent};
-use catga_host::{Host, Task};
+use catga_engine::COMPACT_STORAGE;
+use catga_host::{BoxFuture, Host, Task};
 use catga_journal::Journal;
+use catga_journal::segment::PAYLOAD_MAX;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, oneshot};
 
 use super::checkpoint_schedule::CheckpointSchedule;
+use super::draft::{Draft, Finished};
 use super::erased::{Saved, unreadable};
 use super::forced_pace::ForcedPace;
-use super::restoring::{Stored, restore, unsaved_field};
-use super::{ErasedProjection, PAGE};
-use crate::read::panics::caught;
-use crate::read::provenance::{Doubt, Provenance};
+use super::restoring::{Stored, restore};
+use super::stored_state::StoredState;
+use super::{ErasedProjection, LARGE, PAGE};
+use crate::read::panics::{caught, unless_panicked};
+use crate::read::provenance::{Doubt, Proof, Provenance};
 use crate::read::view_store::{CheckpointKey, ViewStore};
 use crate::{Finding, FindingCode};
-
-/// A state of this size takes some milliseconds to encode. Folding, and all commands that wait for the
-/// view, would stop meanwhile.
-const LARGE: u64 = 1 << 20;
 
 /// The further pause before a failed checkpoint of a large state is repeated.
 const LARGE_RETRY_PAUSE: Duration = Duration::from_mins(10);
 
 /// The number of failures in a row that are a finding.
 const LASTING_FAILURES: u32 = 3;
+
+/// None if the projection has no checkpoints.
+pub(super) type Drafted = Result<Option<Draft>, String>;
+
+/// A streamed state was not read back, so it must be encoded in memory.
+struct NotStreamable;
 
 /// Writes the checkpoints of one projection.
 pub(super) struct Checkpointer {
@@ -46,6 +52,12 @@ pub(super) struct Checkpointer {
     is_inherited: AtomicBool,
     /// True once a checkpoint was restored as another state. Later ones may be made from it.
     is_lossy: AtomicBool,
+    /// False once a streamed state was not read back. It may need another form, or borrowed bytes.
+    can_stream: AtomicBool,
+    /// True while a copy folds all events again. A large state then gets no checkpoint, which would need a third one.
+    pub(super) has_copy: AtomicBool,
+    /// The size of the state when it was last encoded or restored.
+    bytes: AtomicU64,
     /// The offset of the last checkpoint on disk; zero if there is none.
     checkpointed: AtomicU64,
     /// The offset of the last checkpoint that this process has written. An earlier one may have failed to sync its own.
@@ -71,7 +83,7 @@ impl Checkpointer {
     ) -> Result<Self, catga_core::Fault> {
         let (projection, version) = (provenance.name, provenance.version);
         let key = CheckpointKey { projection, version, incarnation: journal.incarnation() };
-        let stored = Stored::read(&store, &key, &*journal)?;
+        let stored = Stored::read(&*cell, &store, &key, &*journal)?;
         let (offset, len, is_inherited) =
             restore(&*cell, (&store, &key, stored), &provenance, &*journal, build)
                 .await
@@ -87,6 +99,9 @@ impl Checkpointer {
             is_view_inherited: AtomicBool::new(is_inherited),
             is_inherited: AtomicBool::new(is_inherited),
             is_lossy: AtomicBool::new(false),
+            can_stream: AtomicBool::new(true),
+            has_copy: AtomicBool::new(false),
+            bytes: AtomicU64::new(len),
             checkpointed: AtomicU64::new(offset.0),
             synced: AtomicU64::new(0),
             schedule: Mutex::new(CheckpointSchedule::new(len)),
@@ -106,6 +121,15 @@ impl Checkpointer {
     /// The offset of the last checkpoint that is known to survive a power loss.
     pub(super) fn synced(&self) -> Offset {
         Offset(self.synced.load(Ordering::Acquire))
+    }
+
+    /// The size of the encoded state, if it is known.
+    pub(super) fn bytes(&self) -> Option<u64> {
+        Some(self.bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+    }
+
+    fn has_large_copy(&self) -> bool {
+        self.has_copy.load(Ordering::Relaxed) && self.bytes() >= Some(LARGE)
     }
 
     /// Why checkpoints keep failing, for the health of the node.
@@ -140,6 +164,9 @@ impl Checkpointer {
     /// the events since. That takes longer and doubles the memory use.
     pub(super) async fn save(self: &Arc<Self>, host: &Arc<dyn Host>) {
         let len = self.schedule.lock().begin(host.now());
+        if self.has_large_copy() {
+            return;
+        }
         // The last checkpoint may still be being written.
         let Ok(lock) = Arc::clone(&self.write_lock).try_lock_owned() else { return };
         // Set before the result is known, since a failure does not wake an idle projector.
@@ -168,9 +195,9 @@ impl Checkpointer {
     }
 
     /// Writes a checkpoint from a copy of the last one, while the projection goes on folding. Does nothing during the
-    /// [pause](ForcedPace) after the last call.
+    /// [pause](ForcedPace) after the last call, or while a large state has a copy.
     pub(super) async fn force(self: &Arc<Self>, host: &Arc<dyn Host>) {
-        if !self.forced.lock().allows(host.now()) {
+        if self.has_large_copy() || !self.forced.lock().allows(host.now()) {
             return;
         }
         let lock = Arc::clone(&self.write_lock).lock_owned().await;
@@ -205,26 +232,40 @@ impl Checkpointer {
         lock: OwnedMutexGuard<()>,
         encoded: Option<oneshot::Sender<()>>,
     ) {
-        let state = self.encode(&*self.cell);
+        let draft = self.draft(None).await;
         let _ = encoded.map(|encoded| encoded.send(()));
-        self.write(state, self.is_view_inherited.load(Ordering::Relaxed)).await;
+        self.write_or_encode_live(draft, self.is_view_inherited.load(Ordering::Relaxed)).await;
         drop(lock);
+    }
+
+    /// Writes `draft`, or else the live state without streaming it. The caller holds the lock. Blocks.
+    pub(super) async fn write_or_encode_live(&self, draft: Drafted, is_inherited: bool) {
+        if self.write(draft, is_inherited).await.is_err() {
+            let is_inherited = self.is_view_inherited.load(Ordering::Relaxed);
+            // This one is not streamed.
+            let _ = self.write(self.draft(None).await, is_inherited).await;
+        }
     }
 
     /// Folds the events since the last checkpoint into a copy of it and writes that. Writes the live state if the
     /// checkpoint or the events cannot be read. Blocks.
     async fn save_copy(self: Arc<Self>, lock: OwnedMutexGuard<()>) {
+        while let Some(draft) = self.draft_from_copy().await {
+            if self.write(draft, self.is_inherited.load(Ordering::Relaxed)).await.is_ok() {
+                return;
+            }
+        }
+        self.save_live(lock, None).await;
+    }
+
+    /// None if the checkpoint or the events cannot be read. The live state may have folded them before they were lost.
+    async fn draft_from_copy(&self) -> Option<Drafted> {
         let upto = self.cell.offset();
         let copy = match self.checkpointed() {
-            Some(_) => {
-                let Ok(Some((offset, state))) = self.store.read(&self.key) else {
-                    return self.save_live(lock, None).await;
-                };
-                self.cell.restored(offset, &state)
-            }
+            Some(_) => self.stored().ok()?.into_copy(&*self.cell),
             None => Ok(Some(self.cell.empty())),
         };
-        let state = match copy {
+        Some(match copy {
             Err(error) => {
                 self.schedule.lock().checkpoint_lost();
                 *self.save_error.lock() = Some(error.clone());
@@ -232,14 +273,11 @@ impl Checkpointer {
             }
             Ok(None) => Ok(None),
             Ok(Some(copy)) => match self.fold(&*copy, upto).await {
-                Ok(true) => self.encode(&*copy),
-                // The live state may have folded those events before they were lost.
-                Ok(false) => return self.save_live(lock, None).await,
+                Ok(true) => self.draft(Some(&*copy)).await,
+                Ok(false) => return None,
                 Err(error) => Err(error),
             },
-        };
-        self.write(state, self.is_inherited.load(Ordering::Relaxed)).await;
-        drop(lock);
+        })
     }
 
     /// Folds the events of the journal up to `upto` into `copy`. Returns false if one of them is forgotten or unreadable.
@@ -256,11 +294,6 @@ impl Checkpointer {
         Ok(true)
     }
 
-    /// Writes a `copy` that this executable has folded from the first event. The caller holds the lock. Blocks.
-    pub(super) async fn save_refolded(&self, copy: &dyn ErasedProjection) {
-        self.write(self.encode(copy), false).await;
-    }
-
     /// Notes that this executable folds to the state of the view. The caller holds the lock.
     pub(super) fn adopt(&self) {
         self.is_view_inherited.store(false, Ordering::Relaxed);
@@ -269,9 +302,32 @@ impl Checkpointer {
 
     /// A copy with the state of the last checkpoint. Blocks.
     pub(super) fn restored(&self) -> Result<Option<Box<dyn ErasedProjection>>, String> {
-        let found = self.store.read(&self.key).map_err(|error| unreadable(&error))?;
-        let (offset, state) = found.ok_or_else(|| unreadable(&"the file is missing"))?;
-        self.cell.restored(offset, &state)
+        self.stored()?.into_copy(&*self.cell)
+    }
+
+    fn stored(&self) -> Result<StoredState, String> {
+        let found = StoredState::read(&*self.cell, &self.store, &self.key);
+        found.map_err(|error| unreadable(&error))?.ok_or_else(|| unreadable(&"the file is missing"))
+    }
+
+    /// Begins a checkpoint of `copy`, or of the live state. The caller holds the lock. Blocks.
+    pub(super) async fn draft(&self, copy: Option<&dyn ErasedProjection>) -> Drafted {
+        let cell = copy.unwrap_or(&*self.cell);
+        if self.can_stream.load(Ordering::Relaxed)
+            && unless_panicked(|| Some(cell.streamed_len(LARGE))) >= Some(LARGE)
+        {
+            *self.save_error.lock() = None;
+            let mut file = self.store.create(&self.key).await.map_err(|error| error.to_string())?;
+            if copy.is_none() {
+                file.defer_syncs();
+            }
+            if let Some(draft) =
+                Draft::stream(cell, file).await.map_err(|error| error.to_string())?
+            {
+                return Ok(Some(draft));
+            }
+        }
+        Ok(self.encode(cell)?.map(Draft::Encoded))
     }
 
     /// Encodes the state of `cell`; none if the projection has no checkpoints.
@@ -284,24 +340,58 @@ impl Checkpointer {
         state
     }
 
-    async fn write(&self, state: Result<Option<Saved>, String>, is_inherited: bool) {
-        let Saved { offset, state, is_faithful } = match state {
-            Ok(Some(state)) => state,
-            Ok(None) => return self.unsupported.store(true, Ordering::Relaxed),
-            Err(error) => return self.note_failure(&error),
-        };
-        self.schedule.lock().saved(state.len() as u64);
-        let is_lossy = self.is_lossy.fetch_or(!is_faithful, Ordering::Relaxed) || !is_faithful;
-        let mut proof = self.provenance.proof(&*self.journal, offset).await;
+    /// Boxed, since it has several callers.
+    fn write(
+        &self,
+        draft: Drafted,
+        is_inherited: bool,
+    ) -> BoxFuture<'_, Result<(), NotStreamable>> {
+        Box::pin(async move {
+            match draft {
+                Ok(Some(draft)) => return self.complete(draft, is_inherited).await,
+                Ok(None) => self.unsupported.store(true, Ordering::Relaxed),
+                Err(error) => self.note_failure(&error),
+            }
+            Ok(())
+        })
+    }
+
+    async fn complete(&self, draft: Draft, is_inherited: bool) -> Result<(), NotStreamable> {
+        let (offset, bytes) = draft.extent();
+        self.schedule.lock().saved(bytes);
+        self.bytes.store(bytes, Ordering::Relaxed);
+        let proof = self.provenance.proof(&*self.journal, offset).await;
+        let was_lossy = self.is_lossy.load(Ordering::Relaxed);
+        match draft.finish(&*self.cell, (&self.store, &self.key), proof.stamp, was_lossy).await {
+            Ok(Some(finished)) => self.replace(finished, proof, is_inherited).await,
+            Ok(None) => {
+                self.can_stream.store(false, Ordering::Relaxed);
+                return Err(NotStreamable);
+            }
+            Err(error) => self.note_failure(&error),
+        }
+        Ok(())
+    }
+
+    /// Replaces the last checkpoint and its proof.
+    async fn replace(&self, finished: Finished, mut proof: Proof, is_inherited: bool) {
+        let Finished { file, is_lossy, shows_loss } = finished;
+        let (offset, bytes) = (Offset(proof.offset), file.written());
+        if bytes > PAYLOAD_MAX && self.journal.engine().active < COMPACT_STORAGE {
+            return self.note_failure(
+                &"an earlier release cannot read more than 256 MiB: complete the upgrade",
+            );
+        }
+        self.is_lossy.store(is_lossy, Ordering::Relaxed);
         proof.build = if is_inherited { Some(0) } else { self.build };
         // The live view is right, so only a start from this checkpoint has the doubt. A field that the stored
         // bytes reveal keeps its own doubt, which the program may have accepted.
-        if is_lossy && proof.doubt.is_none() && unsaved_field(&*self.cell, &state).is_none() {
+        if is_lossy && proof.doubt.is_none() && !shows_loss {
             proof.doubt = Some(Doubt::LossyCheckpoint.key());
         }
         let written = match self.checkpointed() {
-            None => self.store.write_first(&self.key, &proof, &state).await,
-            Some(_) => self.store.write_next(&self.key, &proof, &state).await,
+            None => self.store.write_first(&self.key, &proof, file).await,
+            Some(_) => self.store.write_next(&self.key, &proof, file).await,
         };
         match written {
             Ok(()) => {
@@ -313,7 +403,7 @@ impl Checkpointer {
                 if self.failures.lock().take().is_some() {
                     tracing::info!(projection, %offset, "checkpoints are written again");
                 } else {
-                    tracing::debug!(projection, %offset, bytes = state.len(), "checkpoint written");
+                    tracing::debug!(projection, %offset, bytes, "checkpoint written");
                 }
             }
             Err(error) => self.note_failure(&error),

@@ -1,7 +1,9 @@
 use std::any::Any;
+use std::io::{self, Read, Write};
 
 use catga_core::{
-    DecodeError, EncodeError, Offset, Position, Projection, Quarantined, RecordedEvent, ViewCell,
+    DecodeError, EncodeError, Offset, Position, Projection, Quarantined, RecordedEvent, Streaming,
+    ViewCell,
 };
 
 use crate::read::panics::caught;
@@ -12,6 +14,24 @@ pub(super) struct Saved {
     pub(super) state: Vec<u8>,
     /// False if it is known to be restored as another state.
     pub(super) is_faithful: bool,
+}
+
+/// Stands for a state in a comparison, so that only one of the two is in memory.
+#[derive(Clone, Copy)]
+pub(super) struct Hashes {
+    /// Of what it passes to serde.
+    pub(super) value: Option<u64>,
+    /// Of its `Debug` output.
+    pub(super) debug: Option<u64>,
+}
+
+/// A new cell, and the struct of its state that has a field which the bytes lack.
+pub(super) type Decoded = (Box<dyn ErasedProjection>, Option<&'static str>);
+
+/// Counts bytes, and fails beyond `max`.
+struct Length {
+    bytes: u64,
+    max: u64,
 }
 
 /// A [`ViewCell`] without the type of its projection.
@@ -26,6 +46,13 @@ pub(super) trait ErasedProjection: Any + Send + Sync {
     fn swap(&self, copy: &mut dyn Any);
     /// A new cell without events.
     fn empty(&self) -> Box<dyn ErasedProjection>;
+    /// The length of the streamed state, counted until it exceeds `max` or fails. Zero if it cannot be streamed.
+    fn streamed_len(&self, max: u64) -> u64;
+    /// None on any failure, whose cause `save` can name.
+    fn stream_to(&self, out: &mut dyn Write) -> Option<(Offset, Hashes)>;
+    /// None on any failure, whose cause `restore` can name.
+    fn stream_from(&self, offset: Offset, bytes: &mut dyn Read) -> Option<Decoded>;
+    fn hashes(&self) -> Option<Hashes>;
 }
 
 impl<P: Projection> ErasedProjection for ViewCell<P> {
@@ -66,17 +93,58 @@ impl<P: Projection> ErasedProjection for ViewCell<P> {
     fn empty(&self) -> Box<dyn ErasedProjection> {
         Box::new(Self::new(P::default()))
     }
+
+    fn streamed_len(&self, max: u64) -> u64 {
+        let mut length = Length { bytes: 0, max };
+        if let Some(steps) = P::streaming_steps() {
+            self.inspect(|state| drop((steps.write)(state, &mut length)));
+        }
+        length.bytes
+    }
+
+    fn stream_to(&self, out: &mut dyn Write) -> Option<(Offset, Hashes)> {
+        let steps = P::streaming_steps()?;
+        self.inspect(|state| {
+            (steps.write)(state, out).ok()?;
+            Some((ViewCell::offset(self), Hashes::of(state, &steps)))
+        })?
+    }
+
+    fn stream_from(&self, offset: Offset, bytes: &mut dyn Read) -> Option<Decoded> {
+        let (state, unsaved) = (P::streaming_steps()?.read)(bytes).ok()?;
+        let copy: Box<dyn ErasedProjection> = Box::new(Self::new(state));
+        copy.fold(&[], offset).ok()?;
+        Some((copy, unsaved))
+    }
+
+    fn hashes(&self) -> Option<Hashes> {
+        let steps = P::streaming_steps()?;
+        self.inspect(|state| Hashes::of(state, &steps))
+    }
+}
+
+impl Hashes {
+    fn of<P: Projection>(state: &P, steps: &Streaming<P>) -> Self {
+        Self { value: (steps.hash)(state), debug: P::DEBUG_DIGEST.map(|digest| digest(state)) }
+    }
+}
+
+impl Write for Length {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.bytes += bytes.len() as u64;
+        if self.bytes > self.max {
+            Err(io::ErrorKind::FileTooLarge.into())
+        } else {
+            Ok(bytes.len())
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 impl dyn ErasedProjection {
-    /// A new cell with the state in `bytes`; none if the projection has no checkpoints.
-    pub(super) fn restored(&self, at: Offset, bytes: &[u8]) -> Result<Option<Box<Self>>, String> {
-        caught("the projection's `restore`", || {
-            let copy = self.empty();
-            copy.restore(at, bytes).map(|has| has.then_some(copy)).map_err(|it| unreadable(&it))
-        })
-    }
-
     /// Folds into a copy, which is not used after an error.
     pub(super) fn fold_copy(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), String> {
         caught("a fold", || self.fold(events, upto).map_err(|(at, error)| format!("{at}: {error}")))

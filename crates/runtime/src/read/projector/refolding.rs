@@ -11,17 +11,24 @@ use catga_core::{Fault, FaultCode, Offset};
 use catga_host::{AbortOnDrop, timeout};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
-use super::{Checkpointer, ErasedProjection, PAGE, Projector};
+use super::draft::Draft;
+use super::{Checkpointer, ErasedProjection, LARGE, PAGE, Projector};
 use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
+use crate::read::panics::unless_panicked;
 use crate::{Finding, FindingCode};
 
 /// How long a start waits for the copy, before it serves the view of the checkpoint.
 const START_WAIT: Duration = Duration::from_secs(1);
 
-/// The copy, and the lock that keeps the view from replacing its checkpoint.
-type Refolded = (Box<dyn ErasedProjection>, OwnedMutexGuard<()>);
+struct Refolded {
+    copy: Box<dyn ErasedProjection>,
+    /// The checkpoint of a large copy, which is read back once the former state is dropped.
+    draft: Option<Draft>,
+    /// Keeps the view from replacing its checkpoint.
+    lock: OwnedMutexGuard<()>,
+}
 
 /// How an attempt to replace the view has ended.
 enum Replaced {
@@ -65,7 +72,10 @@ impl Projector {
         let work = node.supervisor.work(WorkKind::Task, &format!("refolding {projection}"));
         let mut start_wait = START_WAIT;
         let error = loop {
-            let error = match self.replace_by_copy(&checkpointer, &commands, start_wait).await {
+            checkpointer.has_copy.store(true, Ordering::Relaxed);
+            let replaced = self.replace_by_copy(&checkpointer, &commands, start_wait).await;
+            checkpointer.has_copy.store(false, Ordering::Relaxed);
+            let error = match replaced {
                 Ok(Replaced::Stopped) => return self.is_refolding.store(false, Ordering::Relaxed),
                 Ok(Replaced::Done) => break None,
                 Err(error) if error.code() == FaultCode::Unreadable => break Some(error),
@@ -116,11 +126,21 @@ impl Projector {
             }
         };
         let Some(refolded) = refolded else { return Ok(Replaced::Stopped) };
-        if let Some((mut copy, _lock)) = refolded.unwrap_or(Ok(None))?
-            && self.catch_up(&*copy, commands).await?
+        if let Some(mut refolded) = refolded.unwrap_or(Ok(None))?
+            && self.catch_up(&*refolded.copy, commands).await?
         {
-            self.cell.swap(&mut *copy);
+            self.cell.swap(&mut *refolded.copy);
             checkpointer.is_view_inherited.store(false, Ordering::Relaxed);
+            if refolded.draft.is_some() {
+                let checkpointer = checkpointer.clone();
+                let Refolded { copy: former, draft, lock } = refolded;
+                let task = async move {
+                    drop(former);
+                    checkpointer.write_or_encode_live(Ok(draft), false).await;
+                    drop(lock);
+                };
+                drop(host.spawn_behind("checkpoint", Box::pin(task)));
+            }
             tracing::info!(projection, "this executable has folded all events again");
         } else if checkpointer.is_view_inherited.load(Ordering::Relaxed)
             && self.provenance.digest_to_compare().is_none()
@@ -153,15 +173,25 @@ impl Projector {
         if !self.catch_up(&*copy, commands).await? {
             return Ok(None);
         }
-        checkpointer.save_refolded(&*copy).await;
+        let draft = match checkpointer.draft(Some(&*copy)).await {
+            Ok(Some(draft @ Draft::Streamed(..))) => Some(draft),
+            draft => {
+                checkpointer.write_or_encode_live(draft, false).await;
+                None
+            }
+        };
         // Commands wait while the rest is folded.
-        Ok(self.catch_up(&*copy, commands).await?.then_some((copy, lock)))
+        Ok(self.catch_up(&*copy, commands).await?.then_some(Refolded { copy, draft, lock }))
     }
 
     /// Checks that the checkpoint leads to the same state as the events that are left, if it must. Blocks.
     async fn compare(&self, checkpointer: &Checkpointer, commands: &Commands) -> Result<(), Fault> {
         let Some(digest) = self.provenance.digest_to_compare() else { return Ok(()) };
+        let is_large = checkpointer.bytes() >= Some(LARGE);
         let digest_of = |copy: Box<dyn ErasedProjection>| {
+            if is_large && let Some(hash) = unless_panicked(|| copy.hashes()?.value) {
+                return Ok(Some(hash));
+            }
             let saved = checkpointer.encode(&*copy).map_err(unreadable)?;
             Ok::<_, Fault>(saved.map(|saved| digest(&saved.state)))
         };

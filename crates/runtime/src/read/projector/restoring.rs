@@ -1,12 +1,10 @@
 //! Decides at the start whether a projection continues from its checkpoint.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
-use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset, panic_message};
+use catga_core::{Fault, FaultCode, Offset};
 use catga_journal::Journal;
 
 use super::ErasedProjection;
+use super::stored_state::StoredState;
 use crate::base::named_files::ReadError;
 use crate::base::stamp::has_history;
 use crate::read::provenance::{Doubt, Origin, Proof, Provenance};
@@ -14,8 +12,7 @@ use crate::read::view_store::{CheckpointKey, ViewStore};
 
 /// What the files of a projection have given.
 pub(super) struct Stored {
-    /// The offset, the state and the stamp.
-    checkpoint: Result<Option<(Offset, Bytes, Option<u64>)>, ReadError>,
+    checkpoint: Result<Option<StoredState>, ReadError>,
     proof: Result<Option<Proof>, ReadError>,
 }
 
@@ -25,13 +22,12 @@ impl Stored {
     /// # Errors
     /// When a file may be intact and cannot be read, and events are forgotten: a rebuild would replace their last trace.
     pub(super) fn read(
+        cell: &dyn ErasedProjection,
         store: &ViewStore,
         key: &CheckpointKey,
         journal: &dyn Journal,
     ) -> Result<Self, Fault> {
-        let stamped = |(offset, state)| Ok((offset, state, store.read_stamp(key)?));
-        let found = store.recover(key).and_then(|()| store.read(key));
-        let checkpoint = found.and_then(|found| found.map(stamped).transpose());
+        let checkpoint = store.recover(key).and_then(|()| StoredState::read(cell, store, key));
         let proof = if let Ok(Some(_)) = checkpoint { store.read_proof(key) } else { Ok(None) };
         match checkpoint.as_ref().err().or(proof.as_ref().err()) {
             Some(error) if error.may_pass() && journal.forgotten_upto() > Offset::ZERO => {
@@ -60,7 +56,7 @@ pub(super) async fn restore(
     build: Option<u64>,
 ) -> Option<(Offset, u64, bool)> {
     let projection = key.projection;
-    let (offset, state, stamp) = match stored.checkpoint {
+    let state = match stored.checkpoint {
         Ok(found) => found?,
         Err(error @ (ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_))) => {
             let version = key.version;
@@ -72,6 +68,7 @@ pub(super) async fn restore(
             return None;
         }
     };
+    let (offset, stamp, len) = (state.offset, state.stamp, state.len);
     let (proof, mut doubt) = match stored.proof {
         // A release that writes stamps writes proofs too.
         Ok(None) if stamp.is_some() => (None, Some(Doubt::NoProof)),
@@ -86,7 +83,7 @@ pub(super) async fn restore(
         false => Origin::OtherJournal,
     };
     match &origin {
-        Origin::Same => doubt = doubt.or_else(|| unsaved_field(cell, &state)),
+        Origin::Same => doubt = doubt.or_else(|| state.unsaved_field(cell)),
         Origin::OtherJournal => {
             tracing::warn!(projection, %offset, "folding all events: the journal has lost effects that the checkpoint has");
             return None;
@@ -101,7 +98,7 @@ pub(super) async fn restore(
         tracing::warn!(projection, "folding all events: {}", Doubt::message(&why));
         return None;
     }
-    decode_into(cell, projection, offset, &state)?;
+    decode_into(cell, projection, state)?;
     proof.iter().for_each(|proof| provenance.adopt(proof));
     match (origin, doubt) {
         (Origin::OtherEvents(name), _) => {
@@ -122,38 +119,20 @@ pub(super) async fn restore(
     {
         tracing::warn!(projection, %error, "cannot write the proof of a checkpoint");
     }
-    Some((offset, state.len() as u64, is_inherited))
+    Some((offset, len, is_inherited))
 }
 
-/// Says so if `state` lacks a field of the projection.
-pub(super) fn unsaved_field(cell: &dyn ErasedProjection, state: &[u8]) -> Option<Doubt> {
-    let name = catch_unwind(AssertUnwindSafe(|| cell.unsaved_struct(state))).ok()??;
-    Some(match name {
-        catga_core::CONVERTED_ONE_WAY => Doubt::ConvertedOneWay,
-        name if name.contains("::") => Doubt::AlikeVariants(name),
-        name => Doubt::UnsavedField(name),
-    })
-}
-
-fn decode_into(
-    cell: &dyn ErasedProjection,
-    projection: &str,
-    offset: Offset,
-    state: &[u8],
-) -> Option<()> {
-    // Unwind safe, since `restore` changes the cell last.
-    match catch_unwind(AssertUnwindSafe(|| cell.restore(offset, state))) {
-        Ok(Ok(true)) => {
+fn decode_into(cell: &dyn ErasedProjection, projection: &str, state: StoredState) -> Option<()> {
+    let offset = state.offset;
+    match state.into_copy(cell) {
+        Ok(Some(mut copy)) => {
+            cell.swap(&mut *copy);
             tracing::info!(projection, %offset, "restored from its checkpoint");
-            return Some(());
+            return cell.fold(&[], offset).ok();
         }
-        Ok(Ok(false)) => tracing::debug!(projection, "the projection no longer has checkpoints"),
-        Ok(Err(error)) => {
+        Ok(None) => tracing::debug!(projection, "the projection no longer has checkpoints"),
+        Err(error) => {
             tracing::warn!(projection, %error, "folding all events: cannot decode the checkpoint");
-        }
-        Err(panic) => {
-            let panic = panic_message(&*panic);
-            tracing::warn!(projection, panic, "folding all events: `restore` panicked");
         }
     }
     None
