@@ -1,6 +1,7 @@
 //! Tables: projections into SQLite, of whole nodes.
 
 mod dead_letters;
+mod deferred;
 mod failures;
 mod golden;
 mod other_service;

@@ -9,7 +9,7 @@ use super::*;
 
 /// A backend, or one of its stores, that begins no transaction while the flag is set.
 #[derive(Debug)]
-struct Unreliable<T>(T, Arc<AtomicBool>);
+pub(super) struct Unreliable<T>(pub(super) T, pub(super) Arc<AtomicBool>);
 
 impl TableBackend for Unreliable<Sqlite> {
     fn open(&self, place: TablePlace) -> TableFuture<'_, Result<Arc<dyn TableStore>, TableError>> {
@@ -48,7 +48,7 @@ impl TableStore for Unreliable<Arc<dyn TableStore>> {
     }
 }
 
-struct Seller;
+pub(super) struct Seller;
 
 #[service]
 impl Seller {
