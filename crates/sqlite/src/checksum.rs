@@ -36,9 +36,9 @@ struct Columns {
 impl RunningSum {
     /// Follows the changes of `writer`.
     ///
-    /// None if the schema has triggers or virtual tables; it then has a checksum only while it is closed. A virtual table
-    /// cannot have triggers. And the rows that `replace` deletes are seen only with `recursive_triggers`, which would
-    /// change what the schema's own triggers do.
+    /// None if the schema has triggers or virtual tables; it then has a checksum only while it is closed and small.
+    /// A virtual table cannot have triggers. And the rows that `replace` deletes are seen only with
+    /// `recursive_triggers`, which would change what the schema's own triggers do.
     ///
     /// The same holds if foreign keys lead to and from a table `without rowid`: triggers can make its `update or replace`
     /// fail.

@@ -26,9 +26,12 @@ const STATEMENTS: usize = 128;
 /// So the newest transactions may be lost in a power failure, rows and position together, and their events are
 /// folded again. `full` would sync for each transaction to no advantage; with `off` the database could be damaged.
 ///
-/// `journal_size_limit`: shrinks a log that grew during a long query.
+/// `wal_autocheckpoint` and `journal_size_limit`: see [`LogLimit`](crate::log_limit::LogLimit).
 const FILE: &str = "pragma journal_mode = wal; pragma synchronous = normal; \
-                    pragma journal_size_limit = 67108864;";
+                    pragma wal_autocheckpoint = 0; pragma journal_size_limit = 8388608;";
+
+/// Up to this size, all rows of a database are read when it is opened or closed.
+const SMALL_BYTES: u64 = 16 << 20;
 
 /// A database in memory has no `wal`.
 const MEMORY: &str = "pragma journal_mode = memory; pragma synchronous = off;";
@@ -78,10 +81,29 @@ impl Location {
 
     /// The path of the write-ahead log; none in memory.
     pub(crate) fn log(&self) -> Option<PathBuf> {
+        self.beside("-wal")
+    }
+
+    /// The path of the database with `suffix`; none in memory.
+    pub(crate) fn beside(&self, suffix: &str) -> Option<PathBuf> {
         let Self::File(path) = self else { return None };
-        let mut log = path.clone().into_os_string();
-        log.push("-wal");
-        Some(log.into())
+        let mut beside = path.clone().into_os_string();
+        beside.push(suffix);
+        Some(beside.into())
+    }
+
+    /// The length of the database without its log; none if it has no file.
+    pub(crate) fn bytes(&self) -> Option<u64> {
+        Some(self.beside("")?.metadata().ok()?.len())
+    }
+
+    pub(crate) fn log_bytes(&self) -> u64 {
+        self.log().and_then(|log| log.metadata().ok()).map_or(0, |log| log.len())
+    }
+
+    /// True if reading all rows would delay a start or a stop.
+    pub(crate) fn is_large(&self) -> bool {
+        self.bytes() > Some(SMALL_BYTES)
     }
 
     /// Names the database in errors.

@@ -1,11 +1,18 @@
-use std::fs;
-use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+//! Owns the length of a database's write-ahead log. It is called before each transaction, and decides when the log is
+//! copied into the database.
+
+mod log_copy;
+
 use std::time::Duration;
 
 use rusqlite::{Connection, Result};
 
+use self::log_copy::LogCopy;
 use crate::location::{BUSY_WAIT, Location};
+
+/// The length of a log at which it is copied. It equals `journal_size_limit`, so the file shrinks to it when the log
+/// restarts.
+const COPY_BYTES: u64 = 8 << 20;
 
 /// The length of a log at which it is emptied: 64 MiB.
 const LOG_BYTES: u64 = 64 << 20;
@@ -14,45 +21,92 @@ const LOG_BYTES: u64 = 64 << 20;
 /// meanwhile; most queries finish sooner.
 const FIRST_WAIT: Duration = Duration::from_millis(250);
 
-/// Keeps the log of a database short while queries overlap.
+/// Keeps the log of a database short.
+///
+/// A thread copies most of it, since syncing scattered pages takes the longer the larger a table is. The writer copies
+/// only what it has added meanwhile. It does nothing while one long read, such as a check, holds the log.
 ///
 /// After a passive checkpoint, SQLite restarts the log only at a moment when no query reads it ("walRestartLog" in
 /// sqlite3.c). With overlapping queries that moment may never come. A `truncate` checkpoint waits for it, since
 /// queries that begin after the copy read only the database.
 #[derive(Debug)]
 pub(crate) struct LogLimit {
-    /// None in memory, where there is no log.
-    log: Option<PathBuf>,
+    location: Location,
+    copy: LogCopy,
+    /// The length before the last transaction.
+    seen: u64,
+    /// The length at which the last copy began.
+    began_at: u64,
     /// The length at which the log is emptied next. It grows while that fails.
-    due: AtomicU64,
+    due: u64,
 }
 
 impl LogLimit {
     pub(crate) fn new(location: &Location) -> Self {
-        Self { log: location.log(), due: AtomicU64::new(LOG_BYTES) }
+        Self {
+            location: location.clone(),
+            copy: LogCopy::default(),
+            seen: 0,
+            began_at: 0,
+            due: LOG_BYTES,
+        }
     }
 
-    /// Empties the log if it is too long. `writer` is between two transactions.
-    ///
-    /// If queries read the log for too long, it is tried again after another 64 MiB, with a longer wait.
-    pub(crate) fn apply(&self, writer: &Connection) {
-        let Some(log) = &self.log else { return };
-        let due = self.due.load(Ordering::Relaxed);
-        // Without a log there is nothing to do, and the transaction reports other errors.
-        let bytes = fs::metadata(log).map_or(0, |log| log.len());
-        if bytes <= due {
+    /// Takes the next step if the log is too long. `writer` is between two transactions.
+    pub(crate) fn apply(&mut self, writer: &Connection) {
+        let bytes = self.location.log_bytes();
+        let has_changed = std::mem::replace(&mut self.seen, bytes) != bytes;
+        if bytes <= COPY_BYTES {
+            (self.began_at, self.due) = (0, LOG_BYTES);
+            if self.copy.is_finished() {
+                self.copy.wait();
+            }
+        } else if !self.copy.has_begun() {
+            // Each attempt costs as much as the log is long. On a full disk it cannot grow.
+            if bytes.abs_diff(self.began_at) >= bytes / 8 || !has_changed {
+                self.began_at = bytes;
+                self.copy.begin(&self.location);
+            }
+        } else if (self.copy.is_finished() || bytes > self.wait_at()) && self.copy.wait() {
+            self.copy_rest(writer, bytes);
+        }
+    }
+
+    /// Waits for the thread, so that the writer is the last connection and removes the log.
+    pub(crate) fn close(&mut self) {
+        self.copy.wait();
+    }
+
+    /// The length at which a writer that is faster than the disk waits for the copy.
+    fn wait_at(&self) -> u64 {
+        if self.began_at < self.due { self.due } else { self.began_at + self.began_at / 2 }
+    }
+
+    /// If queries read a long log for too long, it is tried again after another 64 MiB, with a longer wait.
+    fn copy_rest(&mut self, writer: &Connection, bytes: u64) {
+        if bytes <= self.due {
+            // A lasting error is reported below.
+            let _ = writer.query_row("pragma wal_checkpoint(passive)", [], |_| Ok(()));
             return;
         }
-        let attempts = u32::try_from(due / LOG_BYTES).unwrap_or(u32::MAX);
+        let attempts = u32::try_from(self.due / LOG_BYTES).unwrap_or(u32::MAX);
         let wait = FIRST_WAIT.saturating_mul(attempts).min(BUSY_WAIT);
         let reason = match empty(writer, wait) {
-            Ok(true) => return self.due.store(LOG_BYTES, Ordering::Relaxed),
+            Ok(true) => {
+                (self.began_at, self.due) = (0, LOG_BYTES);
+                return;
+            }
             Ok(false) => format!("queries read it for more than {wait:?}"),
             Err(error) => error.to_string(),
         };
-        self.due.store(bytes + LOG_BYTES, Ordering::Relaxed);
-        let (log, mib) = (log.display(), bytes >> 20);
-        tracing::warn!(%log, mib, reason, "cannot truncate the write-ahead log of a table; retrying later");
+        self.due = bytes + LOG_BYTES;
+        let (file, mib) = (self.location.name(), bytes >> 20);
+        tracing::warn!(
+            file,
+            mib,
+            reason,
+            "cannot truncate the write-ahead log of a table; retrying later"
+        );
     }
 }
 

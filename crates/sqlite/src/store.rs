@@ -35,7 +35,8 @@ pub(crate) struct SqliteStore {
     /// Connections for queries that are not in use. Closed before the writer, which then removes the log.
     readers: Mutex<Vec<Connection>>,
     writer: Mutex<Connection>,
-    log_limit: LogLimit,
+    /// Dropped after all connections.
+    log_limit: Mutex<LogLimit>,
     statement_timeout: Duration,
 }
 
@@ -43,6 +44,10 @@ const CREATE_PROGRESS: &str = "create table if not exists catga_progress (
     name text primary key, position integer not null, schema text not null, created_ms integer not null
 ) without rowid, strict;
 create table if not exists catga_notes (name text primary key, value blob not null) strict";
+
+/// 8 MiB hold the inner pages of some million rows, and the pages that a large transaction changes. A schema may set
+/// another size.
+const WRITER_CACHE: &str = "pragma cache_size = -8192";
 
 impl SqliteStore {
     /// Opens the database at `location`, and creates the table if it does not exist.
@@ -53,6 +58,7 @@ impl SqliteStore {
         // A statement with triggers has a journal of its own, and there may be no directory for temporary files.
         // This drops all temporary objects, so it comes before the schema.
         writer.execute_batch("pragma temp_store = memory").map_err(failed)?;
+        writer.execute_batch(WRITER_CACHE).map_err(failed)?;
         let schema = format!("{:016x}", place.schema_hash());
         let create = writer.transaction().map_err(failed)?;
         create.execute_batch(CREATE_PROGRESS).map_err(failed)?;
@@ -88,14 +94,15 @@ impl SqliteStore {
         };
         create.commit().map_err(failed)?;
         let sum = match location {
-            Location::File(_) => checksum::seal(&mut writer)
-                .and_then(|()| RunningSum::follow(&writer))
-                .map_err(failed)?,
+            Location::File(_) => RunningSum::follow(&writer).map_err(failed)?,
             Location::Memory(_) => None,
         };
+        if is_sealed(&location, sum.as_ref()) {
+            checksum::seal(&mut writer).map_err(failed)?;
+        }
         let attached = connection_state::attached(&writer).map_err(failed)?;
         let (readers, writer) = (Mutex::default(), Mutex::new(writer));
-        let log_limit = LogLimit::new(&location);
+        let log_limit = Mutex::new(LogLimit::new(&location));
         let TablePlace { name, statement_timeout, .. } = *place;
         Ok(Self {
             name,
@@ -127,7 +134,7 @@ impl SqliteStore {
         self.scrub.check()?;
         let writer = self.writer.lock();
         roll_back(&writer);
-        self.log_limit.apply(&writer);
+        self.log_limit.lock().apply(&writer);
         let begin = || {
             writer.prepare_cached("begin immediate")?.execute([])?;
             self.sum.iter().try_for_each(|sum| sum.load(&writer))?;
@@ -221,11 +228,11 @@ impl TableStore for SqliteStore {
     }
 
     fn begin(&self, from: Offset, to: Offset) -> TableFuture<'_, Result<(), TableError>> {
-        Box::pin(ready(self.begin_at(from, to)))
+        Box::pin(ready(self.begin_at(from, to).inspect_err(|error| self.scrub.suspect(error))))
     }
 
     fn run<'a>(&'a self, statements: &'a [Statement]) -> TableFuture<'a, Result<(), TableError>> {
-        Box::pin(ready(self.run_all(statements)))
+        Box::pin(ready(self.run_all(statements).inspect_err(|error| self.scrub.suspect(error))))
     }
 
     fn commit(&self) -> TableFuture<'_, Result<(), TableError>> {
@@ -240,7 +247,7 @@ impl TableStore for SqliteStore {
         &'a self,
         notes: &'a [(&'static str, Vec<u8>)],
     ) -> TableFuture<'a, Result<(), TableError>> {
-        Box::pin(ready(self.commit_all(notes)))
+        Box::pin(ready(self.commit_all(notes).inspect_err(|error| self.scrub.suspect(error))))
     }
 
     fn note(&self, name: &'static str) -> TableFuture<'_, Result<Option<Vec<u8>>, TableError>> {
@@ -263,6 +270,10 @@ impl TableStore for SqliteStore {
         self.attached.clone()
     }
 
+    fn file_bytes(&self) -> Option<u64> {
+        Some(self.location.bytes()? + self.location.log_bytes())
+    }
+
     fn prepare(&self, sql: &'static str) -> TableFuture<'_, Result<(), TableError>> {
         let prepared = self.writer.lock().prepare_cached(sql).map(drop);
         Box::pin(ready(prepared.map_err(|error| store_error(&error, &self.location))))
@@ -283,10 +294,12 @@ impl TableStore for SqliteStore {
 
 impl Drop for SqliteStore {
     fn drop(&mut self) {
-        let Location::File(_) = self.location else { return };
+        self.log_limit.get_mut().close();
         let writer = self.writer.get_mut();
         roll_back(writer);
-        if let Err(error) = checksum::seal(writer) {
+        if is_sealed(&self.location, self.sum.as_ref())
+            && let Err(error) = checksum::seal(writer)
+        {
             tracing::warn!(table = self.name, %error, "cannot store the checksum of a table");
         }
     }
@@ -301,10 +314,15 @@ impl fmt::Debug for SqliteStore {
     }
 }
 
+/// True if the database gets a checksum where it lacks one. Without a running `sum`, that reads all rows at each stop.
+fn is_sealed(location: &Location, sum: Option<&RunningSum>) -> bool {
+    matches!(location, Location::File(_)) && (sum.is_some() || !location.is_large())
+}
+
 /// A database in memory that has only what `schema` creates.
 fn fresh_database(schema: &str) -> Result<Connection> {
     let fresh = Connection::open_in_memory()?;
-    fresh.execute_batch(&format!("begin; {CREATE_PROGRESS}; {schema}"))?;
+    fresh.execute_batch(&format!("{WRITER_CACHE}; begin; {CREATE_PROGRESS}; {schema}"))?;
     Ok(fresh)
 }
 
